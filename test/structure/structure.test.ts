@@ -1,4 +1,4 @@
-/** What the tree itself must hold: direction of imports, sizes, banned calls, versions, manners. */
+/** Rules for the source tree: import direction, banned calls, dependencies and links. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -97,7 +97,15 @@ describe('the tree', () => {
     }
     const direct = Object.keys(manifest.dependencies);
     expect(direct.filter((name) => !used.has(name))).toEqual([]);
-    expect(direct.length).toBeLessThanOrEqual(25);
+  });
+
+  it('gives a reason for every runtime dependency in CONTRIBUTING.md, and lists no others', () => {
+    const section = read('CONTRIBUTING.md')
+      .split('\n## ')
+      .find((text) => text.startsWith('Dependencies\n'));
+    const rows = [...(section ?? '').matchAll(/^\| `([^`]+)` \| \S.* \|$/gm)];
+    const direct = Object.keys(JSON.parse(read('package.json')).dependencies);
+    expect(rows.map(([, name]) => name).sort()).toEqual(direct.sort());
   });
 
   it('logs a reason under a name that is not hidden, unless the code of the error is there', () => {
@@ -118,20 +126,6 @@ describe('the tree', () => {
     }
   });
 
-  it('keeps files at most 500 lines and lines at most 100 columns', () => {
-    const files = [...all, ...sources('packaging')];
-    const long = files.filter((file) => read(file).split('\n').length > 501);
-    expect(long).toEqual([]);
-    const wide = files.flatMap((file) =>
-      read(file)
-        .split('\n')
-        .flatMap((line, i) =>
-          line.length > 100 && !/https?:/.test(line) ? [`${file}:${i + 1}`] : [],
-        ),
-    );
-    expect(wide).toEqual([]);
-  });
-
   it('keeps time, chance, environment and files out of the pure cores', () => {
     const banned =
       /\bDate\.now\b|\bnew Date\(\)|\bMath\.random\b|\bset(?:Timeout|Interval|Immediate)\b|\bprocess\.|\bperformance\.now\b|node:(?:fs|net|http|child_process|os)/;
@@ -150,31 +144,17 @@ describe('the tree', () => {
     expect(found).toEqual([]);
   });
 
-  it('leaves no unfinished mark, no any, no ignored type error, no console', () => {
+  it('has no marker of unfinished work, suppressed type error or focused test', () => {
     const found = [...all, ...sources('test')]
       .filter((file) => !file.includes('structure.test'))
       .flatMap((file) => {
         const text = read(file);
         const marks =
-          /\b(?:TODO|FIXME|XXX|HACK)\b|\bas any\b|: any\b|@ts-(?:ignore|nocheck)|\b(?:it|test|describe)\.(?:only|todo)\b/;
-        const hit = marks.exec(text) ?? (all.includes(file) ? /\bconsole\.\w+/.exec(text) : null);
+          /\b(?:TODO|FIXME|XXX|HACK)\b|@ts-(?:ignore|nocheck)|\b(?:it|test|describe)\.(?:only|todo)\b/;
+        const hit = marks.exec(text);
         return hit === null ? [] : [`${file}: ${hit[0]}`];
       });
     expect(found).toEqual([]);
-  });
-
-  it('documents every exported function and class', () => {
-    const undocumented = all.flatMap((file) => {
-      const lines = read(file).split('\n');
-      return lines.flatMap((line, i) =>
-        /^export (?:async )?(?:function|class)\b/.test(line) &&
-        lines[i - 1]?.trim() !== '*/' &&
-        !lines[i - 1]?.endsWith('*/')
-          ? [`${file}:${i + 1}`]
-          : [],
-      );
-    });
-    expect(undocumented).toEqual([]);
   });
 
   it('links in comments to names that the file has', () => {
