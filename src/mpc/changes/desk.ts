@@ -25,6 +25,7 @@ import {
   sealConsent,
   sealDenial,
 } from '../certificate/consents.ts';
+import { validateRules } from '../forms/rule-text.ts';
 import type { KeyEntry, Keyring } from '../keys/keyring.ts';
 import { sameHolders, termsOf } from '../terms.ts';
 import type { Terms } from '../types.ts';
@@ -272,6 +273,7 @@ export class ChangeDesk {
   // -- consents and denials
 
   #begin(change: OpenChange, { key }: KeyEntry, opener: PeerId): PendingChange {
+    validateRules(change.terms?.allow, key.allow);
     const sinceMs = this.#deps.clock.wallMs();
     const ended = this.ended.get(change.id)?.pending;
     const denied = this.ended.list().flatMap(({ pending, session: { change: now } }) => {
@@ -288,6 +290,8 @@ export class ChangeDesk {
   }
 
   #consented(pending: PendingChange): PendingChange {
+    // A change that an earlier version stored has not been validated.
+    validateRules(pending.change.terms?.allow, pending.before.allow);
     const { clock, clusterId, signer } = this.#deps;
     const timeMs = timeAfter(pending, signer.peerId, clock.wallMs());
     const consent = sealConsent(pending.change.id, timeMs, clusterId, signer);

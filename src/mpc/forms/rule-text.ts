@@ -1,8 +1,11 @@
 /**
- * Rules as people type and read them: `ssh-cert:principal=deploy,max=8h`.
+ * Parses, validates and formats key rules, such as `ssh-cert:principal=deploy,max=8h`.
  * @module
  */
+import { equalBytes } from '../../base/bytes.ts';
+import { encode } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { quoted } from '../../base/escape.ts';
 import type { FormRule } from '../types.ts';
 import { LIMITS_OF, vagueForms } from './limits.ts';
 import { FORMS, type Form } from './types.ts';
@@ -20,9 +23,26 @@ const OTHER_NAMES: ReadonlyMap<string, string> = new Map([
 
 const isForm = (text: string): text is Form => FORMS.some((form) => form === text);
 
-/** A rule as {@link parseRule} reads it. */
-export const ruleText = ({ form, limits }: FormRule): string =>
-  limits.length === 0 ? form : `${form}:${limits.map((limit) => limit.join('=')).join(',')}`;
+/** The name of a format or a limit, including those that later versions may add. */
+const NAME = /^[a-z][a-z0-9-]*$/;
+
+/** Whether {@link parseRule} would read the value back unchanged. */
+const isValue = (value: string): boolean =>
+  value !== '' && value === value.trim() && !/[,\p{C}\p{Zl}\p{Zp}]/u.test(value);
+
+const nameText = (name: string): string => (NAME.test(name) ? name : quoted(name));
+const valueText = (value: string): string =>
+  isValue(value) && !value.startsWith('"') ? value : quoted(value);
+
+/**
+ * Formats a rule as {@link parseRule} reads it. Stored rules can be malformed, so any part that
+ * could be misread is quoted: different rules never have the same text.
+ * @param format formats the value of a limit, for callers that quote more strictly.
+ */
+export function ruleText({ form, limits }: FormRule, format = valueText): string {
+  const texts = limits.map(([name, value]) => `${nameText(name)}=${format(value)}`);
+  return texts.length === 0 ? nameText(form) : `${nameText(form)}:${texts.join(',')}`;
+}
 
 function bad(message: string, why: string, hint = EXAMPLE): BzzzError {
   return new BzzzError('BAD_REQUEST', message, { why, hint });
@@ -43,9 +63,49 @@ function parseLimit(form: Form | 'ssh', text: string): readonly [string, string]
     const why = names === '' ? `${form} has no limits` : `the limits of ${form} are ${names}`;
     throw bad(`${form} has no limit ${quote(prose(name), 80)}`, why);
   }
-  if (!limit.takes(value)) throw bad(`${shown} cannot be a limit`, `${name} is ${limit.expects}`);
+  validateLimit(form, name, value);
   return [name, value];
 }
+
+function validateLimit(form: string, name: string, value: string): void {
+  const limit = isForm(form) ? LIMITS_OF[form].get(name) : undefined;
+  if (NAME.test(name) && isValue(value) && limit?.takes(value) !== false) return;
+  const why =
+    limit === undefined
+      ? 'a limit is a lowercase name, = and a value without commas or control characters'
+      : `${name} is ${limit.expects}`;
+  throw bad(`${quote(prose(`${name}=${value}`), 80)} cannot be a limit`, why);
+}
+
+/**
+ * Validates the rules of a new key or of a key change. The requester calls it, and so does every
+ * holder, because the requester may be compromised. Well-formed formats and limits that this
+ * version does not know are valid; they allow nothing.
+ * @param current the rules that the key has now. Keeping them is always valid, so that a key with
+ * malformed stored rules can still be reshared.
+ * @throws BAD_REQUEST
+ */
+export function validateRules(
+  rules: readonly FormRule[] = [],
+  current: readonly FormRule[] = [],
+): void {
+  if (sameRules(rules, current)) return;
+  for (const { form, limits } of rules) {
+    if (!NAME.test(form)) {
+      const why = 'a format name has lowercase letters, digits and hyphens only';
+      throw bad(`invalid format name ${quote(prose(form), 80)} in a rule`, why);
+    }
+    for (const [name, value] of limits) validateLimit(form, name, value);
+  }
+  const vague = vagueForms(rules);
+  if (vague.length > 1) {
+    const why = 'the bytes of one can pass for those of the other';
+    throw bad(`one key cannot sign both ${vague.join(' and ')}`, why, 'make a key for each');
+  }
+}
+
+const sameRules = (a: readonly FormRule[], b: readonly FormRule[]): boolean =>
+  equalBytes(encode(a), encode(b));
 
 /**
  * Reads one rule.
@@ -72,10 +132,6 @@ export function parseRule(text: string): FormRule {
  */
 export function parseRules(texts: readonly string[]): readonly FormRule[] {
   const rules = texts.map(parseRule);
-  const vague = vagueForms(rules);
-  if (vague.length > 1) {
-    const why = 'the bytes of one can pass for those of the other';
-    throw bad(`one key cannot sign both ${vague.join(' and ')}`, why, 'make a key for each');
-  }
+  validateRules(rules);
   return rules;
 }

@@ -108,7 +108,7 @@ function publicParts(key: PublicKeyParts, clusterName: string, suites: Suites) {
     requesters: key.requesters,
     policy: key.policy,
     limits: key.limits ?? {},
-    ...(key.allow === undefined ? {} : { allow: key.allow.map(ruleText) }),
+    ...(key.allow === undefined ? {} : { allow: key.allow.map((rule) => ruleText(rule)) }),
     imported: key.imported === true,
     ...(key.suite === 'secp256k1-tr' && key.imported !== true ? { taproot } : {}),
   };

@@ -9,6 +9,7 @@ import type { KeyId, PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { RosterView } from '../../roster/types.ts';
+import { validateRules } from '../forms/rule-text.ts';
 import { whyNotAllowed } from '../forms/rules.ts';
 import { noRoom } from '../keys/keyring.ts';
 import { OTHER_NAME, refusalHint } from '../request-errors.ts';
@@ -95,7 +96,7 @@ export function checkCommon(proposal: Proposal, context: PolicyContext, bytes = 
  * @param nameTaken whether a key or a live session of this node has the name.
  * @throws what {@link PolicyContext} forbids; NOT_A_MEMBER for a party the roster does not have;
  * REFUSED_BY_POLICY for a role that is not the roster's; CONFLICT for a name in use; TOO_LARGE
- * when the key ring is full.
+ * when the key ring is full; BAD_REQUEST for invalid rules.
  */
 export function checkKeygen(
   proposal: KeygenProposal,
@@ -123,6 +124,7 @@ export function checkKeygen(
       why: 'a key that a restart may destroy has to be called ephemeral',
     });
   }
+  validateRules(proposal.allow);
   if (nameTaken(proposal.name)) {
     throw new BzzzError('CONFLICT', `key name ${proposal.name} is in use`, {
       hint: OTHER_NAME,

@@ -171,6 +171,12 @@ describe('policy for a new key', () => {
     const [a, b, c, d] = peers as [PeerId, PeerId, PeerId, PeerId];
     const cases: [string, Partial<KeygenProposal>, Partial<PolicyContext>, string][] = [
       ['proposer not a member', { proposer: 'x' as PeerId }, {}, 'NOT_A_MEMBER'],
+      [
+        'malformed rules',
+        { allow: [{ form: 'jws', limits: [['aud', 'a,b']] }] },
+        {},
+        'BAD_REQUEST',
+      ],
       ['draining', {}, { draining: true }, 'DRAINING'],
       ['too many sessions', {}, { running: Array(256).fill({ proposer: 'x', bytes: 0 }) }, 'BUSY'],
       ['too many keys', {}, { hasRoom: false }, 'TOO_LARGE'],

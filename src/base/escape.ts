@@ -1,0 +1,42 @@
+/**
+ * Lossless escaping of untrusted text for display. Two different inputs never give the same
+ * output, and the output cannot move the cursor, reorder a line or hide a character.
+ * @module
+ */
+
+/**
+ * Characters that are invisible or affect their neighbours: controls (including bidirectional
+ * ones), unassigned code points, spaces other than U+0020, and blank glyphs such as U+2800.
+ */
+const INVISIBLE = /(?! )[\p{C}\p{Z}\p{Default_Ignorable_Code_Point}\u2800]/gu;
+/** Stacked combining marks can paint over the lines above and below. */
+const MARK_STACK = /\p{M}{4,}/gu;
+const NOT_PRINTABLE_ASCII = /[^ -~]/gu;
+const PLAIN = /^[\w.@:*/+=%~?&#-]+$/;
+
+const SHORT_ESCAPES: Readonly<Record<string, string>> = { '\t': '\\t', '\n': '\\n', '\r': '\\r' };
+
+function escapeCharacter(character: string): string {
+  const code = (character.codePointAt(0) ?? 0).toString(16).padStart(4, '0');
+  return SHORT_ESCAPES[character] ?? (code.length > 4 ? `\\u{${code}}` : `\\u${code}`);
+}
+
+/** One line of free text, in any script. Escapes backslashes and invisible characters. */
+export const escapeText = (text: string): string =>
+  text
+    .replaceAll('\\', '\\\\')
+    .replaceAll(INVISIBLE, escapeCharacter)
+    .replaceAll(MARK_STACK, (marks) => [...marks].map(escapeCharacter).join(''));
+
+/** Escapes everything but printable ASCII, and leaves existing backslash escapes as they are. */
+export const toAscii = (text: string): string =>
+  text.replaceAll(NOT_PRINTABLE_ASCII, escapeCharacter);
+
+/**
+ * A string literal in printable ASCII. Identifiers need this stricter form, because a name with a
+ * Cyrillic letter in it can look exactly like `root`.
+ */
+export const quoted = (text: string): string => `"${toAscii(text.replaceAll(/["\\]/g, '\\$&'))}"`;
+
+/** An identifier: unchanged if it is a plain ASCII word, otherwise {@link quoted}. */
+export const quoteIfOdd = (text: string): string => (PLAIN.test(text) ? text : quoted(text));
