@@ -1,15 +1,26 @@
-/** Names that scripts may use: no name of a release may disappear (test/compat/contract.txt). */
-import { readFile } from 'node:fs/promises';
+/** Every public name of a release still exists (test/compat/contract-*.txt). */
+import { readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { buildProgram } from '../../src/node/cli/run.ts';
 import { pathOf } from '../../src/node/cli/terminal/examples.ts';
+import * as client from '../../src/node/connector.ts';
+import { allMetrics } from '../support/metrics/page.ts';
 import { inProcess } from './cli/harness.ts';
 import { Harness } from './control/harness.ts';
 
-const file = resolve(import.meta.dirname, '../compat/contract.txt');
+/** The line counts guard against making the test pass by deleting a name from a contract. */
+const CONTRACTS = [
+  { release: 'd395cbd', lines: 2_036 },
+  { release: '7c34aee0', lines: 4_285 },
+];
+
+const contractOf = (release: string): readonly string[] =>
+  readFileSync(resolve(import.meta.dirname, `../compat/contract-${release}.txt`), 'utf8')
+    .split('\n')
+    .filter((line) => line !== '');
 
 /** Names that were removed on purpose, with the reason. Each is in the changelog. */
 const GONE: ReadonlyMap<string, string> = new Map();
@@ -102,24 +113,30 @@ async function settingNames(): Promise<string[]> {
   return (JSON.parse(stdout) as { key: string }[]).map(({ key }) => `setting ${key}`);
 }
 
-let contract: readonly string[];
 let now: ReadonlySet<string>;
 
 beforeAll(async () => {
-  contract = (await readFile(file, 'utf8')).split('\n').filter((line) => line !== '');
   const control = await Harness.start();
   const { json } = await control.call('GET', '/openapi.json').finally(() => control.stop());
   const routes = routeNames(json as unknown as OpenApi);
-  now = new Set([...routes, ...commandNames(), ...(await settingNames())]);
+  now = new Set([
+    ...routes,
+    ...commandNames(),
+    ...(await settingNames()),
+    ...allMetrics().map(({ name }) => `metric ${name}`),
+    ...Object.keys(client).map((name) => `client export ${name}`),
+  ]);
 });
 
 describe('the contract with scripts', () => {
-  it('keeps every command, option, route, field and setting of the release', () => {
-    expect(contract).toHaveLength(2_036);
+  it.each(CONTRACTS)('keeps every public name of release $release', ({ release, lines }) => {
+    const contract = contractOf(release);
+    expect(contract).toHaveLength(lines);
     expect(contract.filter((name) => !now.has(name) && !GONE.has(name))).toEqual([]);
   });
 
-  it('excuses only names that the release had and that are gone', () => {
+  it('excuses only names that a release had and that are gone', () => {
+    const contract = CONTRACTS.flatMap(({ release }) => contractOf(release));
     const excused = [...GONE.keys()];
     expect(excused.filter((name) => now.has(name) || !contract.includes(name))).toEqual([]);
   });
