@@ -27,7 +27,7 @@ const SEAL_TOPIC = 'audit/seal';
 /** A host seals its log once a minute; more seals than this are not remembered. */
 const PAUSE_MS = 10_000;
 
-const answerSchema = wireObject({
+export const answerSchema = wireObject({
   seals: z.array(field.bytesUpTo(SEAL_BYTES)).max(2 * MOST_KEPT),
 });
 

@@ -20,8 +20,8 @@ import { type Dialled, REACHES } from './types.ts';
 
 const DIAL_TOPICS = { back: 'dial/back' } as const;
 
-const request = wireObject({ v: z.literal(1) });
-const answer = wireObject({
+export const requestSchema = wireObject({ v: z.literal(1) });
+export const answerSchema = wireObject({
   dialled: wireObject({ address: field.text(256), reach: z.enum(REACHES) }).nullable(),
 });
 
@@ -57,7 +57,7 @@ export class DialBack {
   constructor(deps: DialBackDeps) {
     this.#deps = deps;
     deps.network.direct.handle(DIAL_TOPICS.back, (from, body) => {
-      decode('request to dial', request, body, MESSAGE_BYTES);
+      decode('request to dial', requestSchema, body, MESSAGE_BYTES);
       return this.#answer(from);
     });
   }
@@ -69,7 +69,7 @@ export class DialBack {
     try {
       const body = encode({ v: 1 });
       const bytes = await network.direct.request(peer, DIAL_TOPICS.back, body, ANSWER_MS);
-      return decode('answer to a request to dial', answer, bytes, MESSAGE_BYTES).dialled;
+      return decode('answer to a request to dial', answerSchema, bytes, MESSAGE_BYTES).dialled;
     } catch (thrown) {
       log.debug({ peer, error: String(thrown) }, 'a member did not dial back');
       return null;

@@ -29,8 +29,8 @@ const AWAY_MS = 10_000;
 const FRAME_BYTES = 4_096;
 
 const changedSchema = z.array(field.peerId).min(1).max(MAX_CHANGED).readonly();
-const orderSchema = wireObject({ v: z.literal(1), changed: changedSchema }).readonly();
-const reportSchema = wireObject({
+export const orderSchema = wireObject({ v: z.literal(1), changed: changedSchema }).readonly();
+export const reportSchema = wireObject({
   v: z.literal(1),
   checked: field.uint,
   whole: field.uint,

@@ -96,12 +96,12 @@ const BATCH = 64;
  */
 const STALE = 8 * LIMITS.rosterMembers;
 
-const syncSchema = z
+export const syncSchema = z
   .array(wireObject({ age: field.uint, sealed: z.instanceof(Uint8Array) }))
   .max(BATCH);
 
 /** The number of the announcement that was heard. */
-const heardSchema = wireObject({ seq: field.uint });
+export const heardSchema = wireObject({ seq: field.uint });
 /**
  * An answer that is older tells nothing. A host takes longer to restart, so none is left for an
  * earlier release there, which would refuse it.

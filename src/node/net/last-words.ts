@@ -24,8 +24,8 @@ const TOPIC = 'announce/ask';
 const WITNESSES = 3;
 const ASK_MS = 1_000;
 
-const question = wireObject({ v: z.literal(1), peer: field.peerId });
-const answer = wireObject({
+export const questionSchema = wireObject({ v: z.literal(1), peer: field.peerId });
+export const answerSchema = wireObject({
   v: z.literal(1),
   heard: wireObject({
     age: field.uint,
@@ -65,7 +65,7 @@ export class LastWords {
   constructor(deps: LastWordsDeps) {
     this.#deps = deps;
     deps.direct.handle(TOPIC, async (_from, body) => {
-      const { peer } = decode('question about a member', question, body, 256);
+      const { peer } = decode('question about a member', questionSchema, body, 256);
       const entry = this.#isMember(peer) ? deps.announcer.entry(peer) : undefined;
       const heard = entry && { age: ageOf(entry, deps.clock.now()), sealed: entry.sealed };
       return encode({ v: 1, heard: heard ?? null });
@@ -124,7 +124,7 @@ export class LastWords {
     try {
       const body = await direct.request(holder, TOPIC, encode({ v: 1, peer }), ASK_MS);
       const most = LIMITS.announcementBytes + 256;
-      const { heard } = decode('answer about a member', answer, body, most);
+      const { heard } = decode('answer about a member', answerSchema, body, most);
       if (heard === null) return { holder, word: undefined };
       const announcement = openAnnouncement(roster().clusterId, heard.sealed);
       if (announcement.peerId !== peer) {

@@ -49,7 +49,7 @@ interface Components {
 
 type Dial = Parameters<Transport['dial']>[1];
 
-const wordSchema = wireObject({ way: z.enum(['to', 'from']), peer: field.peerId });
+export const wordSchema = wireObject({ way: z.enum(['to', 'from']), peer: field.peerId });
 type Word = z.infer<typeof wordSchema>;
 
 const WORD_BYTES = 256;

@@ -1,0 +1,159 @@
+/** Samples of versions, blocks and DHT records. */
+import type { VersionId } from '../../../src/base/brands.ts';
+import { contentCid } from '../../../src/base/codec.ts';
+import { openStatement, sealStatement } from '../../../src/dht/blocks/keep-statement.ts';
+import { decodeBlockList, encodeBlockList } from '../../../src/dht/blocks/list.ts';
+import {
+  decodeBlockRequest,
+  decodeBlockResponse,
+  encodeBlockFrame,
+} from '../../../src/dht/blocks/wire.ts';
+import { sealEvent } from '../../../src/mpc/sessions/events.ts';
+import { encodeEvents, eventsKind } from '../../../src/mpc/sessions/events-kind.ts';
+import { series, seriesId } from '../../../src/ucxl/address.ts';
+import { eventsAddress } from '../../../src/ucxl/protocol-addresses.ts';
+import {
+  decodeCandidates,
+  decodeOne,
+  encodeCandidates,
+  encodeCopy,
+  encodeOne,
+  openTrace,
+} from '../../../src/ucxl/records.ts';
+import { encodeCovered, readPreamble } from '../../../src/ucxl/sealed/preamble.ts';
+import { openVersion, sealVersion } from '../../../src/ucxl/versions/version.ts';
+import * as wire from '../../../src/ucxl/versions/wire.ts';
+import { ada } from '../../roster/support.ts';
+import {
+  bytes,
+  clusterId,
+  peer,
+  type Samples,
+  sample,
+  self,
+  sid,
+  timeMs,
+  variants,
+} from './sample.ts';
+
+const at = 'ucxl://shared:notes@lab:handbook/page.md';
+const id = '12'.repeat(32) as VersionId;
+const parent = '34'.repeat(32) as VersionId;
+const life = '56'.repeat(16);
+const cid = contentCid(bytes(9));
+const pin = cid.toString();
+const versions = [bytes(9)];
+const contents = [bytes(8)];
+
+export const topics: Record<string, Samples> = {
+  'versions/new': {
+    request: sample({ versions, contents }, wire.encodeNews, wire.decodeNews),
+    response: sample(
+      ['added', 'known', 'held', 'bare', 'bare held', 'early', 'refused'],
+      wire.encodeTaken,
+      wire.decodeTaken,
+    ),
+  },
+  'versions/follow': {
+    request: sample({ life, from: 3, hash: bytes(32) }, wire.encodeFollow, wire.decodeFollow),
+    response: sample(
+      { life, from: 3, end: 4, hash: bytes(32), ids: [id] },
+      wire.encodeFeed,
+      wire.decodeFeed,
+    ),
+  },
+  'versions/ids': {
+    request: sample(
+      { bytes: ['12'], after: bytes(32), at },
+      wire.encodeListWish,
+      wire.decodeListWish,
+    ),
+    response: sample(
+      { sums: new Map([['12', { count: 2, total: 300n }]]), ids: [id] },
+      wire.encodeListed,
+      wire.decodeListed,
+    ),
+  },
+  'versions/get': {
+    request: sample({ ids: [id], pins: [pin], past: true }, wire.encodeWants, wire.decodeWants),
+    response: sample({ done: 2, versions, contents }, wire.encodeGiven, wire.decodeGiven),
+  },
+  'versions/claim': {
+    request: sample(
+      { at, seq: 2, id, old: parent, voters: '78'.repeat(32), ends: false },
+      wire.encodeClaim,
+      wire.decodeClaim,
+    ),
+    response: sample(
+      { answer: 'claimed', by: peer, versions },
+      wire.encodeClaimed,
+      wire.decodeClaimed,
+    ),
+  },
+};
+
+const kind = eventsKind(clusterId, 'lab');
+const rules = { kinds: [kind], isKnown: () => true };
+const address = eventsAddress('lab', sid, self);
+const event = sealEvent(clusterId, ada, sid, undefined, { kind: 'joined', timeMs, data: {} });
+const facts = { type: '', time: null, expires: null, pin };
+
+export const protocols: Record<string, Samples> = {
+  blocks: {
+    ...variants('t', encodeBlockFrame, decodeBlockRequest, [
+      { t: 'want', blocks: [{ cid, from: 3 }] },
+      { t: 'hold', list: bytes(9), words: [bytes(8)] },
+      { t: 'wish', word: bytes(8) },
+      { t: 'prove', list: bytes(9), nonce: bytes(16) },
+    ]),
+    ...variants('t', encodeBlockFrame, decodeBlockResponse, [
+      { t: 'data', i: 1, from: 3, bytes: bytes(9) },
+      { t: 'missing', i: 1 },
+      { t: 'progress', have: 2 },
+      { t: 'held' },
+      { t: 'refused', code: 'BUSY' },
+      { t: 'gone', words: [bytes(8)] },
+      { t: 'proof', hash: bytes(32) },
+      { t: 'busy' },
+    ]),
+  },
+  // The frames are those of libp2p. These are the values of the records in them.
+  kad: {
+    'single record': sample(
+      { series: at, body: bytes(9) },
+      (record) => encodeOne(record.series, record.body),
+      decodeOne,
+    ),
+    'record per author': sample(
+      { series: at, candidates: [{ author: peer, body: bytes(9) }] },
+      (record) => encodeCandidates(record.series, record.candidates),
+      decodeCandidates,
+    ),
+    'session events': sample(
+      { writer: self, bytes: encodeEvents([event]) },
+      (copy) => encodeCopy(rules, kind, address, { ...facts, ...copy }),
+      (value) => openTrace(rules, seriesId(series(address)), value),
+    ),
+  },
+};
+
+export const payloads: Record<string, Samples> = {
+  content: {
+    version: sample(
+      { at, seq: 2, parents: [parent], timeMs, pin, size: 9, type: 'text/plain', request: life },
+      (body) => sealVersion(ada, clusterId, body).envelope,
+      (envelope) => openVersion(clusterId, envelope),
+    ),
+    'block list': sample({ size: 9, chunks: [pin] }, encodeBlockList, decodeBlockList),
+    'keep statement': sample(
+      { root: pin, keep: true, at: timeMs },
+      (statement) => sealStatement(clusterId, ada, statement).bytes,
+      (sealed) => openStatement(clusterId, sealed),
+    ),
+    'encryption header': sample(
+      { at, readers: [{ peer, box: bytes(80) }], check: bytes(32) },
+      ({ readers, check }) => Uint8Array.of(...encodeCovered(at, readers), ...check),
+      readPreamble,
+    ),
+  },
+};

@@ -1,0 +1,181 @@
+/** Samples of leader election and of the leader's jobs. */
+import { openChunk, openManifest, sealSnapshot } from '../../../src/election/jobs/snapshot.ts';
+import type { Job } from '../../../src/election/jobs/types.ts';
+import { wire as jobs } from '../../../src/election/jobs/wire.ts';
+import { leaderWire } from '../../../src/election/leader-wire.ts';
+import { openVote, sealVote } from '../../../src/election/machine/vote.ts';
+import {
+  certifyElection,
+  verifyLeaderCertificate,
+} from '../../../src/election/record/certificate.ts';
+import { openLeaderHead, sealLeaderHead } from '../../../src/election/record/head.ts';
+import { decodeMessage, encodeMessage } from '../../../src/election/wire.ts';
+import { ada, bodyAfter } from '../../roster/support.ts';
+import {
+  bytes,
+  chain,
+  clusterId,
+  coded,
+  epoch,
+  peer,
+  type Samples,
+  sample,
+  self,
+  term,
+  timeMs,
+  variants,
+} from './sample.ts';
+
+const standing = { rosterTerm: chain.view.term, epoch };
+const change = { kind: 'promote', peer } as const;
+const body = bodyAfter(chain, change);
+
+const v = 1;
+const id = 'job-1';
+const work = { kind: 'refresh', subject: 'release' } as const;
+const attempt = { id, attempt: 2 };
+const report = { ...attempt, outcome: 'done', text: 'refreshed' } as const;
+const time = new Date(timeMs).toISOString();
+
+export const topics: Record<string, Samples> = {
+  election: variants('type', encodeMessage, decodeMessage, [
+    { type: 'beat', term, round: 1, ...standing },
+    { type: 'beat-reply', term, round: 1, ...standing },
+    { type: 'pre-vote', term, ...standing },
+    { type: 'pre-vote-reply', term, refusal: 'behind', ...standing },
+    { type: 'vote', term, transfer: true, ...standing },
+    {
+      type: 'vote-reply',
+      term,
+      refusal: null,
+      vote: bytes(9),
+      accepted: { ballot: term, body },
+      ...standing,
+    },
+    { type: 'propose', term, body },
+    { type: 'propose-reply', term, hash: bytes(32), signature: bytes(9), standing },
+    { type: 'entry', term, entry: bytes(9) },
+    { type: 'stand', term },
+  ]),
+  'election/propose': {
+    request: coded(leaderWire.propose, {
+      change,
+      invitationId: bytes(16),
+      have: epoch,
+      waitMs: 900,
+    }),
+    response: coded(leaderWire.proposed, { epoch, entries: [bytes(9)] }),
+  },
+  'election/transfer': {
+    request: coded(leaderWire.transfer, { to: peer, force: true }),
+    response: coded(leaderWire.term, { term }),
+  },
+  // The request has no body.
+  'election/step-down': { response: coded(leaderWire.term, { term }) },
+  'election/certificate': {
+    request: coded(leaderWire.term, { term }),
+    response: coded(leaderWire.certificate, { certificate: bytes(9), trigger: 'transfer' }),
+  },
+  'jobs/submit': {
+    request: coded(jobs.submit, { v, term, id, ...work }),
+    response: coded(jobs.submitted, {
+      v,
+      job: {
+        ...attempt,
+        ...work,
+        state: 'done',
+        owner: peer,
+        term,
+        createdAt: time,
+        endedAt: time,
+        result: 'refreshed',
+      },
+    }),
+  },
+  'jobs/begin': {
+    request: coded(jobs.begin, { v, term, jobs: [attempt] }),
+    response: coded(jobs.granted, { v, granted: [id] }),
+  },
+  'jobs/ended': {
+    request: coded(jobs.ended, { v, term, reports: [report] }),
+    response: coded(jobs.settled, { v, settled: [id] }),
+  },
+  'jobs/owner': {
+    request: coded(jobs.owner, { v, term, ...work, owner: peer }),
+    response: coded(jobs.owned, { v, owned: true }),
+  },
+  'jobs/assign': {
+    request: coded(jobs.assign, { v, term, jobs: [{ ...attempt, ...work }] }),
+    response: coded(jobs.unfit, { v, unfit: [id] }),
+  },
+  'jobs/ask': {
+    request: coded(jobs.ask, { v, term, jobs: [attempt] }),
+    response: coded(jobs.held, { v, jobs: [{ id, state: 'ended', report }] }),
+  },
+  'jobs/state': {
+    request: coded(jobs.state, { v, term }),
+    response: coded(jobs.manifest, { v, manifest: bytes(9) }),
+  },
+  'jobs/chunk': {
+    request: coded(jobs.chunk, { v, term, hashes: [bytes(32)] }),
+    response: coded(jobs.chunks, { v, chunks: [bytes(9)] }),
+  },
+  'jobs/store': {
+    request: coded(jobs.store, { v, term, manifest: bytes(9), chunks: [bytes(8)] }),
+    response: coded(jobs.missing, { v, missing: [bytes(32)] }),
+  },
+};
+
+const vote = { term, epoch, candidate: self };
+const election = { term, epoch, leader: self, votes: [sealVote(clusterId, ada, vote)] };
+const job: Job = {
+  ...attempt,
+  ...work,
+  state: 'done',
+  owner: null,
+  began: true,
+  term,
+  failures: 1,
+  past: [{ peer: self, attempt: 1 }],
+  leaseMs: 60_000,
+  createdAt: timeMs,
+  endedAt: timeMs + 1,
+  submitted: 3,
+  ended: 4,
+  doneBy: peer,
+  result: 'refreshed',
+};
+const snapshot = sealSnapshot({ version: 4, jobs: new Map([[id, job]]) }, term, ada, clusterId);
+const [chunkHash] = snapshot.signed.manifest.chunks;
+
+export const payloads: Record<string, Samples> = {
+  leader: {
+    vote: sample(
+      vote,
+      (value) => sealVote(clusterId, ada, value),
+      (sealed) => openVote(clusterId, sealed),
+    ),
+    certificate: sample(
+      election,
+      (value) => certifyElection(chain, value),
+      (encoded) => verifyLeaderCertificate(encoded, chain),
+    ),
+    record: sample(
+      { certificate: certifyElection(chain, election), seq: 3, time: timeMs },
+      (head) => sealLeaderHead(clusterId, ada, head),
+      (sealed) => openLeaderHead(sealed, chain),
+    ),
+  },
+  'job table': {
+    manifest: sample(
+      { term, stateVersion: 4 },
+      () => snapshot.signed.bytes,
+      (sealed) => openManifest(sealed, clusterId).manifest,
+    ),
+    chunk: sample(
+      [job],
+      () => [...snapshot.chunks.values()][0]!,
+      (chunk) => openChunk(chunkHash!, chunk).jobs,
+    ),
+  },
+};

@@ -1,0 +1,468 @@
+/** Samples of the threshold protocols: key generation, signing, repair and changes of keys. */
+import { ed25519 } from '@noble/curves/ed25519.js';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { openEnvelope } from '../../../src/base/envelope.ts';
+import { toBzzzError } from '../../../src/base/errors.ts';
+import {
+  amendCertificate,
+  extendCertificate,
+  verifyCertificate,
+} from '../../../src/mpc/certificate/certificate.ts';
+import {
+  openChange,
+  openConsent,
+  openDenial,
+  planChangeOf,
+  sealConsent,
+  sealDenial,
+} from '../../../src/mpc/certificate/consents.ts';
+import { encodeCertificate, keyIdOf } from '../../../src/mpc/certificate/link.ts';
+import { openRetirement, sealRetirement } from '../../../src/mpc/certificate/retirement.ts';
+import { decodeChanges, encodeChanges } from '../../../src/mpc/changes/wire.ts';
+import { openToken, sealToken } from '../../../src/mpc/join-token.ts';
+import * as keygen from '../../../src/mpc/keygen/messages.ts';
+import {
+  decodeNonceRequest,
+  encodeNonceRequest,
+  openBatch,
+  sealBatch,
+} from '../../../src/mpc/nonces/batch.ts';
+import {
+  openGatheringToken,
+  sealGatheringToken,
+} from '../../../src/mpc/party/gathering/gathering-token.ts';
+import { wire } from '../../../src/mpc/party/ports/wire.ts';
+import * as repair from '../../../src/mpc/repair/messages.ts';
+import { openEvent, sealEvent } from '../../../src/mpc/sessions/events.ts';
+import { openProposal, sealProposal } from '../../../src/mpc/sessions/proposal.ts';
+import { openResult, requestIdOf, sealResult } from '../../../src/mpc/sessions/result.ts';
+import * as signing from '../../../src/mpc/signing/messages.ts';
+import type { KeygenProposal, Proposal, ReshareProposal, Terms } from '../../../src/mpc/types.ts';
+import { ada, ben } from '../../roster/support.ts';
+import {
+  bytes,
+  clusterId,
+  epoch,
+  keyId,
+  peer,
+  type Samples,
+  sample,
+  self,
+  sid,
+  timeMs,
+  variants,
+} from './sample.ts';
+
+const sealing = { clusterId, signer: ada };
+const opening = { clusterId, open: openEnvelope };
+
+// A 2-of-2 key with real points and signatures, so that its certificates verify.
+const holders = [ada, ben].sort((x, y) => (x.peerId < y.peerId ? -1 : 1));
+const requesters = holders.map(({ peerId }) => peerId);
+const parties = requesters.map((peerId, i) => ({
+  peerId,
+  index: i + 1,
+  role: 'persistent' as const,
+}));
+const holding = { threshold: 2, parties, requesters };
+const point = (scalar: bigint) => ed25519.Point.BASE.multiply(scalar).toBytes();
+const SECRET = 11n;
+const groupKey = point(SECRET);
+
+/** The public values of the polynomial `SECRET + slope * x`. */
+const dealing = (slope: bigint) => ({
+  groupKey,
+  commitments: [groupKey, point(slope)],
+  verifyingShares: [point(SECRET + slope), point(SECRET + 2n * slope)],
+});
+
+const request = {
+  v: 1,
+  clusterId,
+  proposer: self,
+  rosterEpoch: epoch,
+  ttlMs: 60_000,
+  nonce: bytes(16),
+  suite: 'ed25519',
+} as const;
+const creation: KeygenProposal = {
+  ...request,
+  ...holding,
+  kind: 'keygen',
+  name: 'release',
+  purpose: 'tags',
+  policy: 'auto',
+};
+const created = sealProposal(creation, ada);
+const createdId = keyIdOf(created.sid, groupKey);
+
+function linkOf(proposal: KeygenProposal | ReshareProposal, slope: bigint): Uint8Array {
+  const { sid, envelope } = sealProposal(proposal, ada);
+  const statement = {
+    v: 1,
+    sid,
+    keyId: createdId,
+    transcript: bytes(32),
+    ...dealing(slope),
+  } as const;
+  const statements = holders.map((holder) =>
+    keygen.sealMessage(clusterId, holder, 'statement', statement),
+  );
+  return encodeCertificate(envelope, statements);
+}
+
+const firstLink = linkOf(creation, 2n);
+const { keyInfo: key, hash: previous } = verifyCertificate(firstLink, clusterId);
+const refresh: ReshareProposal = {
+  ...request,
+  ...holding,
+  kind: 'reshare',
+  keyId: createdId,
+  keyEpoch: 0,
+  previous,
+  dealers: requesters,
+  witnesses: [],
+  removed: [],
+};
+const refreshed = () => extendCertificate(firstLink, linkOf(refresh, 3n), clusterId);
+
+const rules = {
+  limits: { messageBytes: 4_096, perMinute: 50 },
+  allow: [{ form: 'ssh-cert', limits: [['principal', 'deploy']] }],
+} as const;
+const terms: Terms = { ...holding, ...rules, policy: 'approve' };
+const change = planChangeOf(key, 0, terms);
+const changeId = change.id;
+
+function amended(): Uint8Array {
+  const consents = holders.map(
+    (holder) => sealConsent(changeId, timeMs, clusterId, holder).envelope,
+  );
+  return amendCertificate(refreshed(), { body: change.body, consents }, clusterId);
+}
+
+const retirable = { key, hash: previous, history: [], creator: self };
+const refusal = { code: 'REFUSED_BY_POLICY', message: 'no', details: { rule: 'rate' } } as const;
+const proposeBody = {
+  proposal: bytes(9),
+  token: bytes(8),
+  message: bytes(7),
+  shown: bytes(6),
+  pieces: { list: bytes(5), at: [peer] },
+};
+
+/** Returns what `read` throws. */
+function thrownBy(read: () => unknown): unknown {
+  try {
+    read();
+  } catch (thrown) {
+    return thrown;
+  }
+  throw new Error('nothing was thrown');
+}
+
+export const topics: Record<string, Samples> = {
+  'mpc/propose': {
+    request: sample(
+      { ...proposeBody, first: bytes(4) },
+      ({ first, ...body }) => wire.propose(body, first),
+      wire.readPropose,
+    ),
+    response: sample(undefined, wire.answer, wire.readAnswer),
+    'response, refused': sample(refusal, wire.answer, (answer) =>
+      wire.readAnswer(answer)?.toShape(),
+    ),
+  },
+  'mpc/pieces': {
+    request: sample(
+      { keyId, list: bytes(9), isOver: true },
+      ({ list, isOver }) => wire.pieces(keyId, list, isOver),
+      wire.readPieces,
+    ),
+    response: sample({ have: 3, isHere: false }, wire.progress, wire.readProgress),
+    'response, refused': sample(
+      refusal,
+      (error) => wire.progress({ have: 0, isHere: false }, error),
+      (answer) => toBzzzError(thrownBy(() => wire.readProgress(answer))).toShape(),
+    ),
+  },
+  'mpc/fetch': {
+    request: sample({ sid }, () => wire.fetch(sid), wire.readFetch),
+    response: sample(
+      { proposal: bytes(9), token: bytes(8), message: null },
+      wire.propose,
+      wire.readPropose,
+    ),
+  },
+  'mpc/msg': {
+    message: sample(
+      { sid, envelope: bytes(9) },
+      ({ envelope }) => wire.message(sid, envelope),
+      wire.readMessage,
+    ),
+  },
+  'mpc/cancel': {
+    message: sample(
+      { sid, reason: 'timeout' },
+      ({ reason }) => wire.cancel(sid, reason),
+      wire.readCancel,
+    ),
+  },
+  'mpc/certs': {
+    request: sample(
+      { epoch: 1, retired: false, seq: 3 },
+      (known) => wire.certsRequest([{ keyId, ...known }]),
+      (encoded) => wire.readCertsRequest(encoded).get(keyId),
+    ),
+    response: sample(
+      { certificates: [bytes(9)], retirements: [bytes(8)], more: true },
+      wire.certsAnswer,
+      wire.readCertsAnswer,
+    ),
+  },
+  'mpc/nonces': {
+    request: sample(
+      { keyId, epoch: 1, driverBoot: 3, count: 4 },
+      encodeNonceRequest,
+      decodeNonceRequest,
+    ),
+    response: sample(
+      {
+        keyId,
+        epoch: 1,
+        driver: peer,
+        holderBoot: 3,
+        first: 5,
+        pairs: [{ hiding: bytes(32, 1), binding: bytes(32, 2) }],
+      },
+      (batch) => sealBatch(batch, clusterId, ada),
+      (sealed) => openBatch(sealed, { clusterId, holder: self, driver: peer }),
+    ),
+  },
+  'mpc/import': {
+    request: sample(bytes(32), wire.importAsk, wire.readImportAsk),
+    response: sample(true, wire.importAnswer, wire.readImportAnswer),
+  },
+  'mpc/join': {
+    request: sample(bytes(16), wire.join, wire.readJoin),
+    response: sample({ need: 3, have: 2 }, wire.joinAnswer, wire.readJoinAnswer),
+  },
+  'mpc/retire': {
+    message: sample(
+      { by: self, timeMs },
+      () => sealRetirement(retirable, timeMs, clusterId, ada),
+      (sealed) => openRetirement(sealed, retirable, clusterId),
+    ),
+  },
+  'mpc/session': {
+    message: sample({ proposals: [bytes(9)], events: [bytes(8)] }, wire.news, wire.readNews),
+  },
+  'mpc/change': {
+    request: sample(
+      [{ body: bytes(9), consents: [bytes(8)], denials: [] }],
+      encodeChanges,
+      decodeChanges,
+    ),
+    response: sample(
+      [{ body: bytes(9), consents: [bytes(8)], denials: [bytes(7)] }],
+      encodeChanges,
+      decodeChanges,
+    ),
+  },
+};
+
+const proposal = (value: Proposal) =>
+  sample(
+    value,
+    () => sealProposal(value, ada).envelope,
+    (sealed) => openProposal(sealed, clusterId).proposal,
+  );
+
+const keygenMessage = <K extends keygen.SignedKind>(kind: K, payload: keygen.Payloads[K]) =>
+  sample(
+    { kind, payload },
+    () => keygen.pack(kind, keygen.sealMessage(clusterId, ada, kind, payload)),
+    (packet) => {
+      const unpacked = keygen.unpack(packet);
+      return { ...unpacked, ...keygen.openMessage(clusterId, openEnvelope, kind, unpacked.body) };
+    },
+  );
+
+const repairMessage = <K extends repair.RepairKind>(kind: K, payload: repair.Payloads[K]) =>
+  sample(
+    { kind, payload },
+    () => repair.sealRepair(sealing, kind, payload),
+    (packet) => {
+      const unpacked = repair.unpackRepair(packet);
+      return { ...unpacked, ...repair.openRepair(opening, sid, kind, unpacked.body) };
+    },
+  );
+
+const sealSigning = (message: signing.Draftable) => signing.sealMessage(sid, message, sealing);
+const openSigning = (sealed: Uint8Array) => signing.openMessage(sid, sealed, opening).message;
+const blame = (evidence: signing.MessageOf<'blame'>['evidence']) =>
+  sealSigning({ kind: 'blame', evidence });
+const evidenceIn = (sealed: Uint8Array) =>
+  signing.openKind('blame', sid, sealed, opening).message.evidence;
+
+const keyIn = (certificate: Uint8Array) => verifyCertificate(certificate, clusterId).keyInfo;
+
+const head = { v: 1, sid } as const;
+const attempt = { boot: 3, counter: 4 };
+const nonces = { hiding: bytes(32, 1), binding: bytes(32, 2) };
+const signed = { clusterId, keyId, purpose: 'tags', messageHash: bytes(32) };
+const requestId = requestIdOf(signed);
+const firstEvent = sealEvent(clusterId, ada, sid, undefined, { kind: 'joined', timeMs, data: {} });
+
+export const payloads: Record<string, Samples> = {
+  proposal: {
+    keygen: proposal({ ...creation, limits: rules.limits, ephemeral: true }),
+    'keygen, version 2': proposal({ ...creation, ...rules, v: 2, meta: 'team=web' }),
+    import: proposal({
+      ...creation,
+      imported: { groupKey, verifyingShares: dealing(2n).verifyingShares },
+    }),
+    sign: proposal({
+      ...request,
+      ...signed,
+      kind: 'sign',
+      keyEpoch: 1,
+      threshold: 2,
+      requestId,
+      fresh: false,
+    }),
+    reshare: proposal(refresh),
+    repair: proposal({
+      ...request,
+      kind: 'repair',
+      keyId,
+      keyEpoch: 1,
+      threshold: 2,
+      lost: 3,
+      helpers: [1, 2],
+    }),
+  },
+  session: {
+    'list of parties': sample(
+      { sid, seats: [{ peerId: peer, index: 1 }], ttlMs: 60_000, jti: bytes(16) },
+      ({ seats, ttlMs, jti }) =>
+        sealToken(clusterId, sid, seats, ttlMs, { signer: ada, random: { bytes: () => jti } }),
+      (sealed) =>
+        openToken(sealed, { clusterId, sid, proposer: self, party: { peerId: peer, index: 1 } }),
+    ),
+    'join token': sample(
+      {
+        jti: bytes(16),
+        name: 'release',
+        suite: 'ed25519',
+        threshold: 2,
+        parties: 3,
+        ttlMs: 60_000,
+        addresses: ['/ip4/192.0.2.1/tcp/4750'],
+      },
+      (token) => utf8Bytes(sealGatheringToken(clusterId, token, ada)),
+      (text) => openGatheringToken(new TextDecoder().decode(text), clusterId),
+    ),
+    event: sample(
+      {
+        kind: 'failed',
+        timeMs,
+        data: {
+          what: 'round',
+          code: 'TIMEOUT',
+          message: 'no answer',
+          attempt: 2,
+          keyId,
+          culprits: [peer],
+          silent: [self],
+        },
+      },
+      (content) => sealEvent(clusterId, ada, sid, firstEvent, content).envelope,
+      (sealed) => openEvent(sealed, clusterId).event,
+    ),
+    result: sample(
+      {
+        ...head,
+        ...signed,
+        requestId,
+        suite: 'ed25519',
+        groupKey,
+        signature: bytes(64),
+        signers: requesters,
+      },
+      (record) => signing.packResult(sealResult(record, ada)),
+      (packed) => openResult(signing.unpackResult(packed)!, clusterId).record,
+    ),
+  },
+  keygen: {
+    round1: keygenMessage('round1', { ...head, commitments: [bytes(32)], proof: bytes(64) }),
+    echo: keygenMessage('echo', { ...head, hashes: [bytes(32)] }),
+    round2: keygenMessage('round2', { ...head, receiver: 2, subshare: bytes(32) }),
+    statement: keygenMessage('statement', {
+      ...head,
+      keyId,
+      transcript: bytes(32),
+      ...dealing(2n),
+    }),
+    complaint: keygenMessage('complaint', {
+      ...head,
+      accused: 2,
+      kind: 'subshare',
+      evidence: [bytes(9)],
+    }),
+    refusal: keygenMessage('refusal', { ...head, reason: 'culprit', complaint: bytes(9) }),
+    inquiry: keygenMessage('inquiry', { ...head, proposal: bytes(9) }),
+    certificate: sample(
+      { kind: 'certificate', body: bytes(9) },
+      ({ kind, body }) => keygen.pack(kind, body),
+      keygen.unpack,
+    ),
+  },
+  signing: variants('kind', sealSigning, openSigning, [
+    { kind: 'commitRequest', ...attempt },
+    { kind: 'commitment', ...attempt, ...nonces, driver: peer, holderBoot: 5 },
+    { kind: 'package', ...attempt, commitments: [bytes(9)] },
+    { kind: 'pooled', ...attempt, pairs: [{ holder: peer, boot: 5, seq: 6, ...nonces }] },
+    { kind: 'spent', ...attempt },
+    { kind: 'share', attempt: bytes(32, 1), share: bytes(32, 2) },
+    { kind: 'refuse', code: 'REFUSED_BY_POLICY', rule: 'rate', reason: 'too many' },
+    { kind: 'superseded', by: created.sid },
+    { kind: 'cancel', reason: 'timeout' },
+  ]),
+  blame: variants('fault', blame, evidenceIn, [
+    { fault: 'badCommitment', commitment: bytes(9) },
+    { fault: 'badPackage', package: bytes(9) },
+    { fault: 'twoPackages', first: bytes(9), second: bytes(8) },
+    { fault: 'badShare', package: bytes(9), share: bytes(8) },
+    { fault: 'twoUses', first: bytes(9), second: bytes(8) },
+  ]),
+  repair: {
+    delta: repairMessage('delta', { ...head, to: 2, part: bytes(32) }),
+    sigma: repairMessage('sigma', { ...head, part: bytes(32) }),
+    done: repairMessage('done', head),
+    refusal: repairMessage('refusal', { ...head, reason: 'bad-part', evidence: bytes(9) }),
+  },
+  'key change': {
+    rules: sample({ keyId: createdId, number: 1, terms }, () => change.body, openChange),
+    retirement: sample(
+      { number: 1, terms: null },
+      () => planChangeOf(key, 0, null).body,
+      openChange,
+    ),
+    consent: sample(
+      { by: self, change: changeId, timeMs },
+      () => sealConsent(changeId, timeMs, clusterId, ada).envelope,
+      (sealed) => openConsent(sealed, clusterId),
+    ),
+    denial: sample(
+      { change: changeId, timeMs, reason: 'not now' },
+      (denial) => sealDenial(denial, clusterId, ada).envelope,
+      (sealed) => openDenial(sealed, clusterId),
+    ),
+  },
+  'key certificate': {
+    new: sample({ name: 'release', epoch: 0, ...dealing(2n) }, () => firstLink, keyIn),
+    refreshed: sample({ epoch: 1, ...dealing(3n) }, refreshed, keyIn),
+    'with changed rules': sample({ epoch: 1, ...terms }, amended, keyIn),
+  },
+};

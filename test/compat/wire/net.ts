@@ -1,0 +1,202 @@
+/** Samples of the transport, of announcements and of the small services of a node. */
+import type { PeerId } from '../../../src/base/brands.ts';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { kadInit } from '../../../src/dht/kad-init.ts';
+import { openSeal, sealHead } from '../../../src/node/audit/seal.ts';
+import * as witness from '../../../src/node/audit/witness.ts';
+import * as dialBack from '../../../src/node/doctor/dial-back.ts';
+import * as repairs from '../../../src/node/duties/repairs.ts';
+import { openAnnouncement, sealAnnouncement } from '../../../src/node/net/announcement.ts';
+import { heardSchema, syncSchema } from '../../../src/node/net/announcer.ts';
+import { Clocks } from '../../../src/node/net/clocks.ts';
+import { decodeDirectFrame, encodeDirectFrame } from '../../../src/node/net/direct/wire.ts';
+import * as lastWords from '../../../src/node/net/last-words.ts';
+import { Pulse, type PulseDeps } from '../../../src/node/net/pulse.ts';
+import { wordSchema } from '../../../src/node/net/relay.ts';
+import { encodeFrame, FrameDecoder } from '../../../src/node/net/wire/frames.ts';
+import { protocolNames } from '../../../src/node/net/wire/protocols.ts';
+import { ada } from '../../roster/support.ts';
+import { quietLogger, testClock } from '../../support/world.ts';
+import {
+  bytes,
+  chain,
+  clusterId,
+  epoch,
+  peer,
+  plain,
+  type Samples,
+  sample,
+  self,
+  term,
+  timeMs,
+  variants,
+} from './sample.ts';
+
+/** A connection to one peer, for components that have no encoder apart from their notes. */
+function noteLink() {
+  const sent: Uint8Array[] = [];
+  let handler: (from: PeerId, body: Uint8Array) => void;
+  const direct: PulseDeps['direct'] = {
+    note: (_to, _topic, body) => sent.push(body) > 0,
+    onNote: (_topic, registered) => {
+      handler = registered;
+    },
+    connected: () => [peer],
+    onPeer: () => () => {},
+  };
+  return { direct, sent, receive: (body: Uint8Array) => handler(peer, body) };
+}
+
+function clockNote(wallMs: number): Uint8Array {
+  const { direct, sent } = noteLink();
+  new Clocks({ direct, clock: testClock(wallMs) }).start();
+  return sent[0]!;
+}
+
+function readClockNote(note: Uint8Array): number | undefined {
+  const { direct, receive } = noteLink();
+  const clocks = new Clocks({ direct, clock: testClock(0) });
+  receive(note);
+  return clocks.offsetsMs().get(peer);
+}
+
+/** A host that has just sent its first ping. */
+function pinging() {
+  const link = noteLink();
+  const clock = testClock();
+  const pulse = new Pulse(
+    { everyMs: 1_000, deadMs: 5_000, mutedMs: 5_000, measureMs: 5_000 },
+    { direct: link.direct, clock, log: quietLogger, linked: () => [], cut: () => {} },
+  );
+  pulse.tick();
+  return { ...link, clock, pulse };
+}
+
+const ping = () => pinging().sent[0]!;
+
+function replyTo(note: Uint8Array): Uint8Array {
+  const { receive, sent } = pinging();
+  receive(note);
+  return sent[1]!;
+}
+
+function roundTripMs(reply: Uint8Array): number | null {
+  const { receive, clock, pulse } = pinging();
+  clock.advance(40);
+  receive(reply);
+  return pulse.rtt(peer);
+}
+
+export const topics: Record<string, Samples> = {
+  announce: {
+    message: sample(
+      {
+        v: 1,
+        peerId: self,
+        boot: 3,
+        seq: 4,
+        run: bytes(8),
+        addrs: ['/ip4/192.0.2.1/tcp/4750'],
+        role: 'persistent',
+        partyReady: true,
+        draining: false,
+        capabilities: { suites: ['ed25519'], protocols: ['wire/2'] },
+        load: 1,
+        term,
+        resources: { freeMemory: 0.5, cpus: 4, load1: 0.25 },
+        rosterEpoch: epoch,
+        configHash: 'ff',
+        version: '0.2.0',
+        name: 'host-a',
+        settings: [['dht.replication', '3']],
+        echo: peer,
+        backupOutdated: true,
+      },
+      (value) => sealAnnouncement(clusterId, ada, value),
+      (sealed) => openAnnouncement(clusterId, sealed),
+    ),
+  },
+  'announce/sync': { message: plain(syncSchema, [{ age: 20, sealed: bytes(9) }]) },
+  'announce/heard': { message: plain(heardSchema, { seq: 4 }) },
+  'announce/ask': {
+    request: plain(lastWords.questionSchema, { v: 1, peer }),
+    response: plain(lastWords.answerSchema, { v: 1, heard: { age: 20, sealed: bytes(9) } }),
+    'response, unknown host': plain(lastWords.answerSchema, { v: 1, heard: null }),
+  },
+  'audit/seal': {
+    message: sample(
+      { seq: 12, hash: 'ef'.repeat(32), timeMs },
+      (head) => sealHead(clusterId, ada, head),
+      (seal) => openSeal(clusterId, seal),
+    ),
+  },
+  // The request has no body.
+  'audit/seals': { response: plain(witness.answerSchema, { seals: [bytes(9)] }) },
+  clock: { message: sample(timeMs, clockNote, readClockNote) },
+  pulse: {
+    request: sample(Uint8Array.of(1, 0, 0, 0, 1), ping, replyTo),
+    response: sample(40, () => replyTo(ping()), roundTripMs),
+  },
+  'dial/back': {
+    request: plain(dialBack.requestSchema, { v: 1 }),
+    response: plain(dialBack.answerSchema, {
+      dialled: { address: '192.0.2.1:4750', reach: 'open' },
+    }),
+    'response, not dialled': plain(dialBack.answerSchema, { dialled: null }),
+  },
+  'records/repair': {
+    request: plain(repairs.orderSchema, { v: 1, changed: [peer] }),
+    response: plain(repairs.reportSchema, { v: 1, checked: 9, whole: 8 }),
+  },
+};
+
+const topic = 'mpc/certs';
+const body = bytes(3);
+
+export const protocols: Record<string, Samples> = {
+  direct: variants('kind', encodeDirectFrame, decodeDirectFrame, [
+    { kind: 'hello', v: 1, boot: 3, instance: bytes(16), got: { instance: bytes(16, 8), seq: 9 } },
+    { kind: 'ack', seq: 1 },
+    { kind: 'note', topic, body },
+    { kind: 'msg', seq: 1, topic, body },
+    { kind: 'request', seq: 1, id: 2, topic, body },
+    { kind: 'response', seq: 1, id: 2, body },
+    {
+      kind: 'error',
+      seq: 1,
+      id: 2,
+      error: {
+        code: 'BUSY',
+        message: 'busy',
+        why: 'load',
+        try: 'retry',
+        details: { rule: 'rate' },
+      },
+    },
+  ]),
+  relay: {
+    'to the relay': plain(wordSchema, { way: 'to', peer }),
+    'from the relay': plain(wordSchema, { way: 'from', peer }),
+  },
+};
+
+const { topic: gossipTopic, ...names } = protocolNames(chain.view.tag);
+
+/** Two hosts must agree on these before they can exchange any message. */
+const identifiers = {
+  ...names,
+  topic: gossipTopic('announce'),
+  kad: kadInit(chain.view.tag, []).protocol!,
+};
+
+export const payloads: Record<string, Samples> = {
+  stream: {
+    'length prefix': sample(body, encodeFrame, (frame) => new FrameDecoder(16).push(frame)[0]),
+  },
+  identifier: Object.fromEntries(
+    Object.entries(identifiers).map(([name, id]) => [
+      name,
+      sample(id, utf8Bytes, (text) => new TextDecoder().decode(text)),
+    ]),
+  ),
+};
