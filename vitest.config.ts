@@ -2,33 +2,53 @@ import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { LongestFirst } from './test/support/times/longest-first.ts';
 import { TimesReporter } from './test/support/times/reporter.ts';
+import { excludedFrom } from './test/tiers.ts';
 
-/** One kind of test. Groups run one after the other, cheap ones first. */
-const project = (groupOrder: number, name: string, include: string[], extra: object = {}) => ({
-  test: {
-    ...{ name, include, pool: 'forks' as const, sequence: { groupOrder } },
-    ...{ setupFiles: ['test/support/times/meter.ts'], ...extra },
-  },
-});
+/** `TEST_TIER` limits a run to one tier of `test/tiers.ts`. */
+const otherTiers = excludedFrom(process.env.TEST_TIER);
 
-/** Takes minutes, wherever it stands. */
+/** One kind of test. Groups run in ascending order; projects of one group share the workers. */
+function project(
+  groupOrder: number,
+  name: string,
+  include: string,
+  exclude: string[],
+  options: object,
+) {
+  return {
+    test: {
+      name,
+      include: [include],
+      exclude: [...exclude, ...otherTiers],
+      pool: 'forks' as const,
+      sequence: { groupOrder },
+      setupFiles: ['test/support/times/meter.ts'],
+      ...options,
+    },
+  };
+}
+
 const LONG = 'test/**/*.long.test.ts';
 const DAEMONS = 'test/{daemons,cluster,lan}/**';
-/** Daemons that mostly wait: for the end of a session, a time-out, copies. */
+/** Files whose daemons mostly wait for timeouts or replication. */
 const WAITING = '**/{abuse,faults-*,records,scenarios}.test.ts';
-/** Nothing here takes long, unless the machine has other things to do. */
-const patient = {
-  ...{ testTimeout: 300_000, hookTimeout: 120_000 },
-  // Tests of nodes wait for each other half of their time.
+
+/** The timeouts are generous because the machine may be busy. */
+const inProcess = {
+  testTimeout: 300_000,
+  hookTimeout: 120_000,
+  // In-process nodes spend about half of their time waiting for each other.
   maxWorkers: availableParallelism() + 1,
 };
-/** One file after the other: real daemons need all cores. */
-const daemons = {
-  ...{ testTimeout: 600_000, hookTimeout: 600_000, fileParallelism: false },
+/** One file at a time, because real daemons need all cores. */
+const serial = {
+  testTimeout: 600_000,
+  hookTimeout: 600_000,
+  fileParallelism: false,
   globalSetup: ['test/support/bundle.ts'],
 };
-/** Two use the cores that one leaves idle. */
-const pairs = { ...daemons, fileParallelism: true, maxWorkers: 2 };
+/** Two files at a time. */
+const paired = { ...serial, fileParallelism: true, maxWorkers: 2 };
 
 const report = process.env.TEST_REPORT;
 
@@ -52,18 +72,17 @@ export default defineConfig({
     ],
     sequence: { sequencer: LongestFirst },
     projects: [
-      // `npm test`
-      project(0, 'unit', ['test/**/*.test.ts'], {
-        ...{ ...patient, exclude: [LONG, DAEMONS, 'test/sim/**'], isolate: false },
+      project(0, 'unit', 'test/**/*.test.ts', [LONG, DAEMONS, 'test/sim/**'], {
+        ...inProcess,
+        isolate: false,
       }),
-      project(0, 'sim', ['test/sim/**/*.test.ts'], { ...patient, exclude: [LONG] }),
-      project(2, 'daemons', ['test/daemons/**/*.test.ts'], { ...daemons, isolate: false }),
-      // What `npm run test:all` has beyond that
-      project(3, 'long', [LONG], { ...patient, exclude: [DAEMONS] }),
-      project(4, 'cluster-waiting', [`test/cluster/${WAITING}`], pairs),
-      project(4, 'lan-waiting', [`test/lan/${WAITING}`], pairs),
-      project(5, 'cluster', ['test/cluster/**/*.test.ts'], { ...daemons, exclude: [WAITING] }),
-      project(6, 'lan', ['test/lan/**/*.test.ts'], { ...daemons, exclude: [WAITING] }),
+      project(0, 'sim', 'test/sim/**/*.test.ts', [LONG], inProcess),
+      project(2, 'daemons', 'test/daemons/**/*.test.ts', [], { ...serial, isolate: false }),
+      project(3, 'long', LONG, [DAEMONS], inProcess),
+      project(4, 'cluster-waiting', `test/cluster/${WAITING}`, [], paired),
+      project(4, 'lan-waiting', `test/lan/${WAITING}`, [], paired),
+      project(5, 'cluster', 'test/cluster/**/*.test.ts', [WAITING], serial),
+      project(6, 'lan', 'test/lan/**/*.test.ts', [WAITING], serial),
     ],
   },
 });

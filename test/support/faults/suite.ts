@@ -5,12 +5,15 @@
  * By default three daemons are killed at every step of each protocol and role, stopped and cut off at
  * one, the same each time. `TEST_FAULTS=all` tries all of them, `TEST_FAULTS=4` four,
  * `TEST_FAULTS_SEED` others, and `TEST_FAULTS_SIZES=3,5,7` clusters of these sizes.
+ *
+ * `TEST_FAULTS_SAMPLE=COMMIT` injects only a fifth of those faults, chosen by the commit hash.
  */
-import { afterAll, afterEach, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { quantiles } from '../../../bench/stats.ts';
 import { type Case, injectNear, limitOf, type Outcome, PROMISE_MS } from './loop.ts';
 import { CALM_TTL_MS, newKey, type Protocol, thresholdOf } from './protocols.ts';
 import { cutMissing, type Fault, FaultRig } from './rig.ts';
+import { faultSample, SAMPLE_PARTS } from './sample.ts';
 
 const FAULTS: readonly Fault[] =
   cutMissing === undefined ? ['kill', 'stop', 'cut'] : ['kill', 'stop'];
@@ -18,6 +21,8 @@ if (cutMissing !== undefined) console.warn(`skipped: cables that go dead: ${cutM
 
 const { TEST_FAULTS: ASKED, TEST_FAULTS_SEED = '1', TEST_FAULTS_SIZES = '3' } = process.env;
 const SEED = Number(TEST_FAULTS_SEED);
+const COMMIT = process.env.TEST_FAULTS_SAMPLE || undefined;
+const isSampled = faultSample(COMMIT);
 /** Of the default run: one in so many of all (protocol, role, fault), by cluster size. */
 const THINNED: ReadonlyMap<number, number> = new Map([
   [5, 4],
@@ -61,6 +66,7 @@ function faultTestsOf(size: number, protocols: readonly Protocol[], listed: numb
   const steps: Record<string, number> = {};
   const all: (Outcome & { readonly fault: Fault })[] = [];
   let cells = 0;
+  let planned = 0;
   let tried = 0;
 
   /**
@@ -76,6 +82,11 @@ function faultTestsOf(size: number, protocols: readonly Protocol[], listed: numb
     await record(fresh, protocol);
     return fresh;
   }
+  beforeAll(() => {
+    if (COMMIT === undefined) return;
+    const command = `TEST_FAULTS_SAMPLE=${COMMIT} npx vitest run test/cluster/faults-`;
+    console.log(`Injecting one fault in ${SAMPLE_PARTS}. To repeat this selection: ${command}`);
+  });
   afterEach(async () => {
     await rig?.stop();
     rig = undefined;
@@ -120,6 +131,8 @@ function faultTestsOf(size: number, protocols: readonly Protocol[], listed: numb
         const last = steps[`${name} ${cell.role}`] ?? 0;
         expect(last, `${cell.role} has steps`).toBeGreaterThan(2);
         for (const step of sample(askedFor(cell.fault, size), last, cells)) {
+          planned++;
+          if (!isSampled(cells, step)) continue;
           tried++;
           const outcome = await injectNear(daemons, { ...cell, step });
           if (outcome instanceof Error) failures.push(outcome);
@@ -138,8 +151,10 @@ function faultTestsOf(size: number, protocols: readonly Protocol[], listed: numb
     3 * 3_600_000,
   );
 
-  it.skipIf(ASKED !== undefined || size !== 3)(`${listed} faults or more were tried`, () => {
-    expect(tried).toBeGreaterThanOrEqual(listed);
+  it.skipIf(ASKED !== undefined || size !== 3)(`covers at least ${listed} faults`, () => {
+    expect(planned).toBeGreaterThanOrEqual(listed);
+    // The size of a sample varies around a fifth, so require half of that.
+    expect(tried).toBeGreaterThanOrEqual(COMMIT === undefined ? listed : listed / SAMPLE_PARTS / 2);
   });
 }
 
