@@ -71,9 +71,6 @@ export const LIMITS = {
   connectingMs: 2_000,
   /** A note: an unacknowledged direct message. */
   noteBytes: 32_768,
-  /** Notes accepted from one peer at once, and `notesPerSecond` after that. */
-  noteBurst: 2_048,
-  notesPerSecond: 512,
   streamIdleMs: 30_000,
   streamFirstByteMs: 10_000,
   /** A session message, except for a proposal that carries the message to sign. */

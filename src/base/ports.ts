@@ -5,6 +5,7 @@
  * @module
  */
 import type { Millis, PeerId } from './brands.ts';
+import type { Topic } from './budgets.ts';
 
 /** Stops a timer; harmless when it has fired. */
 export type Cancel = () => void;
@@ -83,9 +84,9 @@ export interface Direct {
    */
   send(to: PeerId, topic: string, body: Uint8Array, ttlMs?: number): Promise<void>;
   /** @throws PEER_UNREACHABLE, TIMEOUT, or the error that the peer's handler threw. */
-  request(to: PeerId, topic: string, body: Uint8Array, timeoutMs?: number): Promise<Uint8Array>;
-  /** Sets the only handler of a topic. */
-  handle(topic: string, handler: DirectHandler): void;
+  request(to: PeerId, topic: Topic, body: Uint8Array, timeoutMs?: number): Promise<Uint8Array>;
+  /** Sets the only handler of a topic. It gets only messages within the topic's budget. */
+  handle(topic: Topic, handler: DirectHandler): void;
   /**
    * Sends a message that is useless when late, such as a heartbeat or a vote. It is written to the
    * open stream or dropped; never queued and never sent again. At most `LIMITS.noteBytes`. May
@@ -94,7 +95,7 @@ export interface Direct {
    */
   note(to: PeerId, topic: string, body: Uint8Array): boolean;
   /** Sets the only handler of a topic. Notes of topics without a handler are ignored. */
-  onNote(topic: string, handler: NoteHandler): void;
+  onNote(topic: Topic, handler: NoteHandler): void;
   /** Members with an open stream. */
   connected(): readonly PeerId[];
   /**
@@ -109,7 +110,7 @@ export interface Gossip {
   publish(topic: string, body: Uint8Array): Promise<void>;
   /** `accept` decides whether this node forwards the message to others; it must be fast. */
   subscribe(
-    topic: string,
+    topic: Topic,
     accept: (from: PeerId, body: Uint8Array) => boolean,
     handler: (from: PeerId, body: Uint8Array) => void,
   ): void;

@@ -30,14 +30,24 @@ export class TokenBuckets {
    * Takes one token, or `count` of them, `burst` at most.
    * @returns 0 when they were there, else the ms until they are.
    */
-  take(name: string, { burst, everyMs }: Rate, now: Millis, count = 1): number {
-    const known = this.#buckets.get(name) ?? { tokens: burst, at: now };
-    const tokens = Math.min(burst, known.tokens + (now - known.at) / everyMs);
-    if (tokens < count) {
-      this.#buckets.set(name, { tokens, at: now });
-      return Math.ceil((count - tokens) * everyMs);
-    }
-    this.#buckets.set(name, { tokens: tokens - count, at: now });
-    return 0;
+  take(name: string, rate: Rate, now: Millis, count = 1): number {
+    const tokens = this.#tokens(name, rate, now);
+    this.#buckets.set(name, { tokens: tokens < count ? tokens : tokens - count, at: now });
+    return Math.ceil(Math.max(0, count - tokens) * rate.everyMs);
+  }
+
+  /**
+   * Takes tokens whether they are there or not, which may leave the bucket in debt.
+   * @returns the ms until the debt is paid.
+   */
+  spend(name: string, rate: Rate, now: Millis, count: number): number {
+    const tokens = this.#tokens(name, rate, now) - count;
+    this.#buckets.set(name, { tokens, at: now });
+    return Math.ceil(Math.max(0, -tokens) * rate.everyMs);
+  }
+
+  #tokens(name: string, { burst, everyMs }: Rate, now: Millis): number {
+    const known = this.#buckets.get(name);
+    return known === undefined ? burst : Math.min(burst, known.tokens + (now - known.at) / everyMs);
   }
 }

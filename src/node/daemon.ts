@@ -66,7 +66,11 @@ async function run(
   party: NonNullable<NodeDeps['party']>,
 ): Promise<void> {
   const { config } = effective;
-  const { log, setLevel, losses } = openLog({ level: config.logLevel, format: config.logFormat });
+  const clock = systemClock;
+  const { log, setLevel, losses } = openLog(
+    { level: config.logLevel, format: config.logFormat },
+    clock,
+  );
   dieOnUnhandled(log);
   const hangup = new Hangup();
   // Recipes for log rotation send it, and its default would end the process.
@@ -75,7 +79,6 @@ async function run(
   // SIGHUP reads the configuration with it. By then an upgrade may have removed the files of this
   // version, so everything that the daemon ever needs is loaded before it waits or is ready.
   await import('yaml');
-  const clock = systemClock;
   const events = new EventLog(clock);
   const recorder = new Recorder(events, clock, log.child({ component: 'audit' }));
   const version = programVersion();
@@ -101,12 +104,12 @@ async function run(
     },
     {
       ...{ services, clock, log: log.child({ component: 'control' }), network: access },
-      record: (act) => recorder.called(act),
+      record: (act) => recorder.record(act),
     },
   );
   const agent = createAgent(config.agentEnabled ? controlPlaces(config) : [], {
     ...{ services, clock, log: log.child({ component: 'agent' }) },
-    record: (act) => recorder.called(act),
+    record: (act) => recorder.record(act),
   });
   let opening: Promise<void> | undefined;
   const openControl = (): Promise<void> => (opening ??= control.start().then(() => agent.start()));

@@ -4,14 +4,16 @@
  * woken.
  * @module
  */
+
 import type { PeerId, Term } from '../../base/brands.ts';
+import type { Topic } from '../../base/budgets.ts';
 import { BzzzError, type ErrorCode } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type { Clock, DirectHandler } from '../../base/ports.ts';
 import type { JobDeps } from './ports.ts';
 
 /** Sends a request to a member, or to this node itself. */
-export type Call = (to: PeerId, topic: string, body: Uint8Array) => Promise<Uint8Array>;
+export type Call = (to: PeerId, topic: Topic, body: Uint8Array) => Promise<Uint8Array>;
 
 /** Registers handlers, and calls them directly for requests to this node itself. */
 export class JobCalls {
@@ -23,7 +25,7 @@ export class JobCalls {
   }
 
   /** Sets the only handler of a topic. */
-  handle(topic: string, handler: (from: PeerId, body: Uint8Array) => Promise<Uint8Array>): void {
+  handle(topic: Topic, handler: (from: PeerId, body: Uint8Array) => Promise<Uint8Array>): void {
     this.#handlers.set(topic, handler);
     this.#deps.direct.handle(topic, handler);
   }

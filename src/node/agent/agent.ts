@@ -9,6 +9,7 @@ import { basename, dirname, extname, join } from 'node:path';
 import { textOf, toBzzzError } from '../../base/errors.ts';
 import type { Clock, Service } from '../../base/ports.ts';
 import { listenAt, type SocketPlace } from '../control/socket.ts';
+import { Meter } from '../limits/meter.ts';
 import { type AnswerDependencies, Answers } from './answers.ts';
 import { serveClient } from './connection.ts';
 
@@ -32,13 +33,15 @@ export function createAgent(controls: readonly SocketPlace[], deps: AgentDepende
   const open = new Set<Socket>();
   const servers: Server[] = [];
   const answers = new Answers(deps);
+  const meter = new Meter(deps.clock);
 
   const listen = async ({ path: control, access }: SocketPlace): Promise<void> => {
     const path = agentPath(control);
     const server = createServer((socket) => {
       open.add(socket);
       socket.once('close', () => open.delete(socket));
-      serveClient(socket, { clock: deps.clock, answer: answers.to(access) });
+      const sender = `ssh-agent of ${access}`;
+      serveClient(socket, { clock: deps.clock, meter, sender, answer: answers.to(access) });
     });
     server.maxConnections = MAX_CONNECTIONS;
     server.on('drop', () =>

@@ -3,6 +3,7 @@
  * OpenSSH says what a connection is for (PROTOCOL.agent of OpenSSH, section 1). Pure.
  * @module
  */
+import type { AgentRequestType } from '../../base/budgets.ts';
 import { sshKeyBlob } from '../../mpc/forms/ssh-key.ts';
 import { SshReader, SshWriter } from '../../mpc/forms/ssh-wire.ts';
 
@@ -42,6 +43,12 @@ export type AgentRequest =
   | { readonly ask: 'bind' }
   /** @property what is undefined for what no client expects to work. */
   | { readonly ask: 'other'; readonly what: string | undefined };
+
+/** The row of the budget table for a frame, from its first byte alone. */
+export function requestType(frame: Uint8Array): AgentRequestType {
+  const types = ['list', 'sign', 'extension'] as const;
+  return types.find((type) => TYPE[type] === frame[0]) ?? 'other';
+}
 
 /** Reads a frame. Whatever makes no sense is `other`, which is answered with a failure. */
 export function readRequest(frame: Uint8Array): AgentRequest {

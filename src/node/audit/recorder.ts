@@ -2,6 +2,11 @@
  * Where acts come from: control calls, events of the node, changes of the roster, and violations by
  * peers. Each is written to the audit log first and published afterwards, so that the two agree.
  *
+ * Every row counts against the allowance of the sender that caused it, so that nobody can push the
+ * history out of the log. Only the owner's acts and the results in `AGREED` are exempt. When a
+ * window ends, the last suppressed row of each kind is written, and its detail `omitted` counts the
+ * others.
+ *
  * A daemon takes control calls before it belongs to a cluster and has a store. These acts wait here
  * until there is a log.
  * @module
@@ -10,17 +15,48 @@
 import { REPORT_IT } from '../../base/advice.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { textOf } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import { deniedText } from '../../mpc/party/running/denied-text.ts';
 import type { Entry } from '../../roster/entry.ts';
+import { Allowance } from '../limits/allowance.ts';
+import { currentSender, OWNER } from '../limits/sender.ts';
 import type { EventLog } from '../log/events.ts';
 import type { AuditLog } from './audit-log.ts';
 import { actOfEvent, detailsOf, type SessionFacts } from './event-acts.ts';
 import type { Act } from './row.ts';
-import { Allowance, type ViolationKind, Violations } from './violations.ts';
+import { PAUSE_MS, type ViolationKind, Violations } from './violations.ts';
 
 /** Acts that wait for a log. Further ones are counted. */
 const WAITING = 1_024;
+
+/** Rows in ten minutes that one sender can cause. */
+export const AUDIT_ROWS = {
+  /** Successful control calls of a token or of the group. */
+  calls: 10_000,
+  other: 100,
+  /** For each action and outcome, even when the sender has used up the rest. */
+  reserved: 5,
+} as const;
+
+/** Completed signatures and changes that a quorum agreed to, if their outcome is `ok`. */
+const AGREED: ReadonlySet<string> = new Set([
+  'key.sign',
+  'key.signed',
+  'key.created',
+  'key.refreshed',
+  'key.repaired',
+  'key.retired',
+  'session.keygen',
+  'session.reshare',
+  'session.repair',
+]);
+
+const isAgreed = ({ action, outcome, details }: Act): boolean =>
+  outcome === 'ok' &&
+  (AGREED.has(action) || (action === 'key.change' && details?.state === 'done'));
+
+const isClient = (actor: string): boolean => actor === 'group' || actor.startsWith('token ');
 
 /** Refusals for which the requester is to blame, and not the state of this host. */
 const FORBIDDEN: readonly unknown[] = ['REFUSED_BY_POLICY', 'BAD_MESSAGE', 'UNAUTHORISED'];
@@ -46,7 +82,8 @@ const ROSTER_ACTIONS = {
 /** One for each run of the daemon, before there is a node. */
 export class Recorder {
   readonly violations = new Violations();
-  readonly #allowance = new Allowance();
+  readonly #calls: Allowance;
+  readonly #other: Allowance;
   readonly #clock: Clock;
   readonly #log: Logger;
   #target: RecorderTarget | undefined;
@@ -56,11 +93,20 @@ export class Recorder {
   constructor(events: EventLog, clock: Clock, log: Logger) {
     this.#clock = clock;
     this.#log = log;
+    const limits = {
+      windowMs: PAUSE_MS,
+      reserved: AUDIT_ROWS.reserved,
+      senders: LIMITS.rosterMembers + LIMITS.tokens,
+    };
+    this.#calls = new Allowance({ ...limits, entries: AUDIT_ROWS.calls }, clock);
+    this.#other = new Allowance({ ...limits, entries: AUDIT_ROWS.other }, clock);
     events.beforeEach((kind, data) => this.#event(kind, data));
   }
 
   /** Writes to this log from now on, beginning with what waits. undefined: acts wait again. */
   attach(target: RecorderTarget | undefined): void {
+    this.#calls.flush();
+    this.#other.flush();
     this.#target = target;
     if (target === undefined) return;
     for (const { act, wallMs } of this.#waiting) target.log.append(act, wallMs);
@@ -68,11 +114,21 @@ export class Recorder {
     if (this.#lost === 0) return;
     const details = { count: this.#lost };
     this.#lost = 0;
-    this.record({ actor: 'self', action: 'audit.lost', outcome: 'failed', details });
+    this.#write({ actor: 'self', action: 'audit.lost', outcome: 'failed', details });
   }
 
-  /** Writes an act down. Never throws: an act that is not written is counted by the log. */
+  /** Writes a row, unless its sender has used up its allowance. Never throws. */
   record(act: Act): void {
+    const { actor, action, outcome } = act;
+    const sender = currentSender() ?? (actor === 'self' ? (act.peer ?? actor) : actor);
+    const allowance = outcome === 'ok' && isClient(actor) ? this.#calls : this.#other;
+    const report = (count: number): void =>
+      this.#write(count === 1 ? act : { ...act, details: { ...act.details, omitted: count - 1 } });
+    const isExempt = sender === OWNER || isAgreed(act);
+    if (isExempt || allowance.take(sender, `${action} ${outcome}`, report)) this.#write(act);
+  }
+
+  #write(act: Act): void {
     const wallMs = this.#clock.wallMs();
     if (this.#target === undefined) {
       if (this.#waiting.length < WAITING) this.#waiting.push({ act, wallMs });
@@ -89,18 +145,12 @@ export class Recorder {
     }
   }
 
-  /** Writes down what a client did. Refusals cost a token nothing, so those are bounded. */
-  called(act: Act): void {
-    if (act.outcome === 'ok' || !act.actor.startsWith('token ')) this.record(act);
-    else this.#recordSome(act, act.actor);
-  }
-
   /** Counts what a peer did against the rules, and writes it down at a bounded rate. */
   violated(peer: PeerId, kind: ViolationKind, reason: string): void {
     const count = this.violations.add(peer, kind, this.#clock.now());
     if (count === 0) return;
     const details = { kind, count, reason };
-    this.record({ actor: peer, action: 'peer.violation', peer, outcome: 'refused', details });
+    this.#write({ actor: peer, action: 'peer.violation', peer, outcome: 'refused', details });
   }
 
   /** New entries of the roster. */
@@ -112,14 +162,14 @@ export class Recorder {
         ...detailsOf({ ...body }, ['epoch', 'term']),
         ...detailsOf({ ...change }, ['role', 'name', 'reason', 'voters']),
       };
-      this.record({ actor: 'self', action: ROSTER_ACTIONS[kind], ...peer, outcome: 'ok', details });
+      this.#write({ actor: 'self', action: ROSTER_ACTIONS[kind], ...peer, outcome: 'ok', details });
     }
   }
 
   #event(kind: string, data: Readonly<Record<string, unknown>>): void {
     const facts = (sessionId: string) => this.#target?.facts(sessionId);
     const act = actOfEvent(kind, data, facts);
-    if (act !== undefined) this.#recordBounded(kind, act);
+    if (act !== undefined) this.record(act);
     if (kind === 'election.equivocation') {
       this.violated(data.voter as PeerId, 'votes', 'voted twice in one term');
     } else if (kind === 'session.progress' && data.event === 'culprit') {
@@ -129,19 +179,5 @@ export class Recorder {
     } else if (kind === 'session.refused' && act !== undefined && isForbidden(act, data)) {
       this.violated(act.actor as PeerId, 'requests', String(data.message));
     }
-  }
-
-  /** Writes an act down, unless another member caused too many like it. */
-  #recordBounded(kind: string, act: Act): void {
-    const by = kind === 'party.reported' ? act.peer : act.actor;
-    const isFree = kind !== 'party.reported' && kind !== 'session.refused';
-    if (isFree || by === undefined || by === 'self') this.record(act);
-    else this.#recordSome(act, by);
-  }
-
-  #recordSome(act: Act, by: string): void {
-    const omitted = this.#allowance.take(by, this.#clock.now());
-    if (omitted === undefined) return;
-    this.record(omitted === 0 ? act : { ...act, details: { ...act.details, omitted } });
   }
 }

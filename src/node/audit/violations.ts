@@ -4,10 +4,8 @@
  * @module
  */
 import { z } from 'zod';
-import { BoundedMap } from '../../base/bounded.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { count, type DocumentOf } from '../../base/documents.ts';
-import { LIMITS } from '../../base/limits.ts';
 
 /** Number of violations since the start of the daemon, by kind. */
 export const violations = z.strictObject({
@@ -33,35 +31,6 @@ const NONE: ViolationCounts = {
 
 /** Pause between two rows about one kind of violation by one member. */
 export const PAUSE_MS = 600_000;
-
-/** Rows that each member may cause within the pause by what was refused. */
-const ROWS = 100;
-
-/**
- * Bounds the rows about refused requests and about reports, which cost their sender nothing: one
- * member must not push all others out of the log. Pure.
- */
-export class Allowance {
-  readonly #used = new BoundedMap<string, { readonly at: number; rows: number; omitted: number }>(
-    LIMITS.rosterMembers,
-  );
-
-  /** @returns how many rows were omitted before this one; undefined to omit this one too. */
-  take(peer: string, nowMs: number): number | undefined {
-    const last = this.#used.get(peer);
-    const isOver = last === undefined || nowMs - last.at >= PAUSE_MS;
-    const used = isOver ? { at: nowMs, rows: 0, omitted: last?.omitted ?? 0 } : last;
-    this.#used.set(peer, used);
-    if (used.rows >= ROWS) {
-      used.omitted++;
-      return undefined;
-    }
-    used.rows++;
-    const { omitted } = used;
-    used.omitted = 0;
-    return omitted;
-  }
-}
 
 interface Told {
   readonly at: number;

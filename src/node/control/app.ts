@@ -8,13 +8,16 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { setImmediate } from 'node:timers/promises';
 import { type Context, Hono, type Next } from 'hono';
 import type { z } from 'zod';
+import { type Budget, ROUTE_BUDGETS, type RouteName, UNKNOWN_BUDGET } from '../../base/budgets.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import { wantedBy } from '../../base/schema-words.ts';
 import type { Callers } from '../access/callers.ts';
-import { checkScope, checkTarget, type Grant, type Scope } from '../access/scope.ts';
+import { actorOf, checkScope, checkTarget, type Grant, type Scope } from '../access/scope.ts';
 import type { Act } from '../audit/row.ts';
+import { excessOf, measureJson } from '../limits/measure.ts';
+import { budgetOf, RouteDispatcher } from '../limits/route-dispatcher.ts';
+import { runAs } from '../limits/sender.ts';
 import { bodyOfParts, bodyParts, messageBody, partsUntil, readBody, TYPE_HEADER } from './body.ts';
 import { actOfCall } from './call-acts.ts';
 import { type EventQuery, eventFilter, eventFor, eventQuery } from './event-filter.ts';
@@ -75,6 +78,7 @@ type Env = {
   Variables: { granted: Grant };
 };
 type Ctx = Context<Env>;
+type Handler = (c: Ctx) => Response | Promise<Response>;
 
 /** What `createApp` adds to the table of routes. */
 const FURTHER: ReadonlyMap<string, Scope> = new Map<string, Scope>([
@@ -88,6 +92,12 @@ const FURTHER: ReadonlyMap<string, Scope> = new Map<string, Scope>([
 ]);
 const STREAMS: ReadonlySet<string> = new Set(['/v1/events', '/v1/records/watch']);
 
+/** Whether a route reports errors in an envelope of the UCXI protocol. */
+const isUcxi = (name: string): boolean =>
+  name === 'GET /v1/records/watch' ||
+  name === 'GET /v1/records/content' ||
+  ROUTES.some((route) => route.name === name && route.wrapping === 'ucxi');
+
 const STREAM = { 'content-type': 'text/event-stream', 'cache-control': 'no-store' };
 const METRICS_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
 
@@ -95,35 +105,57 @@ const METRICS_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
 export function createApp(deps: AppDependencies): Hono<Env> {
   const app = new Hono<Env>();
   app.use((c, next) => admit(deps, c, next));
+  const dispatcher = new RouteDispatcher(deps.clock);
+  const dispatch = async (name: string, budget: Budget, c: Ctx, handle: Handler) => {
+    const account = { sender: senderOf(c), name, budget };
+    try {
+      return await dispatcher.dispatch(account, c.env, async () => handle(c));
+    } catch (thrown) {
+      const at = contextOf(deps, c, isUcxi(name));
+      return runAs(account.sender, () => refuse(deps, c, toBzzzError(thrown), at));
+    }
+  };
+  const on = (name: RouteName, handle: Handler): void => {
+    const [method = '', path = ''] = name.split(' ');
+    const budget = budgetOf(name);
+    app.on(method, path, (c) => dispatch(name, budget, c, handle));
+  };
   const turns = new Turns({ clock: deps.clock, nextTurn: () => setImmediate() });
   for (const route of ROUTES) {
-    app.on(route.method, route.path, (c) => serve(deps, turns, route, c));
+    on(route.name, (c) => serve(deps, turns, route, c));
   }
   const run = randomBytes(6).toString('hex');
-  app.get('/v1/events', (c) => serveEvents(deps, run, c));
-  app.get('/v1/records/watch', (c) => serveWatch(deps, c));
-  app.get('/v1/records/content', (c) => serveContent(deps, turns, c));
-  app.get('/readyz', (c) => serveReadiness(deps, c));
-  app.get('/metrics', async (c) => {
+  on('GET /v1/events', (c) => serveEvents(deps, run, c));
+  on('GET /v1/records/watch', (c) => serveWatch(deps, c));
+  on('GET /v1/records/content', (c) => serveContent(deps, turns, c));
+  on('GET /readyz', (c) => serveReadiness(deps, c));
+  on('GET /metrics', async (c) => {
     const text = await (await deps.services()).metricsText();
     return c.body(text, 200, { 'content-type': METRICS_TYPE });
   });
   for (const path of PAGE_PATHS) {
-    app.get(path, async (c) => {
+    on(`GET ${path}`, async (c) => {
       const { bytes, headers } = await pageFile(path, c.req.header('accept-encoding'));
       return c.body(new Uint8Array(bytes), 200, headers);
     });
   }
   const document = openApiDocument(ROUTES, deps.version);
-  app.get('/openapi.json', (c) => c.json(document));
-  app.notFound((c) => {
+  on('GET /openapi.json', (c) => c.json(document));
+  const notFound: Handler = (c) => {
     const error = new BzzzError('NOT_FOUND', `no route ${c.req.method} ${c.req.path}`, {
       hint: 'GET /openapi.json lists all routes',
     });
     return refuse(deps, c, error, contextOf(deps, c, false));
-  });
+  };
+  app.notFound((c) => dispatch('unknown routes', UNKNOWN_BUDGET, c, notFound));
   app.onError((thrown, c) => refuse(deps, c, toBzzzError(thrown), contextOf(deps, c, false)));
   return app;
+}
+
+/** Strangers are told apart by their address, so that none can use up the budget of a probe. */
+function senderOf(c: Ctx): string {
+  const granted = c.get('granted') ?? 'anyone';
+  return granted === 'anyone' ? `client ${c.env.incoming.socket.remoteAddress}` : actorOf(granted);
 }
 
 /** Finds out who asks. Strangers get to nothing but what is open, not even to `no route`. */
@@ -283,8 +315,11 @@ async function bodyOf(
   }
   if (octets && route.inParts === 'message') return messageBody(incoming);
   if (octets && route.inParts) return { parts: bodyParts(incoming) };
-  const bytes = await readBody(incoming, LIMITS.controlBodyBytes);
+  const limit = ROUTE_BUDGETS[route.name].request;
+  const bytes = await readBody(incoming, limit.bytes);
   if (octets) return { octets: bytes };
+  const excess = bytes.length > limit.items ? excessOf(measureJson(bytes), limit) : undefined;
+  if (excess !== undefined) throw new BzzzError('BAD_REQUEST', `the body has ${excess}`);
   try {
     return { json: JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes)) };
   } catch {

@@ -13,8 +13,12 @@ interface PageFile {
   readonly type: string;
 }
 
+/** Paths of the page. */
+export const PAGE_PATHS = ['/', '/page.js', '/style.css'] as const;
+type PagePath = (typeof PAGE_PATHS)[number];
+
 /** By the path of a request. */
-const FILES: ReadonlyMap<string, PageFile> = new Map([
+const FILES: ReadonlyMap<string, PageFile> = new Map<PagePath, PageFile>([
   ['/', { name: 'index.html', type: 'text/html; charset=utf-8' }],
   ['/page.js', { name: 'page.js', type: 'text/javascript; charset=utf-8' }],
   ['/style.css', { name: 'style.css', type: 'text/css; charset=utf-8' }],
@@ -24,9 +28,6 @@ const FILES: ReadonlyMap<string, PageFile> = new Map([
 const POLICY =
   "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; " +
   "base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
-
-/** Paths of the page. */
-export const PAGE_PATHS: readonly string[] = [...FILES.keys()];
 
 export interface PageAnswer {
   readonly bytes: Uint8Array;

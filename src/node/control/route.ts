@@ -4,6 +4,7 @@
  * @module
  */
 import { z } from 'zod';
+import type { RouteName } from '../../base/budgets.ts';
 import { fromHex } from '../../base/bytes.ts';
 import type { DocumentOf } from '../../base/documents.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -56,6 +57,8 @@ interface RouteAct<C = Call, R = unknown> {
 type Wrapping = 'bare' | 'ucxi';
 
 export interface Route {
+  /** Method and path: its row in the budget table. */
+  readonly name: RouteName;
   readonly method: 'GET' | 'POST' | 'DELETE';
   /** Such as `/v1/keys/:name`. */
   readonly path: string;
@@ -116,12 +119,13 @@ const noQuery = z.strictObject({});
 
 /** Defines a route. The types of the handler's arguments and result follow from the schemas. */
 export function route<R extends z.ZodType, Q extends z.ZodType, B extends z.ZodType>(
-  place: `${Route['method']} /${string}`,
+  place: RouteName,
   spec: RouteSpec<Q, B, R>,
 ): Route {
   const [method, path = ''] = place.split(' ');
   const { stream, target } = spec;
   return {
+    name: place,
     method: method as Route['method'],
     path,
     doc: spec.doc,

@@ -2,7 +2,9 @@
  * Routes about records at UCXL addresses. Their answers have the envelope of the UCXI protocol.
  * @module
  */
+
 import { z } from 'zod';
+import type { RouteName } from '../../base/budgets.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { requestOf } from './idempotency-key.ts';
@@ -90,7 +92,7 @@ interface Storing {
   readonly isNew?: boolean;
 }
 
-const storing = (place: `POST /${string}`, { action, doc, isNew = false }: Storing): Route =>
+const storing = (place: RouteName, { action, doc, isNew = false }: Storing): Route =>
   route(place, {
     scope: 'write',
     target: ({ services, query, body }) => ({

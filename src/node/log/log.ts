@@ -8,10 +8,11 @@
  */
 import { type Logger as PinoLogger, pino } from 'pino';
 import { LIMITS } from '../../base/limits.ts';
-import type { Logger } from '../../base/ports.ts';
+import type { Clock, Logger } from '../../base/ports.ts';
 import { LogLines, type LogLosses } from './lines.ts';
 import { flushAtExit, standardError } from './output.ts';
 import { formatPretty } from './pretty.ts';
+import { rateLimitedLog } from './rate-limited-log.ts';
 import { redact, redactText } from './redact.ts';
 
 /** Takes lines, each with its newline. */
@@ -34,18 +35,23 @@ export interface ProcessLog {
   readonly losses: () => LogLosses;
 }
 
-/** A logger to stderr that keeps working when stderr is full, gone or stuck. */
-export function openLog(options: Omit<LogOptions, 'sink'>): ProcessLog {
+/** A rate-limited logger to stderr that keeps working when stderr is full, gone or stuck. */
+export function openLog(options: Omit<LogOptions, 'sink'>, clock: Clock): ProcessLog {
   const format = formatter(options);
   const notice = ({ lines, reason }: Required<LogLosses>): string => {
     const fields = { level: 'warn', time: now(), lines, reason, msg: 'log lines were lost' };
     return format(`${JSON.stringify(fields)}\n`);
   };
   const sink = new LogLines(standardError(), notice, LIMITS.logWaitingBytes);
-  flushAtExit(() => sink.flush());
   const threshold = { level: options.level };
+  const root = createLogger({ ...options, sink }, threshold);
+  const limited = rateLimitedLog(root, clock, (level) => isEnabled(level, threshold));
+  flushAtExit(() => {
+    limited.flush();
+    return sink.flush();
+  });
   return {
-    log: createLogger({ ...options, sink }, threshold),
+    log: limited.log,
     setLevel: (level) => {
       threshold.level = level;
     },
@@ -89,6 +95,9 @@ function formatter(options: Omit<LogOptions, 'sink'>): (line: string) => string 
 const LEVELS = ['silent', 'error', 'warn', 'info', 'debug'] as const;
 type Level = Exclude<(typeof LEVELS)[number], 'silent'>;
 
+const isEnabled = (level: Level, threshold: Pick<LogOptions, 'level'>): boolean =>
+  LEVELS.indexOf(level) <= LEVELS.indexOf(threshold.level);
+
 function wrap(
   inner: PinoLogger<never, boolean>,
   threshold: Readonly<Pick<LogOptions, 'level'>>,
@@ -97,7 +106,7 @@ function wrap(
     (level: Level) =>
     (fields: object, message: string): void => {
       // Redaction costs time, so lines below the log level skip it.
-      if (LEVELS.indexOf(level) > LEVELS.indexOf(threshold.level)) return;
+      if (!isEnabled(level, threshold)) return;
       inner[level](redact(fields), redactText(message));
     };
   return {

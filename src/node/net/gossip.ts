@@ -10,9 +10,12 @@ import { TopicValidatorResult } from '@libp2p/gossipsub';
 import type { PeerId as LibPeerId } from '@libp2p/interface';
 import { REPORT_IT } from '../../base/advice.ts';
 import type { PeerId } from '../../base/brands.ts';
-import { BzzzError, textOf } from '../../base/errors.ts';
+import type { Topic } from '../../base/budgets.ts';
+import { BzzzError, isBadMessage, textOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Gossip, Logger } from '../../base/ports.ts';
+import { checkTopic, type PeerDispatcher } from '../limits/peer-dispatcher.ts';
+import { runAs } from '../limits/sender.ts';
 import type { ProtocolNames } from './wire/protocols.ts';
 import { tooLong } from './wire/too-long.ts';
 
@@ -21,6 +24,7 @@ export interface GossipDeps {
   readonly names: ProtocolNames;
   readonly clock: Clock;
   readonly log: Logger;
+  readonly dispatcher: PeerDispatcher;
   readonly isMember: (peer: PeerId) => boolean;
   /** Disconnects a peer that floods. */
   readonly cut: (peer: PeerId, reason: string) => void;
@@ -107,16 +111,17 @@ export class GossipService implements Gossip {
   }
 
   subscribe(
-    topic: string,
+    topic: Topic,
     accept: (from: PeerId, body: Uint8Array) => boolean,
     handler: (from: PeerId, body: Uint8Array) => void,
   ): void {
+    checkTopic(topic);
     const { pubsub, names } = this.#deps;
     const name = names.topic(topic);
     if (this.#handlers.has(name)) throw new BzzzError('INTERNAL', `${topic} has a subscriber`);
     this.#handlers.set(name, handler);
     insidesOf(pubsub).allowedTopics?.add(name);
-    pubsub.topicValidators.set(name, (_source, message) => this.#judge(message, accept));
+    pubsub.topicValidators.set(name, (_source, message) => this.#judge(topic, message, accept));
     if (this.#started) pubsub.subscribe(name);
   }
 
@@ -161,7 +166,7 @@ export class GossipService implements Gossip {
     this.#deps.refused(peer, new BzzzError('BAD_MESSAGE', reason.slice(0, 200)));
   }
 
-  #judge(message: Message, accept: (from: PeerId, body: Uint8Array) => boolean) {
+  #judge(topic: Topic, message: Message, accept: (from: PeerId, body: Uint8Array) => boolean) {
     if (message.type !== 'signed' || message.data.length > LIMITS.gossipBytes) {
       this.counters.rejected++;
       return TopicValidatorResult.Reject;
@@ -172,7 +177,16 @@ export class GossipService implements Gossip {
       this.counters.ignored++;
       return TopicValidatorResult.Ignore;
     }
-    if (accept(from, message.data)) return TopicValidatorResult.Accept;
+    try {
+      if (!this.#deps.dispatcher.admit(from, topic, message.data)) {
+        this.counters.flooded++;
+        return TopicValidatorResult.Ignore;
+      }
+      if (runAs(from, () => accept(from, message.data))) return TopicValidatorResult.Accept;
+    } catch (thrown) {
+      // A message above its size limit is refused below, like any other invalid one.
+      if (!isBadMessage(thrown)) throw thrown;
+    }
     // The author's fault: hosts of another version may have passed it on in good faith.
     this.#refuse(from, `gossip of wrong form: ${message.topic}`);
     return TopicValidatorResult.Reject;
@@ -181,15 +195,15 @@ export class GossipService implements Gossip {
   #received(message: Message): void {
     const handler = this.#handlers.get(message.topic);
     if (handler === undefined || message.type !== 'signed') return;
-    try {
-      handler(authorOf(message), new Uint8Array(message.data));
-    } catch (thrown) {
+    const from = authorOf(message);
+    const handle = () => handler(from, new Uint8Array(message.data));
+    this.#deps.dispatcher.schedule(from, handle).catch((thrown: unknown) => {
       const { topic } = message;
       this.#deps.log.error(
         { topic, error: textOf(thrown), hint: REPORT_IT },
         'a message that is for all hosts could not be handled',
       );
-    }
+    });
   }
 }
 

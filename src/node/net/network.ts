@@ -8,15 +8,13 @@ import { peerIdFromString } from '@libp2p/peer-id';
 import { type Entrance, parseEntrance } from '../../../bootstrap/entrance.ts';
 import { Services } from '../../../bootstrap/services.ts';
 import type { PeerId } from '../../base/brands.ts';
+import type { Topic } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Cancel, Service } from '../../base/ports.ts';
 import { type TagSupport, tagSupport } from '../../base/tags.ts';
-import { REPAIR_TOPIC } from '../../dht/repair.ts';
-import { TOPICS as JOB_TOPICS } from '../../election/jobs/wire.ts';
-import { LEADER_TOPICS } from '../../election/leader-wire.ts';
-import { ELECTION_TOPIC } from '../../election/wire.ts';
 import { INVITATION_TOPIC, PETITION_TOPIC, Petitions } from '../../roster/join.ts';
 import { chanceOf } from '../host/system.ts';
+import { PeerDispatcher } from '../limits/peer-dispatcher.ts';
 import type { Announcement } from './announcement.ts';
 import { Announcer } from './announcer.ts';
 import { Clocks } from './clocks.ts';
@@ -41,26 +39,16 @@ import { finderOf, tableOf } from './peering/finder.ts';
 import { Peering } from './peering/peering.ts';
 import { Presence } from './presence.ts';
 import { Pulse } from './pulse.ts';
-import { rateLimitedLog } from './rate-limited-log.ts';
 import { detoursTo } from './relay.ts';
 import { protocolNames } from './wire/protocols.ts';
 import { UnreadStreams } from './wire/unread-streams.ts';
 
 /** Broken gossip and DHT streams are replaced within this time. */
 const SWEEP_MS = 2_000;
-/** Topics without a handler on hosts whose election is off. Sending to them is not misbehaviour. */
-const ELECTION_TOPICS: ReadonlySet<string> = new Set([
-  ELECTION_TOPIC,
-  ...Object.values(LEADER_TOPICS),
-  ...Object.values(JOB_TOPICS),
-  REPAIR_TOPIC,
-]);
 /** Delay before the streams of removed members are closed, so that they get their last answer. */
 const FAREWELL_MS = 300;
 /** `deadMs` is long enough for a busy host, and short enough to notice an unplugged one. */
 const PULSE = { everyMs: 1_000, deadMs: 5_000, mutedMs: 10_000, measureMs: 10_000 };
-
-type InnerDeps = NetworkDeps & { readonly closeLog: () => void };
 
 /** The parts that the node uses are public. */
 export class Network implements Service {
@@ -88,12 +76,11 @@ export class Network implements Service {
   readonly #unread: UnreadStreams;
   readonly #pulse: Pulse;
   readonly #options: NetworkOptions;
-  readonly #deps: InnerDeps;
+  readonly #deps: NetworkDeps;
   #unsubscribe: (() => void)[] = [];
   #closing: Cancel | undefined;
 
-  /** @param deps with a logger that limits repeated warnings. */
-  private constructor(host: Host, gate: Gate, options: NetworkOptions, deps: InnerDeps) {
+  private constructor(host: Host, gate: Gate, options: NetworkOptions, deps: NetworkDeps) {
     const { roster, signer, clock, random, log } = deps;
     const names = protocolNames(roster.view.tag);
     const self = signer.peerId;
@@ -110,6 +97,7 @@ export class Network implements Service {
     const cut = (peer: PeerId, reason: string): void => this.admission.cut(peer, reason);
     const isMember = (peer: PeerId): boolean => this.#isMember(peer);
     this.copies = new Copies(deps);
+    const dispatcher = new PeerDispatcher({ clock, log });
 
     this.direct = new DirectService(
       {
@@ -120,7 +108,7 @@ export class Network implements Service {
       },
       {
         ...{ host, gate, clock, log, isMember, offences: this.offences },
-        isTopic: (topic) => ELECTION_TOPICS.has(topic),
+        dispatcher,
         anomaly: (peer) => this.copies.seen(peer),
       },
     );
@@ -174,6 +162,7 @@ export class Network implements Service {
     );
     this.gossip = new GossipService({
       pubsub: host.services.pubsub,
+      dispatcher,
       names,
       clock,
       log,
@@ -259,8 +248,7 @@ export class Network implements Service {
 
   /** Creates all parts. Register handlers and topics, then call `start`. */
   static async create(options: NetworkOptions, deps: NetworkDeps): Promise<Network> {
-    const { clock } = deps;
-    const { log, close: closeLog } = rateLimitedLog(deps.log, clock);
+    const { clock, log } = deps;
     // The host's callbacks need the network, which is created after it. None comes before `start`.
     const late: { network?: Network } = {};
     const beforeSweep = () => late.network?.sweepStreams();
@@ -286,7 +274,7 @@ export class Network implements Service {
         mayDial: (peer) => late.network?.peering.mayDial(peer) ?? false,
       },
     );
-    late.network = new Network(host, gate, options, { ...deps, log, closeLog });
+    late.network = new Network(host, gate, options, deps);
     // The control socket shows them before the network starts.
     await late.network.names.load();
     return late.network;
@@ -342,7 +330,6 @@ export class Network implements Service {
     this.gossip.stop();
     await this.admission.stop();
     await this.host.stop();
-    this.#deps.closeLog();
   }
 
   /** Removes broken and unread streams of gossipsub and identify. */
@@ -371,7 +358,7 @@ export class Network implements Service {
   }
 
   /** Sends a request, but fails at once without a connection, because a client waits. */
-  async #ask(to: PeerId, topic: string, body: Uint8Array): Promise<Uint8Array> {
+  async #ask(to: PeerId, topic: Topic, body: Uint8Array): Promise<Uint8Array> {
     if (this.direct.connected().includes(to)) return this.direct.request(to, topic, body);
     throw new BzzzError('PEER_UNREACHABLE', `${to} is not connected`);
   }

@@ -3,7 +3,9 @@
  * from following the others, so a run ends with its signal, and with an answer that leads back.
  * @module
  */
+
 import type { PeerId, VersionId } from '../../base/brands.ts';
+import type { Topic } from '../../base/budgets.ts';
 import { fromHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Direct } from '../../base/ports.ts';
@@ -105,7 +107,7 @@ export class Partner {
     return new BzzzError('BAD_MESSAGE', `${this.peer} was asked for versions, and ${what}`);
   }
 
-  async #ask(topic: string, body: Uint8Array): Promise<Uint8Array> {
+  async #ask(topic: Topic, body: Uint8Array): Promise<Uint8Array> {
     this.#check();
     const request = this.#deps.direct.request(this.peer, topic, body, ANSWER_MS);
     const answer = await unlessAborted(this.#signal, request);

@@ -2,7 +2,9 @@
  * Answers the other hosts that exchange versions with this one.
  * @module
  */
+
 import type { PeerId, VersionId } from '../../base/brands.ts';
+import type { Topic } from '../../base/budgets.ts';
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { textOf } from '../../base/errors.ts';
 import type { Direct, Logger } from '../../base/ports.ts';
@@ -54,7 +56,7 @@ export interface ServingDeps {
 
 /** To be called once, before the first connection. */
 export function serveVersions({ direct, isOpen, take, claim, ...deps }: ServingDeps): void {
-  const answer = (topic: string, work: (from: PeerId, body: Uint8Array) => Promise<Uint8Array>) =>
+  const answer = (topic: Topic, work: (from: PeerId, body: Uint8Array) => Promise<Uint8Array>) =>
     direct.handle(topic, async (from, body) => {
       if (!isOpen()) throw closed();
       return work(from, body);

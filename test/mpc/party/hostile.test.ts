@@ -180,7 +180,7 @@ describe('a member that breaks the rules', () => {
   });
 
   it('garbage on every topic is refused, and the others are served', async () => {
-    for (const topic of [...Object.values(TOPICS), CHANGE_TOPIC]) {
+    for (const topic of [...Object.values(TOPICS), CHANGE_TOPIC] as const) {
       if (topic === TOPICS.session) continue;
       for (const bytes of [new Uint8Array(0), Uint8Array.of(0xff, 1, 2), new Uint8Array(4_000)]) {
         const answer = await direct.request(victim, topic, bytes).catch((error: unknown) => error);

@@ -1,9 +1,11 @@
 /** The agent on sockets of its own, before a node that answers as told. */
+
 import { chmod, mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
 import { connect, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import type { Service } from '../../../src/base/ports.ts';
 import type { SignDocument } from '../../../src/mpc/api/documents.ts';
@@ -13,7 +15,8 @@ import type { AnswerDependencies } from '../../../src/node/agent/answers.ts';
 import { Frames, framed } from '../../../src/node/agent/frames.ts';
 import { listAnswer } from '../../../src/node/agent/protocol.ts';
 import type { Act } from '../../../src/node/audit/row.ts';
-import { systemClock } from '../../../src/node/host/system.ts';
+import { nextTurn, systemClock } from '../../../src/node/host/system.ts';
+import { REQUESTS_PER_TURN } from '../../../src/node/limits/meter.ts';
 import { EventLog } from '../../../src/node/log/events.ts';
 import { KEY as DOCUMENT, PEER_A, SIGNED } from '../control/fake-services.ts';
 import { bind, fileHash, KEY, LIST, login, signing } from './messages.ts';
@@ -116,6 +119,20 @@ describe('the agent', () => {
     ]);
     one.socket.destroy();
     other.socket.destroy();
+  });
+
+  it('yields to the event loop between the requests that a client sends ahead', async () => {
+    const client = new Client();
+    const flood = Array.from({ length: 200 }, () => framed(signing(utf8Bytes('not for ssh'))));
+    client.socket.write(Buffer.concat(flood));
+    let mostInOneTurn = 0;
+    while (acts.length < flood.length) {
+      const before = acts.length;
+      await nextTurn();
+      mostInOneTurn = Math.max(mostInOneTurn, acts.length - before);
+    }
+    expect(mostInOneTurn).toBeLessThanOrEqual(2 * REQUESTS_PER_TURN);
+    client.socket.destroy();
   });
 
   it('answers in order what a client sends ahead', async () => {

@@ -1,13 +1,15 @@
 /** Which events, control calls and violations get into the audit log, and what never does. */
+
 import { globSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { actOfEvent, isDecided, type SessionFacts } from '../../../src/node/audit/event-acts.ts';
-import { Recorder } from '../../../src/node/audit/recorder.ts';
+import { AUDIT_ROWS, Recorder } from '../../../src/node/audit/recorder.ts';
 import type { Act } from '../../../src/node/audit/row.ts';
 import { PAUSE_MS } from '../../../src/node/audit/violations.ts';
 import { ROUTES } from '../../../src/node/control/app.ts';
+import { runAs, runAsOwner } from '../../../src/node/limits/sender.ts';
 import { EventLog } from '../../../src/node/log/events.ts';
 import { quietLogger, testClock } from '../../support/world.ts';
 
@@ -78,10 +80,10 @@ describe('the recorder', () => {
     const { recorder, acts, attach } = world();
     attach();
     const act = { actor: 'token ci', action: 'roster.leave' } as const;
-    for (let i = 0; i < 500; i++) recorder.called({ ...act, outcome: 'refused' });
+    for (let i = 0; i < 500; i++) recorder.record({ ...act, outcome: 'refused' });
     expect(acts).toHaveLength(100);
-    recorder.called({ ...act, outcome: 'ok' });
-    recorder.called({ actor: 'owner', action: 'roster.leave', outcome: 'refused' });
+    recorder.record({ ...act, outcome: 'ok' });
+    recorder.record({ actor: 'owner', action: 'roster.leave', outcome: 'refused' });
     expect(acts).toHaveLength(102);
   });
 
@@ -102,7 +104,7 @@ describe('the recorder', () => {
     const { recorder, acts, attach } = world();
     recorder.record({ actor: 'group', action: 'setup.join', outcome: 'failed' });
     for (let i = 0; i < 2_000; i++) {
-      recorder.record({ actor: 'group', action: 'setup.init', outcome: 'failed' });
+      recorder.record({ actor: 'owner', action: 'setup.init', outcome: 'failed' });
     }
     attach();
     expect(acts[0]?.act.action).toBe('setup.join');
@@ -141,12 +143,68 @@ describe('the recorder', () => {
     }
     expect(acts).toHaveLength(100);
     clock.advance(PAUSE_MS);
-    events.emit('session.refused', { sessionId: 'aa', code: 'BUSY', message: 'later' });
-    expect(acts.at(-1)?.act.details).toMatchObject({ omitted: 900 });
+    expect(acts).toHaveLength(101);
+    expect(acts.at(-1)?.act.details).toMatchObject({ code: 'BUSY', omitted: 899 });
     for (let i = 0; i < 1_000; i++) events.emit('party.reported', { sessionId: 'aa', by: BOB });
-    expect(acts).toHaveLength(200);
+    expect(acts).toHaveLength(201);
     for (let i = 0; i < 1_000; i++) events.emit('session.completed', { sessionId: 'aa' });
-    expect(acts).toHaveLength(1_200);
+    expect(acts).toHaveLength(1_201);
+  });
+
+  it.each([
+    ['author.forked', { peerId: BOB }],
+    ['session.failed', { sessionId: 'aa', code: 'TIMEOUT' }],
+    ['key.change', { state: 'open' }],
+    ['disk.older', {}],
+  ])('limits the rows of %s, in a request and in the background', (kind, data) => {
+    const { events, acts, attach } = world();
+    attach();
+    for (let i = 0; i < 1_000; i++) runAs('mallory', () => events.emit(kind, data));
+    expect(acts).toHaveLength(AUDIT_ROWS.other);
+    for (let i = 0; i < 1_000; i++) events.emit(kind, data);
+    expect(acts).toHaveLength(2 * AUDIT_ROWS.other);
+  });
+
+  it('lets a flood hide neither other senders, other actions nor agreed changes', () => {
+    const { events, acts, attach } = world();
+    attach();
+    runAs('mallory', () => {
+      for (let i = 0; i < 1_000; i++) events.emit('author.forked', { peerId: BOB });
+      acts.length = 0;
+      events.emit('identity.copied', {});
+      for (let i = 0; i < 200; i++) events.emit('key.change', { state: 'done' });
+    });
+    runAs('carol', () => events.emit('author.forked', { peerId: BOB }));
+    expect(acts).toHaveLength(202);
+  });
+
+  it("exempts the owner's requests, but not what outlives them, nor the owner's ssh-agent", async () => {
+    const { events, recorder, acts, attach } = world();
+    attach();
+    const flood = () => {
+      for (let i = 0; i < 300; i++) events.emit('key.stopped', {});
+    };
+    const later = Promise.withResolvers<void>();
+    let background: Promise<void> | undefined;
+    await runAsOwner(async () => {
+      flood();
+      background = later.promise.then(flood);
+    });
+    expect(acts).toHaveLength(300);
+    later.resolve();
+    await background;
+    expect(acts).toHaveLength(400);
+    const refusal = { actor: 'owner', action: 'key.sign', outcome: 'refused' } as const;
+    for (let i = 0; i < 300; i++) runAs('ssh-agent of owner', () => recorder.record(refusal));
+    expect(acts).toHaveLength(500);
+  });
+
+  it('reports suppressed rows before the log closes', () => {
+    const { events, recorder, acts, attach } = world();
+    attach();
+    for (let i = 0; i < 150; i++) events.emit('author.forked', { peerId: BOB });
+    recorder.attach(undefined);
+    expect(acts.at(-1)?.act).toMatchObject({ action: 'author.forked', details: { omitted: 49 } });
   });
 });
 

@@ -1,9 +1,11 @@
 /** Notes on direct streams, and how fast a killed peer is noticed. */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import type { Libp2p } from '@libp2p/interface';
 import { afterEach, describe, expect, it } from 'vitest';
+import { TOPIC_BUDGETS } from '../../../src/base/budgets.ts';
 import { toHex } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
@@ -23,6 +25,7 @@ import {
   sleep,
   until,
 } from './support.ts';
+import { DATA, ECHO, NOTE, OTHER, UNKNOWN } from './topics.ts';
 
 const OTHERS = ['ben', 'cyd', 'dan', 'eve', 'fay'];
 const lab = new Lab(await genesisOf('ada'));
@@ -54,20 +57,20 @@ const hello = frame({
   ...{ kind: 'hello', v: 1, boot: 1, got: null },
   instance: new Uint8Array(16).fill(7),
 });
-const note = (body: Uint8Array): Uint8Array => frame({ kind: 'note', topic: 'beat', body });
+const note = (body: Uint8Array): Uint8Array => frame({ kind: 'note', topic: NOTE, body });
 
 describe('a note', () => {
   it('arrives in order at its handler, at once, while a message handler is busy', async () => {
     const [ada, ben] = await pair();
     const got: number[] = [];
-    ben.network.direct.handle('slow', () => new Promise(() => undefined));
-    ben.network.direct.onNote('beat', (from, body) => {
+    ben.network.direct.handle(DATA, () => new Promise(() => undefined));
+    ben.network.direct.onNote(NOTE, (from, body) => {
       expect(from).toBe(ada.peerId);
       got.push(body[0] ?? -1);
     });
-    await ada.network.direct.send(ben.peerId, 'slow', text('x'));
+    await ada.network.direct.send(ben.peerId, DATA, text('x'));
     for (let i = 0; i < 20; i++) {
-      expect(ada.network.direct.note(ben.peerId, 'beat', Uint8Array.of(i))).toBe(true);
+      expect(ada.network.direct.note(ben.peerId, NOTE, Uint8Array.of(i))).toBe(true);
     }
     await until('all are there', () => got.length === 20);
     expect(got).toEqual(Array.from({ length: 20 }, (_, i) => i));
@@ -77,36 +80,36 @@ describe('a note', () => {
   it('is dropped and counted where no stream is open, and never sent later', async () => {
     const ada = await lab.start('ada', chain);
     const benId = await peerIdOf('ben');
-    expect(ada.network.direct.note(benId, 'beat', text('early'))).toBe(false);
+    expect(ada.network.direct.note(benId, NOTE, text('early'))).toBe(false);
     expect(ada.network.direct.counters.lostNotes).toBe(1);
     const ben = await lab.make('ben', chain, { entrances: [entranceOf(ada)] });
     const got: string[] = [];
-    ben.network.direct.onNote('beat', (_from, body) => {
+    ben.network.direct.onNote(NOTE, (_from, body) => {
       got.push(Buffer.from(body).toString());
     });
     await ben.network.start();
     await until('connected', () => meshed([ada, ben]));
-    expect(ada.network.direct.note(benId, 'beat', text('now'))).toBe(true);
+    expect(ada.network.direct.note(benId, NOTE, text('now'))).toBe(true);
     await until('it is there', () => got.length > 0);
     expect(got).toEqual(['now']);
   });
 
   it('to nobody in the roster is dropped, and one too large is refused', async () => {
     const [ada, ben] = await pair();
-    expect(ada.network.direct.note(await peerIdOf('zoe'), 'beat', text('x'))).toBe(false);
+    expect(ada.network.direct.note(await peerIdOf('zoe'), NOTE, text('x'))).toBe(false);
     const large = new Uint8Array(LIMITS.noteBytes + 1);
-    expect(() => ada.network.direct.note(ben.peerId, 'beat', large)).toThrow(
+    expect(() => ada.network.direct.note(ben.peerId, NOTE, large)).toThrow(
       expect.objectContaining({ code: 'TOO_LARGE' }),
     );
   });
 
   it('of no topic here is ignored; a handler that fails costs no stream', async () => {
     const [ada, ben] = await pair();
-    ben.network.direct.onNote('fails', () => {
+    ben.network.direct.onNote(OTHER, () => {
       throw new Error('a fault of ours');
     });
-    ada.network.direct.note(ben.peerId, 'nobody', text('x'));
-    ada.network.direct.note(ben.peerId, 'fails', text('x'));
+    ada.network.direct.note(ben.peerId, UNKNOWN, text('x'));
+    ada.network.direct.note(ben.peerId, OTHER, text('x'));
     await until('both came', () => ben.network.direct.counters.idleNotes === 2);
     expect(ben.network.direct.counters.faults).toBe(0);
     expect(meshed([ada, ben])).toBe(true);
@@ -115,17 +118,17 @@ describe('a note', () => {
   it('gets past large messages that keep the stream full', async () => {
     const [ada, ben] = await pair();
     let beats = 0;
-    ben.network.direct.onNote('beat', () => {
+    ben.network.direct.onNote(NOTE, () => {
       beats++;
     });
-    ben.network.direct.handle('bulk', async () => undefined);
+    ben.network.direct.handle(DATA, async () => undefined);
     const large = new Uint8Array(LIMITS.signMessageBytes);
     const sends = Array.from({ length: 12 }, () =>
-      ada.network.direct.send(ben.peerId, 'bulk', large, 20_000),
+      ada.network.direct.send(ben.peerId, DATA, large, 20_000),
     );
     let sent = 0;
     for (; sent < 10; sent++) {
-      expect(ada.network.direct.note(ben.peerId, 'beat', text('x'))).toBe(true);
+      expect(ada.network.direct.note(ben.peerId, NOTE, text('x'))).toBe(true);
       await sleep(2);
     }
     await Promise.all(sends);
@@ -143,7 +146,7 @@ describe('a note', () => {
     const body = new Uint8Array(LIMITS.noteBytes);
     let written = 0;
     for (let i = 0; i < 2_000; i++) {
-      if (ada.network.direct.note(benId, 'beat', body)) written++;
+      if (ada.network.direct.note(benId, NOTE, body)) written++;
       if (i % 50 === 0) await sleep(1);
     }
     // What the windows of yamux and the kernel take, and no more.
@@ -156,12 +159,12 @@ describe('a member that sends notes', () => {
   it('faster than anybody may: the stream is closed, counted, and others are served', async () => {
     const ada = await lab.make('ada', chain);
     let handled = 0;
-    ada.network.direct.onNote('beat', () => {
+    ada.network.direct.onNote(NOTE, () => {
       handled++;
     });
     await ada.network.start();
     const cyd = await lab.start('cyd', chain, { entrances: [entranceOf(ada)] });
-    cyd.network.direct.handle('echo', async (_from, body) => body);
+    cyd.network.direct.handle(ECHO, async (_from, body) => body);
     await until('connected', () => meshed([ada, cyd]));
     const stream = await rawStream(await rogue(), ada, directOf(ada));
     stream.send(hello);
@@ -169,15 +172,16 @@ describe('a member that sends notes', () => {
     stream.send(new Uint8Array(Buffer.concat(flood)));
     expect(await ended(stream)).toBe('reset');
     expect(ada.network.direct.counters.overloads).toBe(1);
-    expect(handled).toBeGreaterThanOrEqual(LIMITS.noteBurst);
-    expect(handled).toBeLessThan(LIMITS.noteBurst + 4 * LIMITS.notesPerSecond);
-    const answer = await ada.network.direct.request(cyd.peerId, 'echo', text('y'));
+    const { burst, everyMs } = TOPIC_BUDGETS[NOTE].rate;
+    expect(handled).toBeGreaterThanOrEqual(burst);
+    expect(handled).toBeLessThan(burst + 4_000 / everyMs);
+    const answer = await ada.network.direct.request(cyd.peerId, ECHO, text('y'));
     expect(answer).toEqual(text('y'));
   });
 
   it('that are too large, or garbage by their handler: the stream is reset', async () => {
     const ada = await lab.make('ada', chain);
-    ada.network.direct.onNote('beat', () => {
+    ada.network.direct.onNote(NOTE, () => {
       throw new BzzzError('BAD_MESSAGE', 'no beat');
     });
     await ada.network.start();

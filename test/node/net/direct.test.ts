@@ -1,4 +1,5 @@
 /** Direct streams between real nodes, and with peers that break the protocol. */
+
 import type { Libp2p, Stream } from '@libp2p/interface';
 import { peerIdFromString } from '@libp2p/peer-id';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -21,6 +22,7 @@ import {
   sleep,
   until,
 } from './support.ts';
+import { DATA, ECHO, OTHER, UNKNOWN } from './topics.ts';
 
 const lab = new Lab(await genesisOf('ada'));
 const chain = await lab.entries('ada', ['ben', 'cyd']);
@@ -68,27 +70,27 @@ describe('direct messages', () => {
   it('arrive in order per topic, and a request brings the answer or the error', async () => {
     const [ada, ben] = await pair();
     const got: number[] = [];
-    ben.network.direct.handle('count', async (from, body) => {
+    ben.network.direct.handle(DATA, async (from, body) => {
       await sleep(body[0] === 0 ? 30 : 0);
       expect(from).toBe(ada.peerId);
       got.push(body[0] ?? -1);
       return undefined;
     });
-    ben.network.direct.handle('echo', async (_from, body) => body);
-    ben.network.direct.handle('fail', async () => {
+    ben.network.direct.handle(ECHO, async (_from, body) => body);
+    ben.network.direct.handle(OTHER, async () => {
       throw new BzzzError('NO_QUORUM', 'two of five', { why: 'test', details: { have: 2 } });
     });
     const { direct } = ada.network;
     await Promise.all(
-      Array.from({ length: 50 }, (_, i) => direct.send(ben.peerId, 'count', Uint8Array.of(i))),
+      Array.from({ length: 50 }, (_, i) => direct.send(ben.peerId, DATA, Uint8Array.of(i))),
     );
-    expect(await direct.request(ben.peerId, 'echo', text('hi'))).toEqual(text('hi'));
-    await expect(direct.request(ben.peerId, 'fail', text(''))).rejects.toMatchObject({
+    expect(await direct.request(ben.peerId, ECHO, text('hi'))).toEqual(text('hi'));
+    await expect(direct.request(ben.peerId, OTHER, text(''))).rejects.toMatchObject({
       code: 'NO_QUORUM',
       why: 'test',
       details: { have: 2 },
     });
-    await expect(direct.request(ben.peerId, 'nobody', text(''))).rejects.toMatchObject({
+    await expect(direct.request(ben.peerId, UNKNOWN, text(''))).rejects.toMatchObject({
       code: 'NOT_SUPPORTED',
     });
     await until('all are handled', () => got.length === 50);
@@ -97,41 +99,39 @@ describe('direct messages', () => {
 
   it('of 1 MiB pass both ways, larger ones are refused before they leave', async () => {
     const [ada, ben] = await pair();
-    ben.network.direct.handle('echo', async (_from, body) => body);
+    ben.network.direct.handle(ECHO, async (_from, body) => body);
     const large = new Uint8Array(LIMITS.signMessageBytes).fill(5);
-    const answer = await ada.network.direct.request(ben.peerId, 'echo', large);
+    const answer = await ada.network.direct.request(ben.peerId, ECHO, large);
     expect(Buffer.compare(answer, large)).toBe(0);
     const larger = new Uint8Array(LIMITS.directFrameBytes);
-    await expect(ada.network.direct.send(ben.peerId, 'echo', larger)).rejects.toMatchObject({
+    await expect(ada.network.direct.send(ben.peerId, ECHO, larger)).rejects.toMatchObject({
       code: 'TOO_LARGE',
     });
   });
 
   it('a handler that never ends holds up neither other topics nor requests', async () => {
     const [ada, ben] = await pair();
-    ben.network.direct.handle('stuck', () => new Promise(() => undefined));
-    ben.network.direct.handle('echo', async (_from, body) => body);
+    ben.network.direct.handle(OTHER, () => new Promise(() => undefined));
+    ben.network.direct.handle(ECHO, async (_from, body) => body);
     const { direct } = ada.network;
-    await direct.send(ben.peerId, 'stuck', text('a'));
-    const never = direct.request(ben.peerId, 'stuck', text('b'), 300);
-    expect(await direct.request(ben.peerId, 'echo', text('c'))).toEqual(text('c'));
+    await direct.send(ben.peerId, OTHER, text('a'));
+    const never = direct.request(ben.peerId, OTHER, text('b'), 300);
+    expect(await direct.request(ben.peerId, ECHO, text('c'))).toEqual(text('c'));
     await expect(never).rejects.toMatchObject({ code: 'TIMEOUT' });
   });
 
   it('two handlers that ask each other do not block each other', async () => {
     const [ada, ben] = await pair();
-    ben.network.direct.handle('outer', (from, body) =>
-      ben.network.direct.request(from, 'inner', body),
-    );
-    ada.network.direct.handle('inner', async (_from, body) => Uint8Array.of((body[0] ?? 0) + 1));
+    ben.network.direct.handle(DATA, (from, body) => ben.network.direct.request(from, OTHER, body));
+    ada.network.direct.handle(OTHER, async (_from, body) => Uint8Array.of((body[0] ?? 0) + 1));
     const { direct } = ada.network;
-    expect(await direct.request(ben.peerId, 'outer', Uint8Array.of(1))).toEqual(Uint8Array.of(2));
+    expect(await direct.request(ben.peerId, DATA, Uint8Array.of(1))).toEqual(Uint8Array.of(2));
   });
 
   it('arrive exactly once through resets of streams and connections', async () => {
     const [ada, ben] = await pair();
     const got: number[] = [];
-    ben.network.direct.handle('n', async (_from, body) => {
+    ben.network.direct.handle(DATA, async (_from, body) => {
       got.push(new DataView(body.buffer, body.byteOffset).getUint32(0));
       return undefined;
     });
@@ -139,7 +139,7 @@ describe('direct messages', () => {
     for (let i = 0; i < 400; i++) {
       const body = new Uint8Array(2_000);
       new DataView(body.buffer).setUint32(0, i);
-      sends.push(ada.network.direct.send(ben.peerId, 'n', body, 20_000));
+      sends.push(ada.network.direct.send(ben.peerId, DATA, body, 20_000));
       if (i % 50 === 12) resetStreams(ada, ben.peerId);
       if (i % 50 === 37) resetStreams(ben, ada.peerId);
       if (i === 200) ada.network.admission.cut(ben.peerId, 'test');
@@ -157,13 +157,13 @@ describe('direct messages', () => {
     await ben.network.stop();
     await until('gone', () => ada.network.direct.connected().length === 0);
     const { direct } = ada.network;
-    await expect(direct.send(ben.peerId, 'n', text('x'), 100)).rejects.toMatchObject({
+    await expect(direct.send(ben.peerId, DATA, text('x'), 100)).rejects.toMatchObject({
       code: 'PEER_UNREACHABLE',
     });
-    const waiting = direct.send(ben.peerId, 'n', text('y'), 20_000);
+    const waiting = direct.send(ben.peerId, DATA, text('y'), 20_000);
     const again = await lab.make('ben', chain, { entrances: [entranceOf(ada)], boot: 2 });
     const got: Uint8Array[] = [];
-    again.network.direct.handle('n', async (_from, body) => {
+    again.network.direct.handle(DATA, async (_from, body) => {
       got.push(body);
       return undefined;
     });
@@ -175,8 +175,8 @@ describe('direct messages', () => {
 
   it('asked of a run that died are answered with that, not left to time out', async () => {
     const [ada, ben] = await pair();
-    ben.network.direct.handle('stuck', () => new Promise(() => undefined));
-    const never = ada.network.direct.request(ben.peerId, 'stuck', text('x'), 25_000);
+    ben.network.direct.handle(OTHER, () => new Promise(() => undefined));
+    const never = ada.network.direct.request(ben.peerId, OTHER, text('x'), 25_000);
     const outcome = expect(never).rejects.toMatchObject({
       code: 'PEER_UNREACHABLE',
       message: expect.stringContaining('restarted'),
@@ -191,7 +191,7 @@ describe('direct messages', () => {
     const ada = await lab.start('ada', chain);
     const peer = (await lab.make('ben', chain)).peerId;
     const sends = Array.from({ length: LIMITS.directQueue + 5 }, () =>
-      ada.network.direct.send(peer, 'n', text('x'), 300).then(
+      ada.network.direct.send(peer, DATA, text('x'), 300).then(
         () => 'sent',
         (e: BzzzError) => e.message,
       ),
@@ -204,7 +204,7 @@ describe('direct messages', () => {
   it('to nobody in the roster are refused', async () => {
     const ada = await lab.start('ada', chain);
     const { peerId } = await lab.make('zoe', chain);
-    await expect(ada.network.direct.send(peerId, 'n', text('x'))).rejects.toMatchObject({
+    await expect(ada.network.direct.send(peerId, DATA, text('x'))).rejects.toMatchObject({
       code: 'NOT_A_MEMBER',
     });
   });
@@ -230,9 +230,9 @@ describe('a member that breaks the protocol', () => {
       for (const bytes of sent) stream.send(bytes);
       expect(await ended(stream)).toBe('reset');
       expect(ada.network.direct.counters.faults).toBe(1);
-      cyd.network.direct.handle('echo', async (_from, body) => body);
+      cyd.network.direct.handle(ECHO, async (_from, body) => body);
       await until('cyd is served', () => meshed([ada, cyd]));
-      expect(await ada.network.direct.request(cyd.peerId, 'echo', text('x'))).toEqual(text('x'));
+      expect(await ada.network.direct.request(cyd.peerId, ECHO, text('x'))).toEqual(text('x'));
     },
   );
 
@@ -276,7 +276,7 @@ describe('a member that breaks the protocol', () => {
   it('and repeats a message on other streams: it is handled once', async () => {
     const ada = await lab.make('ada', chain);
     let handled = 0;
-    ada.network.direct.handle('n', async () => {
+    ada.network.direct.handle(DATA, async () => {
       handled++;
       return undefined;
     });
@@ -285,7 +285,7 @@ describe('a member that breaks the protocol', () => {
     for (let i = 0; i < 3; i++) {
       const stream = await rawStream(host, ada, directOf(ada));
       stream.send(hello());
-      const message = frame({ kind: 'msg', seq: 1, topic: 'n', body: text('x') });
+      const message = frame({ kind: 'msg', seq: 1, topic: DATA, body: text('x') });
       for (let j = 0; j < 3; j++) stream.send(message);
     }
     await until('duplicates are seen', () => ada.network.direct.counters.duplicates >= 8);
@@ -294,22 +294,22 @@ describe('a member that breaks the protocol', () => {
 
   it('and sends 20,000 messages without waiting: bounded work, others are served', async () => {
     const ada = await lab.make('ada', chain);
-    ada.network.direct.handle('n', async () => {
+    ada.network.direct.handle(DATA, async () => {
       await sleep(1);
       return undefined;
     });
     await ada.network.start();
     const cyd = await lab.start('cyd', chain, { entrances: [entranceOf(ada)] });
-    cyd.network.direct.handle('echo', async (_from, body) => body);
+    cyd.network.direct.handle(ECHO, async (_from, body) => body);
     await until('connected', () => meshed([ada, cyd]));
     const host = await rogue();
     const stream = await rawStream(host, ada, directOf(ada));
     stream.send(hello());
     const all = Array.from({ length: 20_000 }, (_, i) =>
-      frame({ kind: 'msg', seq: i + 1, topic: 'n', body: new Uint8Array(10) }),
+      frame({ kind: 'msg', seq: i + 1, topic: DATA, body: new Uint8Array(10) }),
     );
     stream.send(new Uint8Array(Buffer.concat(all)));
-    const asked = ada.network.direct.request(cyd.peerId, 'echo', text('x'));
+    const asked = ada.network.direct.request(cyd.peerId, ECHO, text('x'));
     expect(await asked).toEqual(text('x'));
     expect(await ended(stream)).toBe('reset');
     expect(ada.network.direct.counters.overloads).toBe(1);

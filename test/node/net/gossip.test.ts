@@ -11,6 +11,7 @@ import { sealAnnouncement } from '../../../src/node/net/announcement.ts';
 import { protocolNames } from '../../../src/node/net/wire/protocols.ts';
 import { testKey } from '../../support/world.ts';
 import { entranceOf, genesisOf, Lab, meshed, type Node, sleep, until } from './support.ts';
+import { GOSSIP } from './topics.ts';
 
 const lab = new Lab(await genesisOf('ada'));
 const chain = await lab.entries('ada', ['ben', 'cyd']);
@@ -28,7 +29,7 @@ async function listener(name: string, to: Node | undefined): Promise<[Node, Hear
   const node = await lab.make(name, chain, to === undefined ? {} : { entrances: [entranceOf(to)] });
   const heard: Heard[] = [];
   node.network.gossip.subscribe(
-    't',
+    GOSSIP,
     (_from, body) => !Buffer.from(body).toString().startsWith('bad'),
     (from, body) => void heard.push({ from, body: Buffer.from(body).toString() }),
   );
@@ -45,11 +46,11 @@ describe('gossip', () => {
     const [ada, heardByAda] = await listener('ada', undefined);
     const [ben, heardByBen] = await listener('ben', ada);
     const [cyd, heardByCyd] = await listener('cyd', ada);
-    await until('mesh', () => meshed([ada, ben, cyd]) && subscribersOf(cyd, 't') === 2);
-    await cyd.network.gossip.publish('t', text('hello'));
+    await until('mesh', () => meshed([ada, ben, cyd]) && subscribersOf(cyd, GOSSIP) === 2);
+    await cyd.network.gossip.publish(GOSSIP, text('hello'));
     const hello = { from: cyd.peerId, body: 'hello' };
     await until('heard', () => heardByAda.length > 0 && heardByBen.length > 0);
-    await cyd.network.gossip.publish('t', text('bad news'));
+    await cyd.network.gossip.publish(GOSSIP, text('bad news'));
     await sleep(300);
     expect(heardByAda).toEqual([hello]);
     expect(heardByBen).toEqual([hello]);
@@ -60,13 +61,13 @@ describe('gossip', () => {
   it('is bounded: too large a message is refused by its sender, and by every receiver', async () => {
     const [ada, heard] = await listener('ada', undefined);
     const [ben] = await listener('ben', ada);
-    await until('mesh', () => meshed([ada, ben]) && subscribersOf(ben, 't') === 1);
+    await until('mesh', () => meshed([ada, ben]) && subscribersOf(ben, GOSSIP) === 1);
     const large = new Uint8Array(LIMITS.gossipBytes + 1).fill(0x61);
-    await expect(ben.network.gossip.publish('t', large)).rejects.toMatchObject({
+    await expect(ben.network.gossip.publish(GOSSIP, large)).rejects.toMatchObject({
       code: 'TOO_LARGE',
     });
     const { pubsub } = ben.network.host.services;
-    await pubsub.publish(protocolNames(ben.roster.view.tag).topic('t'), large);
+    await pubsub.publish(protocolNames(ben.roster.view.tag).topic(GOSSIP), large);
     await until('rejected', () => ada.network.gossip.counters.rejected > 0);
     expect(heard).toEqual([]);
   });
@@ -75,7 +76,7 @@ describe('gossip', () => {
     const [ada, heard] = await listener('ada', undefined);
     const [ben] = await listener('ben', ada);
     const [cyd] = await listener('cyd', ada);
-    await until('mesh', () => meshed([ada, ben, cyd]) && subscribersOf(ben, 't') === 2);
+    await until('mesh', () => meshed([ada, ben, cyd]) && subscribersOf(ben, GOSSIP) === 2);
     const inside = ben.network.host.services.pubsub as unknown as {
       sendRpc(peer: string, rpc: object): boolean;
     };
@@ -93,7 +94,7 @@ describe('gossip', () => {
       if (peer === ben.peerId && !live) cuts++;
     });
     await until('flooded', () => ada.network.gossip.counters.flooded > 100);
-    await cyd.network.gossip.publish('t', text('still here'));
+    await cyd.network.gossip.publish(GOSSIP, text('still here'));
     await until('heard', () => heard.some((h) => h.body === 'still here'));
     await until('cut off', () => cuts > 0).finally(() => clearInterval(flood));
   });
@@ -101,7 +102,7 @@ describe('gossip', () => {
   it('whose author is no member is not heard, although a member passed it on', async () => {
     const [ada, heard] = await listener('ada', undefined);
     const [ben] = await listener('ben', ada);
-    await until('mesh', () => meshed([ada, ben]) && subscribersOf(ben, 't') === 1);
+    await until('mesh', () => meshed([ada, ben]) && subscribersOf(ben, GOSSIP) === 1);
     const key = await testKey('mallory');
     const { pubsub } = ben.network.host.services;
     const config = (pubsub as unknown as { publishConfig: Record<string, unknown> }).publishConfig;
@@ -110,7 +111,7 @@ describe('gossip', () => {
       key: publicKeyToProtobuf(key.publicKey),
       privateKey: key,
     });
-    await pubsub.publish(protocolNames(ben.roster.view.tag).topic('t'), text('from outside'));
+    await pubsub.publish(protocolNames(ben.roster.view.tag).topic(GOSSIP), text('from outside'));
     await until('ignored', () => ada.network.gossip.counters.ignored > 0);
     expect(heard).toEqual([]);
   });

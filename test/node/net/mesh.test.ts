@@ -1,7 +1,9 @@
 /** Members find each other and stay connected, with real streams on loopback. */
+
 import { afterEach, describe, expect, it } from 'vitest';
 import { memoryKeyValue } from '../../support/world.ts';
 import { entranceOf, genesisOf, Lab, meshed, sleep, until } from './support.ts';
+import { ECHO, UNKNOWN } from './topics.ts';
 
 const NAMES = ['ada', 'ben', 'cyd', 'dov', 'eve'] as const;
 const lab = new Lab(await genesisOf('ada'));
@@ -106,9 +108,9 @@ describe('five members', () => {
     await until('one is left', () =>
       [ada, ben].every((n) => n.network.host.getConnections().length === 1),
     );
-    ben.network.direct.handle('echo', async (_from, body) => body);
+    ben.network.direct.handle(ECHO, async (_from, body) => body);
     const body = Uint8Array.of(1);
-    expect(await ada.network.direct.request(ben.peerId, 'echo', body)).toEqual(body);
+    expect(await ada.network.direct.request(ben.peerId, ECHO, body)).toEqual(body);
     const before = ben.network.announcer.latest(ada.peerId)?.announcement.seq ?? 0;
     await until('gossip flows', () => {
       ada.network.announcer.poke();
@@ -120,7 +122,7 @@ describe('five members', () => {
     const ada = await lab.start('ada', chain);
     const ben = await lab.start('ben', chain, { entrances: [entranceOf(ada)] });
     await until('connected', () => meshed([ada, ben]));
-    const waiting = ada.network.direct.request(ben.peerId, 'nobody', new Uint8Array());
+    const waiting = ada.network.direct.request(ben.peerId, UNKNOWN, new Uint8Array());
     await expect(waiting).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
     await ben.network.stop();
     const late = ada.network.direct.send(ben.peerId, 'x', new Uint8Array());

@@ -1,11 +1,13 @@
 /** Consequences for a member that sends invalid messages, and the size of the log meanwhile. */
+
 import { afterEach, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { encode } from '../../../src/base/codec.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
+import { rateLimitedLog } from '../../../src/node/log/rate-limited-log.ts';
 import { Offences } from '../../../src/node/net/members/offences.ts';
-import { rateLimitedLog } from '../../../src/node/net/rate-limited-log.ts';
 import { linkWarnings } from '../../../src/node/net/warnings.ts';
+import { steadyClock } from '../../support/steady-clock.ts';
 import { testClock } from '../../support/world.ts';
 import { entranceOf, genesisOf, Lab, meshed, type Node, recordingLog, until } from './support.ts';
 
@@ -36,7 +38,9 @@ describe('a member that sends without end', () => {
 
   it.each(floods)('%s is cut off and named; the log stays short', async (_what, send) => {
     const lines: Line[] = [];
-    const ada = await lab.start('ada', chain, { log: recordingLog(lines) });
+    const ada = await lab.start('ada', chain, {
+      log: rateLimitedLog(recordingLog(lines), steadyClock).log,
+    });
     const entrances = [entranceOf(ada)];
     const ben = await lab.start('ben', chain, { entrances });
     const cyd = await lab.start('cyd', chain, { entrances });
@@ -73,7 +77,7 @@ it('a host without election blames nobody for what the leader and its jobs send 
   ada.network.direct.onPeer((_peer, live) => {
     if (!live) lost++;
   });
-  for (const topic of ['election', 'jobs/assign', 'records/repair']) {
+  for (const topic of ['election', 'jobs/assign', 'records/repair'] as const) {
     const ask = () => ben.network.direct.request(ada.peerId, topic, text('x'));
     const answers = await Promise.allSettled(Array.from({ length: 10 }, ask));
     const refused = { status: 'rejected', reason: { code: 'NOT_SUPPORTED' } };
@@ -122,31 +126,5 @@ describe('offences', () => {
     expect(offences.list()).toEqual([{ peer, times: 1, reason: 'wrong' }]);
     clock.advance(3_600_000);
     expect(offences.list()).toEqual([]);
-  });
-});
-
-describe('the log of the network', () => {
-  it('has equal warnings about a peer once a minute, and how many were left out', () => {
-    const lines: Line[] = [];
-    const clock = testClock();
-    const { log, close } = rateLimitedLog(recordingLog(lines), clock);
-    for (let i = 0; i < 1_000; i++) log.warn({ peer: 'ben', reason: `${i}` }, 'refused');
-    log.warn({ peer: 'cyd' }, 'refused');
-    log.warn({}, 'no peer');
-    log.warn({}, 'no peer');
-    expect(lines.map(({ message }) => message)).toEqual([
-      'refused',
-      'refused',
-      'no peer',
-      'no peer',
-    ]);
-    clock.advance(60_000);
-    expect(lines.slice(4)).toEqual([
-      { level: 'warn', message: 'refused', fields: { peer: 'ben', leftOut: 999 } },
-    ]);
-    for (let i = 0; i < 10_000; i++) log.warn({ peer: `stranger${i}` }, 'refused');
-    close();
-    expect(lines.length).toBeLessThan(300);
-    expect(lines.at(-1)?.fields).toEqual({ peer: 'others', leftOut: 9_743 });
   });
 });

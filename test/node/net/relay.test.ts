@@ -1,4 +1,5 @@
 /** Members that cannot dial each other are connected by way of a third. */
+
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server } from 'node:net';
 import { Transform } from 'node:stream';
@@ -13,6 +14,7 @@ import { detoursTo } from '../../../src/node/net/relay.ts';
 import { frameStream } from '../../../src/node/net/wire/frames.ts';
 import { protocolNames } from '../../../src/node/net/wire/protocols.ts';
 import { entranceOf, genesisOf, Lab, meshed, type Node, peerIdOf, until } from './support.ts';
+import { ECHO } from './topics.ts';
 
 const lab = new Lab(await genesisOf('ada'));
 const chain = await lab.entries('ada', ['ben', 'cyd', 'dov']);
@@ -61,12 +63,12 @@ describe('two members that nobody can dial', () => {
 
     // More than any window or buffer on the way.
     const body = new Uint8Array(1_000_000).fill(7);
-    cyd.network.direct.handle('test', async (from, bytes) => {
+    cyd.network.direct.handle(ECHO, async (from, bytes) => {
       expect(from).toBe(ben.peerId);
       return bytes;
     });
     const answers = Array.from({ length: 8 }, () =>
-      ben.network.direct.request(cyd.peerId, 'test', body),
+      ben.network.direct.request(cyd.peerId, ECHO, body),
     );
     for (const answer of await Promise.all(answers)) expect(answer).toHaveLength(body.length);
 

@@ -3,10 +3,12 @@
  * knows, repeated, altered, oversized or false, for as long as the file `lie` stands beside its data
  * directory. It writes to `told` what it sent.
  */
+
 import { subscribe } from 'node:diagnostics_channel';
 import { existsSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { PeerId } from '../../../src/base/brands.ts';
+import type { Topic } from '../../../src/base/budgets.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
 import { DirectService } from '../../../src/node/net/direct/direct.ts';
 import type { TracedFrame } from '../../../src/node/net/direct/trace.ts';
@@ -111,7 +113,7 @@ function lie({ direct, gossip }: Network): void {
   for (const peer of direct.connected()) {
     if (way === 'note') direct.note(peer, topic, body);
     else if (way === 'send') direct.send(peer, topic, body, 1_000).catch(ignore);
-    else direct.request(peer, topic, body, 1_000).catch(ignore);
+    else direct.request(peer, topic as Topic, body, 1_000).catch(ignore);
   }
 }
 

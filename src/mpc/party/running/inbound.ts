@@ -4,7 +4,8 @@
  * @module
  */
 import type { PeerId, SessionId } from '../../../base/brands.ts';
-import { BzzzError, type ErrorShape, toBzzzError } from '../../../base/errors.ts';
+import { BzzzError, type ErrorShape, isBadMessage, toBzzzError } from '../../../base/errors.ts';
+import { KeyQueue } from '../../../base/key-queue.ts';
 import { checkEpoch } from '../../reshare/rules.ts';
 import { isTerminal } from '../../sessions/fold.ts';
 import {
@@ -48,11 +49,34 @@ interface InboundContext
   readonly registry: Sessions;
 }
 
+/**
+ * Policy rules that look only at signed fields. Any other refusal of a relayed proposal may be due
+ * to the relay, which chooses the message, the token and the time, and supplies missing keys.
+ */
+const RULES_ON_SIGNED_FIELDS: readonly unknown[] = [
+  'requester',
+  'purpose',
+  'role',
+  'ephemeral',
+  'rate',
+  'approval',
+];
+
+const followsFromProposal = ({ code, details }: BzzzError): boolean =>
+  code === 'REFUSED_BY_POLICY' && RULES_ON_SIGNED_FIELDS.includes(details.rule);
+
+/** A relay sent a proposal with a message or token that does not belong to it. */
+class ForgedCopy extends BzzzError {}
+
 /** The handlers of the direct topics. */
 export class Inbound {
   readonly #context: InboundContext;
   readonly #registry: Sessions;
   readonly #early: EarlyMessages;
+  /** Orders the checks of the copies of one proposal. */
+  readonly #copies = new KeyQueue();
+  /** Checks that have not ended, by session and sender. */
+  readonly #checking = new Map<string, Promise<void>>();
 
   constructor(context: InboundContext) {
     this.#context = context;
@@ -99,6 +123,8 @@ export class Inbound {
       await this.#join(from, body, first);
       return wire.answer();
     } catch (thrown) {
+      // The dispatcher counts it as an offence of the sender.
+      if (thrown instanceof ForgedCopy) throw thrown;
       const error = toBzzzError(thrown);
       const { code, message } = error;
       this.#context.deps.logger.info({ from, code }, `refused a proposal: ${message}`);
@@ -217,17 +243,36 @@ export class Inbound {
     return this.#registry.has(sid) || known?.taking === true;
   }
 
-  /** @throws the refusal. */
+  /**
+   * Each sender's copy of a proposal is checked on its own, one at a time, so that a forged copy
+   * cannot cause the refusal of the real one.
+   * @throws the refusal.
+   */
   #accept(from: PeerId, sealed: SealedProposal, body: ProposeBody): Promise<void> {
-    return this.#registry.once(sealed.sid, async () => {
-      if (this.#registry.has(sealed.sid)) return;
-      try {
-        await this.#admit(from, sealed, body);
-      } catch (thrown) {
-        await this.#noteRefusal(sealed, toBzzzError(thrown).toShape());
-        throw thrown;
+    const { sid } = sealed;
+    const copy = `${sid} ${from}`;
+    const check = () => this.#registry.once(sid, () => this.#check(from, sealed, body));
+    const checked =
+      this.#checking.get(copy) ??
+      this.#copies.run(sid, check).finally(() => this.#checking.delete(copy));
+    this.#checking.set(copy, checked);
+    return checked;
+  }
+
+  /** @throws the refusal. It is remembered only if the proposer is responsible for it. */
+  async #check(from: PeerId, sealed: SealedProposal, body: ProposeBody): Promise<void> {
+    if (this.#registry.has(sealed.sid)) return;
+    try {
+      await this.#admit(from, sealed, body);
+    } catch (thrown) {
+      const error = toBzzzError(thrown);
+      if (from === sealed.proposal.proposer || followsFromProposal(error)) {
+        await this.#noteRefusal(sealed, error.toShape());
+      } else if (isBadMessage(error)) {
+        throw new ForgedCopy(error.code, error.message, { cause: error });
       }
-    });
+      throw thrown;
+    }
   }
 
   async #admit(from: PeerId, sealed: SealedProposal, body: ProposeBody): Promise<void> {

@@ -49,7 +49,7 @@ export async function serveUi(socketPath: () => Promise<string>, port: number): 
   async function answer(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
     checkCalled(incoming.headers, NAMES);
     const { pathname } = new URL(incoming.url ?? '/', 'http://localhost');
-    if (PAGE_PATHS.includes(pathname)) {
+    if (PAGE_PATHS.some((known) => known === pathname)) {
       const { bytes, headers } = await pageFile(pathname, incoming.headers['accept-encoding']);
       outgoing.writeHead(200, headers).end(bytes);
     } else if (pathname === '/session') await beginSession(incoming, outgoing);

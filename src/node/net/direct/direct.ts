@@ -7,7 +7,8 @@
 import type { Connection, PeerId as LibPeerId, Stream } from '@libp2p/interface';
 import { peerIdFromString } from '@libp2p/peer-id';
 import type { PeerId } from '../../../base/brands.ts';
-import { BzzzError } from '../../../base/errors.ts';
+import type { Topic } from '../../../base/budgets.ts';
+import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import type {
   Cancel,
@@ -17,6 +18,7 @@ import type {
   Logger,
   NoteHandler,
 } from '../../../base/ports.ts';
+import { checkResponse, checkTopic, type PeerDispatcher } from '../../limits/peer-dispatcher.ts';
 import type { Gate } from '../members/gate.ts';
 import type { Offences } from '../members/offences.ts';
 import { tooLong } from '../wire/too-long.ts';
@@ -55,8 +57,7 @@ export interface DirectDeps {
   readonly isMember: (peer: PeerId) => boolean;
   readonly anomaly: (peer: PeerId, kind: 'two-runs' | 'boot-not-higher') => void;
   readonly offences: Pick<Offences, 'broke' | 'refused'>;
-  /** Whether hosts of this version send to a topic that may have no handler here. */
-  readonly isTopic: (topic: string) => boolean;
+  readonly dispatcher: PeerDispatcher;
 }
 
 const QUEUE_BYTES = 16 * 1_048_576;
@@ -138,16 +139,28 @@ export class DirectService implements Direct {
 
   async request(
     to: PeerId,
-    topic: string,
+    topic: Topic,
     body: Uint8Array,
     timeoutMs?: number,
   ): Promise<Uint8Array> {
     this.#check(to, topic, body);
     traceFrame(to, topic, body);
-    return this.#channel(to).request(topic, body, timeoutMs ?? LIMITS.directRequestMs);
+    const response = await this.#channel(to).request(
+      topic,
+      body,
+      timeoutMs ?? LIMITS.directRequestMs,
+    );
+    try {
+      checkResponse(topic, response);
+    } catch (thrown) {
+      this.#deps.offences.refused(to, toBzzzError(thrown));
+      throw thrown;
+    }
+    return response;
   }
 
-  handle(topic: string, handler: DirectHandler): void {
+  handle(topic: Topic, handler: DirectHandler): void {
+    checkTopic(topic);
     if (this.#handlers.has(topic)) throw new BzzzError('INTERNAL', `${topic} has a handler`);
     this.#handlers.set(topic, handler);
   }
@@ -163,7 +176,8 @@ export class DirectService implements Direct {
     return false;
   }
 
-  onNote(topic: string, handler: NoteHandler): void {
+  onNote(topic: Topic, handler: NoteHandler): void {
+    checkTopic(topic);
     if (this.#noteHandlers.has(topic)) throw new BzzzError('INTERNAL', `${topic} has a handler`);
     this.#noteHandlers.set(topic, handler);
   }
@@ -189,7 +203,7 @@ export class DirectService implements Direct {
     const existing = this.#channels.get(peer);
     if (existing !== undefined) return existing;
     const { self, run } = this.#options;
-    const { clock, log, anomaly, offences, isTopic } = this.#deps;
+    const { clock, log, anomaly, offences, dispatcher } = this.#deps;
     const channel = new DirectChannel(
       {
         self,
@@ -218,7 +232,7 @@ export class DirectService implements Direct {
         anomaly: (kind) => anomaly(peer, kind),
         broke: (reason) => offences.broke(peer, reason),
         refused: (reason) => offences.refused(peer, reason),
-        isTopic,
+        dispatcher,
       },
     );
     this.#channels.set(peer, channel);

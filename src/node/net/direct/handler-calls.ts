@@ -5,8 +5,10 @@
  * @module
  */
 import type { PeerId } from '../../../base/brands.ts';
+import { isTopic } from '../../../base/budgets.ts';
 import { BzzzError, isBadMessage, toBzzzError } from '../../../base/errors.ts';
 import type { DirectHandler, Logger } from '../../../base/ports.ts';
+import type { PeerDispatcher } from '../../limits/peer-dispatcher.ts';
 import type { Payload } from './wire.ts';
 
 export interface HandlerCallsDeps {
@@ -14,8 +16,7 @@ export interface HandlerCallsDeps {
   readonly handlers: ReadonlyMap<string, DirectHandler>;
   /** Counts an invalid message against the peer. */
   readonly refused: (reason: BzzzError) => void;
-  /** Whether other hosts of this version have a handler for a topic that has none here. */
-  readonly isTopic: (topic: string) => boolean;
+  readonly dispatcher: PeerDispatcher;
 }
 
 interface Message {
@@ -68,15 +69,16 @@ export class HandlerCalls {
   }
 
   async #run({ topic, body }: Message): Promise<Uint8Array | undefined> {
-    const handler = this.#deps.handlers.get(topic);
-    if (handler === undefined) throw noTopic(topic);
-    return handler(this.#peer, body);
+    return this.#deps.dispatcher.dispatch(this.#peer, topic, body, () => {
+      const handler = this.#deps.handlers.get(topic);
+      if (handler === undefined) throw noTopic(topic);
+      return handler(this.#peer, body);
+    });
   }
 
   #judge(topic: string, error: BzzzError): void {
-    const { handlers, isTopic, refused } = this.#deps;
-    const isUnknown = !handlers.has(topic) && !isTopic(topic);
-    if (isUnknown || isBadMessage(error)) refused(error);
+    // A known topic may have no handler here, for example on a host whose election is off.
+    if (!isTopic(topic) || isBadMessage(error)) this.#deps.refused(error);
   }
 }
 

@@ -7,12 +7,13 @@
 import { REPORT_IT } from '../../../base/advice.ts';
 import type { PeerId } from '../../../base/brands.ts';
 import { toBzzzError } from '../../../base/errors.ts';
-import { LIMITS } from '../../../base/limits.ts';
-import type { Clock, Logger, NoteHandler } from '../../../base/ports.ts';
+import type { Logger, NoteHandler } from '../../../base/ports.ts';
+import type { PeerDispatcher } from '../../limits/peer-dispatcher.ts';
+import { runAs } from '../../limits/sender.ts';
 import type { Note } from './wire.ts';
 
 export interface NotesDeps {
-  readonly clock: Clock;
+  readonly dispatcher: PeerDispatcher;
   readonly log: Logger;
   readonly counters: { idleNotes: number };
   readonly noteHandlers: ReadonlyMap<string, NoteHandler>;
@@ -20,25 +21,21 @@ export interface NotesDeps {
   readonly idle: (topic: string) => void;
 }
 
-/** A token bucket. Its burst covers notes that waited while this process was paused. */
 export class DirectNotes {
   readonly #peer: PeerId;
   readonly #deps: NotesDeps;
-  #tokens: number = LIMITS.noteBurst;
-  #filledAt: number;
 
   constructor(peer: PeerId, deps: NotesDeps) {
     this.#peer = peer;
     this.#deps = deps;
-    this.#filledAt = deps.clock.now();
   }
 
   /**
    * @returns false when the peer exceeds the rate.
-   * @throws BAD_MESSAGE from the handler.
+   * @throws BAD_MESSAGE for a note above its size limit, or from the handler.
    */
   take({ topic, body }: Note): boolean {
-    if (!this.#mayPass()) return false;
+    if (!this.#deps.dispatcher.admit(this.#peer, topic, body)) return false;
     const handler = this.#deps.noteHandlers.get(topic);
     if (handler === undefined) {
       this.#deps.counters.idleNotes++;
@@ -46,7 +43,7 @@ export class DirectNotes {
       return true;
     }
     try {
-      handler(this.#peer, body);
+      runAs(this.#peer, () => handler(this.#peer, body));
     } catch (thrown) {
       const error = toBzzzError(thrown);
       if (error.code === 'BAD_MESSAGE') throw error;
@@ -57,16 +54,6 @@ export class DirectNotes {
         'a message of another host could not be handled',
       );
     }
-    return true;
-  }
-
-  #mayPass(): boolean {
-    const now = this.#deps.clock.now();
-    const refill = ((now - this.#filledAt) / 1_000) * LIMITS.notesPerSecond;
-    this.#tokens = Math.min(LIMITS.noteBurst, this.#tokens + refill);
-    this.#filledAt = now;
-    if (this.#tokens < 1) return false;
-    this.#tokens--;
     return true;
   }
 }

@@ -1,0 +1,230 @@
+/**
+ * The budget of every request that a daemon answers: peer topics, control routes and ssh-agent
+ * requests. `src/node/limits` enforces them before a request is decoded. A handler can only be
+ * registered under a name in these tables.
+ *
+ * Each sender has one token bucket for each row. A request costs one token, plus one for every
+ * {@link BYTES_PER_TOKEN} bytes and {@link ITEMS_PER_TOKEN} items of the request and of its
+ * response. Rates are far above honest use, and sizes must never shrink: hosts of earlier releases
+ * still send up to them.
+ *
+ * To add a row, also add its generator in `test/budget` and run `npm run budgets`, which updates
+ * SECURITY.md.
+ * @module
+ */
+import { LIMITS } from './limits.ts';
+import type { Rate } from './token-buckets.ts';
+
+/** The size of a message, or the limit for it. */
+export interface Size {
+  readonly bytes: number;
+  /** List entries at any depth. Sixteen fields of maps count as one item. */
+  readonly items: number;
+}
+
+export interface Budget {
+  readonly request: Size;
+  readonly response: Size;
+  readonly rate: Rate;
+}
+
+export const BYTES_PER_TOKEN = 16_384;
+export const ITEMS_PER_TOKEN = 16;
+
+const KIB = 1_024;
+const FRAME = LIMITS.directFrameBytes;
+
+const rate = (burst: number, perSecond: number): Rate => ({ burst, everyMs: 1_000 / perSecond });
+/** Signing and catch-up. About ten times what a host can sign or store. */
+const BULK = rate(65_536, 8_192);
+const STEADY = rate(8_192, 1_024);
+/** The burst covers heartbeats that queued up while the receiver was paused. */
+const HEARTBEAT = rate(2_048, 512);
+const RARE = rate(2_048, 128);
+
+const size = (bytes: number, items: number): Size => ({ bytes, items });
+/** A message that is not CBOR or JSON. Only its length is limited. */
+const opaque = (bytes: number): Size => size(bytes, bytes);
+const NONE = size(0, 0);
+/** A few fields, with room for those that later releases add. */
+const SMALL = size(4 * KIB, 128);
+const JOBS = size(256 * KIB, 1_024);
+
+const row = (request: Size, response: Size, rate: Rate): Budget => ({ request, response, rate });
+
+/** Direct messages, notes and gossip between members. */
+export const TOPIC_BUDGETS = {
+  announce: row(opaque(LIMITS.gossipBytes), NONE, RARE),
+  'announce/sync': row(size(512 * KIB, 256), NONE, STEADY),
+  'announce/heard': row(SMALL, NONE, RARE),
+  'announce/ask': row(SMALL, size(8 * KIB, 128), BULK),
+  'audit/seal': row(opaque(4 * KIB), NONE, RARE),
+  'audit/seals': row(SMALL, size(512 * KIB, 1_024), RARE),
+  pulse: row(opaque(256), NONE, HEARTBEAT),
+  clock: row(opaque(256), NONE, HEARTBEAT),
+  'dial/back': row(SMALL, SMALL, RARE),
+  'roster/petition': row(size(256 * KIB, 256), size(256 * KIB, 256), RARE),
+  'roster/invitation': row(SMALL, SMALL, RARE),
+  'roster/recover': row(size(16 * KIB, 1_024), size(16 * KIB, 1_024), RARE),
+  election: row(size(LIMITS.noteBytes, 1_024), NONE, HEARTBEAT),
+  'election/propose': row(size(16 * KIB, 1_024), size(256 * KIB, 256), RARE),
+  'election/transfer': row(SMALL, SMALL, RARE),
+  'election/step-down': row(SMALL, SMALL, RARE),
+  'election/certificate': row(SMALL, SMALL, RARE),
+  'jobs/submit': row(JOBS, JOBS, STEADY),
+  'jobs/begin': row(JOBS, JOBS, STEADY),
+  'jobs/ended': row(JOBS, JOBS, STEADY),
+  'jobs/owner': row(JOBS, JOBS, STEADY),
+  'jobs/assign': row(JOBS, JOBS, STEADY),
+  'jobs/ask': row(JOBS, JOBS, STEADY),
+  'jobs/state': row(JOBS, size(FRAME, 128), STEADY),
+  'jobs/chunk': row(JOBS, size(FRAME, 128), BULK),
+  'jobs/store': row(size(FRAME, 128), size(256 * KIB, 8_192), BULK),
+  'records/repair': row(size(4 * KIB, 256), SMALL, RARE),
+  'mpc/propose': row(size(FRAME, 128), size(64 * KIB, 128), BULK),
+  'mpc/pieces': row(size(64 * KIB, 128), SMALL, STEADY),
+  'mpc/fetch': row(SMALL, size(FRAME, 128), BULK),
+  'mpc/msg': row(size(128 * KIB, 128), NONE, BULK),
+  'mpc/cancel': row(SMALL, NONE, BULK),
+  'mpc/certs': row(size(FRAME, 16_384), size(FRAME, 16_384), BULK),
+  'mpc/nonces': row(SMALL, opaque(64 * KIB), STEADY),
+  'mpc/import': row(SMALL, SMALL, RARE),
+  'mpc/join': row(SMALL, SMALL, RARE),
+  'mpc/change': row(size(FRAME, 1_024), size(FRAME, 1_024), STEADY),
+  'mpc/retire': row(opaque(4 * KIB), NONE, STEADY),
+  'mpc/session': row(size(LIMITS.gossipBytes, 1_024), NONE, STEADY),
+  'versions/new': row(size(FRAME, 4_096), size(64 * KIB, 2_048), BULK),
+  'versions/follow': row(SMALL, size(FRAME, 16_384), BULK),
+  'versions/ids': row(size(4 * KIB, 512), size(FRAME, 16_384), BULK),
+  'versions/get': row(size(256 * KIB, 4_096), size(FRAME, 4_096), BULK),
+  'versions/claim': row(SMALL, size(128 * KIB, 128), BULK),
+} as const satisfies Record<string, Budget>;
+
+export type Topic = keyof typeof TOPIC_BUDGETS;
+
+export const isTopic = (name: string): name is Topic => Object.hasOwn(TOPIC_BUDGETS, name);
+
+/** Applies to JSON bodies. Content and large messages are streamed, up to their own limits. */
+const BODY = size(LIMITS.controlBodyBytes, 16_384);
+const ANSWER = opaque(LIMITS.controlAnswerBytes);
+
+const READ = row(NONE, ANSWER, BULK);
+/** Reads the whole audit log, or asks every member. */
+const SCAN = row(NONE, ANSWER, RARE);
+/** What programs call in a loop: signing, writing, approving. */
+const WORK = row(BODY, ANSWER, BULK);
+const ADMIN = row(BODY, ANSWER, RARE);
+
+/** The control API. The owner of the daemon is subject to the sizes, but not to the rates. */
+export const ROUTE_BUDGETS = {
+  'GET /': READ,
+  'GET /livez': READ,
+  'GET /metrics': READ,
+  'GET /openapi.json': READ,
+  'GET /page.js': READ,
+  'GET /readyz': READ,
+  'GET /style.css': READ,
+  'GET /v1/audit': READ,
+  'POST /v1/audit/archived': ADMIN,
+  'GET /v1/audit/part': READ,
+  'GET /v1/audit/score': SCAN,
+  'GET /v1/audit/verify': SCAN,
+  'GET /v1/backends': READ,
+  'POST /v1/backends/:component': ADMIN,
+  'POST /v1/backends/:component/isolate': ADMIN,
+  'POST /v1/backends/rollback': ADMIN,
+  'POST /v1/backup': ADMIN,
+  'POST /v1/backup/kept': ADMIN,
+  'GET /v1/certificate': READ,
+  'GET /v1/config': READ,
+  'POST /v1/config': ADMIN,
+  'GET /v1/config/diff': READ,
+  'GET /v1/doctor': SCAN,
+  'GET /v1/events': READ,
+  'GET /v1/health': READ,
+  'GET /v1/invitations': READ,
+  'POST /v1/invitations': ADMIN,
+  'DELETE /v1/invitations/:id': ADMIN,
+  'GET /v1/jobs': READ,
+  'POST /v1/jobs': WORK,
+  'GET /v1/keys': READ,
+  'POST /v1/keys': ADMIN,
+  'GET /v1/keys/:name': READ,
+  'GET /v1/keys/:name/export': READ,
+  'POST /v1/keys/:name/refresh': ADMIN,
+  'POST /v1/keys/:name/repair': ADMIN,
+  'POST /v1/keys/:name/reshare': ADMIN,
+  'POST /v1/keys/:name/retire': ADMIN,
+  'POST /v1/keys/:name/rules': ADMIN,
+  'POST /v1/keys/:name/share': ADMIN,
+  'POST /v1/keys/:name/share-export': ADMIN,
+  'POST /v1/keys/:name/share/lend': WORK,
+  'POST /v1/keys/:name/share/settle': WORK,
+  'POST /v1/keys/:name/start': ADMIN,
+  'POST /v1/keys/:name/stop': ADMIN,
+  'POST /v1/keys/:name/verify': WORK,
+  'POST /v1/keys/import': ADMIN,
+  'GET /v1/leader': READ,
+  'GET /v1/leader/history': READ,
+  'POST /v1/leader/step-down': ADMIN,
+  'POST /v1/leader/transfer': ADMIN,
+  'POST /v1/leave': ADMIN,
+  'GET /v1/metrics': READ,
+  'GET /v1/overview': READ,
+  'GET /v1/peers': READ,
+  'DELETE /v1/records': WORK,
+  'POST /v1/records/announce': WORK,
+  'GET /v1/records/announcers': READ,
+  'GET /v1/records/content': READ,
+  'GET /v1/records/contents': READ,
+  'GET /v1/records/discover': READ,
+  'GET /v1/records/get': READ,
+  'GET /v1/records/history': READ,
+  'GET /v1/records/navigate': READ,
+  'POST /v1/records/post': WORK,
+  'POST /v1/records/put': WORK,
+  'GET /v1/records/query': READ,
+  'GET /v1/records/resolve': READ,
+  'POST /v1/records/rm': ADMIN,
+  'POST /v1/records/unseal': WORK,
+  'GET /v1/records/watch': READ,
+  'GET /v1/roster': READ,
+  'POST /v1/roster/demote': ADMIN,
+  'POST /v1/roster/promote': ADMIN,
+  'POST /v1/roster/recover': ADMIN,
+  'POST /v1/roster/remove': ADMIN,
+  'GET /v1/sessions': READ,
+  'GET /v1/sessions/:id': READ,
+  'POST /v1/sessions/:id/approve': WORK,
+  'POST /v1/sessions/:id/cancel': WORK,
+  'POST /v1/sessions/:id/deny': WORK,
+  'GET /v1/sessions/:id/message': READ,
+  'GET /v1/sessions/gatherings': READ,
+  'POST /v1/sessions/join': ADMIN,
+  'POST /v1/setup/init': ADMIN,
+  'POST /v1/setup/join': ADMIN,
+  'POST /v1/shutdown': ADMIN,
+  'POST /v1/sign': WORK,
+  'GET /v1/status': READ,
+  'GET /v1/tokens': READ,
+  'POST /v1/tokens': ADMIN,
+  'DELETE /v1/tokens/:id': ADMIN,
+} as const satisfies Record<`${'GET' | 'POST' | 'DELETE'} /${string}`, Budget>;
+
+export type RouteName = keyof typeof ROUTE_BUDGETS;
+
+/** The longest frame of OpenSSH's own agent and clients. */
+const AGENT_FRAME = opaque(256 * KIB);
+
+/** The ssh-agent, by the type of a request. A client above the rate waits, and is not refused. */
+export const AGENT_BUDGETS = {
+  list: row(opaque(KIB), opaque(1_024 * KIB), STEADY),
+  sign: row(AGENT_FRAME, opaque(KIB), STEADY),
+  extension: row(AGENT_FRAME, opaque(KIB), STEADY),
+  other: row(AGENT_FRAME, opaque(KIB), STEADY),
+} as const satisfies Record<string, Budget>;
+
+export type AgentRequestType = keyof typeof AGENT_BUDGETS;
+
+/** Shared by all requests of one sender that name no row. They are refused without decoding. */
+export const UNKNOWN_BUDGET = row(opaque(FRAME), NONE, HEARTBEAT);

@@ -1,0 +1,89 @@
+/**
+ * A fixed-window limit on the log lines or audit rows that one sender can cause. Entries above the
+ * limit are counted by kind. When the window ends, the last one of each kind is written with that
+ * count.
+ * @module
+ */
+import type { Cancel, Clock } from '../../base/ports.ts';
+
+export interface AllowanceOptions {
+  readonly windowMs: number;
+  /** Entries of one sender in a window. */
+  readonly entries: number;
+  /** Entries of each kind that pass even above `entries`, so that a flood hides no other kind. */
+  readonly reserved: number;
+  /** Senders with their own window. Further ones share one, because strangers can invent ids. */
+  readonly senders: number;
+}
+
+/** Writes a suppressed entry. @param count the suppressed entries of its kind, itself included. */
+type Report = (count: number, isShared: boolean) => void;
+
+interface Kind {
+  written: number;
+  suppressed: number;
+  report?: Report;
+}
+
+interface Window {
+  written: number;
+  readonly kinds: Map<string, Kind>;
+  readonly cancel: Cancel;
+}
+
+const SHARED = '';
+
+export class Allowance {
+  readonly #options: AllowanceOptions;
+  readonly #clock: Pick<Clock, 'after'>;
+  readonly #windows = new Map<string, Window>();
+
+  constructor(options: AllowanceOptions, clock: Pick<Clock, 'after'>) {
+    this.#options = options;
+    this.#clock = clock;
+  }
+
+  /**
+   * @param name the kind of the entry, from a set that the sender cannot extend.
+   * @returns whether to write the entry now. If not, `report` may be called later.
+   */
+  take(sender: string, name: string, report: Report): boolean {
+    const window = this.#windowOf(sender);
+    const kind = window.kinds.get(name) ?? { written: 0, suppressed: 0 };
+    window.kinds.set(name, kind);
+    if (window.written >= this.#options.entries && kind.written >= this.#options.reserved) {
+      kind.suppressed++;
+      kind.report = report;
+      return false;
+    }
+    window.written++;
+    kind.written++;
+    return true;
+  }
+
+  /** Ends all windows, and reports what they suppressed. */
+  flush(): void {
+    for (const sender of [...this.#windows.keys()]) this.#end(sender);
+  }
+
+  #windowOf(sender: string): Window {
+    const hasRoom = this.#windows.has(sender) || this.#windows.size < this.#options.senders;
+    const key = hasRoom ? sender : SHARED;
+    const window = this.#windows.get(key) ?? {
+      written: 0,
+      kinds: new Map(),
+      cancel: this.#clock.after(this.#options.windowMs, () => this.#end(key)),
+    };
+    this.#windows.set(key, window);
+    return window;
+  }
+
+  #end(key: string): void {
+    const window = this.#windows.get(key);
+    if (window === undefined) return;
+    this.#windows.delete(key);
+    window.cancel();
+    for (const { suppressed, report } of window.kinds.values())
+      report?.(suppressed, key === SHARED);
+  }
+}

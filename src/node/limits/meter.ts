@@ -1,0 +1,110 @@
+/**
+ * Rate limiting and fair scheduling for the senders of requests. The dispatchers of peer messages,
+ * control routes and the ssh-agent each have one meter.
+ * @module
+ */
+import { type Budget, BYTES_PER_TOKEN, ITEMS_PER_TOKEN, type Size } from '../../base/budgets.ts';
+import { BzzzError } from '../../base/errors.ts';
+import type { Clock } from '../../base/ports.ts';
+import { TokenBuckets } from '../../base/token-buckets.ts';
+
+/** Pairs of sender and row with a bucket: enough for every member on every topic. */
+const BUCKETS = 16_384;
+/** Requests of one sender that start in one turn of the event loop. */
+export const REQUESTS_PER_TURN = 8;
+
+/** One sender's use of one row of a budget table. */
+export interface Account {
+  readonly sender: string;
+  readonly name: string;
+  readonly budget: Budget;
+}
+
+interface Line {
+  started: number;
+  readonly waiting: (() => void)[];
+}
+
+const tokensFor = ({ bytes, items }: Size): number =>
+  Math.floor(bytes / BYTES_PER_TOKEN) + Math.floor(items / ITEMS_PER_TOKEN);
+
+export class Meter {
+  readonly #clock: Pick<Clock, 'now'>;
+  readonly #buckets = new TokenBuckets(BUCKETS);
+  /** Senders that started a request in this turn of the event loop. */
+  readonly #lines = new Map<string, Line>();
+
+  constructor(clock: Pick<Clock, 'now'>) {
+    this.#clock = clock;
+  }
+
+  /**
+   * Charges a request if the sender can afford it.
+   * @returns 0 if it was charged, else the ms until it could be.
+   */
+  charge({ sender, name, budget }: Account, size: Size): number {
+    const tokens = 1 + tokensFor(size);
+    return this.#buckets.take(`${name} ${sender}`, budget.rate, this.#clock.now(), tokens);
+  }
+
+  /**
+   * Charges a request even if that leaves the sender in debt.
+   * @returns the ms until the debt is paid.
+   */
+  reserve(account: Account, size: Size): number {
+    return this.#spend(account, 1 + tokensFor(size));
+  }
+
+  /** Returns the tokens of a reserved request that was not handled. */
+  refund(account: Account, size: Size): void {
+    this.#spend(account, -1 - tokensFor(size));
+  }
+
+  /**
+   * Charges bytes whose number was not known when the request was admitted, such as the response.
+   * The debt delays later requests, and is at most one burst.
+   */
+  chargeMore(account: Account, size: Size): void {
+    const tokens = tokensFor(size);
+    if (tokens > 0) this.#spend(account, Math.min(tokens, account.budget.rate.burst));
+  }
+
+  /**
+   * Yields to the event loop between the requests of one sender, in order of arrival.
+   * @returns undefined if the request may start at once.
+   */
+  turn(sender: string): Promise<void> | undefined {
+    const line = this.#lines.get(sender) ?? this.#open(sender);
+    if (line.started >= REQUESTS_PER_TURN || line.waiting.length > 0) {
+      return new Promise((resolve) => line.waiting.push(resolve));
+    }
+    line.started++;
+    return undefined;
+  }
+
+  #spend({ sender, name, budget }: Account, tokens: number): number {
+    return this.#buckets.spend(`${name} ${sender}`, budget.rate, this.#clock.now(), tokens);
+  }
+
+  #open(sender: string): Line {
+    const line: Line = { started: 0, waiting: [] };
+    const advance = (): void => {
+      const next = line.waiting.splice(0, REQUESTS_PER_TURN);
+      line.started = next.length;
+      if (next.length === 0) this.#lines.delete(sender);
+      else setImmediate(advance);
+      for (const start of next) start();
+    };
+    setImmediate(advance);
+    this.#lines.set(sender, line);
+    return line;
+  }
+}
+
+/** The refusal of a request that exceeds its rate. */
+export const overRate = ({ sender, name, budget }: Account, waitMs: number): BzzzError =>
+  new BzzzError('BUSY', `${sender} exceeds the rate limit for ${name}`, {
+    why: `the limit is ${Math.round(1_000 / budget.rate.everyMs)} small requests per second`,
+    hint: `retry in ${waitMs} ms`,
+    details: { waitMs },
+  });

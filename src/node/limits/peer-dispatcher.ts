@@ -1,0 +1,95 @@
+/**
+ * Applies the budget table to the messages of members. Direct streams and gossip pass every message
+ * through here before a handler decodes it.
+ * @module
+ */
+import type { PeerId } from '../../base/brands.ts';
+import { isTopic, type Size, TOPIC_BUDGETS, UNKNOWN_BUDGET } from '../../base/budgets.ts';
+import { BzzzError } from '../../base/errors.ts';
+import type { Clock, Logger } from '../../base/ports.ts';
+import { excessOf, measureMessage } from './measure.ts';
+import { type Account, Meter, overRate } from './meter.ts';
+import { runAs } from './sender.ts';
+
+type Response = Uint8Array | undefined;
+
+export class PeerDispatcher {
+  readonly #meter: Meter;
+  readonly #log: Logger;
+
+  constructor(deps: { readonly clock: Clock; readonly log: Logger }) {
+    this.#meter = new Meter(deps.clock);
+    this.#log = deps.log;
+  }
+
+  /**
+   * Charges a message, runs its handler in the sender's turn, and charges the response.
+   * @throws BUSY above the rate; BAD_MESSAGE above the size limit; what `handle` throws.
+   */
+  async dispatch(
+    from: PeerId,
+    topic: string,
+    body: Uint8Array,
+    handle: () => Promise<Response>,
+  ): Promise<Response> {
+    const account = accountOf(from, topic);
+    const waitMs = this.#charge(account, body);
+    if (waitMs > 0) throw overRate(account, waitMs);
+    const response = await this.schedule(from, handle);
+    if (response !== undefined) {
+      this.#meter.chargeMore(account, measureMessage(response, account.budget.response));
+    }
+    return response;
+  }
+
+  /**
+   * Charges a note or a gossip message.
+   * @returns false above the rate.
+   * @throws BAD_MESSAGE above the size limit.
+   */
+  admit(from: PeerId, topic: string, body: Uint8Array): boolean {
+    return this.#charge(accountOf(from, topic), body) === 0;
+  }
+
+  /** Runs the handler of an admitted message in the sender's turn and context. */
+  async schedule<T>(from: PeerId, handle: () => T | Promise<T>): Promise<T> {
+    const turn = this.#meter.turn(from);
+    if (turn !== undefined) await turn;
+    return runAs(from, handle);
+  }
+
+  #charge(account: Account, body: Uint8Array): number {
+    const { sender: peer, name: topic, budget } = account;
+    const size = measureMessage(body, budget.request);
+    checkSize(`a message on ${topic}`, size, budget.request);
+    const waitMs = this.#meter.charge(account, size);
+    if (waitMs > 0) {
+      this.#log.warn(
+        { peer, topic, hint: 'check that host; remove it from the roster if this continues' },
+        'a member exceeds a rate limit, and its messages are refused',
+      );
+    }
+    return waitMs;
+  }
+}
+
+/** Guards the registration of a handler against casts. @throws INTERNAL without a budget. */
+export function checkTopic(topic: string): void {
+  if (!isTopic(topic)) throw new BzzzError('INTERNAL', `the topic ${topic} has no budget`);
+}
+
+/** Checks a member's response before it is decoded. @throws BAD_MESSAGE above the size limit. */
+export function checkResponse(topic: string, body: Uint8Array): void {
+  const { response } = isTopic(topic) ? TOPIC_BUDGETS[topic] : UNKNOWN_BUDGET;
+  checkSize(`the response on ${topic}`, measureMessage(body, response), response);
+}
+
+function checkSize(what: string, size: Size, limit: Size): void {
+  const excess = excessOf(size, limit);
+  if (excess !== undefined) throw new BzzzError('BAD_MESSAGE', `${what} is too large: ${excess}`);
+}
+
+const accountOf = (sender: PeerId, topic: string): Account =>
+  isTopic(topic)
+    ? { sender, name: topic, budget: TOPIC_BUDGETS[topic] }
+    : { sender, name: 'unknown topics', budget: UNKNOWN_BUDGET };
