@@ -84,9 +84,18 @@ export class ShareBook {
     await this.update(entry);
   }
 
-  /** @throws DISK_FAILED. */
-  async start(entry: KeyEntry): Promise<void> {
-    await this.#changes.run(entry.key.keyId, () => this.#deps.stops.start(entry.key.keyId));
+  /**
+   * Lifts the stop of a key.
+   * @param check gets the reason for the stop, which cannot change until the stop is lifted.
+   * @throws DISK_FAILED; what `check` throws.
+   */
+  async start(entry: KeyEntry, check: (reason: StopReason | undefined) => void): Promise<void> {
+    const { stops } = this.#deps;
+    const { keyId } = entry.key;
+    await this.#changes.run(keyId, async () => {
+      check(stops.reason(keyId));
+      await stops.start(keyId);
+    });
     await this.update(entry);
   }
 

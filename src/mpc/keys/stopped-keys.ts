@@ -65,8 +65,12 @@ export class StoppedKeys {
     return this.#reasons.get(keyId);
   }
 
-  /** Stops a key, durably. If it is stopped already, only the reason changes. */
-  async stop(keyId: KeyId, reason: StopReason, atMs: number): Promise<void> {
+  /**
+   * Stops a key, durably. If it is stopped already, only the reason changes. `stopped` never
+   * replaces another reason, because it is the only one that clients other than the owner can lift.
+   */
+  async stop(keyId: KeyId, given: StopReason, atMs: number): Promise<void> {
+    const reason = given === 'stopped' ? (this.reason(keyId) ?? given) : given;
     this.#reasons.set(keyId, reason);
     await this.#kv.put(keyId, encode({ v: 1, reason, atMs }), { sync: true });
     await this.#keystore.disable(keyId);

@@ -44,7 +44,7 @@ import { joinGathering } from './requests/join-gathering.ts';
 import { type CheckedRequest, checkSignRequest, withNewEpoch } from './requests/plan-signature.ts';
 import { repairKey } from './requests/repair-key.ts';
 import { changeKey, dealTerms } from './requests/reshare-key.ts';
-import { retireKey, startKey, stopKey } from './requests/retire-key.ts';
+import { type RequireOwner, retireKey, startKey, stopKey } from './requests/retire-key.ts';
 import { Signatures, type Signed } from './requests/sign.ts';
 import { atHolders, type SignCall, withMessage } from './requests/sign-large.ts';
 import { ownShare } from './running/admit.ts';
@@ -220,9 +220,13 @@ export class Party {
     return this.key(name);
   }
 
-  /** Uses a stopped key again. @throws NOT_FOUND, CONFLICT; REFUSED_BY_POLICY for a retired key. */
-  async startKey(name: string): Promise<KeyDocument> {
-    await startKey(this.#deps.keyring.get(name), this.#services);
+  /**
+   * Uses a stopped key again.
+   * @param requireOwner without it, the caller acts as the owner.
+   * @throws NOT_FOUND, CONFLICT; what `startKey` throws.
+   */
+  async startKey(name: string, requireOwner: RequireOwner = () => {}): Promise<KeyDocument> {
+    await startKey(this.#deps.keyring.get(name), requireOwner, this.#services);
     return this.key(name);
   }
 

@@ -34,6 +34,8 @@ export interface TokenGrant {
   /** For the audit log. */
   readonly actor: string;
   readonly may: readonly Permission[];
+  /** For a write from a shared outbox: the token that queued it, which must allow it too. */
+  readonly queuedBy?: Pick<TokenGrant, 'token' | 'may'> | undefined;
   /** Aborts when the token is revoked or has expired. */
   readonly ended: AbortSignal;
 }
@@ -60,7 +62,7 @@ export const allows = ({ may }: TokenGrant, needed: Scope): boolean =>
 export function checkScope(needed: Scope, granted: Grant, what: string): void {
   if (needed === 'open' || granted === 'owner') return;
   if (granted === 'anyone') throw noToken(what);
-  if (needed === 'owner') throw onlyOwner(granted, what);
+  if (needed === 'owner') throw onlyOwner(granted, what, OWNER_ONLY);
   if (granted === 'group' || allows(granted, needed)) return;
   throw new BzzzError('UNAUTHORISED', `the token ${granted.token} does not allow ${what}`, {
     why: `it may ${granted.may.map(permissionText).join(', ')}`,
@@ -69,15 +71,25 @@ export function checkScope(needed: Scope, granted: Grant, what: string): void {
   });
 }
 
+/**
+ * For routes on which the state of the node decides whether a request needs the owner.
+ * @throws UNAUTHORISED for every other client.
+ */
+export function checkOwner(granted: Grant, what: string, why: string): void {
+  if (granted !== 'owner') throw onlyOwner(granted, what, why);
+}
+
+const OWNER_ONLY = 'it reveals a share, hands a key on or cannot be undone';
+
 const noToken = (what: string): BzzzError =>
   new BzzzError('NO_TOKEN', `${what} needs a token`, {
     why: 'the request has no header `Authorization: Bearer ...`',
   });
 
-function onlyOwner(granted: Grant, what: string): BzzzError {
+function onlyOwner(granted: Grant, what: string, why: string): BzzzError {
   const isGroup = granted === 'group';
   return new BzzzError('UNAUTHORISED', `${what} is only for the owner of this node`, {
-    why: 'it reveals a share, hands a key on or cannot be undone',
+    why,
     hint: isGroup ? 'use the command as root: `sudo bzzz ...`' : 'type the command on the host',
     details: { scope: 'owner' },
   });
@@ -91,7 +103,13 @@ export type Target =
 
 /** @throws UNAUTHORISED for another key or address than the token names. */
 export function checkTarget(granted: Grant, target: Target): void {
-  if (typeof granted === 'string' || granted.may.some((one) => covers(one, target))) return;
+  if (typeof granted === 'string') return;
+  checkCovered(granted, target);
+  if (granted.queuedBy !== undefined) checkCovered(granted.queuedBy, target);
+}
+
+function checkCovered(granted: Pick<TokenGrant, 'token' | 'may'>, target: Target): void {
+  if (granted.may.some((one) => covers(one, target))) return;
   const what = 'key' in target ? `sign with ${target.name}` : `write at ${target.address}`;
   throw new BzzzError('UNAUTHORISED', `the token ${granted.token} may not ${what}`, {
     why: `it may ${granted.may.map(permissionText).join(', ')}`,

@@ -4,6 +4,7 @@
  */
 import { key } from '../../mpc/api/documents.ts';
 import * as s from '../../mpc/api/requests.ts';
+import { checkOwner } from '../access/scope.ts';
 import { peerOf } from '../net/members/reference.ts';
 import type { Route } from './route.ts';
 import { route } from './route.ts';
@@ -53,9 +54,10 @@ export const keyLifeRoutes: readonly Route[] = [
   route('POST /v1/keys/:name/start', {
     scope: 'operate',
     act: 'key.start',
-    doc: 'Uses a stopped key on this host again',
+    doc: 'Uses a stopped key on this host again; only the owner may undo more than a `key stop`',
     response: key,
-    handle: ({ services, params }) => services.party.startKey(params.name ?? ''),
+    handle: ({ services, params: { name = '' }, granted }) =>
+      services.party.startKey(name, (why) => checkOwner(granted, `starting key ${name}`, why)),
   }),
   route('POST /v1/keys/:name/repair', {
     scope: 'operate',

@@ -29,20 +29,30 @@ export async function stopKey(
   deps.emit('key.stopped', { keyId, name });
 }
 
+/** Throws unless the client is the owner of this node. @param why explains the refusal. */
+export type RequireOwner = (why: string) => void;
+
 /**
- * Uses a key again that was stopped on this host.
- * @throws REFUSED_BY_POLICY for a key that was retired everywhere.
+ * Uses a key again that was stopped on this host, and withdraws this host's consent to its
+ * retirement. Clients other than the owner can only lift a stop by `key stop`.
+ * @throws REFUSED_BY_POLICY for a key that was retired everywhere; what `requireOwner` throws.
  */
 export async function startKey(
   entry: KeyEntry,
+  requireOwner: RequireOwner,
   { deps, shares, changes }: Pick<Services, 'deps' | 'shares' | 'changes'>,
 ): Promise<void> {
   const { keyId, name } = entry.key;
   checkInUse(entry, { isStopped: () => false });
-  await shares.start(entry);
-  // An operator who uses the key again takes back a consent to its end.
-  for (const { sessionId, change } of changes.of(keyId)) {
-    if (change.after !== null || change.answer !== 'approved') continue;
+  const retirements = changes
+    .of(keyId)
+    .filter(({ change }) => change.after === null && change.answer === 'approved');
+  if (retirements.length > 0) requireOwner('it would withdraw the consent to retire the key');
+  await shares.start(entry, (reason) => {
+    if (reason === undefined || reason === 'stopped') return;
+    requireOwner('the key was not stopped with `bzzz key stop`');
+  });
+  for (const { sessionId } of retirements) {
     await changes.deny(sessionId as ChangeId, 'the key was started again');
   }
   deps.logger.info({ keyId, name }, 'a key is in use on this host again');
