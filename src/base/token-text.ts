@@ -44,6 +44,15 @@ export function parseToken(text: string): TokenText {
 export const bearerOf = ({ id, secret }: Pick<TokenText, 'id' | 'secret'>): string =>
   `${id}.${secret}`;
 
+/** The part of a bearer that is not secret. */
+export const idOfBearer = (bearer: string): string => bearer.slice(0, bearer.indexOf('.'));
+
+/**
+ * Request header with the comma-separated ids of the tokens under which a write was queued, sent by
+ * a program that delivers the write with another token.
+ */
+export const QUEUED_BY_HEADER = 'x-bzzz-queued-by';
+
 /** Undefined for what is no bearer. */
 export function parseBearer(text: string): Pick<TokenText, 'id' | 'secret'> | undefined {
   const [, id, secret] = BEARER.exec(text) ?? [];

@@ -94,7 +94,7 @@ async function run(
     host instanceof WaitingHost ? host.services(running.promise) : running.promise;
   const access = await openNetworkAccess(config, {
     ...{ clock, log: log.child({ component: 'control' }) },
-    check: async (bearer) => (await services()).tokens.check(bearer),
+    check: async (bearer, queuedBy) => (await services()).tokens.check(bearer, queuedBy),
   });
   const control = createControlServer(
     {

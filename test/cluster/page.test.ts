@@ -1,8 +1,11 @@
 /** The page, in a real browser against real daemons. */
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import type { Browser, Page } from 'playwright-core';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { openInBrowser } from '../../src/node/cli/ui/browser.ts';
+import { serveUi } from '../../src/node/cli/ui/server.ts';
 import { lacksBrowser, servePage, startBrowser } from '../support/browser.ts';
 import { Cluster, until } from '../support/cluster.ts';
 import { holdKeys } from '../support/held-keys.ts';
@@ -59,6 +62,22 @@ describe.skipIf(lacksBrowser('the page'))('the page of a host', () => {
     await page.getByText('can sign, no host to spare').waitFor();
     await imagine.click();
     await page.getByText('can sign, 1 host to spare').waitFor();
+  });
+
+  it('opens through the redirect file and the proxy of `bzzz ui`', async () => {
+    const { home, socketPath } = cluster.founder;
+    const record = join(home, 'opened');
+    writeFileSync(join(home, 'xdg-open'), `#!/bin/sh\necho "$1" >'${record}'\n`, { mode: 0o755 });
+    const ui = await serveUi(async () => socketPath, 0, { used: vi.fn(), reused: vi.fn() });
+    onTestFinished(ui.stop);
+    onTestFinished(openInBrowser(ui.url, { PATH: home }, (error) => expect.fail(String(error))));
+    await vi.waitFor(() => expect(readFileSync(record, 'utf8')).toMatch(/\n$/), 60_000);
+    const page = await browser.newPage();
+    page.setDefaultTimeout(60_000);
+    const file = pathToFileURL(readFileSync(record, 'utf8').trim());
+    await page.goto(file.href, { waitUntil: 'commit' });
+    await section(page, 'Keys').getByText('can sign, 1 host to spare').waitFor();
+    await page.close();
   });
 
   it('takes an approval from a click to a signature, on a narrow screen', async () => {

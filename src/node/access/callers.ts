@@ -8,7 +8,9 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
+import { QUEUED_BY_HEADER } from '../../base/token-text.ts';
 import { checkCalled, type HostNames } from './host-names.ts';
+import type { HttpListener } from './listener.ts';
 import type { Grant, TokenGrant } from './scope.ts';
 import type { Strangers } from './strangers.ts';
 
@@ -18,19 +20,21 @@ export type Entry = 'owner' | 'group' | 'network';
 export interface NetworkCallers {
   readonly names: HostNames;
   readonly strangers: Strangers;
+  readonly listener: Pick<HttpListener, 'authenticated'>;
   /** What the holder of a bearer may do; undefined if it is not valid. */
-  readonly check: (bearer: string) => Promise<TokenGrant | undefined>;
+  readonly check: (bearer: string, queuedBy: readonly string[]) => Promise<TokenGrant | undefined>;
 }
 
 /** By which a program on the host asks for less than its socket gives, such as `read,approve`. */
 const LESS = 'x-bzzz-may';
 const PLAIN = ['read', 'approve', 'operate'] as const;
 
-/** What a request on a unix socket is left with. Unknown words give nothing. */
-function lowered(entry: 'owner' | 'group', less: string | string[] | undefined): Grant {
-  if (less === undefined) return entry;
-  const words = String(less).split(',');
-  const may = PLAIN.filter((scope) => words.includes(scope)).map((scope) => ({ scope }));
+type PlainScope = (typeof PLAIN)[number];
+
+/** The rights of a request on a unix socket. @param scopes undefined if it is not restricted. */
+function lowered(entry: 'owner' | 'group', scopes: readonly PlainScope[] | undefined): Grant {
+  if (scopes === undefined) return entry;
+  const may = scopes.map((scope) => ({ scope }));
   return { token: 'of this page', actor: entry, may, ended: NEVER };
 }
 const NEVER = new AbortController().signal;
@@ -42,6 +46,8 @@ const NOTHING_TO_END = (): void => {};
 /** Knows by which entry each connection came. */
 export class Callers {
   readonly #entries = new WeakMap<Socket, Entry>();
+  /** The scopes that are left to connections that have restricted themselves. */
+  readonly #restricted = new WeakMap<Socket, readonly PlainScope[]>();
   readonly #clock: Clock;
   readonly #network: NetworkCallers | undefined;
   /** Running requests by token and kind. */
@@ -57,6 +63,18 @@ export class Callers {
     if (!this.#entries.has(connection)) this.#entries.set(connection, by);
   }
 
+  /**
+   * Applies the header `x-bzzz-may` to the request and to all later ones on its connection, so that
+   * a request smuggled through a proxy gains nothing. Unknown scopes are ignored. Must be called
+   * for every request as soon as its headers are parsed.
+   */
+  restrict({ socket, headers }: IncomingMessage): void {
+    if (headers[LESS] === undefined) return;
+    const wanted = String(headers[LESS]).split(',');
+    const left = (this.#restricted.get(socket) ?? PLAIN).filter((scope) => wanted.includes(scope));
+    this.#restricted.set(socket, left);
+  }
+
   /** Whether a connection came over the network, where strangers are. */
   isFromAfar(connection: object): boolean {
     return this.#entries.get(connection as Socket) === 'network';
@@ -69,20 +87,21 @@ export class Callers {
    */
   async grantOf({ socket, headers }: IncomingMessage): Promise<Grant> {
     const entry = this.#entries.get(socket);
-    if (entry === 'owner' || entry === 'group') return lowered(entry, headers[LESS]);
+    if (entry === 'owner' || entry === 'group') return lowered(entry, this.#restricted.get(socket));
     const network = this.#network;
     if (network === undefined) return 'anyone';
     checkCalled(headers, network.names.list);
     const { authorization } = headers;
     if (authorization === undefined) return 'anyone';
     const [, bearer = ''] = /^Bearer +(\S+)$/i.exec(authorization) ?? [];
-    const granted = await network.check(bearer);
+    const granted = await network.check(bearer, String(headers[QUEUED_BY_HEADER] ?? '').split(','));
     if (granted === undefined) {
       throw new BzzzError('NO_TOKEN', 'the token of this request is not valid here', {
         why: 'it was revoked, has expired, or belongs to another host',
       });
     }
     network.strangers.welcome(socket.remoteAddress ?? '', this.#clock.now());
+    network.listener.authenticated(socket, granted);
     return granted;
   }
 

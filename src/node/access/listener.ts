@@ -10,6 +10,7 @@ import type { Cancel, Clock, Logger } from '../../base/ports.ts';
 import { type HttpPlace, isLoopback } from '../config/http-place.ts';
 import { FirstBytes, type Speech } from './first-byte.ts';
 import type { HostNames } from './host-names.ts';
+import type { TokenGrant } from './scope.ts';
 import type { Strangers } from './strangers.ts';
 import type { TlsIdentity } from './tls-identity.ts';
 
@@ -31,6 +32,8 @@ export interface ListenerDeps {
 
 /** Apart from those of the unix sockets. */
 const MAX_CONNECTIONS = 256;
+/** Connections that one token can protect from eviction: one for each request and stream. */
+const PROTECTED_PER_TOKEN = 80;
 const HANDSHAKE_MS = 5_000;
 /** An address may come late, and a program leave the port. */
 const LISTEN_AGAIN_MS = 5_000;
@@ -46,7 +49,16 @@ const NO_TLS =
 interface Visit {
   readonly from: string;
   readonly beganMs: number;
+  /** Its addresses and ports, by which the TLS socket on top of it is recognized. */
+  readonly ends: string;
+  /** The token that protects it from eviction, until that token is revoked or expires. */
+  grant?: Pick<TokenGrant, 'token' | 'ended'>;
 }
+
+const endsOf = (socket: Socket): string =>
+  `${socket.remoteAddress} ${socket.remotePort} ${socket.localAddress} ${socket.localPort}`;
+
+const isProtected = ({ grant }: Visit): boolean => grant?.ended.aborted === false;
 
 /** For what a certificate was made, and when by the wall clock. */
 interface Made {
@@ -152,6 +164,16 @@ export class HttpListener {
     else socket.destroy();
   }
 
+  /** Protects a connection from eviction, because a request on it had a valid token. */
+  authenticated(connection: Socket, grant: TokenGrant): void {
+    const ends = endsOf(connection);
+    const visits = [...this.#open.values()];
+    const visit = visits.findLast((one) => one.ends === ends);
+    if (visit === undefined || isProtected(visit)) return;
+    const held = visits.filter((one) => isProtected(one) && one.grant?.token === grant.token);
+    if (held.length < PROTECTED_PER_TOKEN) visit.grant = grant;
+  }
+
   /** Whether it may go on; if not, it is closed. */
   #admits(socket: Socket): boolean {
     const from = socket.remoteAddress ?? '';
@@ -160,20 +182,26 @@ export class HttpListener {
       socket.destroy();
       return false;
     }
-    this.#open.set(socket, { from, beganMs });
+    this.#open.set(socket, { from, beganMs, ends: endsOf(socket) });
     socket.once('close', () => this.#open.delete(socket));
     // Without a listener, a connection that breaks off would end the process.
     socket.on('error', () => socket.destroy());
     return true;
   }
 
-  /** Of a full house the stranger leaves that came first, so that they keep nobody out. */
+  /**
+   * If the listener is full, evicts a connection that no token protects. A client that is still in
+   * its handshake has not shown its token yet, so the victim is the oldest of the largest group:
+   * each address that recently sent a valid token is a group, and all others together are one.
+   */
   #hasPlace(): boolean {
     if (this.#open.size < (this.#options.maxConnections ?? MAX_CONNECTIONS)) return true;
-    const strangers = [...this.#open].filter(
-      ([, { from, beganMs }]) => !this.#deps.strangers.knows(from, beganMs),
+    const groups = Map.groupBy(
+      [...this.#open].filter(([, visit]) => !isProtected(visit)),
+      ([, { from, beganMs }]) => (this.#deps.strangers.knows(from, beganMs) ? from : ''),
     );
-    const [first] = strangers[0] ?? [];
+    const [largest] = [...groups.values()].sort((a, b) => b.length - a.length);
+    const [first] = largest?.[0] ?? [];
     if (first === undefined) return false;
     this.#open.delete(first);
     first.destroy();

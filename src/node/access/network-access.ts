@@ -23,7 +23,7 @@ export interface NetworkAccess {
   readonly warnings: () => readonly string[];
   /** Takes the connections of programs from the port of the peers, where they share it. */
   readonly visitors: HttpListener['bring'] | undefined;
-  readonly check: (bearer: string) => Promise<TokenGrant | undefined>;
+  readonly check: (bearer: string, queuedBy: readonly string[]) => Promise<TokenGrant | undefined>;
 }
 
 export interface NetworkAccessDeps {

@@ -71,7 +71,7 @@ const ROW_BYTES = 65_536;
 const ID_BYTES = 8;
 const SECRET_BYTES = 32;
 const MIN_TTL_MS = 1_000;
-/** How often what runs with expired tokens is ended, and times of use are written down. */
+/** Interval at which last uses are saved, and at which a step of the wall clock is noticed. */
 const SWEEP_MS = 60_000;
 /** Compared with the secrets of tokens that are not there, so that the answer takes as long. */
 const NOBODY = sha256(new Uint8Array());
@@ -81,11 +81,13 @@ export class TokenBook {
   readonly #deps: TokenBookDeps;
   readonly #kept: Map<string, Kept>;
   #sweep: Cancel;
+  #expiry: Cancel | undefined;
 
   private constructor(deps: TokenBookDeps, kept: Map<string, Kept>) {
     this.#deps = deps;
     this.#kept = kept;
     this.#sweep = this.#sweepLater();
+    this.#expire();
   }
 
   /** @throws DISK_FAILED; BAD_MESSAGE for a damaged row. */
@@ -128,6 +130,7 @@ export class TokenBook {
       this.#kept.delete(id);
       throw thrown;
     }
+    this.#expire();
     return { id, secret };
   }
 
@@ -158,8 +161,12 @@ export class TokenBook {
     return kept.facts;
   }
 
-  /** What the holder of a bearer may do; undefined if it is not valid. */
-  check(bearer: string): TokenGrant | undefined {
+  /**
+   * What the holder of a bearer may do; undefined if it is not valid.
+   * @param queuedBy ids of the tokens that queued the request. One that this host knows limits the
+   * grant further, even if it has expired. The others are ignored.
+   */
+  check(bearer: string, queuedBy: readonly string[] = []): TokenGrant | undefined {
     const given = parseBearer(bearer);
     const kept = given && this.#kept.get(given.id);
     const hash = sha256(utf8Bytes(given?.secret ?? ''));
@@ -170,12 +177,20 @@ export class TokenBook {
     kept.facts = { ...kept.facts, usedMs: Math.floor(this.#deps.clock.wallMs()) };
     kept.isUsed = true;
     const { name, may } = kept.facts;
-    return { token: name, actor: `token ${name}`, may, ended: kept.end.signal };
+    const [author] = queuedBy.flatMap((id) => this.#kept.get(id)?.facts ?? []);
+    return {
+      token: name,
+      actor: `token ${name}`,
+      may,
+      queuedBy: author && { token: author.name, may: author.may },
+      ended: kept.end.signal,
+    };
   }
 
   /** Writes down what was used, if the disk takes it, and ends what runs with tokens. */
   async stop(): Promise<void> {
     this.#sweep();
+    this.#expiry?.();
     await this.#writeUses();
     for (const { end } of this.#kept.values()) end.abort(new BzzzError('DRAINING', 'the end'));
   }
@@ -215,10 +230,23 @@ export class TokenBook {
     end.abort(new BzzzError('NO_TOKEN', `the token ${facts.name} has ended`));
   }
 
+  /** Ends the requests of expired tokens, and sets a timer for the next token to expire. */
+  #expire(): void {
+    const { clock } = this.#deps;
+    const nowMs = clock.wallMs();
+    let nextMs = Number.POSITIVE_INFINITY;
+    for (const kept of this.#kept.values()) {
+      if (nowMs >= kept.facts.expiresMs) this.#end(kept);
+      else nextMs = Math.min(nextMs, kept.facts.expiresMs);
+    }
+    this.#expiry?.();
+    if (Number.isFinite(nextMs)) this.#expiry = clock.after(nextMs - nowMs, () => this.#expire());
+  }
+
   #sweepLater(): Cancel {
     return this.#deps.clock.after(SWEEP_MS, () => {
       this.#sweep = this.#sweepLater();
-      for (const kept of this.#kept.values()) if (this.#isOver(kept.facts)) this.#end(kept);
+      this.#expire();
       void this.#writeUses();
     });
   }

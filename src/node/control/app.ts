@@ -222,8 +222,15 @@ function inTurn<T>(
 const acceptsOctets = (c: Ctx): boolean =>
   (c.req.header('accept') ?? '').toLowerCase().includes('application/octet-stream');
 
-const octetsOf = async (c: Ctx, parts: AsyncIterable<Uint8Array>): Promise<Response> =>
-  c.body(await bodyOfParts(parts), 200, { 'content-type': 'application/octet-stream' });
+/** Streams a response body. It is cut off if the client's token is revoked or expires. */
+async function octetsOf(c: Ctx, parts: AsyncIterable<Uint8Array>): Promise<Response> {
+  const body = await bodyOfParts(parts);
+  const signal = signalOf(c);
+  const cut = (): void => void c.env.outgoing.destroy();
+  if (signal.aborted) cut();
+  else signal.addEventListener('abort', cut, { once: true });
+  return c.body(body, 200, { 'content-type': 'application/octet-stream' });
+}
 
 /** Answers with an error. Internal errors are also logged as warnings, for the operator. */
 function refuse(deps: AppDependencies, c: Ctx, error: BzzzError, at: FailureContext): Response {

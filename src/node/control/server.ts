@@ -45,7 +45,7 @@ export interface ControlDependencies {
 }
 
 interface NetworkEntry extends NetworkCallers {
-  readonly listener: Pick<HttpListener, 'start' | 'stop'>;
+  readonly listener: Pick<HttpListener, 'start' | 'stop' | 'authenticated'>;
 }
 
 const MAX_HEADER_BYTES = 16_384;
@@ -86,6 +86,7 @@ export function createControlServer(options: ControlOptions, deps: ControlDepend
     },
     (incoming, outgoing) => {
       const { socket } = incoming;
+      callers.restrict(incoming);
       if (callers.isFromAfar(socket) && knocks?.admits(incoming, outgoing) === false) return;
       if (!incoming.complete) {
         watchBody(incoming, outgoing, bodyMs, () => {

@@ -142,7 +142,7 @@ export interface TokenServices {
   /** @param what its id or name. @throws NOT_FOUND. */
   revoke(what: string): Promise<TokenDocument>;
   /** What the holder of a bearer may do; undefined if it is not valid. */
-  check(bearer: string): TokenGrant | undefined;
+  check(bearer: string, queuedBy?: readonly string[]): TokenGrant | undefined;
 }
 
 /** How a version is written. */

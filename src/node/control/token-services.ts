@@ -35,7 +35,7 @@ export function tokenServices({ book, accessPoint, ...deps }: TokensDeps): Token
     },
     list: () => book.list().map(documentOf),
     revoke: async (what) => documentOf(await book.revoke(what)),
-    check: (bearer) => book.check(bearer),
+    check: (bearer, queuedBy) => book.check(bearer, queuedBy),
   };
 }
 

@@ -1,10 +1,12 @@
 import { createHash } from 'node:crypto';
+import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls, type DetailedPeerCertificate } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { KeyId } from '../../../src/base/brands.ts';
 import type { Permission, Scope } from '../../../src/node/access/scope.ts';
 import { ROUTES } from '../../../src/node/control/app.ts';
+import { PAGE_PATHS } from '../../../src/node/control/page-files.ts';
 import { NetworkHarness } from './harness.ts';
 
 const KEY = 'cd'.repeat(32) as KeyId;
@@ -145,6 +147,18 @@ describe('strangers', () => {
   it('get no route but those, not even a missing one', async () => {
     expect((await h.call(['GET', '/v1/nothing'], undefined)).status).toBe(401);
     expect((await h.call(['GET', '/v1/nothing'], full)).status).toBe(404);
+  });
+
+  it('can request exactly the paths that the manual lists', async () => {
+    const manual = readFileSync(new URL('../../../docs/access.md', import.meta.url), 'utf8');
+    const [sentence = ''] = /Without a token, a client can request.*?\)/s.exec(manual) ?? [];
+    const listed = [...sentence.matchAll(/`(\/[^`]*)`/g)].map(([, path]) => `GET ${path}`);
+    const routes = [...ALL.map(([route]) => route), ...PAGE_PATHS.map((path) => `GET ${path}`)];
+    const open: string[] = [];
+    for (const route of routes) {
+      if ((await h.call(lineOf(route), undefined)).status !== 401) open.push(route);
+    }
+    expect(open.sort()).toEqual(listed.sort());
   });
 
   it('see the key that tokens name', async () => {

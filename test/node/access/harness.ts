@@ -11,7 +11,7 @@ import type { Permission } from '../../../src/node/access/scope.ts';
 import type { StrangerLimits } from '../../../src/node/access/strangers.ts';
 import { TokenBook } from '../../../src/node/access/token-book.ts';
 import type { Act } from '../../../src/node/audit/row.ts';
-import { createControlServer } from '../../../src/node/control/server.ts';
+import { type ControlOptions, createControlServer } from '../../../src/node/control/server.ts';
 import { systemClock, systemRandom } from '../../../src/node/host/system.ts';
 import { memoryKeyValue, quietLogger } from '../../support/world.ts';
 import { type FakeNode, fakeNode } from '../control/fake-services.ts';
@@ -42,6 +42,7 @@ export class NetworkHarness {
     book: TokenBook,
     access: NetworkAccess,
     { log, warnings }: { readonly log: Logger; readonly warnings: string[] },
+    options: Partial<ControlOptions>,
   ) {
     this.dir = dir;
     this.warnings = warnings;
@@ -49,7 +50,7 @@ export class NetworkHarness {
     this.access = access;
     this.node.set('tokens', { ...this.node.tokens, check: (bearer) => book.check(bearer) });
     this.#server = createControlServer(
-      { socketPath: join(dir, 'control.sock'), version: '0.2.0', graceMs: 200 },
+      { socketPath: join(dir, 'control.sock'), version: '0.2.0', graceMs: 200, ...options },
       {
         ...{ services: async () => this.node, clock: systemClock, log, network: access },
         record: (act) => void this.acts.push(act),
@@ -57,7 +58,10 @@ export class NetworkHarness {
     );
   }
 
-  static async start(limits = MANY): Promise<NetworkHarness> {
+  static async start(
+    limits = MANY,
+    options: Partial<ControlOptions> = {},
+  ): Promise<NetworkHarness> {
     const dir = await mkdtemp(join(tmpdir(), 'bzzz-http-'));
     const warnings: string[] = [];
     const warn: Logger['warn'] = (_fields, message) => void warnings.push(message);
@@ -70,10 +74,10 @@ export class NetworkHarness {
         ...{ dataDir: dir, httpListen: '127.0.0.1:0', httpNames: ['attic.home.arpa'], listen: [] },
         ...{ httpCertificate: undefined, httpKey: undefined },
       },
-      { clock: systemClock, log, limits, check: async (bearer) => book.check(bearer) },
+      { clock: systemClock, log, limits, check: async (...asked) => book.check(...asked) },
     );
     if (access === undefined) throw new Error('it is off');
-    const harness = new NetworkHarness(dir, book, access, { log, warnings });
+    const harness = new NetworkHarness(dir, book, access, { log, warnings }, options);
     await harness.#server.start();
     return harness;
   }

@@ -112,6 +112,25 @@ describe('a token that is revoked while the body is on its way', () => {
   });
 });
 
+it('a download is cut off when its token ends', async () => {
+  const bearer = await h.token('downloader', READ);
+  const { read } = h.node;
+  const revoked = Promise.withResolvers<unknown>();
+  h.node.set('read', async () =>
+    (async function* () {
+      yield Buffer.from('first part');
+      await revoked.promise;
+      yield Buffer.from('second part');
+    })(),
+  );
+  const { socket, heard } = talk(
+    head('GET /v1/records/content?address=ucxl://a:b@c:d/e', bearer, 'Connection: close'),
+  );
+  socket.once('data', () => revoked.resolve(h.book.revoke('downloader')));
+  expect((await heard).match(/\w+ part/g)).toEqual(['first part']);
+  h.node.set('read', read);
+});
+
 it('a stream that was asked for by HEAD is over with its answer', async () => {
   const bearer = await h.token('header', READ);
   const release = vi.spyOn(h.node.events, 'release');

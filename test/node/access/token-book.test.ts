@@ -28,11 +28,27 @@ describe('tokens', () => {
     const granted = book.check(bearerOf(made));
     clock.advance(DAY - 1);
     expect(granted?.ended.aborted).toBe(false);
-    clock.advance(60_001);
+    clock.advance(1);
     expect(granted?.ended.aborted).toBe(true);
     expect([book.check(bearerOf(made)), book.list()]).toEqual([undefined, []]);
     await book.create({ name: 'ci', may: READ, ttlMs: DAY });
     expect(rows.size).toBe(1);
+  });
+
+  it('end their requests at the moment of expiry, also after a restart', async () => {
+    const { book, clock, rows } = await open();
+    const short = await book.create({ name: 'short', may: READ, ttlMs: 1_500 });
+    const long = await book.create({ name: 'long', may: READ, ttlMs: 2_500 });
+    const grants = [book, (await open(rows, clock)).book].flatMap((one) =>
+      [short, long].map((made) => one.check(bearerOf(made))),
+    );
+    const endedAfter = (ms: number) => {
+      clock.advance(ms);
+      return grants.map((grant) => grant?.ended.aborted);
+    };
+    expect(endedAfter(1_499)).toEqual([false, false, false, false]);
+    expect(endedAfter(1)).toEqual([true, false, true, false]);
+    expect(endedAfter(1_000)).toEqual([true, true, true, true]);
   });
 
   it('are valid again after the clock was ahead for a while', async () => {

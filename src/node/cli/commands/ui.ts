@@ -2,20 +2,24 @@
  * The command `ui`: opens the page.
  * @module
  */
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import type { Command } from 'commander';
-import { BzzzError } from '../../../base/errors.ts';
+import { BzzzError, textOf } from '../../../base/errors.ts';
 import { findSocket } from '../../control/find-socket.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { wholeNumber } from '../terminal/input.ts';
+import { openInBrowser } from '../ui/browser.ts';
 
 interface UiOptions {
   readonly port?: string;
   /** False with `--no-open`. */
   readonly open: boolean;
 }
+
+const REUSED =
+  'warning: the link was opened a second time. If you did not open it twice, someone else may ' +
+  'have access to the page: press Ctrl-C and run `bzzz ui` again.\n';
 
 function portOf(text = '0'): number {
   const port = wholeNumber('--port', text);
@@ -30,7 +34,11 @@ async function ui(context: Context, { port, open }: UiOptions): Promise<void> {
   await (await context.client({ patient: true })).call('GET', '/livez');
   const effective = await context.settings();
   const socketPath = async (): Promise<string> => (await findSocket(effective)).path;
-  const server = await serveUi(socketPath, portOf(port));
+  let deleteRedirect: (() => void) | undefined;
+  const server = await serveUi(socketPath, portOf(port), {
+    used: () => deleteRedirect?.(),
+    reused: () => context.io.err.write(REUSED),
+  });
   context.result(
     { url: server.url },
     ({ url }) => `${url}\n`,
@@ -40,12 +48,13 @@ async function ui(context: Context, { port, open }: UiOptions): Promise<void> {
   const { DISPLAY, WAYLAND_DISPLAY } = context.io.env;
   const hasScreen = DISPLAY !== undefined || WAYLAND_DISPLAY !== undefined;
   if (open && context.isRead && hasScreen) {
-    const browser = spawn('xdg-open', [server.url], { stdio: 'ignore', detached: true });
-    browser.once('error', () => context.chatter('open it in a browser'));
-    browser.unref();
+    deleteRedirect = openInBrowser(server.url, context.io.env, (error) =>
+      context.chatter(`could not start a browser (${textOf(error)}); open the link yourself`),
+    );
   }
   if (!context.signal.aborted) await once(context.signal, 'abort');
   server.stop();
+  deleteRedirect?.();
 }
 
 /** Adds the command. */

@@ -55,9 +55,14 @@ export class DemoNode {
     return this.#child !== undefined && ended(this.#child) === undefined;
   }
 
-  /** Runs a command that needs no daemon, such as `init` and `join`. */
-  async command(...args: readonly string[]): Promise<void> {
+  /**
+   * Runs a command that needs no daemon, such as `init` and `join`.
+   * @param input for its stdin. Secrets go here, because every user can read command lines.
+   */
+  async command(args: readonly string[], input = ''): Promise<void> {
     const child = this.#spawn([...args, '--json'], 'ignore');
+    // If the command ends without reading its input, its exit code reports the failure.
+    child.stdin?.on('error', () => undefined).end(input);
     const code = await exitOf(child);
     if (code !== 0) {
       throw new BzzzError('INTERNAL', `${this.name}: bzzz ${args[0]} ended with ${code}`);
@@ -101,7 +106,7 @@ export class DemoNode {
 
   #spawn(args: readonly string[], output: number | 'ignore'): ChildProcess {
     return spawn(join(installationRoot(), 'bin/bzzz'), args, {
-      stdio: ['ignore', output, output],
+      stdio: [output === 'ignore' ? 'pipe' : 'ignore', output, output],
       // In a session of its own, the daemon outlives the terminal.
       detached: output !== 'ignore',
       env: {
@@ -142,7 +147,7 @@ export class DemoCluster {
   /** The first host: makes the cluster. */
   async found(): Promise<DemoNode> {
     const founder = await this.#add('node1');
-    await founder.command('init', '--cluster', 'demo');
+    await founder.command(['init', '--cluster', 'demo']);
     await founder.start();
     await founder.ready();
     return founder;
@@ -157,7 +162,7 @@ export class DemoCluster {
         const { client } = founder;
         const call = { json: { role } };
         const { invitation } = await client.call<InvitedDocument>('POST', '/v1/invitations', call);
-        await node.command('join', invitation);
+        await node.command(['join', '-'], invitation);
         await node.start();
       }),
     );

@@ -9,14 +9,24 @@ import { createServer, type IncomingMessage, request, type ServerResponse } from
 import type { AddressInfo } from 'node:net';
 import { sha256, toHex, utf8Bytes } from '../../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import { LIMITS } from '../../../base/limits.ts';
 import { bearerOf, formatToken, type TokenText } from '../../../base/token-text.ts';
 import { checkCalled } from '../../access/host-names.ts';
+import { readBody } from '../../control/body.ts';
 import { PAGE_PATHS, pageFile } from '../../control/page-files.ts';
 
 export interface UiServer {
   /** With the code behind `#`. */
   readonly url: string;
   stop(): void;
+}
+
+/** Reports on the one-time code. Each function is called at most once. */
+export interface CodeListener {
+  /** The code was exchanged for the token. */
+  readonly used: () => void;
+  /** The code was presented again, so two clients may know it. */
+  readonly reused: () => void;
 }
 
 const NAMES = ['127.0.0.1', 'localhost'];
@@ -30,8 +40,13 @@ const isSame = (a: string, b: string): boolean =>
  * @param socketPath finds the daemon's socket anew for each request.
  * @param port 0 for one that is free.
  */
-export async function serveUi(socketPath: () => Promise<string>, port: number): Promise<UiServer> {
-  let code: string | undefined = randomBytes(16).toString('hex');
+export async function serveUi(
+  socketPath: () => Promise<string>,
+  port: number,
+  listener: CodeListener,
+): Promise<UiServer> {
+  const code = randomBytes(16).toString('hex');
+  let uses = 0;
   const own: Omit<TokenText, 'endpoints'> = {
     id: toHex(randomBytes(8)),
     secret: randomBytes(32).toString('base64url'),
@@ -41,7 +56,8 @@ export async function serveUi(socketPath: () => Promise<string>, port: number): 
     answer(incoming, outgoing).catch((thrown: unknown) => {
       const { http, message, code: error } = toBzzzError(thrown);
       if (outgoing.headersSent) return outgoing.destroy();
-      outgoing.writeHead(http, { 'content-type': 'application/json' });
+      // The rest of the body may be unread, so the connection is not reused.
+      outgoing.writeHead(http, { 'content-type': 'application/json', connection: 'close' });
       outgoing.end(JSON.stringify({ error: { code: error, message } }));
     });
   });
@@ -54,15 +70,15 @@ export async function serveUi(socketPath: () => Promise<string>, port: number): 
       outgoing.writeHead(200, headers).end(bytes);
     } else if (pathname === '/session') await beginSession(incoming, outgoing);
     else if (isSame(incoming.headers.authorization ?? '', `Bearer ${bearerOf(own)}`)) {
-      await passOn(incoming, outgoing, await socketPath());
+      await forward(incoming, outgoing, socketPath);
     } else throw new BzzzError('NO_TOKEN', 'open the link that `bzzz ui` printed last');
   }
 
   async function beginSession(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
-    const given = await textOf(incoming);
-    const isGood = code !== undefined && isSame(given, code);
-    if (!isGood) return void outgoing.writeHead(403).end();
-    code = undefined;
+    const use = isSame(await textOf(incoming), code) ? ++uses : 0;
+    if (use === 2) listener.reused();
+    if (use !== 1) return void outgoing.writeHead(403).end();
+    listener.used();
     const token = formatToken({ ...own, endpoints: [`127.0.0.1:${portOf()}`] });
     outgoing.writeHead(200, { 'content-type': 'text/plain', 'cache-control': 'no-store' });
     outgoing.end(token);
@@ -98,34 +114,39 @@ async function textOf(incoming: IncomingMessage): Promise<string> {
   return text;
 }
 
-/** Streams the request and its answer, so that events arrive as they come. */
-function passOn(
+/**
+ * Forwards a request and streams the response, so that events arrive as they happen.
+ *
+ * To prevent request smuggling, none of the client's framing reaches the daemon: the body is read
+ * first and sent with its actual length, on a connection that carries no other request.
+ * @throws TOO_LARGE, INTERRUPTED.
+ */
+async function forward(
   incoming: IncomingMessage,
   outgoing: ServerResponse,
-  socketPath: string,
+  findSocket: () => Promise<string>,
 ): Promise<void> {
-  return new Promise((done, fail) => {
-    const { method, url, headers } = incoming;
-    const passed = request(
-      {
-        ...{ socketPath, method, path: url },
-        headers: {
-          ...{ host: 'bzzz', 'x-bzzz-may': MAY },
-          ...(headers['content-type'] && { 'content-type': headers['content-type'] }),
-          ...(headers['content-length'] && { 'content-length': headers['content-length'] }),
-          ...(headers['last-event-id'] && { 'last-event-id': headers['last-event-id'] }),
-        },
-      },
-      (answer) => {
-        const type = answer.headers['content-type'] ?? 'application/json';
-        outgoing.writeHead(answer.statusCode ?? 502, { 'content-type': type });
-        answer.pipe(outgoing);
-        answer.once('error', () => outgoing.destroy());
-        answer.once('end', done);
-      },
-    );
-    passed.once('error', fail);
-    outgoing.once('close', () => passed.destroy());
-    incoming.pipe(passed);
+  const { method, url: path, headers: given } = incoming;
+  const body = await readBody(incoming, LIMITS.controlBodyBytes);
+  const socketPath = await findSocket();
+  if (outgoing.destroyed) return;
+  const headers = {
+    host: 'bzzz',
+    'x-bzzz-may': MAY,
+    'content-length': body.length,
+    ...(given['content-type'] && { 'content-type': given['content-type'] }),
+    ...(given['last-event-id'] && { 'last-event-id': given['last-event-id'] }),
+  };
+  await new Promise<void>((done, fail) => {
+    const forwarded = request({ socketPath, method, path, headers, agent: false }, (answer) => {
+      const type = answer.headers['content-type'] ?? 'application/json';
+      outgoing.writeHead(answer.statusCode ?? 502, { 'content-type': type });
+      answer.pipe(outgoing);
+      answer.once('error', () => outgoing.destroy());
+      answer.once('end', done);
+    });
+    forwarded.on('error', fail);
+    outgoing.once('close', () => forwarded.destroy());
+    forwarded.end(body);
   });
 }
