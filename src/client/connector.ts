@@ -12,6 +12,7 @@ import type { Host } from './host.ts';
 import type { QueuedWrite } from './outbox.ts';
 import { type Ask, Records } from './records.ts';
 import { type CallKind, isAway } from './repeating.ts';
+import { checkRecipient } from './secrets.ts';
 import { Signatures } from './signatures.ts';
 import { Standing } from './standing.ts';
 import { Stream } from './streams.ts';
@@ -63,6 +64,8 @@ export class PlatformConnector implements Connector {
   readonly #calls: Calls;
   readonly #records: Records;
   readonly #signatures: Signatures;
+  /** How many different daemons a call may reach. */
+  readonly #daemons: number;
   readonly #ended = new AbortController();
 
   constructor(options: ConnectorOptions, platform: Platform) {
@@ -70,6 +73,8 @@ export class PlatformConnector implements Connector {
     this.#options = { backend, timeoutMs };
     this.#platform = platform;
     const { hosts, clock, idleClock, random, store } = platform;
+    const reach = new Map(hosts.map(({ id, tokens }) => [id, tokens?.length || 1]));
+    this.#daemons = [...reach.values()].reduce((sum, count) => sum + count, 0);
     this.#standing = new Standing(backend, {
       ...{ clock: idleClock, probe: () => this.#probe() },
       onBack: () => this.#records.outbox.hurry(),
@@ -92,7 +97,12 @@ export class PlatformConnector implements Connector {
     });
   }
 
-  sign(key: string, message: Uint8Array | string, options: SignOptions = {}): Promise<Signature> {
+  async sign(
+    key: string,
+    message: Uint8Array | string,
+    options: SignOptions = {},
+  ): Promise<Signature> {
+    checkRecipient({ share: options.share }, this.#daemons);
     return this.#signatures.sign(key, bytesOfText(message), options);
   }
 
@@ -142,6 +152,7 @@ export class PlatformConnector implements Connector {
       signal,
       body,
     } = given;
+    checkRecipient(body, this.#daemons);
     return this.#ask({
       ...{ kind, method: method as Call<unknown>['method'], signal, timeoutMs },
       path: path + queryText((given.query ?? {}) as QueryValues),

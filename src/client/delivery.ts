@@ -10,6 +10,7 @@ import {
   fateOf,
   type Hold,
   heldOn,
+  isForeign,
   nextStep,
   OUTBOX_LIMITS,
   type OutboxStep,
@@ -26,6 +27,8 @@ export interface DeliveryDeps {
   readonly idleClock: Clock;
   /** Ids of the hosts that this program reaches. It delivers what is meant for one of them. */
   readonly hosts: readonly string[];
+  /** Ids of this program's tokens. */
+  readonly tokens: readonly string[];
   /** Sends a write to one of its hosts. @throws what the host answered. */
   readonly send: (write: QueuedWrite, content: Uint8Array, signal: AbortSignal) => Promise<void>;
   /** Told of each write that a daemon refused. Must not throw. */
@@ -44,6 +47,8 @@ export class Delivery {
   /** Grows with each change that this program made in the store. */
   #changes = 0;
   readonly #holds = new Map<string, Hold>();
+  /** Ids of writes that were queued with another token, and that this program may not send. */
+  readonly #denied = new Set<string>();
   readonly #ended = new AbortController();
   #known: Promise<void> | undefined;
   #adding: Promise<unknown> = Promise.resolve();
@@ -90,17 +95,18 @@ export class Delivery {
    * @throws BUSY if the outbox is full; DISK_FAILED.
    */
   async add(
-    write: Omit<QueuedWrite, 'id' | 'time' | 'hosts' | 'size' | 'refused'>,
+    write: Omit<QueuedWrite, 'id' | 'time' | 'hosts' | 'tokens' | 'size' | 'refused'>,
     content: Uint8Array,
   ): Promise<QueuedWrite> {
     // One after the other, so that they are sent in the order in which they were made.
     const added = this.#adding.then(async () => {
-      const { store, clock, hosts } = this.#deps;
+      const { store, clock, hosts, tokens } = this.#deps;
       await this.begin();
       this.#checkRoom(content.length);
       const queued: QueuedWrite = {
         ...{ ...write, id: this.#newId(), time: new Date(clock.wallMs()).toISOString() },
         ...{ hosts, size: content.length, refused: null },
+        ...(tokens.length === 0 ? {} : { tokens }),
       };
       await store.add(queued, content);
       this.#changes++;
@@ -127,6 +133,7 @@ export class Delivery {
   async drop(id: string): Promise<void> {
     await this.#find(id);
     await this.#remove(id);
+    if (this.#denied.delete(id)) this.deliver();
   }
 
   /** Begins to deliver, if it has not begun. */
@@ -167,10 +174,18 @@ export class Delivery {
     await this.#running;
   }
 
+  /**
+   * The writes that this program has to deliver. After one that it may not send, it skips all later
+   * writes of the same tokens too, to keep their order.
+   */
   *#waiting(): Generator<QueuedWrite> {
     const { hosts } = this.#deps;
+    const skipped = new Set<string>();
     for (const write of this.#writes.values()) {
-      if (write.refused === null && write.hosts.some((host) => hosts.includes(host))) yield write;
+      if (write.refused !== null || !write.hosts.some((host) => hosts.includes(host))) continue;
+      const author = String(write.tokens);
+      if (this.#denied.has(write.id)) skipped.add(author);
+      if (!skipped.has(author)) yield write;
     }
   }
 
@@ -268,7 +283,7 @@ export class Delivery {
   }
 
   async #deliverOne(write: QueuedWrite): Promise<void> {
-    const { store, clock, send } = this.#deps;
+    const { store, clock, tokens, send } = this.#deps;
     const queue = queueOf(write);
     const content = await store.content(write.id);
     try {
@@ -278,6 +293,10 @@ export class Delivery {
       const error = toBzzzError(thrown);
       if (fateOf(error) === 'again') {
         this.#holds.set(queue, heldOn(this.#holds.get(queue), clock.now()));
+        return;
+      }
+      if (error.code === 'UNAUTHORISED' && isForeign(write, tokens)) {
+        this.#denied.add(write.id);
         return;
       }
       const refused = error.toShape();

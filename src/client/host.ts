@@ -40,6 +40,11 @@ export interface Host {
   /** As people call it. */
   readonly name: string;
   /**
+   * Ids of the tokens that requests may carry. If there are several, the host that answers at this
+   * endpoint may be that of any of them.
+   */
+  readonly tokens?: readonly string[];
+  /**
    * Resolves when status and headers are there.
    * @throws DAEMON_UNREACHABLE; `details.sent` is false if the daemon cannot have got anything.
    */

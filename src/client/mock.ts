@@ -162,7 +162,8 @@ export class MockHost implements Host {
     const found = this.#versions.findLast((one) => one.address === place || one.pin === address);
     if (found === undefined) throw notFound(address);
     const { version, pin, bytes, time } = found;
-    if (pin === null) throw new BzzzError('GONE', `${address} was removed`);
+    if (pin === null)
+      throw new BzzzError('GONE', `${address} was removed`, { details: { version } });
     return {
       ...{ address: found.address, version, pin, bytes, time, size: bytes.length, writer: PEER },
       ...{ type: 'application/octet-stream', source: 'local', stale: false, holders: [PEER] },

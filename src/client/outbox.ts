@@ -8,6 +8,7 @@
  * | --- | --- |
  * | done | the next |
  * | an error that passes | the same again, after 250 ms to 2 s |
+ * | `UNAUTHORISED`, if it was queued with another token | it is left for another program |
  * | another error | it becomes a dead letter, and the next is sent |
  * @module
  */
@@ -29,6 +30,8 @@ export interface QueuedWrite {
   readonly time: string;
   /** Ids of the hosts that it is meant for. Any of them will do. */
   readonly hosts: readonly string[];
+  /** Ids of the tokens of the program that queued it. Absent if there were none. */
+  readonly tokens?: readonly string[];
   /** Why it is a dead letter; null while it waits. */
   readonly refused: ErrorShape | null;
 }
@@ -72,6 +75,10 @@ export function nextStep(writes: Iterable<QueuedWrite>, holds: Holds, now: numbe
   }
   return held.size === 0 ? { do: 'rest' } : { do: 'wait', ms: waitMs };
 }
+
+/** Whether a program with these tokens may send a write with a token that did not queue it. */
+export const isForeign = (write: QueuedWrite, tokens: readonly string[]): boolean =>
+  tokens.some((id) => write.tokens?.includes(id) !== true);
 
 /** What becomes of a write that got an error. */
 export const fateOf = (error: BzzzError): 'again' | 'refused' =>

@@ -5,6 +5,7 @@
 import { BoundedMap } from '../base/bounded.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Clock } from '../base/ports.ts';
+import { QUEUED_BY_HEADER } from '../base/token-text.ts';
 import { agentOf } from './agents.ts';
 import { bytesOf, checkStatus, type QueryValues, queryText, readDocument } from './answers.ts';
 import type { Call, Calls } from './calls.ts';
@@ -12,7 +13,7 @@ import { Delivery } from './delivery.ts';
 import { fromHex, toHex } from './hex.ts';
 import type { Host, HostAnswer } from './host.ts';
 import { Inbox } from './inbox.ts';
-import type { QueuedWrite } from './outbox.ts';
+import { isForeign, type QueuedWrite } from './outbox.ts';
 import { covers, isOwn, ownedBy, placeOf, writerOf } from './places.ts';
 import { Newest, type SeenVersion, Told } from './seen.ts';
 import { onAbort } from './signals.ts';
@@ -75,11 +76,19 @@ export class Records {
   constructor(deps: RecordsDeps) {
     this.#deps = deps;
     const { store, clock, idleClock } = deps;
+    const tokens = [...new Set(deps.calls.hosts.flatMap((host) => host.tokens ?? []))];
     this.outbox = new Delivery({
+      tokens,
       ...{ store, clock, idleClock, hosts: deps.calls.hosts.map(({ id }) => id) },
       send: async (write, content, signal) => {
         const call = this.#writing(write, content, { ack: 'one', signal });
-        await deps.calls.run(call);
+        // The daemon then also applies the limits of the token that queued the write.
+        const queuedBy = isForeign(write, tokens) ? write.tokens?.join() : undefined;
+        const added = queuedBy === undefined ? {} : { [QUEUED_BY_HEADER]: queuedBy };
+        await deps.calls.run({
+          ...call,
+          headers: (host) => ({ ...call.headers?.(host), ...added }),
+        });
       },
       refused: ({ id, address }, error) => this.#tell({ kind: 'rollback', address, id, error }),
     });
@@ -90,9 +99,11 @@ export class Records {
     const address = await this.#bound(given, options);
     const place = placeOf(address);
     const queued = place === undefined ? undefined : this.outbox.waitingAt(place);
+    const key = place ?? address;
+    // The cached content is older than the queued write, which another program may deliver.
+    if (queued !== undefined) this.#kept.delete(key);
     const own = queued === undefined ? undefined : await this.#provisional(queued);
     if (own !== undefined) return own;
-    const key = place ?? address;
     const { ask } = this.#deps;
     const kept = async (): Promise<Content | undefined> => {
       const one = this.#kept.get(key);
@@ -189,13 +200,23 @@ export class Records {
   /** What a host answers about an address, unless it is behind what this program has seen. */
   async #found<T extends SomeVersion>(answer: HostAnswer, host: Host, address: string): Promise<T> {
     const found = (await readDocument(answer).catch((error: unknown) => {
+      const failure = toBzzzError(error);
       // A host that lacks a version which this program has seen, is behind the others.
-      const isNew = toBzzzError(error).code !== 'NOT_FOUND' || this.#newest.at(address) === 0;
-      throw isNew ? error : behind(host, address);
+      const version = failure.code === 'NOT_FOUND' ? 0 : goneVersion(failure);
+      if (version !== null && this.#isOld({ version }, address)) throw behind(host, address);
+      this.#noteGone(address, failure);
+      throw error;
     })) as T;
     if (this.#isOld(found, address)) throw behind(host, address);
     this.#newest.note(address, found.version);
     return found;
+  }
+
+  /** GONE reports a version without content. Nothing older may be returned after it. */
+  #noteGone(address: string, error: BzzzError): void {
+    if (error.code !== 'GONE') return;
+    this.#newest.note(address, goneVersion(error));
+    this.#kept.delete(placeOf(address) ?? address);
   }
 
   #isOld({ version }: SomeVersion, address: string): boolean {
@@ -245,6 +266,7 @@ export class Records {
       first: this.#writers.get(place),
       read: async (answer, host) => {
         const done = (await readDocument(answer).catch((error: unknown) => {
+          this.#noteGone(address, toBzzzError(error));
           throw this.#otherWriter(toBzzzError(error), writer, host);
         })) as Put;
         this.#writers.set(place, host.id);
@@ -338,6 +360,10 @@ const contentOf = (
   ...{ address, version, pin, stale, queued, bytes },
   text: () => new TextDecoder().decode(bytes),
 });
+
+/** The version that a GONE error reports; null for other errors, and if it names none. */
+const goneVersion = ({ code, details }: BzzzError): number | null =>
+  code === 'GONE' && typeof details.version === 'number' ? details.version : null;
 
 const behind = ({ name }: Host, address: string): BzzzError =>
   new BzzzError('TIMEOUT', `no host that answers has the newest version of ${address}`, {

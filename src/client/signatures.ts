@@ -6,7 +6,6 @@
 import { BoundedMap } from '../base/bounded.ts';
 import { queryText, readDocument } from './answers.ts';
 import type { Call } from './calls.ts';
-import type { Host } from './host.ts';
 import type { Ask } from './records.ts';
 import type { Signature, SignOptions } from './types.ts';
 
@@ -60,7 +59,7 @@ function signing(key: string, message: Uint8Array, options: SignOptions): Call<S
     // Two requests for a fresh signature are two signatures.
     ...{ kind: fresh ? 'other' : 'sign', method: 'POST', isLong: true, signal },
     path: `/v1/sign${queryText(query)}`,
-    headers: (_: Host) => ({ 'content-type': type }),
+    headers: () => ({ 'content-type': type }),
     body: isLent ? new TextEncoder().encode(JSON.stringify(json)) : message,
     timeoutMs: timeoutMs === undefined ? LONGEST_MS : timeoutMs + GRACE_MS,
     read: async (answer) => (await readDocument(answer)) as Signature,

@@ -32,7 +32,7 @@ export interface CallOptions {
 export interface SignOptions extends CallOptions {
   /** Signs again although there is a signature. */
   readonly fresh?: boolean;
-  /** A delegate's share. */
+  /** A delegate's share. The connector must have no endpoint or token but the delegate's. */
   readonly share?: string;
 }
 

@@ -71,6 +71,55 @@ describe('a reader', () => {
   });
 });
 
+describe('a reader that has seen a removal by another program', () => {
+  /** The program has read version 1. Version 2 is the removal. */
+  async function removed() {
+    const made = bench(1);
+    const [host = expect.unreachable()] = made.hosts;
+    await made.during(made.bzzz.put(PAGE, 'one'));
+    await made.during(made.bzzz.get(PAGE));
+    host.instead = () => new BzzzError('GONE', 'removed', { details: { version: 2 } });
+    return { ...made, host };
+  }
+
+  it.each(['get', 'rm'] as const)('in %s gets no cached content afterwards', async (call) => {
+    const { bzzz, host, during } = await removed();
+    expect(await codeOf(during<unknown>(bzzz[call](PAGE)))).toBe('GONE');
+    host.mode = 'down';
+    expect(await codeOf(during(bzzz.get(PAGE)))).toBe('DAEMON_UNREACHABLE');
+    await bzzz.close();
+  });
+
+  it('does not get the content from a host that has missed the removal', async () => {
+    const { bzzz, host, during } = await removed();
+    expect(await codeOf(during(bzzz.get(PAGE)))).toBe('GONE');
+    host.instead = () => undefined;
+    expect(await codeOf(during(bzzz.get(PAGE)))).toBe('TIMEOUT');
+    await bzzz.close();
+  });
+
+  it('does not get that removal again after a newer version', async () => {
+    const { bzzz, host, during } = await removed();
+    const { instead } = host;
+    host.instead = () => undefined;
+    for (const text of ['two', 'three']) await during(bzzz.put(PAGE, text));
+    host.instead = instead;
+    expect(await codeOf(during(bzzz.get(PAGE)))).toBe('TIMEOUT');
+    await bzzz.close();
+  });
+
+  it('in the outbox gets no cached content after that has been delivered', async () => {
+    const { bzzz, host, during, store } = await removed();
+    host.mode = 'down';
+    await during(bzzz.rm(PAGE, { optimistic: true }));
+    expect(await codeOf(during(bzzz.get(PAGE)))).toBe('GONE');
+    for (const { id } of await store.list()) await store.remove(id);
+    expect(await bzzz.pending()).toEqual([]);
+    expect(await codeOf(during(bzzz.get(PAGE)))).toBe('DAEMON_UNREACHABLE');
+    await bzzz.close();
+  });
+});
+
 describe('a write', () => {
   it('is one write though its answers are lost', async () => {
     const { bzzz, hosts, during } = bench(2, { backend: 'real' });

@@ -4,6 +4,7 @@
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
+import { idOfBearer } from '../../base/token-text.ts';
 import type { Host, HostAnswer, HostRequest } from '../host.ts';
 import { world } from './world.ts';
 
@@ -11,12 +12,14 @@ import { world } from './world.ts';
 export class FetchHost implements Host {
   readonly id: string;
   readonly name: string;
+  readonly tokens: readonly string[];
   readonly #bearer: string | undefined;
 
   /** @param origin of the page. */
   constructor(origin: string, bearer: string | undefined) {
     this.id = origin;
     this.name = origin;
+    this.tokens = bearer === undefined ? [] : [idOfBearer(bearer)];
     this.#bearer = bearer;
   }
 

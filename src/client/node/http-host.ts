@@ -5,6 +5,7 @@
 import { Agent, type ClientRequest, type IncomingMessage, request } from 'node:http';
 import type { Socket } from 'node:net';
 import { BzzzError, textOf } from '../../base/errors.ts';
+import { idOfBearer } from '../../base/token-text.ts';
 import type { Host, HostAnswer, HostRequest } from '../host.ts';
 import { dial, type Line } from './dialling.ts';
 import type { Endpoint } from './endpoints.ts';
@@ -34,49 +35,89 @@ class LineAgent extends Agent {
   }
 }
 
+/**
+ * The connections to the host of one token. Another host may take over an address, so each token
+ * has a pool of its own: a token is never sent on a connection to the host of another.
+ */
+class Pool {
+  readonly headers: Readonly<Record<string, string>>;
+  readonly #kept: LineAgent;
+  readonly #single: LineAgent;
+  readonly #long: LineAgent;
+  /** A connection that was opened to identify the host, and has not been used yet. */
+  #spare: Socket | undefined;
+
+  /** @param open opens a further connection to the same host. */
+  constructor({ called, bearer }: Line, open: () => Promise<Socket>) {
+    this.headers = {
+      host: called,
+      ...(bearer === undefined ? {} : { authorization: `Bearer ${bearer}` }),
+    };
+    const take = async (): Promise<Socket> => {
+      const spare = this.#spare;
+      this.#spare = undefined;
+      return spare?.readyState === 'open' ? spare : open();
+    };
+    this.#kept = new LineAgent(take, true);
+    this.#single = new LineAgent(take, false);
+    this.#long = new LineAgent(take, true);
+  }
+
+  add(socket: Socket): void {
+    this.#spare?.destroy();
+    this.#spare = socket;
+  }
+
+  agentFor({ isRepeatable, isLong = false }: HostRequest): Agent {
+    if (!isRepeatable) return this.#single;
+    return isLong ? this.#long : this.#kept;
+  }
+
+  close(): void {
+    for (const one of [this.#spare, this.#kept, this.#single, this.#long]) one?.destroy();
+  }
+}
+
 /** One daemon. */
 export class HttpHost implements Host {
   readonly id: string;
   readonly name: string;
+  readonly tokens: readonly string[];
   readonly #endpoint: Endpoint;
-  readonly #kept: LineAgent;
-  readonly #single: LineAgent;
-  readonly #long: LineAgent;
-  /** The first connection: it showed which token is for this host. */
-  #first: Line | undefined;
-  #headers: Readonly<Record<string, string>> | undefined;
-  #opening: Promise<Readonly<Record<string, string>>> | undefined;
+  /** By bearer. */
+  readonly #pools = new Map<string | undefined, Pool>();
+  /** The pool of the host that answered at the endpoint last. */
+  #current: Pool | undefined;
+  #opening: Promise<Pool> | undefined;
 
   constructor(endpoint: Endpoint) {
     this.id = endpoint.id;
     this.name = endpoint.name;
+    const isRemote = endpoint.ways.some(({ kind }) => kind === 'tcp');
+    this.tokens = isRemote ? [...endpoint.bearers.values()].map(idOfBearer) : [];
     this.#endpoint = endpoint;
-    const open = (): Promise<Socket> => this.#open();
-    this.#kept = new LineAgent(open, true);
-    this.#single = new LineAgent(open, false);
-    this.#long = new LineAgent(open, true);
   }
 
   async send(asked: HostRequest): Promise<HostAnswer> {
-    const response = await this.#exchange(asked, this.#headers ?? (await this.#begin()));
+    const response = await this.#exchange(asked, this.#current ?? (await this.#identify()));
     const [type = ''] = (response.headers['content-type'] ?? '').split(';');
     return { status: response.statusCode ?? 0, type, parts: this.#read(response) };
   }
 
   close(): void {
-    this.#first?.socket.destroy();
-    this.#kept.destroy();
-    this.#single.destroy();
-    this.#long.destroy();
+    for (const pool of this.#pools.values()) pool.close();
   }
 
-  /** Calls that begin together wait for one connection. */
-  #begin(): Promise<Readonly<Record<string, string>>> {
+  /** Finds out which host answers at the endpoint. Concurrent calls wait for one connection. */
+  #identify(): Promise<Pool> {
     this.#opening ??= dial(this.#endpoint)
-      .then((first) => {
-        this.#first = first;
-        this.#headers = headersOf(first);
-        return this.#headers;
+      .then((line) => {
+        const { bearer, socket } = line;
+        const pool = this.#pools.get(bearer) ?? new Pool(line, () => this.#open(bearer));
+        pool.add(socket);
+        this.#pools.set(bearer, pool);
+        this.#current = pool;
+        return pool;
       })
       .finally(() => {
         this.#opening = undefined;
@@ -84,32 +125,27 @@ export class HttpHost implements Host {
     return this.#opening;
   }
 
-  async #open(): Promise<Socket> {
-    const first = this.#first;
-    this.#first = undefined;
-    if (first?.socket.readyState === 'open') return first.socket;
+  async #open(bearer: string | undefined): Promise<Socket> {
     const line = await dial(this.#endpoint);
-    if (this.#headers?.authorization === headersOf(line).authorization) return line.socket;
+    if (line.bearer === bearer) return line.socket;
     // Another host has the address now. The next call finds out which token is for that one.
-    this.#headers = undefined;
+    this.#current = undefined;
     line.socket.destroy();
     throw new BzzzError('DAEMON_UNREACHABLE', `${this.name} is another host than before`, {
       details: { sent: false, endpoint: this.name },
     });
   }
 
-  #exchange(
-    asked: HostRequest,
-    own: Readonly<Record<string, string>>,
-    isAgain = false,
-  ): Promise<IncomingMessage> {
-    const { method, path, headers, body, signal, isRepeatable, isLong = false } = asked;
-    const agent = isRepeatable ? (isLong ? this.#long : this.#kept) : this.#single;
+  #exchange(asked: HostRequest, pool: Pool, isAgain = false): Promise<IncomingMessage> {
+    const { method, path, headers, body, signal } = asked;
     return new Promise((done, fail) => {
       const outgoing: ClientRequest = request({
-        ...{ method, path, signal, agent },
+        method,
+        path,
+        signal,
+        agent: pool.agentFor(asked),
         headers: {
-          ...own,
+          ...pool.headers,
           ...headers,
           ...(body === undefined ? {} : { 'content-length': body.length }),
         },
@@ -118,7 +154,7 @@ export class HttpHost implements Host {
       outgoing.on('error', (error) => {
         // The daemon closed a connection that was kept. Whether it is there, only a new one tells.
         if (outgoing.reusedSocket && !isAgain && !signal.aborted) {
-          this.#exchange(asked, own, true).then(done, fail);
+          this.#exchange(asked, pool, true).then(done, fail);
         } else fail(error instanceof BzzzError ? error : cut(this.name, error));
       });
       outgoing.end(body);
@@ -134,11 +170,6 @@ export class HttpHost implements Host {
     if (!response.complete) throw cut(this.name, new Error('the answer broke off'));
   }
 }
-
-const headersOf = ({ called, bearer }: Line): Readonly<Record<string, string>> => ({
-  host: called,
-  ...(bearer === undefined ? {} : { authorization: `Bearer ${bearer}` }),
-});
 
 /** The daemon may have got the request. */
 const cut = (name: string, cause: unknown): BzzzError =>

@@ -12,6 +12,7 @@ import { type SseEvent, SseParser } from '../../base/sse.ts';
 import { documentOf, errorOf, type QueryValues, queryText } from '../../client/answers.ts';
 import type { Line } from '../../client/node/dialling.ts';
 import type { Endpoint } from '../../client/node/endpoints.ts';
+import { checkRecipient } from '../../client/secrets.ts';
 import type { WatchedVersion } from '../../ucxl/versions/watching.ts';
 import { noAccess } from './find-socket.ts';
 import type { SocketPlace } from './socket.ts';
@@ -250,6 +251,7 @@ export class ControlClient {
   ): Promise<IncomingMessage> {
     const { socketPath, endpoint, patienceMs = 0 } = this.#options;
     if (endpoint !== undefined) {
+      checkRecipient(call.json, endpoint.bearers.size);
       // TLS takes its time to load, and most commands are for this host.
       const { dial } = await import('../../client/node/dialling.ts');
       return send(await dial(endpoint), method, path, call, headers, signal);

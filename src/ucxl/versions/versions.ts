@@ -299,6 +299,7 @@ export class Versions implements VersionReader {
       throw new BzzzError('GONE', `${series(target)} was removed before`, {
         why: `version ${version.seq} has no content`,
         hint: 'there is nothing to do',
+        details: { version: version.seq },
       });
     }
     const asked = request === undefined ? {} : { request };

@@ -1,0 +1,114 @@
+/** Shares, tokens and other secrets reach only the host that they are meant for. */
+import { generateKeyPairSync, randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { createServer as createHttpsServer, type Server } from 'node:https';
+import { type AddressInfo, createServer } from 'node:net';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
+import { formatToken } from '../../src/base/token-text.ts';
+import { connect } from '../../src/client/node/connect.ts';
+import { readEndpoints } from '../../src/client/node/endpoints.ts';
+import { HttpHost } from '../../src/client/node/http-host.ts';
+import { hostCertificate, pinOf } from '../../src/node/access/certificate.ts';
+import { ROUTES } from '../../src/node/control/app.ts';
+import { ControlClient } from '../../src/node/control/client.ts';
+import { NetworkHarness } from '../node/access/harness.ts';
+import { bench } from './support.ts';
+
+const REFUSED = { code: 'BAD_REQUEST', message: expect.stringContaining('was not sent') };
+
+describe('with two endpoints', () => {
+  it.each(['hybrid', 'real'] as const)('a share goes to neither (%s)', async (backend) => {
+    const { bzzz, hosts, during } = bench(2, { backend });
+    if (hosts[0]) hosts[0].mode = 'down';
+    await expect(during(bzzz.sign('release', 'a', { share: 's' }))).rejects.toMatchObject(REFUSED);
+    expect(hosts.flatMap(({ asked }) => asked)).toEqual([]);
+    await bzzz.close();
+  });
+
+  const SOUNDS_SECRET = /share|^keyPackage|pass|secret|token|invitation|receipt|private/i;
+  const secrets = ROUTES.flatMap(({ method, path, body }) =>
+    Object.keys(body instanceof z.ZodObject ? body.shape : {})
+      .filter((field) => SOUNDS_SECRET.test(field))
+      .map((field) => [`${method} ${path}`, field] as const),
+  );
+
+  it.each(secrets)('%s is not sent with a %s', async (route, field) => {
+    const { bzzz, hosts, during } = bench(2);
+    const call = bzzz.call(route as never, { body: { [field]: 's' } } as never);
+    await expect(during(call)).rejects.toMatchObject(REFUSED);
+    expect(hosts.flatMap(({ asked }) => asked)).toEqual([]);
+    await bzzz.close();
+  });
+});
+
+it('a share goes to the only daemon of a connector', async () => {
+  const daemon = await NetworkHarness.start();
+  onTestFinished(() => daemon.stop());
+  const may = [{ scope: 'sign', key: null, name: '' }] as const;
+  const made = await daemon.book.create({ name: 'delegate', may, ttlMs: 3_600_000 });
+  const { identity, listener } = daemon.access;
+  const token = formatToken({ ...made, pin: identity().pin, endpoints: listener.endpoints });
+  const bzzz = connect({ tokens: [token], outbox: `${daemon.dir}/outbox` });
+  await bzzz.sign('release', 'hello', { share: 'the share' });
+  await bzzz.close();
+  expect(daemon.node.calls.at(-1)).toMatchObject(['sign', { share: 'the share' }]);
+});
+
+describe('with one address that two hosts answer at in turn', () => {
+  /** A TLS server with a key of its own, which records the token ids that it receives. */
+  function standIn(id: string) {
+    const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+    const names = ['localhost'];
+    const serial = randomBytes(16);
+    const cert = hostCertificate({ key: privateKey, names, nowMs: Date.now(), serial });
+    const key = privateKey.export({ type: 'pkcs8', format: 'pem' });
+    const received: string[] = [];
+    const server: Server = createHttpsServer({ key, cert }, ({ headers }, response) => {
+      received.push(/ (\w+)\./.exec(headers.authorization ?? '')?.[1] ?? '');
+      response.end('{}');
+    });
+    const pin = pinOf(privateKey);
+    const token = formatToken({ id, secret: 's'.repeat(43), pin, endpoints: ['127.0.0.1:1'] });
+    return { id, server, received, token };
+  }
+
+  async function setUp() {
+    const [a, b] = [standIn('a'.repeat(16)), standIn('b'.repeat(16))];
+    const address = { owner: a };
+    const front = createServer((socket) => address.owner.server.emit('connection', socket));
+    await once(front.listen(0, '127.0.0.1'), 'listening');
+    onTestFinished(() => void front.close());
+    const url = `https://127.0.0.1:${(front.address() as AddressInfo).port}`;
+    const [endpoint = expect.unreachable()] = readEndpoints([url], [a.token, b.token], []);
+    return { a, b, address, url, endpoint };
+  }
+
+  it('neither connector nor command line sends a share', async () => {
+    const { a, b, url, endpoint } = await setUp();
+    const bzzz = connect({ endpoints: [url], tokens: [a.token, b.token], backend: 'real' });
+    await expect(bzzz.sign('release', 'a', { share: 's' })).rejects.toMatchObject(REFUSED);
+    await bzzz.close();
+    const cli = new ControlClient({ socketPath: '', endpoint, timeoutMs: 20_000 });
+    const signing = cli.call('POST', '/v1/sign', { json: { share: 's' } });
+    await expect(signing).rejects.toMatchObject(REFUSED);
+    expect(a.received).toEqual([]);
+  });
+
+  it('each host receives only its own token', async () => {
+    const { a, b, address, endpoint } = await setUp();
+    const host = new HttpHost(endpoint);
+    onTestFinished(() => host.close());
+    const { signal } = new AbortController();
+    const send = async (isRepeatable: boolean): Promise<void> => {
+      const { parts } = await host.send({ method: 'GET', path: '/', signal, isRepeatable });
+      for await (const _part of parts);
+    };
+    // Leaves a connection to the first host open for reuse.
+    await send(true);
+    address.owner = b;
+    await expect(send(false)).rejects.toThrow('is another host than before');
+    await send(true);
+    expect([a.received, b.received]).toEqual([[a.id], [b.id]]);
+  });
+});
