@@ -62,7 +62,7 @@ export const allows = ({ may }: TokenGrant, needed: Scope): boolean =>
 export function checkScope(needed: Scope, granted: Grant, what: string): void {
   if (needed === 'open' || granted === 'owner') return;
   if (granted === 'anyone') throw noToken(what);
-  if (needed === 'owner') throw onlyOwner(granted, what, OWNER_ONLY);
+  if (needed === 'owner') throw onlyOwner(granted, what);
   if (granted === 'group' || allows(granted, needed)) return;
   throw new BzzzError('UNAUTHORISED', `the token ${granted.token} does not allow ${what}`, {
     why: `it may ${granted.may.map(permissionText).join(', ')}`,
@@ -79,17 +79,15 @@ export function checkOwner(granted: Grant, what: string, why: string): void {
   if (granted !== 'owner') throw onlyOwner(granted, what, why);
 }
 
-const OWNER_ONLY = 'it reveals a share, hands a key on or cannot be undone';
-
 const noToken = (what: string): BzzzError =>
   new BzzzError('NO_TOKEN', `${what} needs a token`, {
     why: 'the request has no header `Authorization: Bearer ...`',
   });
 
-function onlyOwner(granted: Grant, what: string, why: string): BzzzError {
+function onlyOwner(granted: Grant, what: string, why?: string): BzzzError {
   const isGroup = granted === 'group';
   return new BzzzError('UNAUTHORISED', `${what} is only for the owner of this node`, {
-    why,
+    why: why ?? 'it reveals a share, hands a key on or cannot be undone',
     hint: isGroup ? 'use the command as root: `sudo bzzz ...`' : 'type the command on the host',
     details: { scope: 'owner' },
   });
