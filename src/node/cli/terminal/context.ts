@@ -33,6 +33,8 @@ export interface Io {
   readonly err: { write(text: string): unknown; readonly isTTY?: boolean };
   readonly stdin: AsyncIterable<string | Buffer> & { readonly isTTY?: boolean };
   readonly env: Readonly<Record<string, string | undefined>>;
+  /** How long the process took to load the program. Omitted if the process is not `bzzz` itself. */
+  readonly startupMs?: number;
 }
 
 /** Without a node there is nothing that a daemon could run. */
@@ -49,8 +51,6 @@ const MS_PER_MIB = 2_000;
  * too.
  */
 const PATIENCE = { leastMs: 5_000, starts: 20 } as const;
-/** How long this process took until its modules were loaded. */
-const STARTED_MS = performance.now();
 /** Time that the client waits longer than the daemon, whose error has a reason. */
 const SLACK_MS = 2_000;
 
@@ -157,7 +157,7 @@ export class Context {
   }): Promise<ControlClient> {
     const timeoutMs = options.timeoutMs ?? this.answerMs(0);
     const effective = await this.settings();
-    const patienceMs = Math.max(PATIENCE.leastMs, PATIENCE.starts * STARTED_MS);
+    const patienceMs = Math.max(PATIENCE.leastMs, PATIENCE.starts * (this.io.startupMs ?? 0));
     const { dataDir } = effective.config;
     const isNew = !isGiven(effective, 'controlSocket') && !(await hasIdentity(dataDir));
     return new ControlClient({
