@@ -3,6 +3,7 @@
  * `node kill-child.ts FOLDER local|hybrid ROUND`. The hybrid store has lost its network.
  */
 import { openSync, writeSync } from 'node:fs';
+import { flushCompileCache } from 'node:module';
 import { join } from 'node:path';
 import { Counters } from '../../src/dht/counters.ts';
 import { DhtStore } from '../../src/dht/dht-store.ts';
@@ -16,6 +17,8 @@ import { systemClock, systemRandom } from '../../src/node/host/system.ts';
 import { allOfToday, quietLogger } from '../support/world.ts';
 import { FakeNetwork, MEMBERS, SELF } from './fake-kad.ts';
 import { KILL_RULES, proven } from './kill-records.ts';
+
+flushCompileCache();
 
 const [folder = '', backend, round] = process.argv.slice(2);
 const { db, root } = await openStore(join(folder, 'db'), 'create');

@@ -10,6 +10,7 @@ import { Journal } from '../../src/dht/journal.ts';
 import { nameOf } from '../../src/dht/rules.ts';
 import { openStore } from '../../src/node/data/store.ts';
 import { systemRandom } from '../../src/node/host/system.ts';
+import { COMPILE_CACHE } from '../support/compile-cache.ts';
 import { quietLogger } from '../support/world.ts';
 import { KILL_RULES, proven, versionOf } from './kill-records.ts';
 
@@ -26,7 +27,7 @@ async function killed(backend: 'local' | 'hybrid', round: number, ms: number): P
   const child: ChildProcess = spawn(
     process.execPath,
     ['--no-warnings', program, folder, backend, String(round)],
-    { stdio: ['ignore', 'pipe', 'inherit'] },
+    { env: { ...process.env, ...COMPILE_CACHE }, stdio: ['ignore', 'pipe', 'inherit'] },
   );
   const ended = once(child, 'exit');
   try {

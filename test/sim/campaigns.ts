@@ -2,6 +2,7 @@
 import { spawn } from 'node:child_process';
 import { resolve } from 'node:path';
 import { expect } from 'vitest';
+import { COMPILE_CACHE } from '../support/compile-cache.ts';
 import { describeFailure, runSeeds, summary } from './campaign.ts';
 
 const root = resolve(import.meta.dirname, '../..');
@@ -29,7 +30,10 @@ export interface Ended {
 
 /** Runs a simulator in a process of its own: its stand-ins come when modules are loaded. */
 export function simulate(what: 'sessions' | 'versions', flags: readonly string[]): Promise<Ended> {
-  const child = spawn(process.execPath, [`test/sim/${what}/run.ts`, ...flags], { cwd: root });
+  const child = spawn(process.execPath, [`test/sim/${what}/run.ts`, ...flags], {
+    cwd: root,
+    env: { ...process.env, ...COMPILE_CACHE },
+  });
   const parts: Buffer[] = [];
   child.stdout.on('data', (part: Buffer) => parts.push(part));
   child.stderr.on('data', (part: Buffer) => parts.push(part));

@@ -2,6 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { COMPILE_CACHE } from '../support/compile-cache.ts';
 import type { Edit } from './mutants.ts';
 
 const root = resolve(import.meta.dirname, '../..');
@@ -38,7 +39,7 @@ export function runMutant({ name, edits, script, flags, from }: Search): Outcome
   const args = [...preload, script, '--from', `${from}`, '--seeds', `${SEEDS}`, ...flags];
   const { status, stdout, stderr } = spawnSync(process.execPath, args, {
     cwd: root,
-    env: { ...process.env, SIM_EDITS: JSON.stringify(edits) },
+    env: { ...process.env, ...COMPILE_CACHE, SIM_EDITS: JSON.stringify(edits) },
     encoding: 'utf8',
     maxBuffer: 64 * 1_048_576,
     timeout: 280_000,
