@@ -1,7 +1,7 @@
 /**
- * Files that run side by side begin with the longest, by `test/times.json`, so that no worker is still
- * at one when the others have nothing left. The runner itself knows times only where it ran before.
- * Groups with files that share a process keep the runner's order.
+ * Starts the longest files first, by `test/times.json`, so that no worker is left with a long file
+ * after the others have finished. Vitest's own order knows durations only from an earlier run in the
+ * same checkout.
  */
 import { readFileSync } from 'node:fs';
 import { relative, resolve } from 'node:path';
@@ -10,14 +10,19 @@ import type { Times } from './grown.ts';
 
 const tests = resolve(import.meta.dirname, '../..');
 const groupOf = ({ project }: TestSpecification): number => project.config.sequence.groupOrder;
+/** Files that share a process come last in their group and stay together, so workers are reused. */
+const sharingOf = ({ project }: TestSpecification): number => (project.config.isolate ? 0 : 1);
 
 export class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const times = JSON.parse(readFileSync(resolve(tests, 'times.json'), 'utf8')) as Times;
-    const shared = new Set(files.filter(({ project }) => !project.config.isolate).map(groupOf));
-    const secondsOf = (file: TestSpecification): number =>
-      shared.has(groupOf(file)) ? 0 : (times[relative(tests, file.moduleId)]?.wall ?? 0);
+    // With a single worker, the order does not affect the total time.
+    const secondsOf = ({ project, moduleId }: TestSpecification): number =>
+      project.config.maxWorkers === 1 ? 0 : (times[relative(tests, moduleId)]?.wall ?? 0);
     const sorted = await super.sort(files);
-    return sorted.sort((a, b) => groupOf(a) - groupOf(b) || secondsOf(b) - secondsOf(a));
+    return sorted.sort(
+      (a, b) =>
+        groupOf(a) - groupOf(b) || sharingOf(a) - sharingOf(b) || secondsOf(b) - secondsOf(a),
+    );
   }
 }
