@@ -30,8 +30,27 @@ function project(
 
 const LONG = 'test/**/*.long.test.ts';
 const DAEMONS = 'test/{daemons,cluster,lan}/**';
-/** Files whose daemons mostly wait for timeouts or replication. */
-const WAITING = '**/{abuse,faults-*,records,scenarios}.test.ts';
+/** Files that use about one core, because their daemons mostly wait. They run two at a time. */
+const WAITING = {
+  cluster: [
+    'abuse',
+    'backends',
+    'client-browser',
+    'faults-*',
+    'jobs',
+    'log',
+    'old-hosts',
+    'page',
+    'records',
+    'roles',
+    'scenarios',
+    'versions',
+    'waiting',
+  ],
+  lan: ['documented', 'late-address', 'reach', 'readme', 'records'],
+};
+const waiting = (folder: keyof typeof WAITING): string =>
+  `test/${folder}/{${WAITING[folder].join()}}.test.ts`;
 
 /** The timeouts are generous because the machine may be busy. */
 const inProcess = {
@@ -79,10 +98,10 @@ export default defineConfig({
       project(0, 'sim', 'test/sim/**/*.test.ts', [LONG], inProcess),
       project(2, 'daemons', 'test/daemons/**/*.test.ts', [], { ...serial, isolate: false }),
       project(3, 'long', LONG, [DAEMONS], inProcess),
-      project(4, 'cluster-waiting', `test/cluster/${WAITING}`, [], paired),
-      project(4, 'lan-waiting', `test/lan/${WAITING}`, [], paired),
-      project(5, 'cluster', 'test/cluster/**/*.test.ts', [WAITING], serial),
-      project(6, 'lan', 'test/lan/**/*.test.ts', [WAITING], serial),
+      project(4, 'cluster-waiting', waiting('cluster'), [], paired),
+      project(4, 'lan-waiting', waiting('lan'), [], paired),
+      project(5, 'cluster', 'test/cluster/**/*.test.ts', [waiting('cluster')], serial),
+      project(6, 'lan', 'test/lan/**/*.test.ts', [waiting('lan')], serial),
     ],
   },
 });

@@ -5,8 +5,8 @@
  *   ci        `npm run test:ci`, the second step of `.ci/run`
  *   extended  `npm run test:extended`, which `.ci/run` leaves out
  *
- * A file that is not listed here is `quick` if it runs in the test process and `ci` if it starts
- * daemons, so CI runs a new file by default. The exception is a file named `*.long.test.ts`.
+ * CI runs every file that is not listed in `EXTENDED`. An unlisted file is `ci` if it starts daemons
+ * or is named `*.long.test.ts`, and `quick` otherwise.
  *
  * Files are named by their path below `test/`, without `.test.ts`.
  */
@@ -18,14 +18,16 @@ export type Tier = (typeof TIERS)[number];
 /** Files that start daemons and still belong to `npm test`. */
 export const QUICK: readonly string[] = ['daemons/main-job'];
 
-/** Files without daemons that are too slow for `npm test`: about ten seconds or more. */
+/** Files without daemons that are too slow for `npm test`: about eight seconds or more. */
 export const CI: readonly string[] = [
   'client/browser',
+  'dht/attack',
   'dht/blocks',
   'dht/blocks-hostile',
   'dht/blocks-rm',
   'dht/dht-store',
   'dht/heads',
+  'dht/hybrid',
   'dht/hybrid-real',
   'dht/local-kill',
   'dht/providers',
@@ -33,9 +35,13 @@ export const CI: readonly string[] = [
   'election/jobs/failover',
   'election/service',
   'mpc/byzantine/table',
+  'mpc/forms/files/files',
+  'mpc/forms/mutations',
+  'mpc/party/answers',
   'mpc/party/change',
   'mpc/party/consent',
   'mpc/party/far-hosts',
+  'mpc/party/gathering',
   'mpc/party/large-messages',
   'mpc/party/long-request',
   'mpc/party/one-share',
@@ -44,42 +50,59 @@ export const CI: readonly string[] = [
   'mpc/reshare/crash',
   'mpc/signing/rivals',
   'node/access/borders',
+  'node/backup/form-2',
   'node/cli/daemonless',
+  'node/cli/installed',
   'node/cli/mistakes',
+  'node/cli/waiting',
   'node/net/admission',
   'node/net/direct-note',
   'node/net/mdns',
   'node/net/slow-line',
   'node/store-full',
+  'node/store/passphrase',
   'sim/mutants',
   'sim/session-mutants',
+  'sim/sessions',
   'sim/version-mutants',
+  'sim/versions',
+  'ucxl/versions/voters',
 ];
 
 /**
- * Files that CI leaves out. Each maps to a file that tests the same feature with real daemons and
- * does run in CI.
+ * Files that CI leaves out. Each maps to a file that tests the same feature in CI, with real daemons
+ * if the omitted file uses them.
  */
 export const EXTENDED: Readonly<Record<string, string>> = {
   'cluster/abuse': 'cluster/process',
   'cluster/admission': 'daemons/roster',
+  'cluster/answers': 'daemons/main-job',
   'cluster/churn': 'daemons/roster',
+  'cluster/clocks': 'lan/doctor',
   'cluster/election': 'daemons/roster',
   'cluster/failover': 'daemons/roster',
   'cluster/faulty-member': 'cluster/greedy-writer',
-  'cluster/load': 'daemons/client',
+  'cluster/key-life': 'cluster/faults-same-holders',
+  'cluster/load': 'daemons/main-job',
+  'cluster/older-disk': 'cluster/backup',
+  'cluster/one-share': 'cluster/nonces',
   'cluster/places': 'daemons/places',
+  'cluster/recipes': 'daemons/agent',
   'cluster/records': 'cluster/content',
   'cluster/scenarios': 'cluster/backends',
   'cluster/uses': 'cluster/pages',
+  'cluster/week': 'cluster/compat',
+  'daemons/client': 'lan/documented',
   'daemons/faults': 'cluster/faults-same-holders',
-  'lan/documented': 'cluster/access',
+  'daemons/requests': 'daemons/main-job',
   'lan/mdns': 'daemons/lan',
   'lan/package': 'cluster/deb',
   'lan/partition': 'cluster/faults-new-holders',
   'lan/power-cut': 'daemons/lan',
   'lan/records': 'cluster/content',
   'lan/versions': 'cluster/pages',
+  'sim/seeds.long': 'sim/sessions',
+  'ucxl/versions/contents.long': 'ucxl/versions/contents',
 };
 
 /** Files of which CI runs a sample (`TEST_FAULTS_SAMPLE`). The extended tier runs them in full. */
@@ -91,8 +114,8 @@ export const SAMPLED: readonly string[] = [
 export function tierOf(name: string): Tier {
   if (QUICK.includes(name)) return 'quick';
   if (CI.includes(name)) return 'ci';
-  if (Object.hasOwn(EXTENDED, name) || name.endsWith('.long')) return 'extended';
-  return startsDaemons(name) ? 'ci' : 'quick';
+  if (Object.hasOwn(EXTENDED, name)) return 'extended';
+  return startsDaemons(name) || name.endsWith('.long') ? 'ci' : 'quick';
 }
 
 export const startsDaemons = (name: string): boolean => /^(?:daemons|cluster|lan)\//.test(name);

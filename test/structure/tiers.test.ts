@@ -41,14 +41,15 @@ describe('the npm scripts', () => {
     expect([...inCi, ...extended].sort()).toEqual([...onDisk, ...SAMPLED.map(pathOf)].sort());
   });
 
-  it('leave a file out of CI only if it is listed or named *.long.test.ts', () => {
-    const omitted = onDisk.filter((file) => !inCi.includes(file) && !file.includes('.long.test.'));
+  it('leave a file out of CI only if it is listed as extended', () => {
+    const omitted = onDisk.filter((file) => !inCi.includes(file));
     expect(omitted).toEqual(Object.keys(EXTENDED).map(pathOf).sort());
   });
 
-  it('run a test with real daemons in CI for every file that is left out', () => {
-    const missing = Object.values(EXTENDED).filter(
-      (name) => !startsDaemons(name) || !inCi.includes(pathOf(name)),
+  it('run an equivalent test in CI for every file that is left out', () => {
+    const missing = Object.entries(EXTENDED).filter(
+      ([omitted, instead]) =>
+        !inCi.includes(pathOf(instead)) || (startsDaemons(omitted) && !startsDaemons(instead)),
     );
     expect(missing).toEqual([]);
   });
@@ -72,6 +73,7 @@ describe('the tier lists', () => {
   it.each([
     ['new-folder/new', 'quick'],
     ['sim/new', 'quick'],
+    ['dht/new.long', 'ci'],
     ['daemons/new', 'ci'],
     ['cluster/new', 'ci'],
     ['lan/new', 'ci'],
