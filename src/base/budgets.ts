@@ -199,6 +199,7 @@ export const ROUTE_BUDGETS = {
   'POST /v1/sessions/:id/cancel': WORK,
   'POST /v1/sessions/:id/deny': WORK,
   'GET /v1/sessions/:id/message': READ,
+  'GET /v1/sessions/:id/review': READ,
   'GET /v1/sessions/gatherings': READ,
   'POST /v1/sessions/join': ADMIN,
   'POST /v1/setup/init': ADMIN,

@@ -5,8 +5,10 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { counted } from '../base/counted.ts';
+import { escapeText } from '../base/escape.ts';
 import type { Connector } from '../client/types.ts';
 import { Command } from './command.tsx';
+import { type DetailRows, Details } from './details.tsx';
 import { ago, type Called, type Overview, span } from './words.ts';
 
 type Question = Overview['questions'][number];
@@ -69,6 +71,9 @@ function needsText(needs: number, isSignature: boolean): string {
     : 'Your yes decides it.';
 }
 
+const errorText = (thrown: unknown): string =>
+  thrown instanceof Error ? thrown.message : String(thrown);
+
 function Row({
   question,
   isOver,
@@ -83,6 +88,18 @@ function Row({
 }): JSX.Element {
   const { sessionId, key, purpose, asker, message, command, needs, since, until } = question;
   const [state, setState] = useState<{ readonly text: string; readonly isOver: boolean }>();
+  const [details, setDetails] = useState<DetailRows | undefined>(question.details);
+  const [failure, setFailure] = useState<string>();
+  const load = (): void => {
+    setFailure(undefined);
+    connector.call('GET /v1/sessions/{id}/review', { path: { id: sessionId } }).then(
+      (review) => setDetails(review.details),
+      (thrown: unknown) => setFailure(errorText(thrown)),
+    );
+  };
+  useEffect(() => {
+    if (message !== null) load();
+  }, [sessionId]);
   const answer = async (word: 'approve' | 'deny'): Promise<void> => {
     setState({ text: 'sending…', isOver: true });
     const input = { path: { id: sessionId } };
@@ -93,7 +110,7 @@ function Row({
       setState({ text, isOver: true });
       say(`${text} ${key}`);
     } catch (thrown) {
-      const text = thrown instanceof Error ? thrown.message : String(thrown);
+      const text = errorText(thrown);
       setState({ text, isOver: false });
       say(text);
     }
@@ -116,7 +133,11 @@ function Row({
         ) : (
           <>
             to sign with <span class="name">{key}</span>
-            {purpose !== '' && <>, for “{purpose}”</>}
+            {purpose !== '' && (
+              <>
+                , for “<bdi>{escapeText(purpose)}</bdi>”
+              </>
+            )}
           </>
         )}{' '}
         <small>
@@ -130,6 +151,15 @@ function Row({
           message of {message.size} bytes, SHA-256 <code>{message.hash}</code>
         </p>
       )}
+      {details !== undefined && <Details rows={details} />}
+      {failure !== undefined && !isOver && (
+        <p>
+          Cannot show the message: {failure}{' '}
+          <button type="button" class="small" onClick={load}>
+            Retry
+          </button>
+        </p>
+      )}
       {needs !== null && <p class="soft">{needsText(needs, message !== null)}</p>}
       {command !== null ? (
         <>
@@ -141,7 +171,7 @@ function Row({
           <button
             type="button"
             class="main"
-            disabled={isOver || state?.isOver === true}
+            disabled={details === undefined || isOver || state?.isOver === true}
             onClick={() => void answer('approve')}
           >
             Yes, sign{forWhom}

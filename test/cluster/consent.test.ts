@@ -95,8 +95,8 @@ describe('what the holders want', () => {
     const { sessionId } = await asked(c, 'moving');
     const list = await c.cli(['session', 'ls']);
     expect(list.stdout).toContain(`waits for you: bzzz session approve ${sessionId.slice(0, 16)}`);
-    expect(list.stdout).toMatch(/holders: 2 of n2, n3, n5; was 3 of n1, n2, n3, n4/);
-    expect(list.stdout).toContain(`new holder: n5 ${e.peerId}\n`);
+    expect(list.stdout).toMatch(/holders +2 of n2, n3, n5; was 3 of n1, n2, n3, n4/);
+    expect(list.stdout).toMatch(new RegExp(`new holder +n5 ${e.peerId}\n`));
     await a.kill();
     expect((await asking).code).not.toBe(0);
     await approve(c, 'moving');

@@ -9,6 +9,8 @@ import { serveUi } from '../../src/node/cli/ui/server.ts';
 import { lacksBrowser, servePage, startBrowser } from '../support/browser.ts';
 import { Cluster, until } from '../support/cluster.ts';
 import { holdKeys } from '../support/held-keys.ts';
+import { userCertificate } from '../support/ssh-bytes.ts';
+import { type } from '../support/typed.ts';
 
 /** Where screenshots go, if somebody wants them. */
 const SHOTS = process.env.TEST_SCREENSHOTS;
@@ -102,15 +104,67 @@ describe.skipIf(lacksBrowser('the page'))('the page of a host', () => {
       .waitFor();
   });
 
-  it('does not let a token approve that may only read', async () => {
+  it('shows every field of a request, and every difference of a key change', async () => {
+    const page = await open('read,approve');
+    const requester = cluster.node(1);
+    const principals = [
+      'web-frontend-production-1',
+      'web-frontend-production-2',
+      'ops\u202e',
+      'root',
+    ];
+    const now = Math.floor(Date.now() / 1_000);
+    const certificate = userCertificate({
+      ca: new Uint8Array(32),
+      principals,
+      from: now,
+      until: now + 3_600,
+    });
+    const wait = ['--timeout', '5m'];
+    const refusals = [
+      ['sign', 'release', '--hex', Buffer.from(certificate).toString('hex'), ...wait],
+      ['sign', 'release', '--message', `${'0f'.repeat(32)}  a.deb\n<b>second</b> line`, ...wait],
+      ['key', 'rules', 'release', '--policy', 'auto', '--allow', 'jws:aud=wiki', ...wait],
+    ].map((args) => expect(requester.json(args)).rejects.toThrow());
+
+    const questions = section(page, 'Waiting for your word');
+    for (const value of [
+      'root',
+      '"ops\\u202e"',
+      'permit-pty',
+      '| <b>second</b> line',
+      'auto; was approve',
+      'added: jws:aud=wiki',
+    ]) {
+      await questions.getByText(value, { exact: true }).waitFor();
+    }
+    const top = await type(cluster.founder, 'bzzz top --once');
+    for (const text of ['  root\n', '| <b>second</b> line', 'added: jws:aud=wiki']) {
+      expect(top).toContain(text);
+    }
+    for (const width of [400, 1_100]) {
+      await page.setViewportSize({ width, height: 900 });
+      expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(width);
+      if (SHOTS !== undefined)
+        await questions.screenshot({ path: join(SHOTS, `approvals-${width}.png`) });
+    }
+
+    for (const holder of [cluster.founder, cluster.node(2)]) {
+      const pending = await until('all three are pending', async () => {
+        const overview = await holder.get<{ questions: { sessionId: string }[] }>('/v1/overview');
+        return overview.questions.length === 3 ? overview.questions : undefined;
+      });
+      for (const { sessionId } of pending) await holder.json(['session', 'deny', sessionId]);
+    }
+    await Promise.all(refusals);
+  });
+
+  it('neither shows the message to a read-only token nor lets it approve', async () => {
     const page = await open('read');
     const asked = cluster.node(2).json(['sign', 'release', '--message', 'no', '--timeout', '20s']);
     asked.catch(() => undefined);
-    await page.getByRole('button', { name: 'Yes, sign' }).click();
-    await page
-      .getByText(/does not allow/)
-      .first()
-      .waitFor();
+    await page.getByText(/Cannot show the message: .*does not allow/).waitFor();
+    expect(await page.getByRole('button', { name: 'Yes, sign' }).isDisabled()).toBe(true);
     await expect(asked).rejects.toThrow();
   });
 

@@ -107,6 +107,7 @@ export interface NodeRoutes {
             | 'raw';
         } | null;
         command: string | null;
+        details?: { name: string; values: string[] }[];
         needs: number | null;
       }[];
       hosts: {

@@ -104,6 +104,10 @@ export interface SessionsRoutes {
     path: { id: string };
     result: { message: string; shown: string | null };
   };
+  'GET /v1/sessions/{id}/review': {
+    path: { id: string };
+    result: { sessionId: string; details: { name: string; values: string[] }[] };
+  };
   'POST /v1/sessions/{id}/cancel': {
     path: { id: string };
     result: SessionsRoutes['GET /v1/sessions/{id}']['result'];

@@ -181,6 +181,16 @@ export const content = z.strictObject({
 });
 export type ContentDocument = DocumentOf<typeof content>;
 
+/** Rows for an operator to read. Values are complete, and invisible characters are escaped. */
+export const details = z.array(z.strictObject({ name: z.string(), values: z.array(z.string()) }));
+
+/** The decoded message of a signing request. */
+export const review = z.strictObject({
+  sessionId: hex.meta({ description: 'the running session of the request' }),
+  details,
+});
+export type ReviewDocument = DocumentOf<typeof review>;
+
 export const session = z.strictObject({
   sessionId: hex,
   kind: z.enum(['keygen', 'sign', 'reshare', 'repair']),

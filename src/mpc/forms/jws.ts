@@ -6,7 +6,7 @@
 import { isUtf8 } from 'node:buffer';
 import { equalBytes } from '../../base/bytes.ts';
 import type { Question, Reading } from './types.ts';
-import { list, name, timeField, validity, word } from './words.ts';
+import { listOrCount, name, timeField, validity, word } from './words.ts';
 
 /** A longer text is no token that a web server would take. */
 const MAX_BYTES = 65_536;
@@ -107,9 +107,11 @@ export function readJws({ message }: Question): Reading | undefined {
   if (receivers === undefined) return undefined;
   const [iss, sub] = [textOf(claims.iss), textOf(claims.sub)];
   const [from, until] = [timeOf(claims.nbf) ?? timeOf(claims.iat), timeOf(claims.exp)];
-  const whom = receivers.length > 0 ? ` for ${list(receivers, 60)}` : '';
+  const whom = receivers.length > 0 ? ` for ${listOrCount(receivers, 'audiences', 50)}` : '';
   const by = iss === null ? '' : ` from ${word(iss, 50)}`;
-  const what = jws.claims === undefined ? 'JWS of other data than claims' : `token${whom}${by}`;
+  const subject = sub === null ? '' : ` as ${word(sub, 36)}`;
+  const what =
+    jws.claims === undefined ? 'JWS of other data than claims' : `token${subject}${whom}${by}`;
   return {
     form: 'jws',
     text: `${what}, ${validity(from, until)}`,

@@ -13,12 +13,13 @@ import type { Question, Reading } from './types.ts';
 import { prose, quote } from './words.ts';
 
 const HASH_BYTES = 64;
-const SIGNATURE_BYTES = 64;
+/** The signature of the file, which precedes the comment in the second message. */
+export const SIGNATURE_BYTES = 64;
 /** minisign reads no longer comment. */
 const MAX_COMMENT_BYTES = 8_192;
 
 /** The hash of a file that minisign signs. */
-const minisignHash = (file: Uint8Array): Uint8Array =>
+export const minisignHash = (file: Uint8Array): Uint8Array =>
   new Uint8Array(createHash('blake2b512').update(file).digest());
 
 function readHash({ message, shown }: Question): Reading {

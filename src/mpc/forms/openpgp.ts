@@ -87,7 +87,8 @@ interface Decoded extends OpenPgpSignature {
   readonly content: Uint8Array;
 }
 
-function decode(shown: Uint8Array): Decoded | undefined {
+/** Returns undefined unless encoding the result gives the same bytes. */
+export function decode(shown: Uint8Array): Decoded | undefined {
   const end = shown.length - TRAILER_BYTES;
   if (end < 0) return undefined;
   const trailer = new SshReader(shown.subarray(end + 2));

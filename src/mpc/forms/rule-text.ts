@@ -2,8 +2,6 @@
  * Parses, validates and formats key rules, such as `ssh-cert:principal=deploy,max=8h`.
  * @module
  */
-import { equalBytes } from '../../base/bytes.ts';
-import { encode } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { quoted } from '../../base/escape.ts';
 import type { FormRule } from '../types.ts';
@@ -104,8 +102,11 @@ export function validateRules(
   }
 }
 
+const structureOf = (rules: readonly FormRule[]): string =>
+  JSON.stringify(rules.map(({ form, limits }) => [form, limits]));
+
 const sameRules = (a: readonly FormRule[], b: readonly FormRule[]): boolean =>
-  equalBytes(encode(a), encode(b));
+  structureOf(a) === structureOf(b);
 
 /**
  * Reads one rule.

@@ -7,7 +7,7 @@ import { equalBytes, toHex } from '../../base/bytes.ts';
 import { CERTIFICATE_TYPES, isSshKeyOf, sshFingerprint } from './ssh-key.ts';
 import { SshReader, SshWriter } from './ssh-wire.ts';
 import type { Question, Reading } from './types.ts';
-import { list, name, prose, quote, timeField, validity } from './words.ts';
+import { listOrCount, name, prose, quote, timeField, validity } from './words.ts';
 
 const KINDS = ['user', 'host'] as const;
 /** OpenSSH reads no certificate with more. */
@@ -63,7 +63,8 @@ function readOptions(bytes: Uint8Array): readonly Option[] | undefined {
   return reader.complete ? options : undefined;
 }
 
-function decode(message: Uint8Array): SshCertificate | undefined {
+/** Returns undefined unless encoding the result gives the same bytes. */
+export function decode(message: Uint8Array): SshCertificate | undefined {
   const reader = new SshReader(message);
   const type = reader.text();
   const parts = CERTIFICATE_TYPES.get(type)?.parts;
@@ -107,7 +108,7 @@ export function readSshCertificate({ message, groupKey }: Question): Reading | u
   if (certificate === undefined || kind === undefined) return undefined;
   const principals = certificate.principals.map(name);
   const [from, until] = [toMs(certificate.validAfter), toMs(certificate.validBefore)];
-  const whom = principals.length === 0 ? `any ${kind}` : list(principals);
+  const whom = principals.length === 0 ? `any ${kind}` : listOrCount(principals, 'principals');
   const whose = isSshKeyOf(certificate.authority, groupKey) ? '' : ', of another authority';
   const id = quote(prose(certificate.id), 40);
   return {

@@ -38,7 +38,8 @@ function encodeSshLogin({ session, user, algorithm, key, host }: SshLogin): Uint
   return (host === undefined ? writer : writer.string(host)).bytes();
 }
 
-function decode(message: Uint8Array): SshLogin | undefined {
+/** Returns undefined unless encoding the result gives the same bytes. */
+export function decode(message: Uint8Array): SshLogin | undefined {
   const reader = new SshReader(message);
   const session = reader.string();
   if (!SESSION_SIZES.has(session.length) || reader.u8() !== USERAUTH_REQUEST) return undefined;

@@ -35,7 +35,8 @@ export const encodeSshSig = ({ namespace, hash, digest }: SshSignature): Uint8Ar
     .string(digest)
     .bytes();
 
-function decode(message: Uint8Array): SshSignature | undefined {
+/** Returns undefined unless encoding the result gives the same bytes. */
+export function decode(message: Uint8Array): SshSignature | undefined {
   const reader = new SshReader(message);
   reader.raw(MAGIC.length);
   const namespace = reader.text();

@@ -56,6 +56,15 @@ export function list(names: readonly string[], most = 80): string {
   return more === 0 ? shown.join(', ') : `${shown.join(', ')} and ${more} more`;
 }
 
+/** All names if they fit, otherwise their number. A partial list could hide `root`. */
+export function listOrCount(names: readonly string[], plural: string, most = 80): string {
+  const text = names
+    .slice(0, most)
+    .map((one) => word(one, most))
+    .join(', ');
+  return names.length === 1 || text.length <= most ? text : `${names.length} ${plural}`;
+}
+
 const UNITS: readonly (readonly [unit: string, ms: number, upTo: number])[] = [
   ['s', 1_000, 90],
   ['min', 60_000, 90],

@@ -5,7 +5,7 @@
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { context, contextConstructed, DerReader, der, derInteger, oidText, TAG } from './der.ts';
 import type { Question, Reading } from './types.ts';
-import { list, name, quote, timeField, validity } from './words.ts';
+import { listOrCount, name, quote, timeField, validity } from './words.ts';
 import {
   type Attribute,
   ED25519,
@@ -55,7 +55,8 @@ export const encodeCertificate = (certificate: Certificate): Uint8Array =>
 export const ed25519PublicKey = (groupKey: Uint8Array): Uint8Array =>
   der(TAG.sequence, ED25519, der(TAG.bitString, Uint8Array.of(0), groupKey));
 
-function decode(message: Uint8Array): Certificate | undefined {
+/** Returns undefined unless encoding the result gives the same bytes. */
+export function decode(message: Uint8Array): Certificate | undefined {
   const outer = new DerReader(message);
   const fields = new DerReader(outer.content(TAG.sequence));
   fields.content(contextConstructed(0));
@@ -203,7 +204,7 @@ export function readCertificate({ message, groupKey }: Question): Reading | unde
     ...others,
     ...(authority === 'none' ? groupsOf(subject) : []),
   ];
-  const whom = names.length > 0 ? list(names) : quote(nameText(subject), 80);
+  const whom = names.length > 0 ? listOrCount(names, 'names') : quote(nameText(subject), 80);
   return {
     form: 'x509',
     text: `${KINDS[authority]} for ${whom}, ${validity(from, until)}`,

@@ -70,7 +70,8 @@ function countRevoked(encoded: Uint8Array | undefined): number | undefined {
   return all.complete && count > 0 ? count : undefined;
 }
 
-function decode(message: Uint8Array): RevocationList | undefined {
+/** Returns undefined unless encoding the result gives the same bytes. */
+export function decode(message: Uint8Array): RevocationList | undefined {
   const outer = new DerReader(message);
   const fields = new DerReader(outer.content(TAG.sequence));
   fields.content(TAG.integer);

@@ -33,17 +33,21 @@ const LATIN_TAGS: ReadonlySet<number> = new Set([0x14, TAG.printableString, TAG.
 /** The kinds of text that certificates may have; anything else as `#` and hex. */
 function stringText(tag: number, content: Uint8Array): string {
   const bytes = Buffer.from(content);
-  if (tag === TAG.utf8String && isUtf8(bytes)) return name(bytes.toString());
-  if (LATIN_TAGS.has(tag)) return name(bytes.toString('latin1'));
-  if (tag === BMP_STRING && bytes.length % 2 === 0) return name(bytes.swap16().toString('utf16le'));
-  return name(`#${toHex(bytes.subarray(0, 100))}`);
+  if (tag === TAG.utf8String && isUtf8(bytes)) return bytes.toString();
+  if (LATIN_TAGS.has(tag)) return bytes.toString('latin1');
+  if (tag === BMP_STRING && bytes.length % 2 === 0) return bytes.swap16().toString('utf16le');
+  return `#${toHex(bytes)}`;
 }
 
 /** More parts than a name has in practice. */
 const MAX_ATTRIBUTES = 64;
 
-/** @param encoded a name with its tag. Undefined if it is none, or has too many parts. */
-export function readName(encoded: Uint8Array): readonly Attribute[] | undefined {
+/**
+ * @param encoded a name with its tag.
+ * @param sanitize applied to each value.
+ * @returns undefined if it is no name, or has too many parts.
+ */
+export function readName(encoded: Uint8Array, sanitize = name): readonly Attribute[] | undefined {
   const outer = new DerReader(encoded);
   const sets = new DerReader(outer.content(TAG.sequence));
   const found: Attribute[] = [];
@@ -54,7 +58,7 @@ export function readName(encoded: Uint8Array): readonly Attribute[] | undefined 
       const type = oidText(pair.content(TAG.oid));
       const value = pair.any();
       if (!pair.complete) return undefined;
-      found.push([ATTRIBUTES.get(type) ?? type, stringText(value.tag, value.content)]);
+      found.push([ATTRIBUTES.get(type) ?? type, sanitize(stringText(value.tag, value.content))]);
     }
     if (!pairs.complete) return undefined;
   }

@@ -5,9 +5,10 @@
  */
 import type { ChangeId, SessionId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
-import type { SessionDocument } from '../api/documents.ts';
+import type { ReviewDocument, SessionDocument } from '../api/documents.ts';
 import type { ChangeSession } from '../changes/document.ts';
 import { isRefresh } from '../reshare/rules.ts';
+import { requestDetails } from '../review/message.ts';
 import { askingOf, isSigning } from '../sessions/proposal.ts';
 import { ambiguous, type KnownSession } from '../sessions/store.ts';
 import { isSameQuestion } from '../sessions/verdicts.ts';
@@ -108,6 +109,15 @@ export class SessionBook {
       why: 'it is not for a signature, or it is over: messages are kept in memory only',
       hint: 'ask the host that requested the signature',
     });
+  }
+
+  /**
+   * Decodes the message of the session that `approve` would approve with the same ID.
+   * @throws NOT_FOUND; CONFLICT unless it is a running signing session.
+   */
+  review(id: string): ReviewDocument {
+    const { sid, content } = this.#waiting(id);
+    return { sessionId: sid, details: requestDetails(content) };
   }
 
   /** @throws NOT_FOUND; CONFLICT when it waits for no answer here; SHARE_CORRUPT, DISK_FAILED. */

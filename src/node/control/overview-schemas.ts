@@ -6,6 +6,7 @@ import { z } from 'zod';
 import { backendMetrics } from '../../base/backend-metrics.ts';
 import { count, type DocumentOf, hex, peerId, text, time } from '../../base/documents.ts';
 import { healthStatus } from '../../dht/health.ts';
+import { details } from '../../mpc/api/documents.ts';
 import { FORMS } from '../../mpc/forms/types.ts';
 
 export const overviewQuery = z.strictObject({ find: text(128).optional() });
@@ -44,6 +45,7 @@ const question = z.strictObject({
     .nullable(),
   /** Of a change of a key, which only its owner answers, on the host. */
   command: z.string().nullable(),
+  details: details.optional().meta({ description: 'of a key change: every difference' }),
   needs: count.nullable().meta({ description: 'how many operators must still say yes' }),
 });
 

@@ -62,6 +62,13 @@ export const sessionRoutes: readonly Route[] = [
       return { message: toHex(message), shown: shown === undefined ? null : toHex(shown) };
     },
   }),
+  route('GET /v1/sessions/:id/review', {
+    // Not `read`: the details contain the message itself.
+    scope: 'approve',
+    doc: 'Every decoded field of a message that waits to be signed',
+    response: s.review,
+    handle: ({ services, params }) => services.sessions.review(params.id ?? ''),
+  }),
   route('POST /v1/sessions/:id/cancel', {
     scope: 'operate',
     act: 'session.cancel',

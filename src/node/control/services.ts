@@ -289,7 +289,7 @@ export interface NodeServices extends AddressServices {
   readonly party: KeyServices;
   readonly sessions: Pick<
     SessionBook,
-    'list' | 'get' | 'look' | 'content' | 'cancel' | 'approve' | 'deny'
+    'list' | 'get' | 'look' | 'content' | 'review' | 'cancel' | 'approve' | 'deny'
   >;
   /** The party service, for a member. @throws NOT_A_MEMBER, or why this host was not admitted. */
   asMember(): MemberServices;

@@ -4,12 +4,15 @@
  * @module
  */
 import type { BackendMetrics } from '../../base/backend-meter.ts';
+import { quoteIfOdd } from '../../base/escape.ts';
 import type { HealthStatus } from '../../dht/health.ts';
 import type { SessionDocument } from '../../mpc/api/documents.ts';
 import type { KeyGlance } from '../../mpc/party/all-keys.ts';
+import { changeDetails } from '../../mpc/review/change.ts';
 import type { AuditRow } from '../audit/row.ts';
 import type { OverviewDocument } from '../control/overview-schemas.ts';
 import type { LeaderDocument, PeerDocument, RosterDocument } from '../control/schemas.ts';
+import { shortNameOf } from '../net/members/reference.ts';
 import { type Outlooks, outlooks, type Present } from './key-outlook.ts';
 
 export interface OverviewInput {
@@ -64,7 +67,7 @@ export function overviewOf(input: OverviewInput, weigh = outlooks()): OverviewDo
       ...{ total: keys.length, cannot: keys.filter(({ spare }) => spare < 0).length },
       ...{ found: found.length, rows: found.slice(0, KEYS) },
     },
-    questions: input.sessions.flatMap((session) => questionOf(session) ?? []),
+    questions: input.sessions.flatMap((session) => questionOf(session, roster) ?? []),
     hosts: hostsOf(input, neededFor),
     leader: leader === undefined ? null : pick(leader),
     warnings: input.warnings.map(splitWarning),
@@ -113,7 +116,10 @@ function addressIn(addrs: readonly string[]): string | null {
 }
 
 /** What waits for this host's operator. */
-function questionOf(session: SessionDocument): OverviewDocument['questions'][number] | undefined {
+function questionOf(
+  session: SessionDocument,
+  { members }: RosterDocument,
+): OverviewDocument['questions'][number] | undefined {
   const { sessionId, approval, change, initiator, createdAt, expiresAt, needs = null } = session;
   const times = { since: createdAt, until: expiresAt };
   if (approval?.state === 'waiting') {
@@ -124,7 +130,9 @@ function questionOf(session: SessionDocument): OverviewDocument['questions'][num
   if (change?.state !== 'open' || change.answer !== 'waiting') return undefined;
   const purpose =
     change.after === null ? 'the end, for good, of the key' : 'new holders or rules of the key';
+  const called = (peerId: string): string => quoteIfOdd(shortNameOf(members, peerId));
   return {
+    details: changeDetails(change, called),
     ...{ sessionId, key: change.key, purpose, asker: initiator, ...times, message: null },
     ...{ command: `bzzz session approve ${sessionId.slice(0, 16)}`, needs: change.needs },
   };

@@ -70,7 +70,7 @@ describe('a message that could be taken for another', () => {
   it('is a token, though as long as the hash that minisign signs', () => {
     const token = jwt('{"alg":"EdDSA"}', '{"sub":"admin","exp":1999999999}');
     expect(token).toHaveLength(64);
-    expect(read(token).text).toBe('token, until 2033-05-18 03:33 UTC');
+    expect(read(token).text).toBe('token as admin, until 2033-05-18 03:33 UTC');
   });
 
   it('is no hash either if it only resembles a token', () => {
@@ -260,7 +260,7 @@ describe('text from outside', () => {
   it('leaves room for what matters, however many names there are', () => {
     const names = Array.from({ length: 200 }, (_, i) => `user${i}`);
     const { text, fields } = read(certificate('x', names));
-    expect(text).toMatch(/for user0, user1, .* and \d+ more, valid for ever/);
+    expect(text).toMatch(/for 200 principals, valid for ever/);
     expect([text.length <= 200, fields.principals]).toEqual([true, names]);
   });
 });

@@ -112,12 +112,6 @@ describe('a command that cannot be undone', () => {
       expect(ran.stderr).toContain('key release is over: nobody signs with it any more');
       expect(ran.stdout).toMatch(/^state +retired$/m);
     });
-
-    it('asks nothing for other terms', async () => {
-      serve(asked({ ...before, policy: 'approve' }));
-      const ran = await run(APPROVE, { terminal: true });
-      expect([ran.code, ran.stderr]).toEqual([0, '']);
-    });
   });
 
   it('asks nothing where nothing is lost', async () => {

@@ -43,7 +43,7 @@ it('a request is one line, as old as its first session', () => {
 });
 
 it('a session tells what was signed, for whom and with which key, also after its end', () => {
-  const text = sessionText(signing('01', 0, 'completed'), called);
+  const text = sessionText(context, signing('01', 0, 'completed'), called);
   expect(text).toMatch(/^key +release$/m);
   expect(text).toMatch(/^purpose +release signing$/m);
   expect(text).toMatch(/^message +SHA-256 (?:9f86d081){8}$/m);
@@ -52,10 +52,10 @@ it('a session tells what was signed, for whom and with which key, also after its
 
 it('a signature waits for as many as must still say yes, and tells who said no', () => {
   const waiting = { ...signing('01', 0, 'ready'), waitingFor: [PEER_A, PEER_B], needs: 1 };
-  expect(sessionText(waiting, called)).toMatch(/^waits for +1 of attic, shelf$/m);
+  expect(sessionText(context, waiting, called)).toMatch(/^waits for +1 of attic, shelf$/m);
   const refusals = [{ peerId: PEER_B, rule: 'approval', reason: 'not on a Friday' }];
-  const denied = sessionText({ ...waiting, waitingFor: [PEER_A], refusals }, called);
+  const denied = sessionText(context, { ...waiting, waitingFor: [PEER_A], refusals }, called);
   expect(denied).toMatch(/^refused +shelf said no: not on a Friday$/m);
   expect(denied).toMatch(/^waits for +attic$/m);
-  expect(sessionText({ ...waiting, needs: 0 }, called)).not.toContain('waits for');
+  expect(sessionText(context, { ...waiting, needs: 0 }, called)).not.toContain('waits for');
 });

@@ -370,6 +370,10 @@ export function fakeNode(): FakeNode {
         return SESSION;
       },
       content: (id) => note('content', [id], { message: new Uint8Array([1]), shown: undefined }),
+      review: () => ({
+        sessionId: SESSION.sessionId,
+        details: [{ name: 'text', values: ['| x'] }],
+      }),
       cancel: async (id) => note('cancelSession', [id], { ...SESSION, state: 'cancelled' }),
       approve: async (id) => note('approveSession', [id], SESSION),
       deny: async (id, reason) => note('denySession', [id, reason], SESSION),

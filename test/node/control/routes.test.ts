@@ -97,6 +97,7 @@ const GOOD: Record<string, [path: string, body?: unknown]> = {
   'POST /v1/sessions/join': ['/v1/sessions/join', { token: GATHERING.token }],
   'GET /v1/sessions/:id': ['/v1/sessions/efef'],
   'GET /v1/sessions/:id/message': ['/v1/sessions/efef/message'],
+  'GET /v1/sessions/:id/review': ['/v1/sessions/efef/review'],
   'POST /v1/keys/:name/share': ['/v1/keys/release/share'],
   'POST /v1/keys/:name/share/lend': ['/v1/keys/release/share/lend'],
   'POST /v1/keys/:name/share/settle': [

@@ -16,7 +16,7 @@ import { unanswering } from '../../signing/drive.ts';
 import { silentParties } from '../../signing/finish.ts';
 import { openSigning, stepSigning } from '../../signing/machine.ts';
 import type { Refusal } from '../../signing/messages.ts';
-import type { Content } from '../../signing/request.ts';
+import type { SigningRequest } from '../../signing/request.ts';
 import { SIGNING_TIMING, type SigningTiming } from '../../signing/timing.ts';
 import type {
   SigningEffect,
@@ -111,7 +111,7 @@ export class SigningSession extends Session<Signing> {
   }
 
   /** The bytes that came with the request. */
-  get content(): Content {
+  get content(): SigningRequest {
     return this.#start;
   }
 

@@ -8,23 +8,26 @@ import { BzzzError, systemCode } from '../../../base/errors.ts';
 import type { ContentDocument, SessionDocument } from '../../../mpc/api/documents.ts';
 import type { ControlClient } from '../../control/client.ts';
 import type { Act } from '../terminal/command.ts';
-import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { eventLine } from '../terminal/event-text.ts';
 import { type Naming, namingOf } from '../terminal/naming.ts';
 import { visible } from '../terminal/text.ts';
+import { confirmApproval } from './approval.ts';
 import { addEventChoice, type EventChoice } from './event-choice.ts';
 import { joinSession } from './gathering.ts';
-import { consenting } from './losses.ts';
+import { fetchAllDetails, fetchDetails } from './texts/details-text.ts';
 import { sessionsText, sessionText } from './texts/sessions-text.ts';
 
 async function list(context: Context): Promise<void> {
   const client = await context.client({ patient: true });
   const all = await client.call<SessionDocument[]>('GET', '/v1/sessions');
   const called = await namesFor(context, client);
+  const pending = all.filter(({ approval }) => approval?.state === 'waiting');
+  const ids = context.json || context.quiet ? [] : pending.map(({ sessionId }) => sessionId);
+  const details = await fetchAllDetails(client, ids);
   context.result(
     all,
-    (sessions) => sessionsText(context, sessions, called, Date.now()),
+    (sessions) => sessionsText(context, sessions, called, Date.now(), details),
     (sessions) => sessions.map(({ sessionId }) => sessionId),
   );
 }
@@ -39,7 +42,9 @@ async function show(
   session: SessionDocument,
 ): Promise<void> {
   const called = await namesFor(context, client);
-  context.result(session, (s) => sessionText(s, called));
+  const isPending = session.approval?.state === 'waiting' && !context.json && !context.quiet;
+  const details = isPending ? await fetchDetails(client, session.sessionId) : [];
+  context.result(session, (s) => sessionText(context, s, called, details));
 }
 
 /**
@@ -81,10 +86,10 @@ async function change(context: Context, id: string, verb: string, json?: object)
   await show(context, client, await client.call<SessionDocument>('POST', path, options));
 }
 
-async function approve(context: Context, id: string, yes: string | undefined): Promise<void> {
+async function approve(context: Context, id: string, yes?: string | true): Promise<void> {
   const client = await context.client({ patient: true });
-  await confirm(context, yes, () => consenting(client, id));
-  const path = `/v1/sessions/${encodeURIComponent(id)}/approve`;
+  const confirmed = await confirmApproval(context, client, id, yes);
+  const path = `/v1/sessions/${encodeURIComponent(confirmed)}/approve`;
   const session = await client.call<SessionDocument>('POST', path);
   const { change: asked } = session;
   const isAgreed = asked?.state === 'agreed' || asked?.state === 'done';
@@ -132,10 +137,12 @@ export function addSessions(program: Command, act: Act): void {
     .action(act((context, _o, [id = '']) => change(context, id, 'cancel')));
   session
     .command('approve')
-    .description('say yes for this host: to a signature, or to a change of a key')
+    .description('approve a signature or a key change; on a terminal, shows it and asks first')
     .argument('<id>', 'id or unique prefix')
-    .option(...YES)
-    .action(act<{ yes?: string }>((context, { yes }, [id = '']) => approve(context, id, yes)));
+    .option('--yes [name]', "do not ask; give the key's name if the key or a share is lost")
+    .action(
+      act<{ yes?: string | true }>((context, { yes }, [id = '']) => approve(context, id, yes)),
+    );
   session
     .command('deny')
     .description('say no for this host; the one who asked reads the reason')

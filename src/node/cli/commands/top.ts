@@ -6,12 +6,14 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { counted } from '../../../base/counted.ts';
 import { durationText } from '../../../base/duration-text.ts';
+import type { Detail } from '../../../mpc/review/detail.ts';
 import type { OverviewDocument } from '../../control/overview-schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { durationMs } from '../terminal/input.ts';
 import { naming } from '../terminal/naming.ts';
 import { table, visible } from '../terminal/text.ts';
+import { fetchAllDetails, listedDetailsText } from './texts/details-text.ts';
 
 interface TopOptions {
   readonly find?: string;
@@ -28,12 +30,17 @@ async function top(context: Context, options: TopOptions): Promise<void> {
   const everyMs = every === undefined ? EVERY_MS : durationMs('--every', every);
   const client = await context.client({ patient: true });
   const isKept = !once && !context.json && context.io.out.isTTY === true;
+  let details: ReadonlyMap<string, readonly Detail[]> = new Map();
   for (;;) {
     const seen = await client.call<OverviewDocument>('GET', '/v1/overview', { query: { find } });
+    const pending = context.json || context.quiet ? [] : seen.questions;
+    const ids = pending.flatMap(({ sessionId, message }) => (message === null ? [] : sessionId));
+    // A session's message never changes, so the details are fetched only for a new list.
+    if (ids.some((id) => !details.has(id))) details = await fetchAllDetails(client, ids);
     if (isKept) context.data(AGAIN);
     context.result(
       seen,
-      (one) => overviewText(one, context.tableWidth),
+      (one) => overviewText(one, details, context),
       ({ keys }) => keys.rows.map(({ name }) => name),
     );
     if (!isKept) return;
@@ -48,7 +55,11 @@ function outlookText({ spare, own }: OverviewDocument['keys']['rows'][number]): 
   return `signs, ${spare === 0 ? 'no host' : counted(spare, 'host')} to spare${here}`;
 }
 
-function overviewText(seen: OverviewDocument, width: number): string {
+function overviewText(
+  seen: OverviewDocument,
+  decoded: ReadonlyMap<string, readonly Detail[]>,
+  { tableWidth: width, columns }: Context,
+): string {
   const called = naming(seen.hosts);
   const since = (time: string): string =>
     durationText(Math.max(0, Date.parse(seen.at) - Date.parse(time)));
@@ -62,10 +73,11 @@ function overviewText(seen: OverviewDocument, width: number): string {
       return `! ${visible(text + more)}\n`;
     }),
     ...questions.map(
-      ({ key, purpose, asker, sessionId, message }) =>
+      ({ key, purpose, asker, sessionId, message, details }) =>
         `? ${visible(key)}${purpose === '' ? '' : `, for "${visible(purpose)}"`}, asked by ` +
         `${called(asker)}: bzzz session approve ${sessionId.slice(0, 16)}\n` +
-        textLine(message?.text),
+        textLine(message?.text) +
+        listedDetailsText(details ?? decoded.get(sessionId) ?? [], columns, sessionId.slice(0, 16)),
     ),
     '\n',
     table(

@@ -102,6 +102,13 @@ export class Context {
     return this.full ? 1_000 : WIDTH;
   }
 
+  /** Width of the terminal in columns; unlimited if neither stdout nor stderr is one. */
+  get columns(): number {
+    const terminal = [this.io.out, this.io.err].find(({ isTTY }) => isTTY === true);
+    if (terminal === undefined) return Number.POSITIVE_INFINITY;
+    return ('columns' in terminal && Number(terminal.columns)) || 80;
+  }
+
   /** Whether the command can ask the user a question. */
   get interactive(): boolean {
     return this.io.err.isTTY === true && this.io.stdin.isTTY === true;

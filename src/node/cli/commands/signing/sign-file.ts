@@ -23,6 +23,7 @@ import {
 import { NAMESPACE, sshSignatureText } from '../../../../mpc/forms/files/ssh.ts';
 import type { FileFormat } from '../../../../mpc/forms/files/types.ts';
 import { encodeSshSig } from '../../../../mpc/forms/ssh-sig.ts';
+import { SHORT_TEXT_BYTES } from '../../../../mpc/review/detail.ts';
 import type { Context } from '../../terminal/context.ts';
 import { eachPiece, type MessageOptions } from '../../terminal/input.ts';
 import { type Found, mustBeOfKind, writeInOneStep } from '../../terminal/replacing.ts';
@@ -84,8 +85,10 @@ const KINDS: Readonly<Record<Format, Kind>> = {
       const digest = hash.digest();
       const signature = await sign(digest, whole);
       const comment = o.comment ?? defaultComment(o.file);
-      // Holders see by the digest that this belongs to the signature before.
-      const ofComment = await sign(encodeMinisignComment(signature, comment), digest);
+      // The file or its digest lets holders link the comment to the first signature. A short file
+      // is sent again, so that operators see it beside its comment.
+      const shown = whole !== undefined && whole.length <= SHORT_TEXT_BYTES ? whole : digest;
+      const ofComment = await sign(encodeMinisignComment(signature, comment), shown);
       return minisignText(key.name, publicKey, signature, comment, ofComment);
     },
   },

@@ -4,11 +4,14 @@
  */
 import { counted } from '../../../../base/counted.ts';
 import { durationText } from '../../../../base/duration-text.ts';
-import type { SessionDocument } from '../../../../mpc/api/documents.ts';
+import type { ApprovalDocument, SessionDocument } from '../../../../mpc/api/documents.ts';
+import { changeDetails } from '../../../../mpc/review/change.ts';
+import type { Detail } from '../../../../mpc/review/detail.ts';
 import type { Context } from '../../terminal/context.ts';
 import type { Naming } from '../../terminal/naming.ts';
 import { fields, table, visible } from '../../terminal/text.ts';
-import { changeQuestion, changeRows, shortId, someOf } from './key-changes.ts';
+import { detailsText, listedDetailsText } from './details-text.ts';
+import { changeText, shortId, someOf } from './key-changes.ts';
 
 type Row = readonly [string, string];
 
@@ -74,12 +77,16 @@ export function requestsOf(sessions: readonly SessionDocument[]): readonly Liste
   return [...requests.values()];
 }
 
-/** The table of `session ls`, and what waits for this host's operator. */
+/**
+ * The table of `session ls`, followed by the pending approvals.
+ * @param details of pending signing requests, by session ID.
+ */
 export const sessionsText = (
   context: Context,
   sessions: readonly SessionDocument[],
   called: Naming,
   nowMs: number,
+  details: ReadonlyMap<string, readonly Detail[]> = new Map(),
 ): string =>
   [
     table(
@@ -94,22 +101,23 @@ export const sessionsText = (
       ]),
       context.tableWidth,
     ),
-    ...sessions
-      .filter(waitsForYou)
-      .map((s) => question(context, s, called) + changeQuestion(context, s, called)),
+    ...sessions.filter(waitsForYou).map((session) => {
+      const { sessionId, approval } = session;
+      const id = shortId(context, sessionId);
+      const request =
+        approval === undefined
+          ? changeText(context, session, called)
+          : signingText(approval, called) +
+            listedDetailsText(details.get(sessionId) ?? [], context.columns, id);
+      return `\nwaits for you: bzzz session approve ${id}\n${request}`;
+    }),
   ].join('');
 
-/** The question to this host's operator about a signature. */
-function question(
-  context: Context,
-  { sessionId, approval }: SessionDocument,
-  called: Naming,
-): string {
-  if (approval === undefined) return '';
+/** Who asks for a signature, and a summary of the message. */
+export function signingText(approval: ApprovalDocument, called: Naming): string {
   const { key, purpose, requester, messageSize, messageHash, what } = approval;
   const why = purpose === '' ? '' : `, for "${visible(purpose)}"`;
   return (
-    `\nwaits for you: bzzz session approve ${shortId(context, sessionId)}\n` +
     `  key ${visible(key)}${why}, asked by ${called(requester)}\n` +
     (what === undefined ? '' : `  ${visible(what.text)}\n`) +
     // What no form fits is described by its size and hash already.
@@ -129,8 +137,16 @@ const NOTES: Readonly<Record<string, string>> = {
   'note.superseded': 'gave way to another session',
 };
 
-/** Everything that is known of one session. */
-export const sessionText = (s: SessionDocument, called: Naming): string =>
+/**
+ * Everything that is known of one session.
+ * @param details of its message, if it is a signing request.
+ */
+export const sessionText = (
+  context: Context,
+  s: SessionDocument,
+  called: Naming,
+  details: readonly Detail[] = [],
+): string =>
   fields([
     ['session', s.sessionId],
     ['what', whatText(s)],
@@ -144,7 +160,6 @@ export const sessionText = (s: SessionDocument, called: Naming): string =>
     ...row('waits for', isWaiting(s) ? waitedFor(s, called) : undefined),
     ...refusalTexts(s, called).map((text) => ['refused', text] as const),
     ...row('approval', approvalText(s)),
-    ...(s.change === undefined ? [] : changeRows(s.change, called)),
     ...row('reason', s.change?.reason),
     ['attempt', String(s.attempt)],
     ['created', s.createdAt],
@@ -155,6 +170,13 @@ export const sessionText = (s: SessionDocument, called: Naming): string =>
     ...(s.addresses?.events ?? []).map((at, i) => [i === 0 ? 'reports at' : '', at] as const),
     ...row('culprits', s.culprits?.map((peer) => `${called(peer)} ${peer}`).join(' ')),
   ]) +
+  paragraph(
+    detailsText(
+      s.change === undefined ? details : changeDetails(s.change, called),
+      context.columns,
+      '',
+    ),
+  ) +
   '\n' +
   table(
     ['PARTY', 'HOST', 'ROLE', 'STATE'],
@@ -178,6 +200,8 @@ function reasonText(
 
 const waitedFor = ({ waitingFor, needs, change }: SessionDocument, called: Naming): string =>
   someOf({ waitingFor, needs: needs ?? change?.needs }, called);
+
+const paragraph = (text: string): string => (text === '' ? '' : `\n${text}`);
 
 const row = (name: string, text: string | undefined): readonly Row[] =>
   text === undefined ? [] : [[name, text]];

@@ -1,0 +1,163 @@
+/**
+ * Details of a key change: the differences between two configurations. It compares structures and
+ * formats them afterwards, so no choice of values can make a change look like none.
+ * @module
+ */
+import { counted } from '../../base/counted.ts';
+import { quoteIfOdd } from '../../base/escape.ts';
+import type { ChangeDocument } from '../api/documents.ts';
+import { ruleText } from '../forms/rule-text.ts';
+import type { FormRule } from '../types.ts';
+import { type Detail, listRow, row } from './detail.ts';
+
+type Terms = ChangeDocument['before'];
+/** Returns the display name of a host. */
+type Naming = (peerId: string) => string;
+type Comparison = (before: Terms, after: Terms, called: Naming) => readonly Detail[];
+
+/** The elements of `all` that `others` lacks. */
+function without<T>(
+  all: readonly T[],
+  others: readonly T[],
+  id: (one: T) => unknown,
+): readonly T[] {
+  const known = new Set(others.map((one) => JSON.stringify(id(one))));
+  return all.filter((one) => !known.has(JSON.stringify(id(one))));
+}
+
+const itself = <T>(one: T): T => one;
+
+const isSameSet = <T>(a: readonly T[], b: readonly T[], id: (one: T) => unknown): boolean =>
+  without(a, b, id).length === 0 && without(b, a, id).length === 0;
+
+const holdersOf = ({ parties }: Terms): readonly string[] => parties.map(({ peerId }) => peerId);
+
+/** Hosts that join and leave, with full peer IDs: hosts choose their own names. */
+function hostRows(
+  [joins, leaves]: readonly [string, string],
+  before: readonly string[],
+  after: readonly string[],
+  called: Naming,
+): readonly Detail[] {
+  const host = (peer: string): string => {
+    const name = called(peer);
+    return name.slice(0, 8) === peer.slice(0, 8) ? peer : `${name} ${peer}`;
+  };
+  return [
+    ...without(after, before, itself).map((peer) => row(joins, host(peer))),
+    ...without(before, after, itself).map((peer) => row(leaves, host(peer))),
+  ];
+}
+
+const holders: Comparison = (before, after, called) => {
+  const isSame = isSameSet(before.parties, after.parties, ({ peerId, role }) => [peerId, role]);
+  if (isSame && before.threshold === after.threshold) return [];
+  const text = ({ threshold, parties }: Terms): string => {
+    const names = parties.map(
+      ({ peerId, role }) => `${called(peerId)}${role === 'persistent' ? '' : ` as ${role}`}`,
+    );
+    return `${threshold} of ${names.sort().join(', ')}`;
+  };
+  return [
+    row('holders', `${text(after)}; was ${text(before)}`),
+    ...hostRows(['new holder', 'removed holder'], holdersOf(before), holdersOf(after), called),
+  ];
+};
+
+const requesters: Comparison = (before, after, called) => {
+  if (isSameSet(before.requesters, after.requesters, itself)) return [];
+  const areHolders = (terms: Terms): boolean =>
+    isSameSet(terms.requesters, holdersOf(terms), itself);
+  if (areHolders(before) && areHolders(after)) return [row('requesters', 'the new holders')];
+  const text = (terms: Terms): string =>
+    areHolders(terms) ? 'the holders' : terms.requesters.map(called).sort().join(', ');
+  const names = ['new requester', 'removed requester'] as const;
+  return [
+    row('requesters', `${text(after)}; was ${text(before)}`),
+    ...hostRows(names, before.requesters, after.requesters, called),
+  ];
+};
+
+const changed = <T>(name: string, old: T, next: T, text: (value: T) => string): Detail[] =>
+  old === next ? [] : [row(name, `${text(next)}; was ${text(old)}`)];
+
+const amount =
+  (unit: string, rest = '') =>
+  (count: number | undefined): string =>
+    count === undefined ? 'no limit' : `${counted(count, unit)}${rest}`;
+
+/** The type requires a row for each limit, so a new one cannot be approved unseen. */
+const LIMIT_ROWS: Readonly<
+  Record<keyof NonNullable<Terms['limits']>, readonly [string, ReturnType<typeof amount>]>
+> = {
+  messageBytes: ['longest message', amount('byte')],
+  perMinute: ['rate', amount('request', ' a minute, each requester')],
+};
+
+const limits: Comparison = (before, after) =>
+  (Object.keys(LIMIT_ROWS) as (keyof typeof LIMIT_ROWS)[]).flatMap((limit) => {
+    const [name, text] = LIMIT_ROWS[limit];
+    return changed(name, before.limits?.[limit], after.limits?.[limit], text);
+  });
+
+/** The order of a rule's limits has no meaning. */
+const ruleId = ({ form, limits }: FormRule): unknown => [
+  form,
+  limits.map((limit) => JSON.stringify(limit)).sort(),
+];
+
+/** How the limits of an edited rule differ. */
+function limitLines(old: FormRule, next: FormRule): readonly string[] {
+  const text = ([name, value]: readonly [string, string]): string =>
+    `${quoteIfOdd(name)}=${quoteIfOdd(value)}`;
+  const removed = without(old.limits, next.limits, itself).map((limit) => {
+    const isLifted = next.limits.every(([name]) => name !== limit[0]);
+    return `removes ${text(limit)}${isLifted ? `: NO ${quoteIfOdd(limit[0])} limit is left` : ''}`;
+  });
+  const added = without(next.limits, old.limits, itself).map((limit) => `adds ${text(limit)}`);
+  return [...removed, ...added].map((line) => `${quoteIfOdd(next.form)} ${line}`);
+}
+
+const rules: Comparison = ({ allow: before = [] }, { allow: after = [] }) => {
+  const [removed, added] = [without(before, after, ruleId), without(after, before, ruleId)];
+  if (removed.length === 0 && added.length === 0) return [];
+  const lines = (label: string, some: readonly FormRule[]): readonly string[] =>
+    some.map((rule) => `${label}: ${ruleText(rule, quoteIfOdd)}`);
+  const summary = listRow('may sign', [
+    ...(after.length === 0 ? ['added: ANYTHING (no rules are left)'] : lines('added', added)),
+    ...(before.length === 0 ? ['removed: anything (there were no rules)'] : []),
+    ...lines('removed', removed),
+    ...lines('unchanged', without(after, added, ruleId)),
+  ]);
+  // A rule counts as edited if it is the only one of its format on both sides.
+  const edits = added.flatMap((next) => {
+    const ofFormat = ({ form }: FormRule): boolean => form === next.form;
+    const [old, ...others] = before.filter(ofFormat);
+    const isEdit = old !== undefined && others.length === 0 && after.filter(ofFormat).length === 1;
+    return isEdit ? limitLines(old, next) : [];
+  });
+  return edits.length === 0 ? [summary] : [summary, listRow('rule limits', edits)];
+};
+
+/** The type requires each part of a configuration, so a new one cannot be approved unseen. */
+const COMPARISONS: Readonly<Record<keyof Terms, Comparison>> = {
+  threshold: holders,
+  parties: holders,
+  requesters,
+  policy: (before, after) => changed('policy', before.policy, after.policy, itself),
+  limits,
+  allow: rules,
+};
+
+/** One row for each difference. */
+export function changeDetails(
+  { before, after }: Pick<ChangeDocument, 'before' | 'after'>,
+  called: Naming,
+): readonly Detail[] {
+  if (after === null) {
+    return [row('change', 'nobody signs with the key any more; this cannot be undone')];
+  }
+  const comparisons = [...new Set(Object.values(COMPARISONS))];
+  const rows = comparisons.flatMap((compare) => compare(before, after, called));
+  return rows.length > 0 ? rows : [row('change', 'the same holders and rules, in any order')];
+}

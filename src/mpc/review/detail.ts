@@ -1,0 +1,83 @@
+/**
+ * The rows that an operator reads before approving a request, and helpers to build them.
+ *
+ * The summary and fields of a `Reading` are shortened for logs and rules. Details are not: values
+ * are complete and escaped without loss. Only long content is cut, and its row says so.
+ *
+ * The command line loads this module at startup, so it must not import a library.
+ * @module
+ */
+import { isUtf8 } from 'node:buffer';
+import { counted } from '../../base/counted.ts';
+import { escapeText } from '../../base/escape.ts';
+import { timeField } from '../forms/words.ts';
+
+/** One row. The name never comes from the request; each value is one escaped line. */
+export interface Detail {
+  readonly name: string;
+  readonly values: readonly string[];
+}
+
+/** A row with one value. */
+export const row = (name: string, value: string): Detail => ({ name, values: [value] });
+
+/** A row with a list. An empty list is spelled out, because an absent limit grants rights too. */
+export const listRow = (name: string, values: readonly string[], none = '(none)'): Detail => ({
+  name,
+  values: values.length === 0 ? [none] : values,
+});
+
+/** @param ms since 1970. */
+export const timeText = (ms: number): string =>
+  timeField(ms)?.replace('T', ' ').replace('.000', '').replace('Z', ' UTC') ??
+  (ms < 0 ? '(the distant past)' : '(forever)');
+
+/** Bytes without a known meaning. The parentheses keep them apart from any identifier. */
+export const hexText = (bytes: Uint8Array): string => `(hex ${Buffer.from(bytes).toString('hex')})`;
+
+/** Texts up to this size are shown in full. */
+export const SHORT_TEXT_BYTES = 16_384;
+const TEXT_PREVIEW_BYTES = 1_024;
+const BINARY_PREVIEW_BYTES = 256;
+const HEX_LINE = /.{1,64}/g;
+
+/** The gutter marks each line as content, so that it cannot pass for a row. */
+const textLines = (text: string): readonly string[] =>
+  text
+    .replace(/\n$/, '')
+    .split('\n')
+    .map((line) => `| ${escapeText(line)}`);
+
+/** A message or file: all of a short text, otherwise its start and a warning. */
+export function contentRows(content: Uint8Array): readonly Detail[] {
+  const size = row('size', counted(content.length, 'byte'));
+  if (content.length === 0) return [size];
+  const isText = isUtf8(content) && !content.includes(0);
+  const textBytes = content.length <= SHORT_TEXT_BYTES ? content.length : TEXT_PREVIEW_BYTES;
+  const start = Buffer.from(content.subarray(0, isText ? textBytes : BINARY_PREVIEW_BYTES));
+  const shown = isText
+    ? listRow('text', textLines(start.toString()))
+    : listRow('bytes (hex)', start.toString('hex').match(HEX_LINE) ?? []);
+  if (start.length === content.length) return [size, shown];
+  const rest = 'bzzz session show ID --out FILE saves all of it';
+  return [size, shown, row('warning', `only the first ${start.length} bytes are shown; ${rest}`)];
+}
+
+/**
+ * The content behind a signed hash.
+ * @param content what the requester sent with the hash, if anything.
+ * @param matches whether this host found that it has the hash.
+ * @param tool the command that computes the hash.
+ */
+export function preimageRows(
+  content: Uint8Array | undefined,
+  matches: boolean,
+  tool: string,
+): readonly Detail[] {
+  if (content !== undefined && matches) return contentRows(content);
+  const problem =
+    content === undefined
+      ? 'the requester sent only the hash, not the content'
+      : 'the content that the requester sent does NOT have this hash';
+  return [row('warning', `${problem}; compare the hash with \`${tool} FILE\``)];
+}

@@ -1,0 +1,41 @@
+/**
+ * Details of the two signatures in a minisign file: that of the file's hash, and that of the
+ * trusted comment.
+ * @module
+ */
+import { toHex } from '../../base/bytes.ts';
+import { escapeText } from '../../base/escape.ts';
+import { minisignHash, SIGNATURE_BYTES } from '../forms/minisign.ts';
+import type { Question, Reading } from '../forms/types.ts';
+import { ed25519Suite } from '../suites/ed25519.ts';
+import { type Detail, preimageRows, row } from './detail.ts';
+
+/** Either of the two signatures. */
+export function minisignDetails(
+  { message, shown, groupKey }: Question,
+  { fields }: Reading,
+): readonly Detail[] | undefined {
+  if (fields.kind === 'file') {
+    const isVerified = fields.shown === true;
+    const step = isVerified
+      ? 'minisign 1 of 2: the file; its trusted comment needs a second approval'
+      : 'minisign 1 of 2, or any other 64 bytes, such as an OpenPGP hash';
+    return [
+      row('step', step),
+      row('BLAKE2b-512', toHex(message)),
+      ...preimageRows(shown, isVerified, 'b2sum'),
+    ];
+  }
+  if (shown === undefined) return undefined;
+  // The reader has verified the first signature. The requester sent either the file or its hash.
+  const hash = minisignHash(shown);
+  const isFile = ed25519Suite.verify(groupKey, hash, message.subarray(0, SIGNATURE_BYTES));
+  const comment = Buffer.from(message.subarray(SIGNATURE_BYTES)).toString();
+  return [
+    row('step', 'minisign 2 of 2: the trusted comment of a file that this key has signed'),
+    row('trusted comment', `| ${escapeText(comment)}`),
+    row('note', 'the requester wrote the comment; a file name or time in it is not verified'),
+    row('BLAKE2b-512', toHex(isFile ? hash : shown)),
+    ...preimageRows(isFile ? shown : undefined, true, 'b2sum'),
+  ];
+}

@@ -1,0 +1,83 @@
+/**
+ * Details of an OpenPGP signature: what it covers, and every hashed subpacket (RFC 9580 §5.2.3.7).
+ * @module
+ */
+import { toHex } from '../../base/bytes.ts';
+import { quoted } from '../../base/escape.ts';
+import { decode, OPENPGP_TYPE } from '../forms/openpgp.ts';
+import { SUBPACKET } from '../forms/openpgp-numbers.ts';
+import { SshReader } from '../forms/ssh-wire.ts';
+import type { Question, Reading } from '../forms/types.ts';
+import { contentRows, type Detail, hexText, listRow, row, timeText } from './detail.ts';
+
+const CRITICAL = 0x80;
+const NAMES: ReadonlyMap<number, string> = new Map([
+  [SUBPACKET.created, 'created'],
+  [SUBPACKET.expires, 'signature expires after'],
+  [SUBPACKET.keyExpires, 'key expires after'],
+  [SUBPACKET.keyId, 'issuer key ID'],
+  [SUBPACKET.keyFlags, 'key flags'],
+  [SUBPACKET.embedded, 'embedded signature'],
+  [SUBPACKET.issuer, 'issuer fingerprint'],
+  [5, 'trust signature'],
+  [12, 'revocation key'],
+  [20, 'notation'],
+]);
+
+function valueText(type: number, body: Uint8Array): string {
+  if (body.length !== 4) return hexText(body);
+  const seconds = new SshReader(body).u32();
+  if (type === SUBPACKET.created) return timeText(seconds * 1_000);
+  if (type !== SUBPACKET.expires && type !== SUBPACKET.keyExpires) return hexText(body);
+  return seconds === 0 ? '(never)' : `${seconds} seconds`;
+}
+
+/** Unlike a verifier's parser, this keeps duplicate and unknown subpackets, in their order. */
+function subpacketLines(area: Uint8Array): readonly string[] {
+  const reader = new SshReader(area);
+  const lines: string[] = [];
+  while (reader.left > 0) {
+    const rest = area.subarray(area.length - reader.left);
+    let size = reader.u8();
+    if (size === 255) size = reader.u32();
+    else if (size >= 192) size = (size - 192) * 256 + reader.u8() + 192;
+    if (size === 0 || size > reader.left) return [...lines, `malformed ${hexText(rest)}`];
+    const tag = reader.u8();
+    const type = tag & ~CRITICAL;
+    const name = `${NAMES.get(type) ?? `type ${type}`}${tag & CRITICAL ? ' (critical)' : ''}`;
+    lines.push(`${name}: ${valueText(type, reader.raw(size - 1))}`);
+  }
+  return lines;
+}
+
+/** The hashed content of a certification: a public key packet, then the user ID. */
+function userIdRows(content: Uint8Array, isOwn: boolean): readonly Detail[] {
+  const reader = new SshReader(content);
+  reader.u8();
+  const key = reader.raw(reader.u8() * 256 + reader.u8());
+  reader.u8();
+  return [
+    row('user ID', quoted(reader.text())),
+    row('certified key', isOwn ? 'this key' : `NOT this key ${hexText(key)}`),
+    row('key created', timeText(new SshReader(key.subarray(1)).u32() * 1_000)),
+  ];
+}
+
+/** The reader has checked that `shown` has the signed hash. */
+export function openPgpDetails(
+  { shown }: Question,
+  { fields: { kind, userId } }: Reading,
+): readonly Detail[] | undefined {
+  const signature = shown && decode(shown);
+  if (signature === undefined) return undefined;
+  const { type, subpackets, content } = signature;
+  // Text signatures cover CR LF line endings, whichever the file has.
+  const text = Buffer.from(content).toString('latin1');
+  const file =
+    type === OPENPGP_TYPE.text ? Buffer.from(text.replaceAll('\r\n', '\n'), 'latin1') : content;
+  return [
+    row('signature type', `0x${toHex(Uint8Array.of(type))} (${kind})`),
+    listRow('subpackets', subpacketLines(subpackets)),
+    ...(userId === undefined ? contentRows(file) : userIdRows(content, kind === 'own-user-id')),
+  ];
+}

@@ -1,0 +1,76 @@
+/**
+ * Details of SSH logins, certificates and file signatures.
+ * @module
+ */
+import { equalBytes, toHex } from '../../base/bytes.ts';
+import { quoted, quoteIfOdd } from '../../base/escape.ts';
+import { decode as decodeCertificate } from '../forms/ssh-cert.ts';
+import { isSshKeyOf, sshFingerprint } from '../forms/ssh-key.ts';
+import { decode as decodeLogin } from '../forms/ssh-login.ts';
+import { decode as decodeSignature } from '../forms/ssh-sig.ts';
+import { SshReader, SshWriter } from '../forms/ssh-wire.ts';
+import type { Question, Reading } from '../forms/types.ts';
+import { type Detail, hexText, listRow, preimageRows, row, timeText } from './detail.ts';
+
+const keyText = (blob: Uint8Array, groupKey: Uint8Array): string =>
+  `${sshFingerprint(blob)} (${isSshKeyOf(blob, groupKey) ? 'this key' : 'NOT this key'})`;
+
+/** A login (RFC 4252 §7). */
+export function sshLoginDetails({ message, groupKey }: Question): readonly Detail[] | undefined {
+  const login = decodeLogin(message);
+  if (login === undefined) return undefined;
+  const { user, host, key, algorithm, session } = login;
+  return [
+    row('user', quoteIfOdd(user)),
+    row('server key', host === undefined ? '(not named: any server)' : sshFingerprint(host)),
+    row('login key', keyText(key, groupKey)),
+    row('algorithm', quoteIfOdd(algorithm)),
+    row('SSH session', toHex(session)),
+  ];
+}
+
+/** The data of an option or extension is empty or, normally, one string. */
+function optionText([name, data]: readonly [string, Uint8Array]): string {
+  if (data.length === 0) return quoteIfOdd(name);
+  const value = new SshReader(data).text();
+  const isString = equalBytes(new SshWriter().string(value).bytes(), data);
+  return `${quoteIfOdd(name)} ${isString ? quoted(value) : hexText(data)}`;
+}
+
+/** A certificate (OpenSSH, PROTOCOL.certkeys). The random nonce is the only field left out. */
+export function sshCertificateDetails(
+  { message, groupKey }: Question,
+  { fields }: Reading,
+): readonly Detail[] | undefined {
+  const certificate = decodeCertificate(message);
+  if (certificate === undefined) return undefined;
+  const { type, id, serial, principals, critical, extensions, reserved, authority } = certificate;
+  return [
+    row('type', `${fields.kind} certificate, ${type}`),
+    row('certified key', sshFingerprint(message)),
+    row('identity', quoteIfOdd(id)),
+    row('serial', String(serial)),
+    listRow('principals', principals.map(quoteIfOdd), `(none: valid for ANY ${fields.kind})`),
+    row('valid from', timeText(Number(certificate.validAfter) * 1_000)),
+    row('valid until', timeText(Number(certificate.validBefore) * 1_000)),
+    listRow('critical options', critical.map(optionText)),
+    listRow('extensions', extensions.map(optionText)),
+    ...(reserved.length === 0 ? [] : [row('reserved', hexText(reserved))]),
+    row('signing CA', keyText(authority, groupKey)),
+  ];
+}
+
+/** A signature of a file, commit or tag (OpenSSH, PROTOCOL.sshsig). */
+export function sshSignatureDetails(
+  { message, shown }: Question,
+  { fields }: Reading,
+): readonly Detail[] | undefined {
+  const signature = decodeSignature(message);
+  if (signature === undefined) return undefined;
+  const { namespace, hash, digest } = signature;
+  return [
+    row('namespace', quoteIfOdd(namespace)),
+    row(hash, toHex(digest)),
+    ...preimageRows(shown, fields.shown === true, `${hash}sum`),
+  ];
+}

@@ -1,0 +1,150 @@
+/**
+ * Details of X.509 certificates and revocation lists (RFC 5280), with every extension.
+ * @module
+ */
+import { createHash } from 'node:crypto';
+import { equalBytes, toHex } from '../../base/bytes.ts';
+import { quoted, quoteIfOdd } from '../../base/escape.ts';
+import { context, DerReader, oidText, TAG } from '../forms/der.ts';
+import type { Question, Reading } from '../forms/types.ts';
+import { decode as decodeCertificate, EXTENSION, ed25519PublicKey } from '../forms/x509-cert.ts';
+import { decode as decodeRevocationList } from '../forms/x509-crl.ts';
+import { type Extension, readName, readTime } from '../forms/x509-parts.ts';
+import { type Detail, hexText, listRow, row, timeText } from './detail.ts';
+
+type Value = ReturnType<DerReader['any']>;
+
+const CONSTRUCTED = 0x20;
+const MAX_DEPTH = 8;
+
+const latin1 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1');
+
+/** Consecutive DER values; undefined if the bytes are anything else. */
+function valuesOf(bytes: Uint8Array): readonly Value[] | undefined {
+  const reader = new DerReader(bytes);
+  const values: Value[] = [];
+  while (reader.left > 0) values.push(reader.any());
+  return reader.complete ? values : undefined;
+}
+
+/** The elements of a sequence; none if the bytes are anything else. */
+const elementsOf = (sequence: Uint8Array | undefined): readonly Value[] =>
+  (sequence && valuesOf(new DerReader(sequence).content(TAG.sequence))) ?? [];
+
+/** Any DER, such as `{1.3.6.1.5.5.7.48.1, [6] "http://ocsp.lab"}`. */
+function derText(bytes: Uint8Array, depth = 0): string {
+  const values = depth < MAX_DEPTH ? valuesOf(bytes) : undefined;
+  if (values === undefined) return hexText(bytes);
+  const texts = values.map(({ tag, content }) => {
+    const label = tag >= context(0) ? `[${tag & 0x1f}] ` : '';
+    if ((tag & CONSTRUCTED) !== 0) return `${label}{${derText(content, depth + 1)}}`;
+    if (tag === TAG.oid && !oidText(content).startsWith('#')) return oidText(content);
+    const isText = tag !== TAG.integer && /^[ -~]+$/.test(latin1(content));
+    return label + (isText ? quoted(latin1(content)) : hexText(content));
+  });
+  return texts.join(', ');
+}
+
+const nameLines = (encoded: Uint8Array): readonly string[] =>
+  (readName(encoded, (text) => text) ?? []).map(([type, text]) => `${type}=${quoteIfOdd(text)}`);
+
+const TEXT_NAMES: ReadonlyMap<number, string> = new Map([
+  [context(1), 'email'],
+  [context(2), 'DNS'],
+  [context(6), 'URI'],
+]);
+
+function altNameText({ tag, content, whole }: Value): string {
+  const kind = TEXT_NAMES.get(tag);
+  if (kind !== undefined) return `${kind} ${quoteIfOdd(latin1(content))}`;
+  if (tag === context(7) && content.length === 4) return `IP ${content.join('.')}`;
+  if (tag === context(7) && content.length === 16) {
+    return `IP ${toHex(content).match(/.{4}/g)?.join(':')}`;
+  }
+  return `other ${derText(whole)}`;
+}
+
+/** In the order of their bits (RFC 5280 §4.2.1.3). */
+const KEY_USAGES = [
+  'digitalSignature',
+  'nonRepudiation',
+  'keyEncipherment',
+  'dataEncipherment',
+  'keyAgreement',
+  'keyCertSign',
+  'cRLSign',
+  'encipherOnly',
+  'decipherOnly',
+];
+
+function keyUsageText(value: Uint8Array): string {
+  const reader = new DerReader(value);
+  const bits = reader.content(TAG.bitString).subarray(1);
+  const usages = KEY_USAGES.filter((_, i) => ((bits[i >> 3] ?? 0) & (0x80 >> (i & 7))) !== 0);
+  return reader.complete && usages.length > 0 ? usages.join(', ') : derText(value);
+}
+
+const EXTENSION_NAMES: ReadonlyMap<string, string> = new Map([
+  ...Object.entries(EXTENSION).map(([name, id]) => [id, name] as const),
+  ['2.5.29.27', 'deltaCrlIndicator'],
+  ['2.5.29.28', 'issuingDistributionPoint'],
+  ['2.5.29.31', 'crlDistributionPoints'],
+  ['2.5.29.32', 'certificatePolicies'],
+  ['1.3.6.1.5.5.7.1.1', 'authorityInfoAccess'],
+]);
+
+function extensionText({ id, critical, value }: Extension): string {
+  const name = `${EXTENSION_NAMES.get(id) ?? id}${critical ? ' (critical)' : ''}`;
+  if (id === EXTENSION.subjectAltName) return `${name}: see alternative names`;
+  return `${name}: ${id === EXTENSION.keyUsage ? keyUsageText(value) : derText(value)}`;
+}
+
+function certificateRows(
+  { message, groupKey }: Question,
+  { fields }: Reading,
+): readonly Detail[] | undefined {
+  const certificate = decodeCertificate(message);
+  if (certificate === undefined) return undefined;
+  const { subject, issuer, publicKey, serial, from, until, extensions } = certificate;
+  const altNames = extensions.find(({ id }) => id === EXTENSION.subjectAltName)?.value;
+  const fingerprint = createHash('sha256').update(publicKey).digest('hex');
+  const whose = equalBytes(publicKey, ed25519PublicKey(groupKey)) ? ' (this key)' : '';
+  const purposes = Array.isArray(fields.purposes) ? fields.purposes : [];
+  return [
+    listRow('subject', nameLines(subject)),
+    listRow('alternative names', elementsOf(altNames).map(altNameText)),
+    row('certified key', `SHA256:${fingerprint}${whose}`),
+    row('authority', fields.authority === 'none' ? 'no' : 'YES: it can vouch for other keys'),
+    listRow('purposes', purposes, '(not restricted)'),
+    row('valid from', timeText(from)),
+    row('valid until', timeText(until)),
+    listRow('issuer', nameLines(issuer)),
+    row('serial', toHex(serial)),
+    listRow('extensions', extensions.map(extensionText)),
+  ];
+}
+
+function revokedText({ content }: Value): string {
+  const entry = new DerReader(content);
+  const serial = toHex(entry.content(TAG.integer));
+  const since = readTime(entry);
+  const time = Number.isNaN(since) ? '(an invalid time)' : timeText(since);
+  const extensions = entry.left > 0 ? ` ${derText(entry.any().whole)}` : '';
+  return `serial ${serial} since ${time}${extensions}`;
+}
+
+function revocationListRows({ message }: Question): readonly Detail[] | undefined {
+  const list = decodeRevocationList(message);
+  if (list === undefined) return undefined;
+  return [
+    listRow('issuer', nameLines(list.issuer)),
+    row('this update', timeText(list.from)),
+    row('next update', list.until === undefined ? '(none)' : timeText(list.until)),
+    listRow('revoked', elementsOf(list.revoked).map(revokedText)),
+    listRow('extensions', list.extensions.map(extensionText)),
+  ];
+}
+
+/** A certificate or a revocation list. */
+export const x509Details = (question: Question, reading: Reading): readonly Detail[] | undefined =>
+  certificateRows(question, reading) ?? revocationListRows(question);

@@ -1,0 +1,99 @@
+/** Every difference between two configurations of a key is shown. */
+import { describe, expect, it } from 'vitest';
+import type { ChangeDocument } from '../../../src/mpc/api/documents.ts';
+import { changeDetails } from '../../../src/mpc/review/change.ts';
+
+type Terms = ChangeDocument['before'];
+
+const terms = (holders: readonly string[], rest: Partial<Terms> = {}): Terms => ({
+  threshold: 2,
+  parties: holders.map((peerId, i) => ({
+    peerId,
+    index: i + 1,
+    role: peerId === 'phone' ? 'delegate' : 'persistent',
+  })),
+  requesters: [...holders],
+  policy: 'auto',
+  ...rest,
+});
+
+const compare = (before: Terms, after: Terms, called = (peer: string) => peer) =>
+  Object.fromEntries(changeDetails({ before, after }, called).map((row) => [row.name, row.values]));
+
+const HOLDERS = ['attic', 'shed'];
+const rule = (form: string, ...limits: [string, string][]) => ({ form, limits });
+const allowing = (...allow: ReturnType<typeof rule>[]): Terms => terms(HOLDERS, { allow });
+
+describe('a change of rules', () => {
+  it('shows a limit that disappears into the value of another one', () => {
+    const before = allowing(rule('ssh-cert', ['principal', 'ops'], ['max', '1h']));
+    const after = allowing(rule('ssh-cert', ['principal', 'ops,max=1h']));
+    expect(compare(before, after)).toEqual({
+      'may sign': [
+        'added: ssh-cert:principal="ops,max=1h"',
+        'removed: ssh-cert:principal=ops,max=1h',
+      ],
+      'rule limits': [
+        'ssh-cert removes principal=ops',
+        'ssh-cert removes max=1h: NO max limit is left',
+        'ssh-cert adds principal="ops,max=1h"',
+      ],
+    });
+  });
+
+  it('shows a name that only looks the same', () => {
+    const [before, after] = ['wiki', 'w\u0456ki'].map((aud) => allowing(rule('jws', ['aud', aud])));
+    expect(compare(before as Terms, after as Terms)['may sign']).toEqual([
+      'added: jws:aud="w\\u0456ki"',
+      'removed: jws:aud=wiki',
+    ]);
+  });
+
+  it('lists the rules that stay beside a wider new one', () => {
+    const narrow = rule('jws', ['aud', 'wiki']);
+    expect(compare(allowing(narrow), allowing(narrow, rule('jws')))).toEqual({
+      'may sign': ['added: jws', 'unchanged: jws:aud=wiki'],
+    });
+  });
+
+  it('tells no rules from a rule named "anything"', () => {
+    expect(compare(allowing(rule('anything')), terms(HOLDERS))['may sign']).toEqual([
+      'added: ANYTHING (no rules are left)',
+      'removed: anything',
+    ]);
+  });
+
+  it('says so if only the order differs', () => {
+    const [a, b] = [rule('jws'), rule('x509')];
+    expect(Object.keys(compare(allowing(a, b), allowing(b, a)))).toEqual(['change']);
+  });
+
+  it('shows policy and limits with their old values', () => {
+    const before = terms(HOLDERS, { policy: 'approve', limits: { messageBytes: 64 } });
+    expect(compare(before, terms(HOLDERS, { limits: { perMinute: 5 } }))).toEqual({
+      policy: ['auto; was approve'],
+      'longest message': ['no limit; was 64 bytes'],
+      rate: ['5 requests a minute, each requester; was no limit'],
+    });
+  });
+});
+
+describe('a change of hosts', () => {
+  it('names each holder once, with its role', () => {
+    expect(compare(terms(['phone', ...HOLDERS]), terms(HOLDERS)).holders).toEqual([
+      '2 of attic, shed; was 2 of attic, phone as delegate, shed',
+    ]);
+  });
+
+  it('tells hosts with the same name apart by peer ID', () => {
+    const rows = compare(terms(['id1', 'id2']), terms(['id1', 'id3']), () => 'pi');
+    expect(rows).toMatchObject({ 'new holder': ['pi id3'], 'removed holder': ['pi id2'] });
+  });
+
+  it('names a holder that becomes a requester', () => {
+    expect(compare(terms(HOLDERS, { requesters: ['attic'] }), terms(HOLDERS))).toEqual({
+      requesters: ['the holders; was attic'],
+      'new requester': ['shed'],
+    });
+  });
+});
