@@ -54,7 +54,27 @@ function holds(what: () => Kept): void {
   });
 }
 
-describe('a data directory of format 1', () => {
+/** Leaves the first host stopped, so it must come last. */
+function restores(what: () => Kept): void {
+  it('a backup of that release restores its host', async () => {
+    const kept = what();
+    const lost = kept.node(1);
+    await lost.kill();
+    rmSync(lost.dataDir, { recursive: true });
+    const backup = join(kept.home, 'n1.backup');
+    await lost.json(['restore', backup, '--passphrase-file', kept.passphraseFile]);
+    await lost.start();
+    await kept.node(0).kill();
+    // Two of three: the restored share is needed.
+    const request = ['sign', 'release', '--message', 'after the restore'];
+    const { signature } = await lost.json<Signed>(request);
+    expect(await verify(kept, 'release', 'after the restore', signature)).toMatchObject({
+      code: 0,
+    });
+  });
+}
+
+describe('data of release d395cbd (format 1)', () => {
   let kept: Kept;
   beforeAll(async () => {
     kept = await Kept.unpack('kept');
@@ -86,21 +106,7 @@ describe('a data directory of format 1', () => {
     }
   });
 
-  it('a backup of that release restores its host', async () => {
-    const lost = kept.node(1);
-    await lost.kill();
-    rmSync(lost.dataDir, { recursive: true });
-    const backup = join(kept.home, 'n1.backup');
-    await lost.json(['restore', backup, '--passphrase-file', kept.passphraseFile]);
-    await lost.start();
-    await kept.node(0).kill();
-    // Two of three: the restored share is needed.
-    const request = ['sign', 'release', '--message', 'after the restore'];
-    const { signature } = await lost.json<Signed>(request);
-    expect(await verify(kept, 'release', 'after the restore', signature)).toMatchObject({
-      code: 0,
-    });
-  });
+  restores(() => kept);
 });
 
 describe('keys that changed, under a passphrase file with a byte order mark', () => {
@@ -133,4 +139,48 @@ describe('keys that changed, under a passphrase file with a byte order mark', ()
     const { signature } = await answer;
     expect(await verify(kept, 'asked', 'please', signature)).toMatchObject({ code: 0 });
   });
+});
+
+describe('data of release 7c34aee0 (format 2)', () => {
+  let kept: Kept;
+  beforeAll(async () => {
+    kept = await Kept.unpack('kept3');
+    await kept.start();
+  });
+  afterAll(() => kept?.stop());
+
+  holds(() => kept);
+
+  it('gives the recorded results for content, exports, rules, tokens and the audit log', async () => {
+    const { commands = [] } = kept.expected;
+    expect(commands).toHaveLength(20);
+    for (const { host, args, code = 0, sha256, contains = [] } of commands) {
+      const ran = await kept.node(host).cli(args.map((arg) => arg.replace('{root}', kept.home)));
+      const context = `bzzz ${args.join(' ')}\n${ran.stderr}`;
+      expect.soft(ran.code, context).toBe(code);
+      if (sha256 !== undefined) {
+        expect.soft(createHash('sha256').update(ran.stdout).digest('hex'), context).toBe(sha256);
+      }
+      for (const text of contains) expect.soft(ran.stdout, context).toContain(text);
+    }
+  });
+
+  it('signs with both suites, and with a key whose rules were changed', async () => {
+    for (const name of ['release', 'coins', 'ruled']) {
+      const signed = await kept.node(1).json<Signed>(['sign', name, '--message', 'today']);
+      expect(signed.cached).toBe(false);
+      expect(await verify(kept, name, 'today', signed.signature)).toMatchObject({ code: 0 });
+    }
+  });
+
+  it('enforces the rules of a key on every host', async () => {
+    for (const node of kept.nodes) {
+      const request = { key: 'ca', message: 'plain text', encoding: 'utf8' };
+      await expect(node.post('/v1/sign', request)).rejects.toMatchObject({
+        code: 'REFUSED_BY_POLICY',
+      });
+    }
+  });
+
+  restores(() => kept);
 });

@@ -6,13 +6,27 @@ import { projectRoot, run, TestNode, until } from './cluster.ts';
 
 /** The hosts of the archives; each knows the others at these ports of the loopback interface. */
 const HOSTS = [
-  { folder: 'n0', name: 'kitchen', port: 21_750 },
-  { folder: 'n1', name: 'cellar', port: 21_751 },
-  { folder: 'n2', name: 'attic', port: 21_752 },
+  { folder: 'n0', name: 'kitchen', port: 21_750, httpPort: 21_850 },
+  { folder: 'n1', name: 'cellar', port: 21_751, httpPort: 21_851 },
+  { folder: 'n2', name: 'attic', port: 21_752, httpPort: 21_852 },
 ] as const;
+
+/** A command and its expected result. `{root}` in an argument is the unpacked archive. */
+interface ExpectedCommand {
+  readonly host: number;
+  readonly args: readonly string[];
+  /** The exit code; 0 if absent. */
+  readonly code?: number;
+  /** The hash of standard output. */
+  readonly sha256?: string;
+  readonly contains?: readonly string[];
+}
 
 /** What the release answered when the archive was made. */
 export interface Expected {
+  /** Whether the hosts served the control API over TLS. */
+  readonly http?: boolean;
+  readonly commands?: readonly ExpectedCommand[];
   readonly keys: Readonly<Record<string, Readonly<Record<string, unknown>>>>;
   readonly signatures: readonly {
     readonly name: string;
@@ -33,15 +47,18 @@ export class Kept {
   private constructor(home: string) {
     this.home = home;
     this.expected = JSON.parse(readFileSync(join(home, 'expected.json'), 'utf8')) as Expected;
-    this.nodes = HOSTS.map(({ folder, name, port }) => {
+    this.nodes = HOSTS.map(({ folder, name, port, httpPort }) => {
       const own = join(home, name);
       mkdirSync(own, { mode: 0o700 });
       renameSync(join(home, folder), join(own, 'data'));
-      return new TestNode(name, own, port, { BZZZ_KEY_PASSPHRASE_FILE: this.passphraseFile });
+      return new TestNode(name, own, port, {
+        BZZZ_KEY_PASSPHRASE_FILE: this.passphraseFile,
+        ...(this.expected.http ? { BZZZ_HTTP_LISTEN: `127.0.0.1:${httpPort}` } : {}),
+      });
     });
   }
 
-  /** @param archive `kept` or `kept2`. */
+  /** @param archive `kept`, `kept2` or `kept3`. */
   static async unpack(archive: string): Promise<Kept> {
     const home = mkdtempSync(join(tmpdir(), 'bzzz-kept-'));
     const file = join(projectRoot, `test/compat/${archive}.tar.gz`);
