@@ -1,12 +1,13 @@
-/** The first release, from the history of this checkout, to run beside the version under test. */
+/** Builds an earlier release from the git history, to run beside the version under test. */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { projectRoot } from './cluster.ts';
 
-/** The commit that was released. */
-const RELEASE = 'd395cbd';
+/** The released commits. */
+type Release = 'd395cbd' | '7c34aee0';
+
 const MOST_BYTES = 256 * 1_024 * 1_024;
 
 const git = (...args: readonly string[]): Buffer =>
@@ -16,12 +17,12 @@ const git = (...args: readonly string[]): Buffer =>
   });
 
 /** Why there is no old release to run here; undefined when there is one. */
-export function oldReleaseMissing(): string | undefined {
+export function oldReleaseMissing(release: Release = 'd395cbd'): string | undefined {
   try {
-    git('cat-file', '-e', `${RELEASE}^{commit}`);
+    git('cat-file', '-e', `${release}^{commit}`);
     return undefined;
   } catch {
-    return `this checkout has no commit ${RELEASE}; fetch the whole history`;
+    return `this checkout has no commit ${release}; fetch the whole history`;
   }
 }
 
@@ -32,12 +33,14 @@ export interface OldRelease {
 }
 
 /** Lays the old release into a folder of its own, with the dependencies that it asked for. */
-export function openOldRelease(): OldRelease {
+export function openOldRelease(release: Release = 'd395cbd'): OldRelease {
   const root = mkdtempSync(join(tmpdir(), 'bzzz-old-'));
-  const archive = git('archive', '--format=tar', RELEASE);
+  const archive = git('archive', '--format=tar', release);
   execFileSync('tar', ['-x', '-C', root], { input: archive });
   if (dependenciesOf(root) === dependenciesOf(projectRoot)) {
     symlinkSync(join(projectRoot, 'node_modules'), join(root, 'node_modules'));
+    // Bundling once costs less than loading the sources at every start.
+    execFileSync(process.execPath, [join(root, 'bin/build.mjs')], { stdio: 'pipe' });
   } else {
     execFileSync('npm', ['ci', '--omit=dev', '--prefer-offline', '--no-audit', '--no-fund'], {
       ...{ cwd: root, stdio: 'ignore' },

@@ -1,0 +1,224 @@
+/**
+ * Rolling upgrade from release 7c34aee0, and downgrade of one host. The tests are consecutive
+ * stages of one cluster. They use only the control API, so they do not depend on how either version
+ * stores or exchanges the state of a key.
+ */
+import { createPublicKey, verify } from 'node:crypto';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import type { KeyDocument } from '../../src/mpc/api/documents.ts';
+import { bzzzPath, Cluster, type TestNode } from '../support/cluster.ts';
+import { consented } from '../support/consents.ts';
+import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
+import { UNHURRIED } from '../support/records.ts';
+
+const RELEASE = '7c34aee0';
+const missing = oldReleaseMissing(RELEASE);
+if (missing !== undefined) console.warn(`skipped: rolling upgrade: ${missing}`);
+
+/** Long enough for a busy machine. Nothing waits for it unless the test fails. */
+const TIMEOUT_MS = 120_000;
+const POLL = { timeout: TIMEOUT_MS, interval: 100 };
+
+/** The state that every host must report for a key. */
+interface KeyState {
+  readonly publicKey: string;
+  readonly epoch: number;
+  readonly threshold: number;
+  readonly holders: readonly TestNode[];
+  /** The rule under test: the longest message that the key signs. */
+  readonly messageBytes: number;
+}
+
+describe.skipIf(missing !== undefined)(`a cluster of release ${RELEASE}`, () => {
+  let old: OldRelease;
+  let cluster: Cluster;
+  let a: TestNode;
+  let b: TestNode;
+  let c: TestNode;
+  const keys = new Map<string, KeyState>();
+  /** The latest signature of each host with each key. */
+  const stored = new Map<string, { node: TestNode; request: object; signature: string }>();
+  let messages = 0;
+
+  const running = () => cluster.nodes.filter((node) => node.running);
+  const idsOf = (nodes: readonly TestNode[]) => nodes.map(({ peerId }) => peerId).sort();
+  const stateOf = (name: string) => keys.get(name)!;
+
+  const post = <T>(node: TestNode, path: string, body: object) =>
+    node.post<T>(path, { ...body, timeoutMs: TIMEOUT_MS }, 2 * TIMEOUT_MS);
+
+  /** Waits until every running host reports the expected state of every key. */
+  async function converged(): Promise<void> {
+    for (const node of running()) {
+      for (const [name, { holders, messageBytes, ...state }] of keys) {
+        await vi.waitFor(async () => {
+          const key = await node.get<KeyDocument>(`/v1/keys/${name}`);
+          const reported = { ...key, holders: key.parties.map(({ peerId }) => peerId).sort() };
+          expect(reported, `${name} on ${node.name}`).toMatchObject({
+            ...state,
+            holders: idsOf(holders),
+            limits: { messageBytes },
+            status: holders.includes(node) ? 'active' : 'public',
+          });
+        }, POLL);
+      }
+    }
+  }
+
+  async function create(name: string, holders: readonly TestNode[]): Promise<void> {
+    const [threshold, messageBytes] = [2, 1_000];
+    const { publicKey } = await post<KeyDocument>(a, '/v1/keys', {
+      name,
+      suite: 'ed25519',
+      threshold,
+      participants: idsOf(holders),
+      limits: { messageBytes },
+    });
+    keys.set(name, { publicKey, epoch: 0, threshold, holders, messageBytes });
+    await converged();
+  }
+
+  /** Requests a change on `node`, approves it on all other hosts, and waits for it to spread. */
+  async function change(
+    node: TestNode,
+    name: string,
+    action: string,
+    body: object,
+    result: Partial<KeyState>,
+  ): Promise<void> {
+    await consented(running(), name, post(node, `/v1/keys/${name}/${action}`, body));
+    keys.set(name, { ...stateOf(name), ...result });
+    await converged();
+  }
+
+  const limit = (node: TestNode, name: string, messageBytes: number) =>
+    change(node, name, 'rules', { limits: { messageBytes } }, { messageBytes });
+
+  const refresh = (node: TestNode, name: string) =>
+    change(node, name, 'refresh', {}, { epoch: stateOf(name).epoch + 1 });
+
+  function reshare(node: TestNode, name: string, threshold: number, holders: readonly TestNode[]) {
+    const result = { threshold, holders, epoch: stateOf(name).epoch + 1 };
+    return change(node, name, 'reshare', { threshold, participants: idsOf(holders) }, result);
+  }
+
+  /** A request for a message of `length` bytes that was not signed before. */
+  const newRequest = (key: string, length: number) => ({
+    key,
+    message: String(++messages).padEnd(length, '.'),
+    encoding: 'utf8',
+  });
+
+  /**
+   * On every running holder of every key that has a quorum, signs the longest allowed message and
+   * checks that one more byte is refused.
+   */
+  async function signsWithinRules(): Promise<void> {
+    await converged();
+    for (const [name, { publicKey, threshold, holders, messageBytes }] of keys) {
+      const online = holders.filter((node) => node.running);
+      if (online.length < threshold) continue;
+      const x = Buffer.from(publicKey, 'hex').toString('base64url');
+      const key = createPublicKey({ format: 'jwk', key: { kty: 'OKP', crv: 'Ed25519', x } });
+      for (const node of online) {
+        const where = `${name} on ${node.name}`;
+        const request = newRequest(name, messageBytes);
+        const { signature } = await post<{ signature: string }>(node, '/v1/sign', request);
+        const message = Buffer.from(request.message);
+        expect(verify(null, message, key, Buffer.from(signature, 'hex')), where).toBe(true);
+        stored.set(where, { node, request, signature });
+        const tooLong = post(node, '/v1/sign', newRequest(name, messageBytes + 1));
+        await expect(tooLong, where).rejects.toMatchObject({ code: 'REFUSED_BY_POLICY' });
+      }
+    }
+  }
+
+  /** Restarts a host with another program. The other two must sign while it is down. */
+  async function restart(node: TestNode, program: string, whileDown?: () => Promise<void>) {
+    await node.kill('SIGTERM');
+    await whileDown?.();
+    await signsWithinRules();
+    node.program = program;
+    await node.start();
+    await cluster.meshed();
+    await signsWithinRules();
+  }
+
+  beforeAll(async () => {
+    old = openOldRelease(RELEASE);
+    cluster = await Cluster.start(3, UNHURRIED, undefined, old.program);
+    [a, b, c] = [cluster.node(0), cluster.node(1), cluster.node(2)];
+
+    // 2-of-3, with a history that ends in a rule change. It signs while any host is down.
+    await create('two', [a, b]);
+    await refresh(a, 'two');
+    await reshare(a, 'two', 2, [a, b, c]);
+    await limit(b, 'two', 900);
+
+    // 3-of-3, with a history that ends in a refresh. Each signature needs every host's share.
+    await create('three', [a, b, c]);
+    await limit(a, 'three', 900);
+    await reshare(c, 'three', 3, [a, b, c]);
+    await refresh(b, 'three');
+  });
+  afterAll(async () => {
+    await cluster?.stop();
+    old?.remove();
+  });
+
+  it('signs and enforces the rules with one host upgraded', () => restart(a, bzzzPath));
+
+  it('applies changes requested on either version to all hosts', async () => {
+    await limit(a, 'two', 800);
+    await refresh(b, 'two');
+    await limit(c, 'three', 800);
+    await refresh(a, 'three');
+    await signsWithinRules();
+  });
+
+  it('tells a second upgraded host of a rule change that it missed', () =>
+    restart(b, bzzzPath, () => limit(c, 'two', 700)));
+
+  it('reshares from the old host to the upgraded ones, and back', async () => {
+    await reshare(c, 'two', 2, [a, b]);
+    await signsWithinRules();
+    await reshare(a, 'two', 2, [a, b, c]);
+    await signsWithinRules();
+  });
+
+  it('signs and enforces the rules with all hosts upgraded', () => restart(c, bzzzPath));
+
+  it('creates, reshares and refreshes keys and changes rules after the upgrade', async () => {
+    await create('new', [a, b]);
+    await reshare(b, 'new', 2, [a, c]);
+    await limit(c, 'three', 600);
+    await refresh(c, 'three');
+    await refresh(a, 'two');
+    await limit(b, 'two', 600);
+    await signsWithinRules();
+  });
+
+  it('loses nothing on a host that is downgraded', async () => {
+    const results = [...stored.values()].filter(({ node }) => node === c);
+    expect(results).toHaveLength(keys.size);
+    // The host starts alone, so everything that it reports comes from its own disk.
+    await Promise.all(cluster.nodes.map((node) => node.kill('SIGTERM')));
+    c.program = old.program;
+    await c.start();
+    await converged();
+    for (const { request, signature } of results) {
+      expect(await post(c, '/v1/sign', request)).toMatchObject({ signature, cached: true });
+    }
+    expect(await c.cli(['audit', 'verify'])).toMatchObject({ code: 0 });
+
+    await Promise.all([a.start(), b.start()]);
+    await cluster.meshed();
+    await signsWithinRules();
+  });
+
+  it('keeps the changes made on the downgraded host when it is upgraded again', async () => {
+    await limit(c, 'two', 500);
+    await refresh(c, 'three');
+    await restart(c, bzzzPath);
+  });
+});
