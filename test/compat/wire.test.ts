@@ -3,9 +3,9 @@
  * which all hosts run the same version, and breaks a cluster during a rolling upgrade.
  */
 import { describe, expect, it } from 'vitest';
+import { TOPIC_BUDGETS } from '../../src/base/budgets.ts';
 import { fromHex, toHex } from '../../src/base/bytes.ts';
 import { protocolNames } from '../../src/node/net/wire/protocols.ts';
-import { topicsInSource } from '../support/topics.ts';
 import { PROTOCOLS, RECORDED, SAMPLES, TOPICS, unrecorded } from './wire/samples.ts';
 
 /** Their frames are defined by libp2p. The payloads of gossip are sampled by topic. */
@@ -13,7 +13,7 @@ const LIBP2P_PROTOCOLS = ['gossip'];
 
 describe('the wire samples', () => {
   it('cover every topic; add a sample of a new one in test/compat/wire', () => {
-    expect(Object.keys(TOPICS).sort()).toEqual(topicsInSource());
+    expect(Object.keys(TOPICS).sort()).toEqual(Object.keys(TOPIC_BUDGETS).sort());
   });
 
   it('cover every stream protocol', () => {
@@ -25,12 +25,12 @@ describe('the wire samples', () => {
     );
   });
 
-  it('have a response for every request', () => {
-    const unanswered = Object.entries(TOPICS).filter(([, samples]) => {
-      const has = (kind: string) => Object.keys(samples).some((name) => name.startsWith(kind));
-      return Object.keys(samples).length === 0 || (has('request') && !has('response'));
+  it('include a response for every topic that has one', () => {
+    const incomplete = Object.entries(TOPIC_BUDGETS).filter(([topic, { response }]) => {
+      const names = Object.keys(TOPICS[topic] ?? {});
+      return response.bytes > 0 ? !names.includes('response') : names.length === 0;
     });
-    expect(unanswered.map(([topic]) => topic)).toEqual([]);
+    expect(incomplete.map(([topic]) => topic)).toEqual([]);
   });
 
   it('are all recorded; if not: npx node test/compat/wire/samples.ts', () => {
