@@ -22,6 +22,7 @@
  * | `sessions/1` | stores what parties left of key sessions (records `/ucxl/t/…`)        |
  * | `forms/1` | reads what it signs, also from `shown` in proposals, and checks which    |
  * |           | forms of messages a key may sign; gets messages above 1 MiB in pieces    |
+ * | `forms/2` | knows the rule limits `purpose`, `extension`, `sub`, `command`, `source` |
  *
  * @module
  */
@@ -41,6 +42,7 @@ export const TAGS = [
   'registry/1',
   'sessions/1',
   'forms/1',
+  'forms/2',
 ] as const;
 
 export type Tag = (typeof TAGS)[number];

@@ -5,6 +5,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { equalBytes } from '../../base/bytes.ts';
+import { couldHoldClaims } from './lenient-jws.ts';
 import type { Question, Reading } from './types.ts';
 import { listOrCount, name, timeField, validity, word } from './words.ts';
 
@@ -35,15 +36,19 @@ function countMembers(json: string): number {
   return count;
 }
 
+/** Header members that change how a verifier decodes the payload (RFC 7797, RFC 7516 §4.1.3). */
+const CHANGES_PAYLOAD = ['crit', 'b64', 'zip'];
+
 /** Members that are read here, or change how others read the rest. */
 const KNOWN: ReadonlySet<string> = new Set([
   ...['iss', 'sub', 'aud', 'exp', 'nbf', 'iat'],
-  ...['alg', 'crit'],
+  'alg',
+  ...CHANGES_PAYLOAD,
 ]);
 
-/** Programs in Go take `Exp` for `exp`, and a long s for an s. */
+/** Go takes `Exp` for `exp` and a long s for an s; C parsers can end a name at a NUL. */
 const isVariant = (name: string): boolean =>
-  !KNOWN.has(name) && KNOWN.has(name.toUpperCase().toLowerCase());
+  !KNOWN.has(name) && KNOWN.has(name.replace(/\0.*/s, '').toUpperCase().toLowerCase());
 
 /**
  * An object in JSON; undefined for anything else. Of two members with one name some programs take
@@ -76,11 +81,11 @@ function decode(message: Uint8Array): Jws | undefined {
   if (!parts.every((part) => isUtf8(part))) return undefined;
   const [header = '', payload = ''] = parts.map((part) => part.toString());
   const members = parseObject(header);
-  // With `crit` a header can change what the payload means (RFC 7797).
-  if (members === undefined || !ALGORITHMS.has(members.alg) || 'crit' in members) return undefined;
+  if (members === undefined || !ALGORITHMS.has(members.alg)) return undefined;
+  if (CHANGES_PAYLOAD.some((member) => member in members)) return undefined;
   const claims = parseObject(payload);
   // Another program may read claims where this one finds none.
-  if (claims === undefined && payload.trimStart().startsWith('{')) return undefined;
+  if (claims === undefined && couldHoldClaims(payload)) return undefined;
   return equalBytes(encodeJws(header, payload), message) ? { claims } : undefined;
 }
 

@@ -3,8 +3,9 @@
  * @module
  */
 import type { FormRule } from '../types.ts';
-import type { Form, Reading } from './types.ts';
+import { FORMS, type Form, type Reading } from './types.ts';
 import { list } from './words.ts';
+import { DEFAULT_EXTENSIONS, DEFAULT_PURPOSES, PURPOSES } from './x509-rights.ts';
 
 /** A message, the values of one limit, which are alternatives, and the holder's clock. */
 interface Case {
@@ -20,6 +21,10 @@ export interface Limit {
   readonly takes: (value: string) => boolean;
   /** What it takes, in words. */
   readonly expects: string;
+  /** Whether `why` is also called, without values, for rules that do not name the limit. */
+  readonly hasDefault?: true;
+  /** The tag of the hosts that know the limit, if `forms/1` is not enough. */
+  readonly tag?: 'forms/2';
   /** Why the message is outside the limit, such as `for root; the key signs for deploy only`. */
   readonly why: (one: Case) => string | undefined;
 }
@@ -28,14 +33,16 @@ const MAX_VALUE = 200;
 const isName = (value: string): boolean =>
   value !== '' && value.length <= MAX_VALUE && !/[\p{C}\p{Zl}\p{Zp}\ufffd,]/u.test(value);
 
-const textsOf = (field: Reading['fields'][string] | undefined): readonly string[] =>
+/** A field as a list of texts; empty if it is absent or no text. */
+export const textsOf = (field: Reading['fields'][string] | undefined): readonly string[] =>
   Array.isArray(field) ? field : typeof field === 'string' ? [field] : [];
 
 type Matches = (found: string, value: string) => boolean;
 const isEqual: Matches = (found, value) => found === value;
 
 interface Named {
-  readonly field: string;
+  /** The field that has the names, or a function that extracts them. */
+  readonly field: string | ((fields: Reading['fields']) => readonly string[]);
   /** In front of a name, such as `for` in `for root`. */
   readonly word: string;
   readonly none: string;
@@ -47,7 +54,7 @@ const named = ({ field, word, none, matches = isEqual }: Named): Limit => ({
   takes: isName,
   expects: 'a name without commas',
   why({ fields, values }) {
-    const found = textsOf(fields[field]);
+    const found = typeof field === 'string' ? textsOf(fields[field]) : field(fields);
     const others = found.filter((one) => !values.some((value) => matches(one, value)));
     if (found.length > 0 && others.length === 0) return undefined;
     const what = found.length === 0 ? none : `${word} ${list(others)}`;
@@ -103,8 +110,12 @@ const isHost: Matches = (found, value) => {
   );
 };
 
-/** The certificate that others install to trust this key. It gives nobody else any rights. */
-const isOwnAuthority = ({ fields }: Case): boolean => fields.authority === 'own';
+/**
+ * The certificate that others install to trust this key. It gives nobody else any rights. One with
+ * another subject than its issuer would let this key itself pass for that subject.
+ */
+const isOwnAuthority = ({ fields }: Case): boolean =>
+  fields.authority === 'own' && fields.selfIssued === true;
 const isRevocationList = ({ fields }: Case): boolean => fields.kind === 'revocation-list';
 
 /** A limit that does not hold for some messages. */
@@ -126,6 +137,75 @@ const HOST_KEY: Limit = {
   expects: 'the fingerprint of a host key, as `ssh-keygen -lf FILE` prints it',
 };
 
+const OID = /^[0-2](?:\.(?:0|[1-9]\d*))+$/;
+const isOid = (value: string): boolean => isName(value) && OID.test(value);
+
+/** The part before `=` of each `name=value` in a field. */
+const namesIn = (field: Reading['fields'][string] | undefined): readonly string[] =>
+  textsOf(field).map((text) => text.replace(/=.*/s, ''));
+
+const NAMED_PURPOSE = named({
+  field: 'purposes',
+  word: 'for the purpose',
+  none: 'without an extended key usage, so for any purpose',
+  matches: (found, value) => found === (PURPOSES.get(value) ?? value),
+});
+
+/**
+ * A rule that names purposes requires an extended key usage. By default one without is allowed,
+ * because common tools write none, and verifiers do not take that as a permission to sign OCSP
+ * responses or time stamps.
+ */
+const PURPOSE: Limit = {
+  takes: (value) => isOid(value) || [...PURPOSES.values()].includes(value),
+  expects: `one of ${[...PURPOSES.values()].join(', ')}, or an object identifier`,
+  hasDefault: true,
+  tag: 'forms/2',
+  why(one) {
+    if (one.values.length > 0) return NAMED_PURPOSE.why(one);
+    const others = textsOf(one.fields.purposes).filter((name) => !DEFAULT_PURPOSES.includes(name));
+    if (others.length === 0) return undefined;
+    return `for the purpose ${list(others)}; the rule needs purpose=${others[0]} to allow that`;
+  },
+};
+
+/** Every extension has to be among the values or `always`. A message may have none. */
+const extensions = (always: readonly string[]): Limit => ({
+  takes: isName,
+  expects: 'the name of an extension, such as permit-pty',
+  tag: 'forms/2',
+  why({ fields, values }) {
+    const allowed = [...always, ...values];
+    const others = namesIn(fields.extensions).filter((name) => !allowed.includes(name));
+    if (others.length === 0) return undefined;
+    return `with the extension ${list(others)}; the rule needs extension=${others[0]} to allow that`;
+  },
+});
+
+const X509_EXTENSION: Limit = {
+  ...extensions(DEFAULT_EXTENSIONS),
+  takes: isOid,
+  expects: 'an object identifier, such as 2.5.29.32',
+  hasDefault: true,
+};
+
+/** The values of a critical option of an SSH certificate; none if the option is absent. */
+const optionValues = (fields: Reading['fields'], option: string): readonly string[] =>
+  textsOf(fields.critical)
+    .filter((text) => text === option || text.startsWith(`${option}=`))
+    .map((text) => text.slice(option.length + 1));
+
+const COMMAND = named({
+  field: (fields) => optionValues(fields, 'force-command'),
+  word: 'for the command',
+  none: 'without force-command',
+});
+const SOURCE = named({
+  field: (fields) => optionValues(fields, 'source-address').flatMap((text) => text.split(',')),
+  word: 'for logins from',
+  none: 'without source-address',
+});
+
 const limits = (all: Readonly<Record<string, Limit>>): ReadonlyMap<string, Limit> =>
   new Map(Object.entries(all));
 
@@ -139,6 +219,9 @@ export const LIMITS_OF: Readonly<Record<Form, ReadonlyMap<string, Limit>>> = {
     kind: KIND,
     principal: named({ field: 'principals', word: 'for', none: 'for anybody' }),
     max,
+    command: { ...COMMAND, tag: 'forms/2' },
+    source: { ...SOURCE, tag: 'forms/2' },
+    extension: extensions([]),
   }),
   'ssh-sig': limits({
     namespace: named({ field: 'namespace', word: 'for', none: 'for nothing' }),
@@ -146,16 +229,29 @@ export const LIMITS_OF: Readonly<Record<Form, ReadonlyMap<string, Limit>>> = {
   x509: limits({
     dns: except(DNS, isOwnAuthority, isRevocationList),
     max: except(max, isOwnAuthority),
+    purpose: except(PURPOSE, isOwnAuthority, isRevocationList),
+    extension: except(X509_EXTENSION, isOwnAuthority, isRevocationList),
   }),
   jws: limits({
     iss: named({ field: 'iss', word: 'from', none: 'from nobody' }),
     aud: named({ field: 'aud', word: 'for', none: 'for anybody' }),
     max,
+    sub: { ...named({ field: 'sub', word: 'about', none: 'without a subject' }), tag: 'forms/2' },
   }),
   openpgp: limits({}),
   minisign: limits({}),
   raw: limits({}),
 };
+
+/** The tag that a holder needs to apply these rules. */
+export function tagForRules(rules: readonly FormRule[]): 'forms/1' | 'forms/2' {
+  const tags = FORMS.flatMap((form) =>
+    rules
+      .filter((rule) => rule.form === form)
+      .flatMap((rule) => rule.limits.map(([name]) => LIMITS_OF[form].get(name)?.tag)),
+  );
+  return tags.includes('forms/2') ? 'forms/2' : 'forms/1';
+}
 
 /**
  * Forms that show no more than a hash, or anything at all. The same bytes can have two of them, so

@@ -11,6 +11,9 @@ export const SUBPACKET = {
   ...{ created: 2, expires: 3, keyExpires: 9, keyId: 16, keyFlags: 27, embedded: 32, issuer: 33 },
 } as const;
 
+/** Subpackets that state preferred ciphers, hashes, compression, key servers and features. */
+export const PREFERENCES: readonly number[] = [11, 21, 22, 23, 30, 34, 39];
+
 /** Those that still stand for what they hash. */
 export const HASHES: ReadonlyMap<number, string> = new Map([
   [8, 'sha256'],

@@ -7,7 +7,7 @@
 import { createHash } from 'node:crypto';
 import { equalBytes } from '../../base/bytes.ts';
 import { firstLine } from './first-line.ts';
-import { ED25519_LEGACY, SUBPACKET } from './openpgp-numbers.ts';
+import { ED25519_LEGACY, PREFERENCES, SUBPACKET } from './openpgp-numbers.ts';
 import { SshReader, SshWriter } from './ssh-wire.ts';
 import type { Question, Reading } from './types.ts';
 import { name, quote, timeField } from './words.ts';
@@ -100,22 +100,66 @@ export function decode(shown: Uint8Array): Decoded | undefined {
   return equalBytes(encodeOpenPgpShown(content, signature), shown) ? signature : undefined;
 }
 
-/** When the signature says that it was made, in ms since 1970. */
-function createdAt(subpackets: Uint8Array): number | undefined {
-  for (let at = 0; at < subpackets.length; ) {
-    const size = subpackets[at] ?? 0;
-    // Longer ones have more bytes of length, and this one has five in all.
-    if (size === 0 || size >= 192) return undefined;
-    const body = new SshReader(subpackets.subarray(at + 1, at + 1 + size));
-    if ((body.u8() & 0x7f) === SUBPACKET.created) return body.u32() * 1_000;
-    at += 1 + size;
+/** The type of a subpacket without its critical bit, and its body. */
+type Subpacket = readonly [type: number, body: Uint8Array];
+
+/** More than any tool writes. */
+const MAX_SUBPACKETS = 64;
+
+/** Splits a subpacket area (RFC 9580 §5.2.3.7). @returns none if it is malformed. */
+function readSubpackets(area: Uint8Array): readonly Subpacket[] {
+  const reader = new SshReader(area);
+  const found: Subpacket[] = [];
+  while (reader.left > 0 && found.length < MAX_SUBPACKETS) {
+    let size = reader.u8();
+    if (size === 255) size = reader.u32();
+    else if (size >= 192) size = (size - 192) * 256 + reader.u8() + 192;
+    const subpacket = reader.raw(size);
+    const [type] = subpacket;
+    if (type === undefined) return [];
+    found.push([type & 0x7f, subpacket.subarray(1)]);
   }
-  return undefined;
+  return reader.complete ? found : [];
+}
+
+const bodiesOf = (subpackets: readonly Subpacket[], wanted: number): readonly Uint8Array[] =>
+  subpackets.flatMap(([type, body]) => (type === wanted ? [body] : []));
+
+/** The key certifies, which its own user id needs, and signs (RFC 9580 §5.2.3.29). */
+export const KEY_FLAGS = 0x03;
+
+/** What `key export` writes into a self-signature, and preferences, which grant nothing. */
+const PLAIN_SUBPACKETS: ReadonlySet<number> = new Set([
+  SUBPACKET.created,
+  SUBPACKET.issuer,
+  SUBPACKET.keyId,
+  SUBPACKET.keyFlags,
+  ...PREFERENCES,
+]);
+
+/**
+ * Whether a self-signature leaves the key as `key export` describes it. The newest self-signature
+ * sets a key's terms, so another one could make it expire, stop it from signing, or appoint a key
+ * that may revoke it.
+ * @param key body of the key's packet.
+ */
+function isPlain(subpackets: readonly Subpacket[], key: Uint8Array): boolean {
+  const isOnly = (type: number, value: Uint8Array): boolean => {
+    const bodies = bodiesOf(subpackets, type);
+    return bodies.length > 0 && bodies.every((body) => equalBytes(body, value));
+  };
+  return (
+    subpackets.every(([type]) => PLAIN_SUBPACKETS.has(type)) &&
+    isOnly(SUBPACKET.keyFlags, Uint8Array.of(KEY_FLAGS)) &&
+    isOnly(SUBPACKET.created, key.subarray(1, 5))
+  );
 }
 
 interface UserId {
   readonly userId: string;
   readonly own: boolean;
+  /** Body of the packet of the key that gets the user id. */
+  readonly key: Uint8Array;
 }
 
 /** The user id that is signed, and whether it is put on the key that signs. */
@@ -127,12 +171,13 @@ function readUserId(content: Uint8Array, groupKey: Uint8Array): UserId | undefin
   const userId = reader.text();
   if (!reader.complete || !equalBytes(encodeOpenPgpUserId(key, userId), content)) return undefined;
   const created = new SshReader(key.subarray(1)).u32();
-  return { userId: name(userId), own: equalBytes(key, encodeOpenPgpKey(groupKey, created)) };
+  return { userId: name(userId), key, own: equalBytes(key, encodeOpenPgpKey(groupKey, created)) };
 }
 
 /** What the signature is about: text for people, and fields. */
 function describe(
   { type, content }: Decoded,
+  subpackets: readonly Subpacket[],
   groupKey: Uint8Array,
 ): Pick<Reading, 'text' | 'fields'> {
   if (type === OPENPGP_TYPE.binary || type === OPENPGP_TYPE.text) {
@@ -145,10 +190,12 @@ function describe(
   if (id === undefined) {
     return { text: `of type 0x${type.toString(16)}`, fields: { kind: 'other', type } };
   }
+  const plain = isPlain(subpackets, id.key);
   const whose = id.own ? 'for this key' : 'for another key';
+  const warning = id.own && !plain ? ', changing its terms' : '';
   return {
-    text: `of user id ${quote(id.userId, 100)} ${whose}`,
-    fields: { kind: id.own ? 'own-user-id' : 'user-id', userId: id.userId },
+    text: `of user id ${quote(id.userId, 100)} ${whose}${warning}`,
+    fields: { kind: id.own ? 'own-user-id' : 'user-id', userId: id.userId, plain },
   };
 }
 
@@ -157,7 +204,9 @@ export function readOpenPgp({ message, shown, groupKey }: Question): Reading | u
   const signature = shown === undefined ? undefined : decode(shown);
   if (shown === undefined || signature === undefined) return undefined;
   if (!equalBytes(createHash('sha512').update(shown).digest(), message)) return undefined;
-  const { text, fields } = describe(signature, groupKey);
-  const created = timeField(createdAt(signature.subpackets));
+  const subpackets = readSubpackets(signature.subpackets);
+  const { text, fields } = describe(signature, subpackets, groupKey);
+  const [time] = bodiesOf(subpackets, SUBPACKET.created);
+  const created = timeField(time && new SshReader(time).u32() * 1_000);
   return { form: 'openpgp', text: `OpenPGP signature ${text}`, fields: { ...fields, created } };
 }

@@ -4,8 +4,8 @@
  */
 import { sha256, toHex } from '../../base/bytes.ts';
 import { firstLine } from './first-line.ts';
-import { resembles } from './resemblance.ts';
-import type { Form, Reading } from './types.ts';
+import { type Resemblance, resemblance } from './resemblance.ts';
+import type { Reading } from './types.ts';
 import { quote } from './words.ts';
 
 /** Enough to describe a message of any length. */
@@ -28,19 +28,25 @@ export const rawMessage = (message: Uint8Array, hash = sha256(message)): RawMess
 
 /**
  * Describes a message that no reader knows, or that is too large to be read at once.
- * @param forms those that it has or seems to have. No rule for `raw` allows such a message.
+ * The fields `resembles` and `undecided` tell the rules which formats it could pass for.
  */
 export function describeRaw(
   { head, size, sha256: hash }: RawMessage,
-  forms: readonly Form[] = resembles(head, size),
+  { resembles, undecided }: Resemblance = resemblance(head, size),
 ): Reading {
   const line = firstLine(head, 60);
   const start = line === undefined ? toHex(head.subarray(0, HEX_BYTES)) : quote(line, 60);
   const begins = size === 0 ? '' : `${start}, `;
-  const warning = forms.length === 0 ? '' : `unclear, could be ${forms.join(' or ')}; `;
+  const warning = resembles.length === 0 ? '' : `unclear, could be ${resembles.join(' or ')}; `;
   return {
     form: 'raw',
     text: `${warning}${begins}${size} bytes, SHA-256 ${toHex(hash)}`,
-    fields: { size, sha256: toHex(hash), start: size === 0 ? '' : start, resembles: forms },
+    fields: {
+      size,
+      sha256: toHex(hash),
+      start: size === 0 ? '' : start,
+      resembles,
+      ...(undecided.length === 0 ? {} : { undecided }),
+    },
   };
 }

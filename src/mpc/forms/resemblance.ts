@@ -1,112 +1,95 @@
 /**
- * Which strict form a message seems to have, whether or not a reader accepts it. Programs that
- * verify signatures read more than this one: a certificate in a sloppy encoding must not pass as
- * bytes that mean nothing.
+ * Decides whether some verifier could accept a message as one of the structured formats.
+ *
+ * The readers in this folder are strict and real verifiers are not. If everything that a reader
+ * rejects counted as `raw`, a requester could bypass a key's rules with any encoding that a
+ * verifier tolerates. Such encodings cannot be listed. Instead, each format has a *necessary
+ * condition*: a property of the signed bytes that a verifier depends on, however lenient it is.
+ * A message that meets the condition is signed as that format or not at all.
+ *
+ * Each condition is documented with its argument and the assumptions that it makes about
+ * verifiers. docs/policy.md repeats them for operators; change both together. All of them assume
+ * that a verifier trusts only data that the signature covers.
+ *
+ * OpenPGP and minisign sign hashes, which any bytes of the right length can be. No usable
+ * condition exists for them, so `vagueForms` keeps them off keys that allow `raw`.
  * @module
  */
+import { couldBeJws } from './lenient-jws.ts';
+import { couldBeX509 } from './lenient-x509.ts';
 import { SshReader } from './ssh-wire.ts';
-import { FORMS, type Form } from './types.ts';
+import { type Condition, FORMS, type Form } from './types.ts';
 
-/** Enough of a message that is not there as a whole. */
+/** How much of a message above 1 MiB is kept for the conditions. */
 export const HEAD_BYTES = 4_096;
 
-const MAX_NAME = 64;
+/** Algorithm names have at most 64 characters (RFC 4251 §6). */
+const MAX_NAME_BYTES = 64;
+/** Twice the size of the longest hash that a key exchange uses. */
+const MAX_SESSION_ID_BYTES = 128;
+/** RFC 4252 §6. */
+const USERAUTH_REQUEST = 50;
 
-/** Any version and kind of key, the ones to come too. */
-function seemsSshCertificate(head: Uint8Array): boolean {
-  const type = new SshReader(head).string().subarray(0, MAX_NAME);
-  return /^[\w@.-]+-cert/.test(Buffer.from(type).toString('latin1'));
-}
-
-/** Requests of other methods than public keys, too. */
-function seemsSshLogin(head: Uint8Array): boolean {
-  const reader = new SshReader(head);
-  const session = reader.string();
-  if (session.length === 0 || session.length > MAX_NAME || reader.u8() !== 50) return false;
-  reader.string();
-  return Buffer.from(reader.string()).toString('latin1').startsWith('ssh-');
-}
-
-const seemsSshSig = (head: Uint8Array): boolean =>
-  Buffer.from(head.subarray(0, 6)).toString('latin1') === 'SSHSIG';
-
-interface Header {
-  readonly tag: number;
-  readonly from: number;
-  /** Undefined for a value that goes on until its end is marked. */
-  readonly length: number | undefined;
-}
-
-/** Tag and length in BER, which has several encodings for each length. */
-function header(bytes: Uint8Array, at: number): Header | undefined {
-  const [tag, first] = [bytes[at], bytes[at + 1]];
-  if (tag === undefined || first === undefined) return undefined;
-  if (first < 0x80) return { tag, from: at + 2, length: first };
-  const from = at + 2 + (first & 0x7f);
-  if (first === 0x80 || from > bytes.length) return { tag, from, length: undefined };
-  const length = bytes.subarray(at + 2, from).reduce((sum, byte) => sum * 256 + byte, 0);
-  return { tag, from, length };
-}
-
-/** Certificates and revocation lists have at least so many parts. */
-const LEAST_PARTS = 4;
+const latin1 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1');
 
 /**
- * A sequence as long as the message, whose parts fit into it. A part that ends beyond the head, or
- * where only its own parts tell, is taken for one of a certificate.
+ * The signed bytes of a certificate begin with its type, as a length-prefixed string. A verifier
+ * needs the type to find the other fields, and every certificate type has `-cert` in its name.
+ * Case is ignored, and so is whatever follows the name, such as padding after a NUL.
  */
-function seemsX509(head: Uint8Array, size: number): boolean {
-  const outer = header(head, 0);
-  if (outer?.tag !== 0x30) return false;
-  if (outer.length !== undefined && outer.from + outer.length !== size) return false;
-  let parts = 0;
-  for (let at = outer.from; at < head.length; parts++) {
-    const part = header(head, at);
-    if (part === undefined) return parts > 0;
-    if (part.length === undefined) return true;
-    at = part.from + part.length;
-    if (at > size) return false;
-  }
-  return parts >= LEAST_PARTS || size > head.length;
-}
+const couldBeSshCertificate: Condition = (head, size) => {
+  const length = new SshReader(head).u32();
+  const type = head.subarray(4, 4 + Math.min(length, MAX_NAME_BYTES));
+  return 4 + length <= size && /-cert/i.test(latin1(type));
+};
 
-function isObject(json: string): boolean {
-  try {
-    return typeof JSON.parse(json) === 'object';
-  } catch {
-    return false; // any other text
-  }
-}
+/**
+ * The server builds the signed bytes itself (RFC 4252 §7): the session id, which is a hash, as a
+ * length-prefixed string, then the message number, then the user name as a string. The client
+ * controls the rest, so the condition does not depend on it.
+ */
+const couldBeSshLogin: Condition = (head, size) => {
+  const reader = new SshReader(head);
+  const { length } = reader.string();
+  if (length === 0 || length > MAX_SESSION_ID_BYTES) return false;
+  return reader.u8() === USERAUTH_REQUEST && 4 + length + 1 + 4 + reader.u32() <= size;
+};
 
-/** A dot behind the base64 of an object in JSON. A long header may end beyond the head. */
-function seemsJws(head: Uint8Array, size: number): boolean {
-  const dot = head.indexOf(0x2e);
-  if (dot < 0 && size <= head.length) return false;
-  const text = Buffer.from(dot < 0 ? head : head.subarray(0, dot)).toString('latin1');
-  const decoded = Buffer.from(text, 'base64url').toString();
-  const header = decoded.trimStart();
-  if (dot >= 0) return header.startsWith('{') && isObject(header);
-  return header === '' ? decoded !== '' : header.startsWith('{');
-}
+/** The verifier builds the signed bytes itself, and begins them with this constant. */
+const couldBeSshSig: Condition = (head) => latin1(head.subarray(0, 6)) === 'SSHSIG';
 
-type Seems = (head: Uint8Array, size: number) => boolean;
-
-/** Forms without a look of their own have none. */
-const SEEMS: Readonly<Record<Form, Seems | undefined>> = {
-  'ssh-login': seemsSshLogin,
-  'ssh-cert': seemsSshCertificate,
-  'ssh-sig': seemsSshSig,
-  x509: seemsX509,
-  jws: seemsJws,
+const CONDITIONS: Readonly<Record<Form, Condition | undefined>> = {
+  'ssh-login': couldBeSshLogin,
+  'ssh-cert': couldBeSshCertificate,
+  'ssh-sig': couldBeSshSig,
+  x509: couldBeX509,
+  jws: couldBeJws,
   openpgp: undefined,
   minisign: undefined,
   raw: undefined,
 };
 
+/** The formats that a message cannot be excluded from. Both lists are empty for most messages. */
+export interface Resemblance {
+  /** Formats whose condition the message meets. */
+  readonly resembles: readonly Form[];
+  /** Formats whose condition depends on bytes after the head. Empty for a whole message. */
+  readonly undecided: readonly Form[];
+}
+
 /**
- * The forms that a message resembles; for most messages none.
  * @param head the whole message, or at least its first {@link HEAD_BYTES}.
  * @param size of the whole message.
+ * @param forms the formats to test.
  */
-export const resembles = (head: Uint8Array, size: number): readonly Form[] =>
-  FORMS.filter((form) => SEEMS[form]?.(head, size) === true);
+export function resemblance(
+  head: Uint8Array,
+  size: number,
+  forms: readonly Form[] = FORMS,
+): Resemblance {
+  const results = forms.map((form) => CONDITIONS[form]?.(head, size));
+  return {
+    resembles: forms.filter((_, i) => results[i] === true),
+    undecided: forms.filter((_, i) => results[i] === 'undecided'),
+  };
+}

@@ -92,10 +92,12 @@ export function decode(message: Uint8Array): SshCertificate | undefined {
 
 /** `force-command=ls`, or the name alone of an option without data. */
 function optionText([option, data]: Option): string {
-  if (data.length === 0) return name(option);
+  // An option that is called `force-command=ls` must not read as force-command.
+  const label = option.replaceAll('=', '\ufffd');
+  if (data.length === 0) return name(label);
   const reader = new SshReader(data);
   const value = reader.text();
-  return name(`${option}=${reader.complete ? value : toHex(data.subarray(0, 100))}`);
+  return name(`${label}=${reader.complete ? value : toHex(data.subarray(0, 100))}`);
 }
 
 /** Seconds of 64 bits as ms; times that no calendar has become the end of time. */

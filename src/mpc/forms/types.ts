@@ -34,3 +34,11 @@ export interface Reading {
   readonly text: string;
   readonly fields: Readonly<Record<string, string | number | boolean | null | readonly string[]>>;
 }
+
+/**
+ * A necessary condition for a verifier to accept a message as some format; see resemblance.ts.
+ * @param head the whole message, or its beginning.
+ * @param size of the whole message.
+ * @returns 'undecided' if the answer depends on bytes after the head.
+ */
+export type Condition = (head: Uint8Array, size: number) => boolean | 'undecided';

@@ -2,8 +2,8 @@
  * X.509 certificates (RFC 5280 §4) before they are signed.
  * @module
  */
-import { equalBytes, toHex } from '../../base/bytes.ts';
-import { context, contextConstructed, DerReader, der, derInteger, oidText, TAG } from './der.ts';
+import { equalBytes, sha256, toHex } from '../../base/bytes.ts';
+import { context, contextConstructed, DerReader, der, derInteger, TAG } from './der.ts';
 import type { Question, Reading } from './types.ts';
 import { listOrCount, name, quote, timeField, validity } from './words.ts';
 import {
@@ -18,6 +18,9 @@ import {
   readTime,
   serialText,
 } from './x509-parts.ts';
+import { EXTENSION, isAuthority, readPurposes, readUsages } from './x509-rights.ts';
+
+export { EXTENSION };
 
 /** What a certificate says. */
 export interface Certificate {
@@ -74,29 +77,6 @@ export function decode(message: Uint8Array): Certificate | undefined {
   return equalBytes(encodeCertificate(certificate), message) ? certificate : undefined;
 }
 
-/** Object identifiers of extensions (RFC 5280 §4.2.1). */
-export const EXTENSION = {
-  subjectKeyId: '2.5.29.14',
-  keyUsage: '2.5.29.15',
-  subjectAltName: '2.5.29.17',
-  basicConstraints: '2.5.29.19',
-  crlNumber: '2.5.29.20',
-  nameConstraints: '2.5.29.30',
-  authorityKeyId: '2.5.29.35',
-  extendedKeyUsage: '2.5.29.37',
-} as const;
-
-/** Purposes of a key (RFC 5280 §4.2.1.12). */
-const PURPOSES: ReadonlyMap<string, string> = new Map([
-  ['1.3.6.1.5.5.7.3.1', 'server'],
-  ['1.3.6.1.5.5.7.3.2', 'client'],
-  ['1.3.6.1.5.5.7.3.3', 'code'],
-  ['1.3.6.1.5.5.7.3.4', 'email'],
-  ['1.3.6.1.5.5.7.3.8', 'timestamps'],
-  ['1.3.6.1.5.5.7.3.9', 'ocsp'],
-  ['2.5.29.37.0', 'any'],
-]);
-
 /** More names than a certificate has in practice. */
 const MAX_NAMES = 256;
 
@@ -130,47 +110,6 @@ function altNames(value: Uint8Array | undefined): readonly string[] | undefined 
   return names.complete && outer.complete ? found : undefined;
 }
 
-/** @returns undefined for a malformed list. */
-function purposes(value: Uint8Array | undefined): readonly string[] | undefined {
-  if (value === undefined) return [];
-  const outer = new DerReader(value);
-  const ids = new DerReader(outer.content(TAG.sequence));
-  const found: string[] = [];
-  while (ids.left > 0 && found.length < MAX_NAMES) {
-    const id = oidText(ids.content(TAG.oid));
-    found.push(PURPOSES.get(id) ?? id);
-  }
-  return ids.complete && outer.complete ? found : undefined;
-}
-
-type Find = (id: string) => Uint8Array | undefined;
-
-/** Bits that make an authority, in the first byte of the extension's bits. */
-const AUTHORITY_BITS: readonly (readonly [extension: string, bits: number])[] = [
-  [EXTENSION.keyUsage, 0x04],
-  ['2.16.840.1.113730.1.1', 0x07], // Netscape's certificate type
-];
-
-/** Basic constraints that say nothing: no authority. */
-const UNCONSTRAINED = der(TAG.sequence);
-
-/**
- * Whether anybody could take the subject for an authority. Where the basic constraints are missing,
- * OpenSSL looks at these other extensions. Programs read sloppy encodings too, so everything but
- * the strict form of a "no" counts as a yes.
- */
-function isAuthority(find: Find): boolean {
-  const constraints = find(EXTENSION.basicConstraints) ?? UNCONSTRAINED;
-  if (!equalBytes(constraints, UNCONSTRAINED)) return true;
-  return AUTHORITY_BITS.some(([id, bits]) => {
-    const value = find(id);
-    if (value === undefined) return false;
-    const reader = new DerReader(value);
-    const [, first = 0xff] = reader.content(TAG.bitString);
-    return !reader.complete || (first & bits) !== 0;
-  });
-}
-
 const NO_GROUPS: ReadonlySet<string> = new Set(['CN', 'C', 'L', 'ST']);
 
 /** Servers take `O` for a group of users, as Kubernetes does, and other parts for a user. */
@@ -192,7 +131,7 @@ export function readCertificate({ message, groupKey }: Question): Reading | unde
   const subject = readName(certificate.subject);
   const issuer = readName(certificate.issuer);
   const others = altNames(find(EXTENSION.subjectAltName));
-  const uses = purposes(find(EXTENSION.extendedKeyUsage));
+  const uses = readPurposes(find(EXTENSION.extendedKeyUsage));
   if (subject === undefined || issuer === undefined) return undefined;
   if (others === undefined || uses === undefined) return undefined;
   const common = subject.filter(([type]) => type === 'CN').map(([, value]) => value);
@@ -209,9 +148,19 @@ export function readCertificate({ message, groupKey }: Question): Reading | unde
     form: 'x509',
     text: `${KINDS[authority]} for ${whom}, ${validity(from, until)}`,
     fields: {
-      ...{ kind: 'certificate', names, subject: nameText(subject), issuer: nameText(issuer) },
-      ...{ from: timeField(from), until: timeField(until), authority },
-      ...{ purposes: uses, serial: serialText(certificate.serial) },
+      kind: 'certificate',
+      names,
+      subject: nameText(subject),
+      issuer: nameText(issuer),
+      selfIssued: equalBytes(certificate.subject, certificate.issuer),
+      key: `SHA-256 ${toHex(sha256(publicKey))}`,
+      from: timeField(from),
+      until: timeField(until),
+      authority,
+      purposes: uses,
+      usages: readUsages(find(EXTENSION.keyUsage)),
+      extensions: extensions.map(({ id }) => id),
+      serial: serialText(certificate.serial),
     },
   };
 }

@@ -9,6 +9,7 @@ import type { KeyId, PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { RosterView } from '../../roster/types.ts';
+import { userIdOf } from '../forms/files/openpgp-write.ts';
 import { validateRules } from '../forms/rule-text.ts';
 import { whyNotAllowed } from '../forms/rules.ts';
 import { noRoom } from '../keys/keyring.ts';
@@ -155,7 +156,7 @@ export function checkSigning(
   }
   checkTerms(proposal, key);
   const request = hashRequest(key, content, context.roster.clusterId);
-  checkMessage(key, request, context.wallMs);
+  checkMessage(key, request, context.wallMs, context.roster.clusterName);
   checkMessageHash(proposal, request);
   return request;
 }
@@ -179,9 +180,10 @@ export function checkMessage(
   key: KeyInfo,
   { message, what }: SigningRequest,
   wallMs: number,
+  clusterName: string,
 ): void {
   const { name, allow } = key;
-  const why = allow && whyNotAllowed(allow, what(), wallMs);
+  const why = allow && whyNotAllowed(allow, what(), wallMs, userIdOf(name, clusterName));
   // The reason is part of the message, because requesters elsewhere get nothing else.
   if (why !== undefined) refuse(`key ${name} does not sign "${what().text}": ${why}`, 'form');
   checkSize(key, message.length);

@@ -10,6 +10,7 @@ import type { Question, Reading } from '../forms/types.ts';
 import { decode as decodeCertificate, EXTENSION, ed25519PublicKey } from '../forms/x509-cert.ts';
 import { decode as decodeRevocationList } from '../forms/x509-crl.ts';
 import { type Extension, readName, readTime } from '../forms/x509-parts.ts';
+import { KEY_USAGES } from '../forms/x509-rights.ts';
 import { type Detail, hexText, listRow, row, timeText } from './detail.ts';
 
 type Value = ReturnType<DerReader['any']>;
@@ -64,19 +65,6 @@ function altNameText({ tag, content, whole }: Value): string {
   return `other ${derText(whole)}`;
 }
 
-/** In the order of their bits (RFC 5280 §4.2.1.3). */
-const KEY_USAGES = [
-  'digitalSignature',
-  'nonRepudiation',
-  'keyEncipherment',
-  'dataEncipherment',
-  'keyAgreement',
-  'keyCertSign',
-  'cRLSign',
-  'encipherOnly',
-  'decipherOnly',
-];
-
 function keyUsageText(value: Uint8Array): string {
   const reader = new DerReader(value);
   const bits = reader.content(TAG.bitString).subarray(1);
@@ -88,9 +76,7 @@ const EXTENSION_NAMES: ReadonlyMap<string, string> = new Map([
   ...Object.entries(EXTENSION).map(([name, id]) => [id, name] as const),
   ['2.5.29.27', 'deltaCrlIndicator'],
   ['2.5.29.28', 'issuingDistributionPoint'],
-  ['2.5.29.31', 'crlDistributionPoints'],
   ['2.5.29.32', 'certificatePolicies'],
-  ['1.3.6.1.5.5.7.1.1', 'authorityInfoAccess'],
 ]);
 
 function extensionText({ id, critical, value }: Extension): string {

@@ -7,7 +7,7 @@ import type { ClusterId, RequestId } from '../../base/brands.ts';
 import { equalBytes, sha256 } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { describeRaw } from '../forms/raw.ts';
+import { describeRaw, rawMessage } from '../forms/raw.ts';
 import { readMessage } from '../forms/reading.ts';
 import type { Reading } from '../forms/types.ts';
 import { requestIdOf } from '../sessions/result.ts';
@@ -57,10 +57,14 @@ export function hashRequest(
   const { keyId, purpose, groupKey } = key;
   const requestId = requestIdOf({ clusterId, keyId, purpose, messageHash });
   let reading: Reading | undefined;
+  const read = (): Reading => {
+    const raw = inMemory ? rawMessage(message, messageHash) : { ...message, size: message.length };
+    // Verifiers of the structured formats take no signature of another suite.
+    if (key.suite !== 'ed25519') return describeRaw(raw, { resembles: [], undecided: [] });
+    return inMemory ? readMessage({ message, messageHash, shown, groupKey }) : describeRaw(raw);
+  };
   const what = (): Reading => {
-    reading ??= inMemory
-      ? readMessage({ message, messageHash, shown, groupKey })
-      : describeRaw({ ...message, size: message.length });
+    reading ??= read();
     return reading;
   };
   return { key, message, shown, what, messageHash, requestId };

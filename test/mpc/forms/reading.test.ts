@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { der, derInteger, TAG } from '../../../src/mpc/forms/der.ts';
 import { describeRaw } from '../../../src/mpc/forms/raw.ts';
 import { readMessage } from '../../../src/mpc/forms/reading.ts';
-import { HEAD_BYTES, resembles } from '../../../src/mpc/forms/resemblance.ts';
+import { HEAD_BYTES, resemblance } from '../../../src/mpc/forms/resemblance.ts';
 import { encodeSshSig } from '../../../src/mpc/forms/ssh-sig.ts';
 import { SshReader, SshWriter } from '../../../src/mpc/forms/ssh-wire.ts';
 import { ed25519Suite } from '../../../src/mpc/suites/ed25519.ts';
@@ -187,9 +187,9 @@ describe('a message that could be taken for another', () => {
 
   it('is a token whose header is longer than what is known of a large message', () => {
     const token = Buffer.from(jwt(`${' '.repeat(3_200)}{"alg":"EdDSA"}`, '{"aud":"a","aud":"b"}'));
-    expect(resembles(token, token.length)).toEqual(['jws']);
-    expect(resembles(token.subarray(0, HEAD_BYTES), 2_000_000)).toEqual(['jws']);
-    expect(resembles(new Uint8Array(HEAD_BYTES), 2_000_000)).toEqual([]);
+    expect(resemblance(token, token.length).resembles).toEqual(['jws']);
+    expect(resemblance(token.subarray(0, HEAD_BYTES), 2_000_000).undecided).toEqual(['jws']);
+    expect(resemblance(new Uint8Array(HEAD_BYTES), 2_000_000).resembles).toEqual([]);
   });
 });
 

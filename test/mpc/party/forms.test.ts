@@ -1,6 +1,8 @@
 /** Holders read what they are asked to sign. */
+import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
+import { openPgpKey, userIdOf } from '../../../src/mpc/forms/files/openpgp-write.ts';
 import { forever, TestCluster, until } from './cluster.ts';
 
 describe('a request that shows what its message has the hash of', () => {
@@ -75,10 +77,11 @@ describe('a request that shows what its message has the hash of', () => {
 describe('a key with rules about what it signs', () => {
   let cluster: TestCluster;
   const outdated = new Set<string>();
+  let lacked = 'forms/1';
   beforeAll(async () => {
     cluster = await TestCluster.start(4, {
       tags: (name) => ({
-        supports: (peer, tag) => name !== 'node0' || tag !== 'forms/1' || !outdated.has(peer),
+        supports: (peer, tag) => name !== 'node0' || tag !== lacked || !outdated.has(peer),
         allSupport: () => false,
       }),
     });
@@ -113,6 +116,34 @@ describe('a key with rules about what it signs', () => {
     outdated.clear();
   });
 
+  it('gets a newer limit only if its holders know that limit', async () => {
+    const [a = '', b = '', c = ''] = [0, 1, 3].map((i): string => cluster.node(i).peerId);
+    lacked = 'forms/2';
+    outdated.add(b);
+    const refusal = { code: 'NOT_SUPPORTED', details: { outdated: [b] } };
+    await expect(make('subject', ['jws:sub=ci'], [a, b, c])).rejects.toMatchObject(refusal);
+    await make('audience', ['jws:aud=ci'], [a, b, c]);
+    const change = { key: 'audience', allow: ['x509:purpose=code'] };
+    await expect(cluster.node(0).party.changeRules(change, forever())).rejects.toMatchObject(
+      refusal,
+    );
+    const key = await make('subject', ['jws:sub=ci']);
+    expect(key.parties.map(({ peerId }) => peerId)).not.toContain(b);
+    lacked = 'forms/1';
+    outdated.clear();
+  });
+
+  it('certifies no other OpenPGP user id than that of its export', async () => {
+    const { publicKey } = await make('pgp', ['openpgp']);
+    const certify = (userId: string) => {
+      const { shown } = openPgpKey(Buffer.from(publicKey, 'hex'), userId);
+      const message = createHash('sha512').update(shown).digest();
+      return cluster.node(0).party.sign({ key: 'pgp', message, shown, fresh: false }, forever());
+    };
+    await expect(certify('Ada <ada@bank.example>')).rejects.toThrow('another name than pgp <pgp@');
+    await expect(certify(userIdOf('pgp', 'lab'))).resolves.toMatchObject({ cached: false });
+  });
+
   it('shows holders what they have to read, also before they have said what they know', async () => {
     await make('mini', ['minisign']);
     for (const { peerId } of cluster.nodes) outdated.add(peerId);
@@ -141,6 +172,15 @@ describe('a key with rules about what it signs', () => {
     await expect(cluster.node(0).party.createKey(wish, forever())).rejects.toThrow(
       'a p256 key signs no ssh',
     );
+  });
+
+  it('signs any bytes as raw if no other format exists for its suite', async () => {
+    const { party } = cluster.node(0);
+    const wish = { suite: 'secp256k1-tr', threshold: 2, parties: 3, allow: ['raw'] } as const;
+    await party.createKey({ name: 'coins', ...wish }, forever());
+    const message = utf8Bytes('SSHSIG'.padEnd(32));
+    const signing = party.sign({ key: 'coins', message, fresh: false }, forever());
+    await expect(signing).resolves.toMatchObject({ cached: false });
   });
 
   it('gets new ones with consents, also while a request waits for operators', async () => {

@@ -634,6 +634,22 @@ describe('for people', () => {
     expect(bad.stderr).toContain('try: see `bzzz invite --help`');
   });
 
+  it.each([['create', '--threshold', '2'], ['rules']])(
+    'key %s warns about rules that combine raw with other formats',
+    async (verb, ...options) => {
+      const stderr = async (...rules: readonly string[]): Promise<string> => {
+        const allow = rules.flatMap((rule) => ['--allow', rule]);
+        const ran = await run(['key', verb, 'release', ...options, ...allow]);
+        expect(ran.code, ran.stderr).toBe(0);
+        return ran.stderr;
+      };
+      expect(await stderr('jws:aud=wiki', 'raw')).toMatch(
+        /^warning: these rules combine raw with jws/,
+      );
+      expect([await stderr('raw'), await stderr('jws', 'x509')]).toEqual(['', '']);
+    },
+  );
+
   it('no colour and no chatter where nobody looks', async () => {
     const ran = await run(['key', 'create', 'release', '--threshold', '2']);
     expect(ran.stderr).toBe('');

@@ -108,7 +108,12 @@ function keysOf([primary, ...others]: readonly Part[]): readonly OpenPgpKey[] {
     const isBound = binding !== undefined && !isRevoked && agrees(primary, part, binding);
     return isBound ? keyOf(part.packet, binding) : [];
   });
-  return [...keyOf(primary.packet, self), ...subkeys];
+  // A subkey is valid only while its primary key is, even if the primary key cannot sign.
+  const end = expiryOf(primary.packet, self);
+  return [
+    ...keyOf(primary.packet, self),
+    ...subkeys.map((key) => ({ ...key, expires: Math.min(key.expires, end) })),
+  ];
 }
 
 const createdAt = (parsed: ParsedSignature): number => secondsOf(parsed, SUBPACKET.created) ?? 0;
@@ -128,7 +133,12 @@ function keyOf(packet: Packet, by: ParsedSignature): readonly OpenPgpKey[] {
   const flags = by.signed.get(SUBPACKET.keyFlags)?.[0] ?? MAY_SIGN;
   if (publicKey === undefined || (flags & MAY_SIGN) === 0) return [];
   const created = packet.body.readUInt32BE(1);
-  const lasts = secondsOf(by, SUBPACKET.keyExpires) ?? 0;
-  const expires = lasts === 0 ? Number.POSITIVE_INFINITY : created + lasts;
+  const expires = expiryOf(packet, by);
   return [{ publicKey, fingerprint: fingerprintOf(packet.body), created, expires }];
+}
+
+/** When a key expires according to a self-signature or binding, in seconds since 1970. */
+function expiryOf({ body }: Packet, by: ParsedSignature): number {
+  const lasts = secondsOf(by, SUBPACKET.keyExpires) ?? 0;
+  return lasts === 0 ? Number.POSITIVE_INFINITY : body.readUInt32BE(1) + lasts;
 }

@@ -14,6 +14,7 @@ import {
   encodeOpenPgpShown,
   encodeOpenPgpUserId,
   hashedKey,
+  KEY_FLAGS,
   OPENPGP_TYPE,
   type OpenPgpSignature,
 } from '../openpgp.ts';
@@ -22,8 +23,6 @@ import { base64Lines, toBase64 } from './armour.ts';
 
 /** In seconds since 1970. */
 export const KEY_CREATED = Date.UTC(2025, 0, 1) / 1_000;
-/** The key certifies, which its own user id needs, and signs (RFC 9580 §5.2.3.29). */
-const KEY_FLAGS = 0x03;
 const LINE = 64;
 
 const uint = (value: number, bytes: 2 | 4): Buffer => {

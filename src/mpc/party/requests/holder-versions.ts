@@ -7,14 +7,16 @@ import { counted } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import type { Tag } from '../../../base/tags.ts';
+import { tagForRules } from '../../forms/limits.ts';
 import type { PartyPool } from '../../pool.ts';
-import type { Terms } from '../../types.ts';
+import type { FormRule, Terms } from '../../types.ts';
 import type { PartyDeps } from '../ports/ports.ts';
 
 /** What each tag stands for, where an earlier version cannot do it. */
 const LACKS = {
   'keys/2': 'consents',
   'forms/1': 'rules about what is signed, and messages above 1 MiB',
+  'forms/2': 'the limits purpose, extension, sub, command and source',
 } as const;
 
 /** @throws NOT_SUPPORTED naming the hosts whose version lacks what a tag stands for. */
@@ -43,6 +45,16 @@ export const outdated = (old: readonly PeerId[], lacks: string): BzzzError =>
 export const needsForms = ({ allow, limits }: Pick<Terms, 'allow' | 'limits'>): boolean =>
   allow !== undefined || (limits?.messageBytes ?? 0) > LIMITS.signMessageBytes;
 
+/** @throws NOT_SUPPORTED naming the hosts whose version cannot apply these rules. */
+export function requireForms(
+  peers: readonly PeerId[],
+  rules: readonly FormRule[] | undefined,
+  deps: Pick<PartyDeps, 'tags'>,
+): void {
+  requireTag(peers, 'forms/1', deps);
+  requireTag(peers, tagForRules(rules ?? []), deps);
+}
+
 /** @throws NOT_SUPPORTED naming the hosts whose version cannot agree to these terms. */
 export function requireTerms(
   peers: readonly PeerId[],
@@ -50,16 +62,22 @@ export function requireTerms(
   deps: Pick<PartyDeps, 'tags'>,
 ): void {
   requireTag(peers, 'keys/2', deps);
-  if (needsForms(terms)) requireTag(peers, 'forms/1', deps);
+  if (needsForms(terms)) requireForms(peers, terms.allow, deps);
 }
 
-/** The same pool, in which hosts that check no form rules are chosen only for want of others. */
-export const preferring = (pool: PartyPool, { tags }: Pick<PartyDeps, 'tags'>): PartyPool => ({
+/** The same pool, in which hosts that cannot apply the rules are chosen only for want of others. */
+export const preferring = (
+  pool: PartyPool,
+  rules: readonly FormRule[],
+  { tags }: Pick<PartyDeps, 'tags'>,
+): PartyPool => ({
   list: () => pool.list(),
   watch: (listener) => pool.watch(listener),
   trouble: () => pool.trouble(),
   eligible: (suite, role) =>
     pool
       .eligible(suite, role)
-      .map((one) => (tags.supports(one.peerId, 'forms/1') ? one : { ...one, isLastChoice: true })),
+      .map((one) =>
+        tags.supports(one.peerId, tagForRules(rules)) ? one : { ...one, isLastChoice: true },
+      ),
 });

@@ -20,7 +20,7 @@ import type { KeygenProposal, Party, SigningLimits } from '../../types.ts';
 import { badRequest, membership, type Plan, proposalHead, sealPlan } from '../ports/plan.ts';
 import type { PartyDeps, PartyOptions } from '../ports/ports.ts';
 import { checkRules } from './form-rules.ts';
-import { needsForms, preferring, requireTag } from './holder-versions.ts';
+import { needsForms, preferring, requireForms } from './holder-versions.ts';
 
 /**
  * Checks a request for a new key and chooses its parties.
@@ -39,7 +39,7 @@ export function planKey(
   checkName(request.name, nameTaken);
   const suite = suiteOf(request.suite, suites).name;
   const allow = request.allow === undefined ? undefined : checkRules(request.allow, suite);
-  const pool = allow === undefined ? deps.pool : preferring(deps.pool, deps);
+  const pool = allow === undefined ? deps.pool : preferring(deps.pool, allow, deps);
   const purpose = checkPurpose(request.purpose ?? '');
   const policy = request.policy ?? options.signPolicy ?? 'auto';
   const limits = checkLimits(request.limits);
@@ -59,7 +59,7 @@ export function planKey(
   const isNew = needsForms({ ...(allow && { allow }), ...(limits && { limits }) });
   if (isNew) {
     const peers = parties.map(({ peerId }) => peerId);
-    requireTag(peers, 'forms/1', deps);
+    requireForms(peers, allow, deps);
   }
   const proposal: KeygenProposal = {
     ...head,

@@ -58,7 +58,7 @@ export function withNewEpoch(
   { self, deps }: Pick<Services, 'self' | 'deps'>,
 ): CheckedRequest {
   checkRequester(key, self);
-  checkMessage(key, request, deps.clock.wallMs());
+  checkMessage(key, request, deps.clock.wallMs(), deps.roster().clusterName);
   return { ...request, key, fresh: request.fresh || isPrivate({ ...request, key }) };
 }
 

@@ -203,7 +203,7 @@ export function checkAllowed(
   if (entry === undefined) return;
   checkInUse(entry, shares);
   checkRequester(entry.key, proposer);
-  checkMessage(entry.key, start, deps.clock.wallMs());
+  checkMessage(entry.key, start, deps.clock.wallMs(), deps.roster().clusterName);
 }
 
 /**

@@ -12,7 +12,7 @@ import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { commaList, wholeNumber } from '../terminal/input.ts';
 import { namingOf } from '../terminal/naming.ts';
-import { ALLOW, ruleList } from './key-options.ts';
+import { ALLOW, ruleList, warnAboutRules } from './key-options.ts';
 import { handingOn, retiring } from './losses.ts';
 import { whileRunning } from './signing/sign-waiting.ts';
 import { waitingText, whileConsenting } from './texts/key-changes.ts';
@@ -153,7 +153,10 @@ export function addKeyLife(key: Command, act: Act): void {
     .option('--allow <rule>', `${ALLOW}; or: anything`, ruleList)
     .addHelpText('after', '\nOperators on as many present holders as sign have to agree.')
     .action(
-      act<RulesOptions>((context, o, [name = '']) => change(context, name, 'rules', rulesOf(o))),
+      act<RulesOptions>((context, o, [name = '']) => {
+        warnAboutRules(context, o.allow);
+        return change(context, name, 'rules', rulesOf(o));
+      }),
     );
   key
     .command('repair')

@@ -3,7 +3,9 @@
  * @module
  */
 import type { Command } from 'commander';
+import { mixedRawWarning } from '../../../mpc/forms/rules.ts';
 import { POLICIES } from '../../../mpc/types.ts';
+import type { Context } from '../terminal/context.ts';
 import { commaList, oneOf, wholeNumber } from '../terminal/input.ts';
 
 /** What `--allow` does, for the help of commands. */
@@ -14,6 +16,12 @@ export const ruleList = (rule: string, before: readonly string[] = []): readonly
   ...before,
   rule,
 ];
+
+/** Warns on stderr if the values of `--allow` combine `raw` with a structured format. */
+export function warnAboutRules(context: Context, rules: readonly string[] = []): void {
+  const warning = mixedRawWarning(rules.map((rule) => rule.replace(/:.*/s, '').trim()));
+  if (warning !== undefined && !context.json) context.io.err.write(`warning: ${warning}\n`);
+}
 
 /** The terms of a key that is new on this cluster. */
 export interface TermOptions {

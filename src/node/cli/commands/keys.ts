@@ -12,7 +12,14 @@ import { table } from '../terminal/text.ts';
 import { whileGathering } from './gathering.ts';
 import { addKeyForms } from './key-forms.ts';
 import { addKeyLife } from './key-life.ts';
-import { ALLOW, addTerms, ruleList, type TermOptions, termsIn } from './key-options.ts';
+import {
+  ALLOW,
+  addTerms,
+  ruleList,
+  type TermOptions,
+  termsIn,
+  warnAboutRules,
+} from './key-options.ts';
 import { addKeyPassphrase } from './key-passphrase.ts';
 import { whileRunning } from './signing/sign-waiting.ts';
 import { keyText, memberNames, statusText } from './texts/keys-text.ts';
@@ -43,6 +50,7 @@ async function createKey(context: Context, name: string, o: CreateOptions): Prom
     ...(o.ephemeral === undefined ? {} : { ephemeral: o.ephemeral }),
     ...(times.server === undefined ? {} : { timeoutMs: times.server }),
   };
+  warnAboutRules(context, o.allow);
   const client = await context.client({ patient: true });
   const names = await memberNames(context, client);
   context.chatter(`making key ${name} together with the other parties...`);

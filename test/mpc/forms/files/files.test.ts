@@ -8,7 +8,7 @@ import { plainCheck } from '../../../../src/mpc/forms/files/plain-check.ts';
 import { readKeyFile } from '../../../../src/mpc/forms/files/read-key.ts';
 import { readSignatureFile } from '../../../../src/mpc/forms/files/read-signature.ts';
 import type { Verdict } from '../../../../src/mpc/forms/files/types.ts';
-import { TOOL_FILES } from './tool-files.ts';
+import { EXPIRED_PRIMARY, TOOL_FILES } from './tool-files.ts';
 
 const HELLO = Buffer.from('hello\n');
 
@@ -82,6 +82,15 @@ it('an OpenPGP key counts only with its own signature under its name', () => {
   signature[40] = (signature[40] ?? 0) ^ 1;
   expect(() => readKeyFile(Buffer.from(text(signature)), 'F')).toThrow('F is no public key');
   expect(Buffer.from(shown).toString('latin1')).toContain('a..b. <a-.b-@my-lab>');
+});
+
+it('an OpenPGP subkey expires with its primary key', () => {
+  const { key, signedInJanuary, signedInMarch } = EXPIRED_PRIMARY;
+  expect(check({ key, signature: signedInJanuary }).valid).toBe(true);
+  expect(check({ key, signature: signedInMarch })).toEqual({
+    valid: false,
+    why: 'the key was not valid when the signature was made',
+  });
 });
 
 it('texts count as RFC 9580 has it, however they are cut into pieces', () => {

@@ -114,3 +114,42 @@ export const TOOL_FILES: Readonly<Record<string, ToolFiles>> = {
     ),
   },
 };
+
+/** A primary key that only certifies and expired in February 2024, with a subkey that has no expiry. */
+export const EXPIRED_PRIMARY = {
+  key: lines(
+    '-----BEGIN PGP PUBLIC KEY BLOCK-----',
+    '',
+    'mDMEZZIAgBYJKwYBBAHaRw8BAQdAFRBuanmjX4CCrVsq3o9HljDk1Cnab6KVDlNe',
+    'lqc0nFy0Bm1lQGxhYoiWBBMWCAA+AhsBBQsJCAcCBhUKCQgLAgQWAgMBAh4BAheA',
+    'FiEE6wm/9CYMyFxt/XtU3Te7u/EnxP8FAmWTUgAFCQAo3oAACgkQ3Te7u/EnxP9g',
+    '8gD+IfJutn/ZFOpAwU6Dlz7mnliA2L3oxlCCG3soKyb9FBQBAJkDE5GEpEmZUpFk',
+    'yPXF0OSp2OT23sIm2GC0B/y8HhQJuDMEZZIAvBYJKwYBBAHaRw8BAQdA1tIvk9eP',
+    'L6X0TZhHvSkN4hlzBaszfRKRdteFsXNiBxWI7wQYFggAIBYhBOsJv/QmDMhcbf17',
+    'VN03u7vxJ8T/BQJlkgC8AhsCAIEJEN03u7vxJ8T/diAEGRYIAB0WIQRELLgCbDuW',
+    'Xcm3HHny3+ne98uhkQUCZZIAvAAKCRDy3+ne98uhkSgDAQCMUGHLppC89zyjphHo',
+    'YvYWcRtv1LLneI8vzkB9cG5n+AEAl70rHBWRCXiyFW+S8WMwKCl0/CYN8vLvb0RL',
+    'GAqMqg6D6AD/WNPnL8L+Ot6qDRpwPN+bLsfLWsLkj8dSCgTYs+e61a8A/jKdofcp',
+    'dnDaoi9eGVRBtcAEOekpODWegJ0D0RrRRTEK',
+    '=DD8r',
+    '-----END PGP PUBLIC KEY BLOCK-----',
+  ),
+  signedInJanuary: lines(
+    '-----BEGIN PGP SIGNATURE-----',
+    '',
+    'iHUEABYIAB0WIQRELLgCbDuWXcm3HHny3+ne98uhkQUCZZdGgAAKCRDy3+ne98uh',
+    'kQ4iAP920epEeocKI7i+Alsmdfdp+VHffWtoerzqJJwLAfq02AEAnxjxIeA7dzSH',
+    'hGQgThAr9glMY6PHr2B0Kn2BwVJhmAU=',
+    '=jBUO',
+    '-----END PGP SIGNATURE-----',
+  ),
+  signedInMarch: lines(
+    '-----BEGIN PGP SIGNATURE-----',
+    '',
+    'iHUEABYIAB0WIQRELLgCbDuWXcm3HHny3+ne98uhkQUCZeEagAAKCRDy3+ne98uh',
+    'kZycAQDk6d+GbDls7GmfOTgU8uaTYQrYbeJKfFNQ67vjGvUGxQEAu3t9uHGJtcJo',
+    'vyH87/rNqeTflL4HiRe5xc4Ko6nmwAo=',
+    '=Nlil',
+    '-----END PGP SIGNATURE-----',
+  ),
+};

@@ -1,0 +1,119 @@
+/**
+ * The parts of a certificate that grant its subject rights: authority, key usages, purposes and
+ * extensions. Rules treat them as allow-lists, because the set of identifiers that some verifier
+ * honours is open.
+ * @module
+ */
+import { equalBytes } from '../../base/bytes.ts';
+import { DerReader, der, derOid, oidText, TAG } from './der.ts';
+
+/** Object identifiers of extensions (RFC 5280 §4.2.1). */
+export const EXTENSION = {
+  subjectKeyId: '2.5.29.14',
+  keyUsage: '2.5.29.15',
+  subjectAltName: '2.5.29.17',
+  basicConstraints: '2.5.29.19',
+  crlNumber: '2.5.29.20',
+  nameConstraints: '2.5.29.30',
+  crlDistributionPoints: '2.5.29.31',
+  authorityKeyId: '2.5.29.35',
+  extendedKeyUsage: '2.5.29.37',
+  authorityInfoAccess: '1.3.6.1.5.5.7.1.1',
+  tlsFeature: '1.3.6.1.5.5.7.1.24',
+  netscapeCertType: '2.16.840.1.113730.1.1',
+  netscapeComment: '2.16.840.1.113730.1.13',
+} as const;
+
+/** Extensions that every rule allows. Rules check the content of the first four; the rest grant nothing. */
+export const DEFAULT_EXTENSIONS: readonly string[] = [
+  EXTENSION.keyUsage,
+  EXTENSION.subjectAltName,
+  EXTENSION.basicConstraints,
+  EXTENSION.extendedKeyUsage,
+  EXTENSION.subjectKeyId,
+  EXTENSION.authorityKeyId,
+  EXTENSION.crlDistributionPoints,
+  EXTENSION.authorityInfoAccess,
+  EXTENSION.tlsFeature,
+  EXTENSION.netscapeComment,
+];
+
+/** Names of the purposes in an extended key usage (RFC 5280 §4.2.1.12), by identifier. */
+export const PURPOSES: ReadonlyMap<string, string> = new Map([
+  ['1.3.6.1.5.5.7.3.1', 'server'],
+  ['1.3.6.1.5.5.7.3.2', 'client'],
+  ['1.3.6.1.5.5.7.3.3', 'code'],
+  ['1.3.6.1.5.5.7.3.4', 'email'],
+  ['1.3.6.1.5.5.7.3.8', 'timestamps'],
+  ['1.3.6.1.5.5.7.3.9', 'ocsp'],
+  ['2.5.29.37.0', 'any'],
+]);
+
+/** Purposes that a rule allows unless it names its own. */
+export const DEFAULT_PURPOSES: readonly string[] = ['server', 'client'];
+
+const MAX_PURPOSES = 256;
+
+/** @param value of the extended key usage. @returns undefined for a malformed list. */
+export function readPurposes(value: Uint8Array | undefined): readonly string[] | undefined {
+  if (value === undefined) return [];
+  const outer = new DerReader(value);
+  const ids = new DerReader(outer.content(TAG.sequence));
+  const found: string[] = [];
+  while (ids.left > 0 && found.length < MAX_PURPOSES) {
+    const { content, whole } = ids.any();
+    const id = oidText(content);
+    if (!equalBytes(derOid(id), whole)) return undefined;
+    found.push(PURPOSES.get(id) ?? id);
+  }
+  return ids.complete && outer.complete ? found : undefined;
+}
+
+/** The bits of a key usage, in order (RFC 5280 §4.2.1.3). */
+export const KEY_USAGES = [
+  'digitalSignature',
+  'nonRepudiation',
+  'keyEncipherment',
+  'dataEncipherment',
+  'keyAgreement',
+  'keyCertSign',
+  'cRLSign',
+  'encipherOnly',
+  'decipherOnly',
+];
+
+/** The bytes of a bit string. One that is empty or not DER counts as having every bit set. */
+function bitsOf(value: Uint8Array): Uint8Array {
+  const reader = new DerReader(value);
+  const bits = reader.content(TAG.bitString).subarray(1);
+  return reader.complete && bits.length > 0 ? bits : Uint8Array.of(0xff, 0xff);
+}
+
+/** @param value of the key usage extension. */
+export function readUsages(value: Uint8Array | undefined): readonly string[] {
+  if (value === undefined) return [];
+  const bits = bitsOf(value);
+  return KEY_USAGES.filter((_, i) => ((bits[i >> 3] ?? 0) & (0x80 >> (i & 7))) !== 0);
+}
+
+/** Key usages with which the subject speaks for the issuer about other certificates. */
+const AUTHORITY_USAGES: ReadonlySet<string> = new Set(['keyCertSign', 'cRLSign']);
+/** The three kinds of authority in Netscape's certificate type. */
+const NETSCAPE_AUTHORITY_BITS = 0x07;
+/** Basic constraints with `cA` at its default, false. */
+const NO_AUTHORITY = der(TAG.sequence);
+
+/**
+ * Whether any verifier could let the subject sign certificates or revocation lists. Without basic
+ * constraints, OpenSSL falls back to the key usage and to Netscape's certificate type. Verifiers
+ * accept sloppy encodings, so anything but a "no" in DER counts as a yes.
+ * @param find returns the value of an extension.
+ */
+export function isAuthority(find: (id: string) => Uint8Array | undefined): boolean {
+  const netscape = find(EXTENSION.netscapeCertType);
+  return (
+    !equalBytes(find(EXTENSION.basicConstraints) ?? NO_AUTHORITY, NO_AUTHORITY) ||
+    readUsages(find(EXTENSION.keyUsage)).some((usage) => AUTHORITY_USAGES.has(usage)) ||
+    (netscape !== undefined && ((bitsOf(netscape)[0] ?? 0) & NETSCAPE_AUTHORITY_BITS) !== 0)
+  );
+}

@@ -1,0 +1,178 @@
+/** Rules allow only the rights that they name: purposes, extensions, options and key terms. */
+import { createHash } from 'node:crypto';
+import { describe, expect, it } from 'vitest';
+import { der, derOid, TAG } from '../../../src/mpc/forms/der.ts';
+import { openPgpKey } from '../../../src/mpc/forms/files/openpgp-write.ts';
+import { encodeJws } from '../../../src/mpc/forms/jws.ts';
+import {
+  encodeOpenPgpKey,
+  encodeOpenPgpShown,
+  encodeOpenPgpUserId,
+  OPENPGP_TYPE,
+} from '../../../src/mpc/forms/openpgp.ts';
+import { readMessage } from '../../../src/mpc/forms/reading.ts';
+import { parseRule, parseRules } from '../../../src/mpc/forms/rule-text.ts';
+import { whyNotAllowed } from '../../../src/mpc/forms/rules.ts';
+import { SshWriter } from '../../../src/mpc/forms/ssh-wire.ts';
+import { ed25519PublicKey, encodeCertificate } from '../../../src/mpc/forms/x509-cert.ts';
+import type { Extension } from '../../../src/mpc/forms/x509-parts.ts';
+import { EXTENSION } from '../../../src/mpc/forms/x509-rights.ts';
+import { encodeName } from '../../support/x509-bytes.ts';
+import { signed } from './vectors/vectors.ts';
+
+const groupKey = new Uint8Array(32).fill(1);
+const why = (rule: string, message: Uint8Array): string | undefined =>
+  whyNotAllowed(parseRules([rule]), readMessage({ message, groupKey }), 0);
+
+describe('an X.509 certificate', () => {
+  const extension = (id: string, value: Uint8Array): Extension => ({ id, critical: false, value });
+  const purposes = (...ids: readonly string[]): Extension =>
+    extension(EXTENSION.extendedKeyUsage, der(TAG.sequence, ...ids.map(derOid)));
+  const usage = (bits: number): Extension =>
+    extension(EXTENSION.keyUsage, der(TAG.bitString, Uint8Array.of(0, bits)));
+  const certificate = (one: Extension, subject = 'a.lab', key = new Uint8Array(32)): Uint8Array =>
+    encodeCertificate({
+      serial: Uint8Array.of(1),
+      issuer: encodeName([['CN', 'Lab CA']]),
+      subject: encodeName([['CN', subject]]),
+      from: 0,
+      until: 60_000,
+      publicKey: ed25519PublicKey(key),
+      extensions: [one],
+    });
+  const SERVER = '1.3.6.1.5.5.7.3.1';
+
+  it.each([
+    ['1.3.6.1.5.5.7.3.9', 'ocsp'],
+    ['1.3.6.1.5.5.7.3.3', 'code'],
+    ['1.3.6.1.5.5.7.3.8', 'timestamps'],
+    ['2.5.29.37.0', 'any'],
+    ['1.3.6.1.4.1.311.20.2.2', '1.3.6.1.4.1.311.20.2.2'],
+  ])('gets the purpose %s only from a rule that names it', (id, name) => {
+    const message = certificate(purposes(SERVER, id));
+    for (const rule of ['x509', 'x509:dns=*.lab,max=8h']) {
+      expect(why(rule, message)).toContain(`the rule needs purpose=${name} to allow that`);
+    }
+    expect(why(`x509:purpose=${name},purpose=server`, message)).toBeUndefined();
+    expect(why(`x509:purpose=${id},purpose=${SERVER}`, message)).toBeUndefined();
+    expect(why(`x509:purpose=${name}`, message)).toMatch(/^for the purpose server; /);
+  });
+
+  it('is for servers and clients by default, and needs a purpose if the rule names one', () => {
+    expect(why('x509', certificate(purposes(SERVER, '1.3.6.1.5.5.7.3.2')))).toBeUndefined();
+    expect(why('x509', certificate(usage(0xa0)))).toBeUndefined();
+    expect(why('x509:purpose=server', certificate(usage(0xa0)))).toMatch(/^without an extended/);
+  });
+
+  it('is not read if a purpose is encoded so that parsers could disagree', () => {
+    const value = Buffer.from('300b06092b0601050507030189', 'hex');
+    const message = certificate(extension(EXTENSION.extendedKeyUsage, value));
+    expect(why('x509', message)).toMatch(/^its form is raw/);
+  });
+
+  it('lets no other key sign revocation lists', () => {
+    expect(why('x509', certificate(usage(0x82)))).toMatch(/^it would make another key an auth/);
+  });
+
+  it.each([
+    ['certificate policies', '2.5.29.32'],
+    ['a proxy certificate', '1.3.6.1.5.5.7.1.14'],
+    ["Microsoft's application policies", '1.3.6.1.4.1.311.21.10'],
+  ])('gets the extension for %s only from a rule that names it', (_, id) => {
+    const message = certificate(extension(id, der(TAG.sequence)));
+    expect(why('x509', message)).toContain(`the rule needs extension=${id} to allow that`);
+    expect(why(`x509:extension=${id}`, message)).toBeUndefined();
+    expect(why(`x509:extension=${id}`, certificate(usage(0x80)))).toBeUndefined();
+  });
+
+  it("is exempt from limits as the key's own CA certificate only if it is self-issued", () => {
+    const own = (subject: string) => certificate(usage(0x06), subject, groupKey);
+    expect(why('x509:dns=*.lab', own('Lab CA'))).toBeUndefined();
+    expect(why('x509:dns=*.lab', own('bank.example'))).toMatch(/^for bank.example; /);
+  });
+
+  it.each(['x509:purpose=web', 'x509:extension=policies', 'x509:extension=2.5.029'])(
+    'has no rule %s',
+    (rule) => expect(() => parseRule(rule)).toThrow('cannot be a limit'),
+  );
+});
+
+describe('a token', () => {
+  it('has one of the subjects that the rule names', () => {
+    const token = (claims: object) => encodeJws('{"alg":"EdDSA"}', JSON.stringify(claims));
+    const rule = 'jws:sub=ci,sub=guest';
+    expect(why(rule, token({ sub: 'guest' }))).toBeUndefined();
+    expect(why(rule, token({ sub: 'admin' }))).toBe(
+      'about admin; the key signs about ci, guest only',
+    );
+    expect(why(rule, token({}))).toMatch(/^without a subject; /);
+    expect(why(rule, token({ sub: ['guest'] }))).toMatch(/^without a subject; /);
+  });
+});
+
+describe('an SSH certificate', () => {
+  const forced = signed('certificate with a command').message;
+  const usual = signed('certificate for 8 h').message;
+
+  it('has the critical options that the rule names', () => {
+    expect(why('ssh-cert:command=ls -l,source=10.0.0.0/8', forced)).toBeUndefined();
+    expect(why('ssh-cert:command=ls', forced)).toMatch(/^for the command "ls -l"; /);
+    expect(why('ssh-cert:source=10.1.0.0/16', forced)).toMatch(/^for logins from 10.0.0.0\/8; /);
+    expect(why('ssh-cert:command=ls', usual)).toMatch(/^without force-command; /);
+    expect(why('ssh-cert:source=10.0.0.0/8', usual)).toMatch(/^without source-address; /);
+  });
+
+  it('has no other extensions than the rule names, if it names any', () => {
+    expect(why('ssh-cert:extension=permit-pty', forced)).toBeUndefined();
+    expect(why('ssh-cert:extension=permit-pty', usual)).toMatch(/^with the extension permit-X11/);
+  });
+
+  it('cannot meet a limit with an option that only reads like the required one', () => {
+    const pair = (name: string, data: Uint8Array) =>
+      Buffer.from(new SshWriter().string(name).string(data).bytes()).toString('latin1');
+    const real = pair('force-command', new SshWriter().string('ls -l').bytes());
+    const fake = pair('force-command=ls -l -a', new Uint8Array());
+    const message = Buffer.from(
+      Buffer.from(forced).toString('latin1').replace(real, fake),
+      'latin1',
+    );
+    expect(why('ssh-cert:command=ls -l -a', message)).toMatch(/^without force-command; /);
+  });
+});
+
+describe('an OpenPGP self-signature', () => {
+  const USER_ID = 'release <release@lab>';
+  function whyShown(shown: Uint8Array): string | undefined {
+    const message = createHash('sha512').update(shown).digest();
+    const reading = readMessage({ message, shown, groupKey });
+    return whyNotAllowed(parseRules(['openpgp']), reading, 0, USER_ID);
+  }
+  const withSubpackets = (hex: string): Uint8Array =>
+    encodeOpenPgpShown(encodeOpenPgpUserId(encodeOpenPgpKey(groupKey, 1), USER_ID), {
+      type: OPENPGP_TYPE.userId,
+      subpackets: Buffer.from(hex.replaceAll(' ', ''), 'hex'),
+    });
+  const PLAIN = '050200000001 021b03';
+
+  it("is made as `key export` asks for it, and for the key's own name only", () => {
+    expect(whyShown(openPgpKey(groupKey, USER_ID).shown)).toBeUndefined();
+    expect(whyShown(withSubpackets(PLAIN))).toBeUndefined();
+    expect(whyShown(openPgpKey(groupKey, 'Ada <ada@bank.example>').shown)).toBe(
+      `it gives the key another name than ${USER_ID}`,
+    );
+  });
+
+  it.each([
+    ['makes the key expire', `${PLAIN} 050900000001`],
+    ['makes the key expire, with a long length', `${PLAIN} ff000000058900000001`],
+    ['expires itself', `${PLAIN} 050300000001`],
+    ['appoints a revoker', `${PLAIN} 170c8016${'ab'.repeat(20)}`],
+    ['stops the key from signing', '050200000001 021b01'],
+    ['has a second set of flags', `${PLAIN} 021b01`],
+    ['has a malformed subpacket', `${PLAIN} 0909`],
+    ['has no flags', '050200000001'],
+    ['is newer than the exported one', '050200000002 021b03'],
+  ])('is refused if it %s', (_, subpackets) => {
+    expect(whyShown(withSubpackets(subpackets))).toMatch(/^it would change the terms/);
+  });
+});
