@@ -51,6 +51,9 @@ it('a yes counts in later sessions, and after a restart of its host', async () =
   // The id of the first session still leads to the question.
   const first = signings(c).at(-1)?.sessionId ?? '';
   await asked(c);
+  const review = c.party.sessions.review(first);
+  expect(review.sessionId).not.toBe(first);
+  expect(review.details).toContainEqual({ name: 'text', values: ['| 100 to Ann'] });
   await c.party.sessions.approve(first);
   expect(await answer).toMatchObject({ signed: { cached: false } });
   const ids = new Set(signings(a).map(({ requestId }) => requestId));

@@ -119,6 +119,7 @@ describe('the overview of a cluster', () => {
       {
         key: 'coins',
         purpose: 'the end, for good, of the key',
+        details: [{ name: 'change', values: [expect.stringContaining('cannot be undone')] }],
         command: `bzzz session approve ${'3'.repeat(16)}`,
       },
     ]);
