@@ -23,6 +23,8 @@
  * | `forms/1` | reads what it signs, also from `shown` in proposals, and checks which    |
  * |           | forms of messages a key may sign; gets messages above 1 MiB in pieces    |
  * | `forms/2` | knows the rule limits `purpose`, `extension`, `sub`, `command`, `source` |
+ * | `keys/3`  | follows the key history rule: answers `mpc/key-state`, pages `mpc/certs` |
+ * |           | by key id, and checks the `link` that a proposal names                   |
  *
  * @module
  */
@@ -43,6 +45,7 @@ export const TAGS = [
   'sessions/1',
   'forms/1',
   'forms/2',
+  'keys/3',
 ] as const;
 
 export type Tag = (typeof TAGS)[number];

@@ -6,8 +6,6 @@ import { createSigner } from '../base/envelope.ts';
 import { BzzzError, textOf } from '../base/errors.ts';
 import type { Clock, Logger, Random } from '../base/ports.ts';
 import { TAGS } from '../base/tags.ts';
-import { certificateRules } from '../mpc/certificate/certificate.ts';
-import { openRetirement } from '../mpc/certificate/retirement.ts';
 import { Keyring } from '../mpc/keys/keyring.ts';
 import { StoppedKeys } from '../mpc/keys/stopped-keys.ts';
 import { Party } from '../mpc/party/party.ts';
@@ -158,8 +156,9 @@ export async function assemble<N extends Assembled>(
   const keyring = await Keyring.open({
     kv: store.root.sub('keys'),
     wallMs: () => clock.wallMs(),
-    ...{ self, ...certificateRules(clusterId) },
-    retire: (envelope, known) => openRetirement(envelope, known, clusterId),
+    self,
+    clusterId,
+    roster: () => roster.view,
     logger: logOf('keys'),
   });
   const sessions = await SessionStore.open({

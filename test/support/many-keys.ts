@@ -30,8 +30,18 @@ interface Made {
   readonly called?: (i: number, nonce: Uint8Array) => string;
 }
 
-/** Rows of a key ring, by name of the row. All keys have one public part and differ in the session. */
+/** {@link manyCertificates} as rows of a key ring, by name of the row. */
 export function* manyKeys(
+  ...args: Parameters<typeof manyCertificates>
+): Generator<readonly [string, Uint8Array]> {
+  for (const { keyId, certificate } of manyCertificates(...args)) {
+    const stored = { v: 1, certificate, createdAtMs: null, sinceMs: 0, retirement: null };
+    yield [`c/${keyId}`, encode(stored)];
+  }
+}
+
+/** Certificates of keys that have one public part and differ in the session. */
+export function* manyCertificates(
   count: number,
   clusterId: ClusterId,
   holders: readonly Signer[],
@@ -40,7 +50,7 @@ export function* manyKeys(
     outcome = dealKey(holders.length, random).outcome,
     called = (_i, nonce) => `made-${Buffer.from(nonce).toString('hex')}`,
   }: Made = {},
-): Generator<readonly [string, Uint8Array]> {
+): Generator<{ readonly keyId: string; readonly certificate: Uint8Array }> {
   const parties = holders.map(({ peerId }, i) => ({
     ...{ peerId, index: i + 1, role: 'persistent' as const },
   }));
@@ -60,8 +70,6 @@ export function* manyKeys(
     const keyId = keyIdOf(sid, outcome.groupKey);
     const said = { v: 1 as const, sid, keyId, transcript: new Uint8Array(32), ...outcome };
     const words = holders.map((holder) => sealMessage(clusterId, holder, 'statement', said));
-    const certificate = encodeCertificate(envelope, words);
-    const stored = { v: 1, certificate, createdAtMs: null, sinceMs: 0, retirement: null };
-    yield [`c/${keyId}`, encode(stored)];
+    yield { keyId, certificate: encodeCertificate(envelope, words) };
   }
 }

@@ -37,6 +37,30 @@ const openChange = z.strictObject({
 });
 export type OpenChangeDocument = DocumentOf<typeof openChange>;
 
+const terms = z.strictObject({
+  threshold: count,
+  parties: z.array(party),
+  requesters: z.array(peerId),
+  policy: z.enum(POLICIES),
+  limits: limits.optional(),
+  allow: z
+    .array(z.strictObject({ form: z.string(), limits: z.array(z.tuple([z.string(), z.string()])) }))
+    .optional(),
+});
+
+/** A holder whose configuration of a key differs from this host's. */
+const conflict = z.strictObject({
+  peerId,
+  configHash: hex,
+  /** This and the following fields are absent if the holder's certificate does not prove them. */
+  configNumber: count.optional(),
+  epoch: count.optional(),
+  /** null if the key is retired there. */
+  terms: terms.nullable().optional(),
+  /** The terms on this host, for comparison. */
+  localTerms: terms,
+});
+
 export const key = z.strictObject({
   keyId: hex,
   name: z.string(),
@@ -62,6 +86,18 @@ export const key = z.strictObject({
   waitingFor: z.array(peerId).optional(),
   /** Absent when there is none. */
   changes: z.array(openChange).optional(),
+  /** Identifies the holders, the rules and the number of changes; absent for a pending key. */
+  configHash: hex.optional(),
+  /** The number of changes of holders or rules so far. */
+  configNumber: count.optional(),
+  /** The member that proposed the key. */
+  creator: peerId.optional(),
+  /** Absent when no holder has reported another configuration. */
+  conflicts: z.array(conflict).optional(),
+  /** It comes from a backup, and waits for other holders to confirm it or for `key start`. */
+  restored: z.literal(true).optional(),
+  /** Another key had the name first; this one is reachable only by its id. */
+  shadowed: z.literal(true).optional(),
   purpose: z.string(),
   requesters: z.array(peerId),
   policy: z.enum(POLICIES),
@@ -74,6 +110,23 @@ export const key = z.strictObject({
   taproot: z.strictObject({ outputKey: hex, scriptPubKey: hex }).optional(),
 });
 export type KeyDocument = DocumentOf<typeof key>;
+
+/** The result of `key resolve` on this host. */
+export const resolution = z.strictObject({
+  /** `waiting`: more of the holders in `waitingFor` must run the same command. */
+  state: z.enum(['done', 'waiting']),
+  waitingFor: z.array(peerId),
+  key,
+});
+export type ResolutionDocument = DocumentOf<typeof resolution>;
+
+/** The result of `key forget`, as key ids. */
+export const forgotten = z.strictObject({
+  forgotten: z.array(hex),
+  /** Keys of the creator that stay, because this host holds a share of them. */
+  kept: z.array(hex),
+});
+export type ForgetDocument = DocumentOf<typeof forgotten>;
 
 /** The result of an import on this host. */
 export const imported = z.strictObject({
@@ -116,17 +169,6 @@ export type SignDocument = DocumentOf<typeof signature>;
 
 export const verified = z.strictObject({ valid: z.boolean() });
 export type VerifyDocument = DocumentOf<typeof verified>;
-
-const terms = z.strictObject({
-  threshold: count,
-  parties: z.array(party),
-  requesters: z.array(peerId),
-  policy: z.enum(POLICIES),
-  limits: limits.optional(),
-  allow: z
-    .array(z.strictObject({ form: z.string(), limits: z.array(z.tuple([z.string(), z.string()])) }))
-    .optional(),
-});
 
 /** New terms of a key: the question to operators, and their answers. */
 const keyChange = z.strictObject({

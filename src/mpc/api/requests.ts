@@ -100,6 +100,29 @@ export type RepairKeyRequest = OfKey<DocumentOf<typeof repairRequest>>;
 export const retireRequest = z.strictObject({ wipe: z.boolean().default(false) });
 export type RetireKeyRequest = OfKey<Optional<DocumentOf<typeof retireRequest>>>;
 
+const configHash = z
+  .string()
+  .regex(/^[0-9a-f]{64}$/, 'a configuration hash has 64 hexadecimal digits; see `bzzz key show`');
+
+export const resolveRequest = z.strictObject({
+  with: reference.meta({ description: 'the host whose holders and rules all hosts shall have' }),
+  configHash: configHash.optional().meta({
+    description: 'refuses the request unless that host still has this configuration',
+  }),
+});
+export type ResolveKeyRequest = OfKey<DocumentOf<typeof resolveRequest>>;
+
+export const trustRequest = z.strictObject({ configHash });
+export type TrustKeyRequest = OfKey<DocumentOf<typeof trustRequest>>;
+
+/** Names either `key` or `creator`. */
+export const forgetRequest = z.strictObject({
+  key: reference.optional(),
+  creator: reference.optional().meta({ description: 'all keys that this member proposed' }),
+  undo: z.boolean().optional().meta({ description: 'admits the key id or the creator again' }),
+});
+export type ForgetKeysRequest = DocumentOf<typeof forgetRequest>;
+
 export const signRequest = z.strictObject({
   key: reference,
   message: z.string().meta({ description: 'bytes, in `encoding`' }),

@@ -204,29 +204,28 @@ export const mayAskFor = (terms: Pick<Terms, 'parties' | 'requesters'>, peer: Pe
   electorate(terms).includes(peer) || terms.requesters.includes(peer);
 
 /**
- * Opens the consents of an agreed change, and checks that there are enough.
+ * Picks exactly a threshold of consents to a change, one per holder, preferring those that expire
+ * last. Duplicates and the consents of other hosts are ignored.
  * @param replaced the terms that the change replaces.
- * @throws BAD_MESSAGE unless as many persistent holders as the threshold consented.
+ * @returns undefined if there are too few. @throws BAD_MESSAGE for a malformed or forged consent.
  */
-export function checkAgreed(
+export function quorumOf(
   change: OpenChange,
-  consents: readonly Uint8Array[],
+  envelopes: readonly Uint8Array[],
   replaced: Terms,
   clusterId: ClusterId,
   open?: Open,
-): readonly Consent[] {
+): readonly Consent[] | undefined {
   const holders = electorate(replaced);
-  const opened = consents.map((envelope) => openConsent(envelope, clusterId, open));
-  const authors = new Set(opened.map(({ by }) => by));
-  const isSound =
-    authors.size === opened.length &&
-    opened.every(({ by, change: id }) => id === change.id && holders.includes(by));
-  if (!isSound || authors.size < replaced.threshold) {
-    throw new BzzzError(
-      'BAD_MESSAGE',
-      `a change of key ${change.keyId} lacks the consents of ${replaced.threshold} holders`,
-      { why: 'another host announced it without them; the key stays as it is' },
-    );
-  }
-  return opened;
+  const valid = envelopes
+    .map((envelope) => openConsent(envelope, clusterId, open))
+    .filter((consent) => consent.change === change.id && holders.includes(consent.by));
+  const latest = new Map(
+    valid.toSorted((a, b) => a.untilMs - b.untilMs).map((consent) => [consent.by, consent]),
+  );
+  const chosen = [...latest.values()]
+    .toSorted((a, b) => b.untilMs - a.untilMs)
+    .slice(0, replaced.threshold);
+  if (chosen.length < replaced.threshold) return undefined;
+  return valid.filter((consent) => chosen.includes(consent));
 }

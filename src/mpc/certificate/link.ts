@@ -17,8 +17,8 @@ import { LIMITS } from '../../base/limits.ts';
 import { isDealt, openProposal, seatPeers } from '../sessions/proposal.ts';
 import { SUITE_TABLE, suiteOf } from '../suites/index.ts';
 import type { Suites } from '../suites/types.ts';
-import { termsOf } from '../terms.ts';
-import type { DealtProposal, ImportedKey, KeyInfo, SealedProposal } from '../types.ts';
+import { sameHolders, termsOf } from '../terms.ts';
+import type { DealtProposal, ImportedKey, KeyInfo, SealedProposal, Terms } from '../types.ts';
 import { openStatement, type Statement } from './statement.ts';
 
 const linkSchema = z.strictObject({
@@ -35,6 +35,8 @@ const linkSchema = z.strictObject({
 export interface CertificateDeps {
   readonly open?: (domain: string, envelope: Uint8Array) => Opened;
   readonly suites?: Suites;
+  /** Maximum size of an encoded certificate. @default LIMITS.recordBytes */
+  readonly maxBytes?: number;
 }
 
 /** A link whose signatures and content were checked. */
@@ -157,4 +159,51 @@ export function keyOfLink(
     refuseCertificate(`it does not follow epoch ${key.epoch}`);
   }
   return { ...key, ...dealt, epoch: proposal.keyEpoch + 1 };
+}
+
+/** The epoch of the shares that a link certifies. */
+export const epochOf = ({ sealed: { proposal } }: OpenedLink): number =>
+  proposal.kind === 'keygen' ? 0 : proposal.keyEpoch + 1;
+
+/** The key with the holders, public shares and epoch of a link. Checks nothing. */
+export function keyAtLink(
+  key: KeyInfo,
+  link: OpenedLink,
+  { requesters }: Pick<Terms, 'requesters'> = link.sealed.proposal,
+): KeyInfo {
+  const { sid, proposal } = link.sealed;
+  const { threshold, parties } = proposal;
+  const { commitments, verifyingShares } = link.statement;
+  const epoch = epochOf(link);
+  return { ...key, threshold, parties, requesters, commitments, verifyingShares, sid, epoch };
+}
+
+type Holders = Pick<Terms, 'threshold' | 'parties'>;
+
+/**
+ * Whether the middle one of three successive links can be left out of a certificate: all holders of
+ * the first signed the last, and the middle one names no holders of its own.
+ */
+export function mayLeaveOut(
+  first: Holders | undefined,
+  middle: Holders | undefined,
+  last: DealtProposal,
+): boolean {
+  if (first === undefined || middle === undefined) return false;
+  const seats = seatPeers(last);
+  return (
+    first.parties.every(({ peerId }) => seats.includes(peerId)) &&
+    (sameHolders(middle, first) || sameHolders(middle, last))
+  );
+}
+
+/** Leaves out every link that {@link mayLeaveOut} allows, so refreshes take no space. */
+export function compactLinks(links: readonly OpenedLink[]): readonly OpenedLink[] {
+  const kept: OpenedLink[] = [];
+  const proposalAt = (index: number): Holders | undefined => kept.at(index)?.sealed.proposal;
+  for (const link of links) {
+    if (mayLeaveOut(proposalAt(-2), proposalAt(-1), link.sealed.proposal)) kept.pop();
+    kept.push(link);
+  }
+  return kept;
 }

@@ -109,18 +109,32 @@ function read(envelope: Uint8Array, clusterId: ClusterId) {
   return { signer, payload: decode('a retirement', schema, payload, RETIREMENT_BYTES) };
 }
 
+interface UsableKey {
+  readonly key: KeyInfo;
+  readonly retirement: Retirement | undefined;
+  readonly isRestored: boolean;
+}
+
+/** @throws REFUSED_BY_POLICY while the state of a key comes from a backup and may be out of date. */
+export function checkConfirmed({ key: { name, threshold }, isRestored }: UsableKey): void {
+  if (!isRestored) return;
+  throw new BzzzError('REFUSED_BY_POLICY', `key ${name} was restored from a backup on this host`, {
+    why: `its rules may have changed since, so it waits until ${threshold} other holders confirm them`,
+    hint: `start the other holders, or check \`bzzz key show ${name}\` and run: bzzz key start ${name}`,
+    details: { rule: 'stopped' },
+  });
+}
+
 /**
  * Checks that a key may be used on this host.
  * @param stops the keys that this host's operator has stopped.
- * @throws REFUSED_BY_POLICY if the key is retired, or stopped on this host.
+ * @throws REFUSED_BY_POLICY if the key is retired, or stopped or unconfirmed on this host.
  */
-export function checkInUse(
-  {
+export function checkInUse(entry: UsableKey, stops: { isStopped(keyId: KeyId): boolean }): void {
+  const {
     key: { name, keyId },
     retirement,
-  }: { readonly key: KeyInfo; readonly retirement: Retirement | undefined },
-  stops: { isStopped(keyId: KeyId): boolean },
-): void {
+  } = entry;
   if (retirement !== undefined) {
     throw new BzzzError('REFUSED_BY_POLICY', `key ${name} was retired by ${retirement.by}`, {
       why: `on ${new Date(retirement.timeMs).toISOString()}; this cannot be taken back`,
@@ -128,6 +142,7 @@ export function checkInUse(
       details: { rule: 'retired', by: retirement.by },
     });
   }
+  checkConfirmed(entry);
   if (!stops.isStopped(keyId)) return;
   throw new BzzzError('REFUSED_BY_POLICY', `key ${name} is stopped on this host`, {
     why: 'its operator stopped it, or asked for its end; other hosts may use it',

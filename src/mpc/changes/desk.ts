@@ -25,12 +25,12 @@ import {
   sealConsent,
   sealDenial,
 } from '../certificate/consents.ts';
+import { checkConfirmed } from '../certificate/retirement.ts';
 import { validateRules } from '../forms/rule-text.ts';
 import type { KeyEntry, Keyring } from '../keys/keyring.ts';
 import { sameHolders, termsOf } from '../terms.ts';
 import type { Terms } from '../types.ts';
 import { ChangeBook, messageOf } from './book.ts';
-import { ContestedKeys } from './contested.ts';
 import { type ChangeSession, changeSession } from './document.ts';
 import { EndedChanges } from './ended.ts';
 import {
@@ -98,7 +98,6 @@ export class ChangeDesk {
   readonly #reported = new Map<ChangeId, string>();
   readonly #listeners = new Set<Listener>();
   readonly #turns = new Turns();
-  readonly #contested: ContestedKeys;
   readonly #queue = new KeyQueue();
   readonly #over = new AbortController();
   readonly #unsubscribe: Cancel[] = [];
@@ -107,14 +106,6 @@ export class ChangeDesk {
   constructor(deps: DeskDeps) {
     this.#deps = deps;
     this.#book = new ChangeBook(deps);
-    this.#contested = new ContestedKeys({ ...deps, self: deps.signer.peerId });
-  }
-
-  /**
-   * A known key has new holders without the consent of the old ones: this host's operator decides.
-   */
-  contest(certificate: Uint8Array, from: PeerId): void {
-    this.#contested.ask(certificate, from);
   }
 
   /** Running timers. */
@@ -174,7 +165,6 @@ export class ChangeDesk {
         hint: 'make a new key',
       });
     }
-    checkRulesFit(entry, change);
     await this.#queue.run(change.id, async () => {
       const known = this.#book.get(change.id);
       const pending = known ?? this.#begin(change, entry, asker);
@@ -189,7 +179,6 @@ export class ChangeDesk {
 
   /** This host's operator consents. @throws CONFLICT when nothing is asked here; DISK_FAILED. */
   async approve(id: ChangeId): Promise<void> {
-    if (await this.#answerContested(id, true)) return;
     await this.#queue.run(id, async () => {
       await this.#keep(this.#consented(this.#waiting(id, 'approved')), true);
     });
@@ -200,7 +189,6 @@ export class ChangeDesk {
    * for another day. @throws CONFLICT when nothing is asked here; DISK_FAILED.
    */
   async deny(id: ChangeId, reason: string): Promise<void> {
-    if (await this.#answerContested(id, false)) return;
     await this.#queue.run(id, async () => {
       const pending = this.#waiting(id, 'denied');
       const { clock, clusterId, signer } = this.#deps;
@@ -253,15 +241,26 @@ export class ChangeDesk {
 
   /** Changes of one key that have not ended. */
   of(keyId: KeyId): readonly ChangeSession[] {
-    const pending = this.#book.of(keyId).map((one) => this.#document(one));
-    return [...pending, ...this.#contested.list(keyId)];
+    return this.#book.of(keyId).map((pending) => this.#document(pending));
+  }
+
+  /** Deletes the open changes of a key that has left the key ring. */
+  async forget(keyId: KeyId): Promise<void> {
+    for (const { change } of this.#book.of(keyId)) {
+      this.#reported.delete(change.id);
+      this.#turns.drop(change.id);
+      await this.#book.drop(change.id);
+    }
   }
 
   /** Newest first. */
   list(): readonly ChangeSession[] {
-    const open = this.#book.list().map((pending) => this.#document(pending));
+    const open = this.#book
+      .list()
+      .filter(({ change }) => this.#deps.keyring.byId(change.keyId) !== undefined)
+      .map((pending) => this.#document(pending));
     const ended = this.ended.list().map(({ session }) => session);
-    return [...ended, ...open, ...this.#contested.list()].reverse();
+    return [...ended, ...open].reverse();
   }
 
   /** Calls back when the state of a change, or the list of missing answers, is different. */
@@ -272,13 +271,15 @@ export class ChangeDesk {
 
   // -- consents and denials
 
-  #begin(change: OpenChange, { key }: KeyEntry, opener: PeerId): PendingChange {
+  #begin(change: OpenChange, entry: KeyEntry, opener: PeerId): PendingChange {
+    const { key } = entry;
+    checkRulesFit(entry, change);
     validateRules(change.terms?.allow, key.allow);
     const sinceMs = this.#deps.clock.wallMs();
     const ended = this.ended.get(change.id)?.pending;
     const denied = this.ended.list().flatMap(({ pending, session: { change: now } }) => {
-      const isDenied = now.state === 'over' && (pending?.denials.size ?? 0) > 0;
-      return isDenied && pending !== undefined && pending !== ended ? [pending] : [];
+      const isDenied = now.state === 'over' && pending.denials.size > 0;
+      return isDenied && pending !== ended ? [pending] : [];
     });
     checkRoomToAsk(key, opener, { open: this.#book.list(), denied }, sinceMs);
     if (ended !== undefined) return again(ended, opener, sinceMs);
@@ -290,6 +291,7 @@ export class ChangeDesk {
   }
 
   #consented(pending: PendingChange): PendingChange {
+    checkConfirmed(this.#deps.keyring.get(pending.change.keyId));
     // A change that an earlier version stored has not been validated.
     validateRules(pending.change.terms?.allow, pending.before.allow);
     const { clock, clusterId, signer } = this.#deps;
@@ -306,12 +308,6 @@ export class ChangeDesk {
     throw new BzzzError('CONFLICT', 'this change waits for no answer here', {
       hint: '`bzzz session ls` shows what waits',
     });
-  }
-
-  async #answerContested(id: ChangeId, isConsent: boolean): Promise<boolean> {
-    const session = await this.#contested.answer(id, isConsent);
-    if (session !== undefined) this.ended.add(id, { session, pending: undefined });
-    return session !== undefined;
   }
 
   /**

@@ -11,10 +11,10 @@ import type { PendingChange } from './pending-change.ts';
 
 const KEPT = 64;
 
-/** An ended change. `pending` has its consents and denials; absent for a contested key. */
+/** An ended change. `pending` has its consents and denials. */
 export interface EndedChange {
   readonly session: ChangeSession;
-  readonly pending: PendingChange | undefined;
+  readonly pending: PendingChange;
 }
 
 /** Bounded; the oldest are forgotten first. */
@@ -50,7 +50,7 @@ export class EndedChanges {
   /** Whether the key has these holders through a change whose client left before the answer. */
   answered(key: KeyInfo, wish: Pick<Terms, 'threshold' | 'parties'>): boolean {
     for (const id of this.#unanswered) {
-      const change = this.#ended.get(id)?.pending?.change;
+      const change = this.#ended.get(id)?.pending.change;
       if (change?.keyId !== key.keyId || change.terms === null) continue;
       if (!sameHolders(change.terms, wish) || !sameHolders(key, wish)) continue;
       this.#unanswered.delete(id);

@@ -35,7 +35,7 @@ import {
   sendAll,
   sendParties,
 } from './draft.ts';
-import { type OpenedMessage, pack } from './messages.ts';
+import { type OpenedMessage, pack, type RefusalReason } from './messages.ts';
 import { giveUp } from './refusal.ts';
 
 /** Wait before the first inquiry, in ms. Each further wait doubles, up to the maximum. */
@@ -107,13 +107,13 @@ export function attest(draft: Draft): void {
   draft.effects.push({ type: 'timer', name: 'inquire', ms: state.inquireMs });
 }
 
-/** The share or consent could not be stored, so this party cannot hold the key. */
-export function onShareFailed(draft: Draft, error: ErrorShape): void {
+/** The share or consent was not stored, so this party refuses instead of attesting. */
+export function onShareFailed(draft: Draft, error: ErrorShape, reason: RefusalReason): void {
   const { state } = draft;
   state.share?.signingShare.fill(0);
   state.share = undefined;
   if (state.phase !== 'storing') return;
-  giveUp(draft, 'disk', failureOf(draft, 'failed', error));
+  giveUp(draft, reason, failureOf(draft, 'failed', error));
 }
 
 /** Another party's statement, which can arrive before this party has its own outcome. */

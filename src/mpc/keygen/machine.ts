@@ -178,6 +178,9 @@ function handle(draft: Draft, input: KeygenInput): void {
     case 'storeFailed':
       onStoreFailed(draft, input.name, input.error);
       return;
+    case 'withdraw':
+      onShareFailed(draft, input.error, 'withdrawn');
+      return;
     case 'timer':
       if (input.name === 'phase') onDeadline(draft);
       else if (state.phase === 'attested' || state.phase === 'watching') inquire(draft);
@@ -266,7 +269,7 @@ function onStoreFailed(draft: Draft, name: string, error: ErrorShape): void {
     // This party has sent nothing yet, so it can leave without a refusal.
     closeSession(draft);
     reportEnd(draft, failureOf(draft, 'failed', error), false);
-  } else if (name === 'share' || name === 'consent') onShareFailed(draft, error);
+  } else if (name === 'share' || name === 'consent') onShareFailed(draft, error, 'disk');
   else if (name === 'refusal') onRefusalFailed(draft, error);
   else if (name === 'certificate') onCertificateFailed(draft, error);
 }

@@ -27,7 +27,9 @@
  * While it waits, a party sends inquiries, by timer and whenever a party reconnects.
  * @module
  */
+
 import type { KeyId, PeerId } from '../../base/brands.ts';
+import type { ErrorShape } from '../../base/errors.ts';
 import type { DkgPublic, DkgRound1, DkgSecret, Suite } from '../suites/types.ts';
 import type {
   CommonEffect,
@@ -75,6 +77,8 @@ export type KeygenInput =
   | SessionInput
   /** A certificate from another source: the exchange on connect, or the record store. */
   | { readonly type: 'certificate'; readonly certificate: Uint8Array }
+  /** In place of `stored` for a share or consent: the shell found a reason not to attest. */
+  | { readonly type: 'withdraw'; readonly error: ErrorShape }
   /** A stream to a peer opened. A party that waits for the outcome asks it at once. */
   | { readonly type: 'connected'; readonly peer: PeerId };
 

@@ -1,251 +1,267 @@
 /**
- * The key ring: all keys that this node knows, its own and those of other members. Each is known by
- * a verified certificate, in the newest epoch that reached this node.
+ * The key ring: this host's state of every key in the cluster. All news about a key goes through
+ * `advance` (certificate/history.ts); the only exception is the operator's {@link Keyring.trust}.
  *
- * A certificate replaces the known one only if it is newer and its holders' operators consented to
- * every change of terms. The new certificate is on disk before it counts, because the old share is
- * deleted only after that (K2).
+ * A new state is on disk before it takes effect, because listeners then erase the old share (K2).
  * @module
  */
-
-import { z } from 'zod';
-import { CHECK_DISK } from '../../base/advice.ts';
-import type { ChangeId, KeyId, PeerId, SessionId } from '../../base/brands.ts';
-import { equalBytes } from '../../base/bytes.ts';
-import { decode, encode, field } from '../../base/codec.ts';
+import type { ChangeId, ClusterId, KeyId, PeerId, SessionId } from '../../base/brands.ts';
 import { counted } from '../../base/counted.ts';
-import { BzzzError, textOf } from '../../base/errors.ts';
+import { BzzzError } from '../../base/errors.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
-import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, KeyValue, Logger } from '../../base/ports.ts';
-import type { HeadOrder } from '../../ucxl/kinds.ts';
-import type { CertificateRules, Certified } from '../certificate/certificate.ts';
-import { contestedEpoch } from '../certificate/chain.ts';
-import { type AgreedChange, CLOCK_TOLERANCE_MS } from '../certificate/consents.ts';
-import { RETIREMENT_BYTES, type RetirableKey, type Retirement } from '../certificate/retirement.ts';
+import { claimedHistory, isPortable } from '../certificate/certificate.ts';
+import { type AgreedChange, CLOCK_TOLERANCE_MS, electorate } from '../certificate/consents.ts';
+import type { OpenedParts } from '../certificate/encoding.ts';
+import {
+  advance,
+  configHash,
+  type HistoryDeps,
+  initialHistory,
+  type KeyHistory,
+  keyIdIn,
+  keyOf,
+  linkInForce,
+  openEvidence,
+  type Step,
+} from '../certificate/history.ts';
+import { type CertificateDeps, refuseCertificate } from '../certificate/link.ts';
+import { openRetirement } from '../certificate/retirement.ts';
 import type { KeyInfo } from '../types.ts';
+import { KeyAdmission, type Membership } from './key-admission.ts';
+import { entryOf, isHolder, type KeyEntry, type LocalFacts } from './key-entry.ts';
+import { deleteEntry, loadKeys, putEntry, setForgotten } from './key-rows.ts';
 
-/**
- * A known key. `key` is always the same object until the key changes, so caches can refer to it.
- */
-export interface KeyEntry {
-  readonly key: KeyInfo;
-  /** The whole certificate, up to the newest epoch. */
-  readonly certificate: Uint8Array;
-  /** Hash of the newest link; the next epoch's proposal names it as `previous`. */
-  readonly hash: Uint8Array;
-  /** The newest link of the certificate by itself. */
-  readonly newest: Uint8Array;
-  /** The key in earlier epochs, oldest first. */
-  readonly history: readonly KeyInfo[];
-  /** The proposer of the key generation. */
-  readonly creator: PeerId;
-  /** Undefined for a key in use. */
-  readonly retirement: Retirement | undefined;
-  /** Orders the certificates of the key; the greatest is the newest. */
-  readonly order: HeadOrder;
-  /** Number of agreed changes of its terms. */
-  readonly changes: number;
-  /** Ids of these changes, in order. */
-  readonly changeIds: readonly ChangeId[];
-  /** Whether its certificate has version 3, which hosts of the first release cannot read. */
-  readonly isVersion3: boolean;
-  /** When this node stored the newest epoch, by its wall clock. */
-  readonly sinceMs: number;
-  /** When the key was created, by this node's wall clock; null when it took no part in that. */
-  readonly createdAtMs: number | null;
-}
+export type { KeyEntry } from './key-entry.ts';
 
-export interface KeyringDeps extends CertificateRules {
+export interface KeyringDeps {
   readonly kv: KeyValue;
   readonly self: PeerId;
+  readonly clusterId: ClusterId;
+  readonly roster: () => Membership;
   readonly wallMs: () => number;
-  /** Opens a retirement statement for hosts of the first release. @throws BAD_MESSAGE. */
-  readonly retire: (envelope: Uint8Array, known: RetirableKey) => Retirement;
   readonly logger: Logger;
+  /** Replacements for tests and simulators. */
+  readonly certificates?: CertificateDeps;
 }
 
-const storedSchema = z.strictObject({
-  v: z.literal(1),
-  certificate: field.bytesUpTo(LIMITS.recordBytes),
-  createdAtMs: field.uint.nullable(),
-  sinceMs: field.uint,
-  retirement: field.bytesUpTo(RETIREMENT_BYTES).nullable(),
-});
-
-/**
- * Row prefixes of stored certificates. Those of version 3 have their own, because a node that goes
- * back to the first release would treat them as damaged.
- */
-const ROWS = { first: 'c/', new: 'd/' } as const;
-
-/**
- * `details.rule` of the error for a certificate with changes that the operators did not agree to.
- */
-export const UNAGREED = 'unagreed';
+/** Where a certificate came from. */
+export interface Source {
+  /** The authenticated peer that sent it as its own state. */
+  readonly from?: PeerId;
+  /** The key that the message is about; a certificate of another key is malformed. */
+  readonly keyId?: KeyId;
+  /** When the key was created, if this host took part in that. */
+  readonly createdAtMs?: number;
+}
 
 interface Added {
   readonly entry: KeyEntry;
+  /** Whether the key, its link or its configuration is new. */
   readonly added: boolean;
 }
+
+/**
+ * A key that has been known here for this long keeps its name against later keys, in ms. Before
+ * that, the order of arrival means little: a new member hears of all keys at once.
+ */
+const NAME_SETTLES_MS = 600_000;
 
 /** All known keys, by id, name and session. */
 export class Keyring {
   readonly #deps: KeyringDeps;
+  readonly #rules: HistoryDeps;
+  readonly #admission: KeyAdmission;
   readonly #entries = new Map<KeyId, KeyEntry>();
   readonly #bySession = new Map<SessionId, KeyId>();
   readonly #byName = new Map<string, readonly KeyId[]>();
+  /** The change with expired consents that each holder of a key has sent as its own state. */
+  readonly #deliveries = new Map<KeyId, Map<PeerId, ChangeId>>();
   /** Cached result of {@link list}, because sorting thousands of keys takes long. */
   #sorted: readonly KeyEntry[] | undefined;
-  #inUse = 0;
   readonly #listeners = new Set<(entry: KeyEntry) => void>();
-  /** Runs the changes of one key one after the other, as each depends on the one before. */
-  readonly #changes = new KeyQueue();
+  /** Serializes the updates of each key. */
+  readonly #queue = new KeyQueue();
 
-  private constructor(deps: KeyringDeps) {
+  private constructor(deps: KeyringDeps, forgotten: Set<string>) {
     this.#deps = deps;
+    this.#rules = { ...deps.certificates, clusterId: deps.clusterId };
+    this.#admission = new KeyAdmission(deps.roster, forgotten);
   }
 
-  /** Reads and verifies all stored certificates. Damaged ones are logged and left out. */
   static async open(deps: KeyringDeps): Promise<Keyring> {
-    const ring = new Keyring(deps);
-    for (const prefix of Object.values(ROWS)) {
-      for await (const [row, bytes] of deps.kv.entries(prefix)) ring.#load(row, bytes);
-    }
+    const { entries, forgotten } = await loadKeys({ ...deps.certificates, ...deps });
+    const ring = new Keyring(deps, forgotten);
+    for (const entry of entries) ring.#index(entry);
     return ring;
   }
 
-  #load(row: string, bytes: Uint8Array): void {
-    const { verify, logger } = this.#deps;
-    try {
-      const stored = decode('key', storedSchema, bytes, 2 * LIMITS.recordBytes);
-      const { certificate, createdAtMs, sinceMs, retirement } = stored;
-      const entry = entryOf(verify(certificate), { createdAtMs, sinceMs });
-      const known = this.#entries.get(entry.key.keyId);
-      // Both prefixes can have a row if the first release ran here for a while. The newer counts.
-      if (known !== undefined && !isBehind(known.order, entry.order)) return;
-      const stated = retirement === null ? undefined : this.#deps.retire(retirement, entry);
-      this.#set({ ...entry, retirement: entry.retirement ?? stated });
-    } catch (error) {
-      // A damaged certificate can be fetched again from any member; the others still count.
-      logger.error(
-        { row, error: textOf(error), hint: CHECK_DISK },
-        'what this host knows of a key was damaged on the disk; it asks the other members',
-      );
-    }
+  /** See {@link claimedHistory}. */
+  claimed(certificate: Uint8Array, hash: string | undefined): KeyHistory | undefined {
+    return claimedHistory(openEvidence(certificate, this.#rules), hash, this.#rules);
   }
 
   /**
-   * Adds a certificate and stores it. It replaces a known one with an older epoch or fewer changes.
-   * @param createdAtMs when the key was created, if this node took part in that.
-   * @param isApproved whether this host's operator accepts new holders without the usual consents.
-   * @returns the key, and whether the key, its epoch or its terms were new.
-   * @throws BAD_MESSAGE: invalid; TOO_LARGE: the key ring is full; CONFLICT: another certificate of
-   * the same epoch is known, so its signers broke the protocol; REFUSED_BY_POLICY with rule
-   * {@link UNAGREED}: the holders changed without the consent of the old ones.
+   * Takes a certificate as evidence, and stores whatever it proves.
+   * @throws BAD_MESSAGE: malformed; for an unknown key, what {@link KeyAdmission.check} throws;
+   * TOO_LARGE; DISK_FAILED.
    */
-  async add(
-    certificate: Uint8Array,
-    createdAtMs: number | null = null,
-    isApproved = false,
-  ): Promise<Added> {
-    const certified = this.#deps.verify(certificate);
-    const { keyId } = certified.keyInfo;
-    if (this.#entries.has(keyId)) {
-      const change = () => this.#change(certified, createdAtMs, isApproved);
-      // #change returns undefined if the disk failed for the first certificate, which removed it.
-      return (await this.#changes.run(keyId, change)) ?? this.add(certificate, createdAtMs);
-    }
-    // A node that took part checked for room before, and its share waits for this certificate.
-    if (createdAtMs === null) this.#checkRoom(certified);
-    const times = { createdAtMs, sinceMs: this.#deps.wallMs() };
-    const entry = entryOf(certified, times);
-    // Set before the first await, so that two simultaneous calls add the key once.
-    this.#set(entry);
-    await this.#changes.run(keyId, async () => {
-      try {
-        await this.#store(entry);
-      } catch (error) {
-        this.#forget(entry);
-        throw error;
+  async add(certificate: Uint8Array, source: Source = {}): Promise<Added> {
+    const evidence = openEvidence(certificate, this.#rules);
+    const keyId = keyIdIn(evidence);
+    if (keyId !== (source.keyId ?? keyId)) refuseCertificate('it is of another key');
+    return this.#apply(keyId, evidence, source);
+  }
+
+  /**
+   * The certificate to give a client that looked a key up in the record store, where earlier holders
+   * could have put a forged history. @throws as {@link add}.
+   */
+  async accepted(found: Uint8Array): Promise<Uint8Array> {
+    const { entry } = await this.add(found);
+    const read = this.claimed(found, undefined);
+    const isSame =
+      read !== undefined &&
+      configHash(read) === entry.configHash &&
+      linkInForce(read).sealed.sid === entry.key.sid;
+    return isSame ? found : entry.certificate;
+  }
+
+  /**
+   * Takes the link of a refresh or reshare as evidence.
+   * @param agreed the change that gave the key its new holders; undefined for a refresh.
+   * @throws as {@link add}.
+   */
+  async addEpoch(keyId: KeyId, link: Uint8Array, agreed?: AgreedChange): Promise<Added> {
+    const { links } = openEvidence(link, this.#rules);
+    return this.#apply(keyId, { links, changes: agreed === undefined ? [] : [agreed] }, {});
+  }
+
+  /** Takes an agreed change that needs no new shares as evidence. @throws as {@link add}. */
+  addChange(keyId: KeyId, agreed: AgreedChange): Promise<Added> {
+    return this.#apply(keyId, { links: [], changes: [agreed] }, {});
+  }
+
+  #apply(keyId: KeyId, evidence: OpenedParts, source: Source): Promise<Added> {
+    return this.#queue.run(keyId, async () => {
+      const known = this.#entries.get(keyId);
+      if (known === undefined) return this.#addKey(keyId, evidence, source);
+      const state = advance(known.state, evidence, this.#rules, (step) =>
+        this.#isCurrent(step, source.from),
+      );
+      // A peer may have sent the certificate before this host's own session ended.
+      const createdAtMs = known.createdAtMs ?? source.createdAtMs ?? null;
+      if (state !== known.state) {
+        return { entry: await this.#replace(state, { ...known, createdAtMs }), added: true };
       }
+      if (createdAtMs === known.createdAtMs) return { entry: known, added: false };
+      return { entry: await this.#store({ ...known, createdAtMs }), added: false };
     });
-    for (const listener of this.#listeners) listener(entry);
+  }
+
+  async #addKey(keyId: KeyId, evidence: OpenedParts, source: Source): Promise<Added> {
+    const { self, wallMs } = this.#deps;
+    if (evidence.links[0]?.sealed.proposal.kind !== 'keygen') throw unknownKey(keyId);
+    const initial = initialHistory(evidence);
+    const { sealed } = linkInForce(initial);
+    const createdAtMs = source.createdAtMs ?? null;
+    // A participant made these checks before the session, and its share waits for this certificate.
+    if (createdAtMs === null) {
+      this.#admission.check(keyId, sealed.proposal, this.#bySession.has(sealed.sid));
+    }
+    // A new member can only judge old consents where it is a holder, and it has nothing to lose
+    // elsewhere. Without this, it would never see the end of a key whose holders have left.
+    const state = advance(
+      initial,
+      evidence,
+      this.#rules,
+      (step) => !isHolder(step.before, self) || this.#isCurrent(step, source.from),
+    );
+    const nowMs = wallMs();
+    const isSettled = (rival: KeyEntry): boolean =>
+      rival.createdAtMs !== null || nowMs - rival.knownSinceMs >= NAME_SETTLES_MS;
+    const entry = entryOf(state, {
+      knownSinceMs: nowMs,
+      sinceMs: nowMs,
+      createdAtMs,
+      isShadowed: this.byName(keyOf(state).name).some(isSettled),
+      isRestored: false,
+      isPortable: isPortable(state, this.#rules),
+      retirement: undefined,
+    });
+    // Indexed before the write, so that keys that arrive together count against the quota.
+    this.#index(entry);
+    try {
+      await this.#deps.kv.batch(putEntry(entry), { sync: true });
+    } catch (error) {
+      this.#unindex(entry);
+      throw error;
+    }
+    this.#notify(entry);
     return { entry, added: true };
   }
 
-  /** Replaces the certificate of a known key. @returns undefined if the key is no longer known. */
-  async #change(
-    certified: Certified,
-    createdAtMs: number | null,
-    isApproved: boolean,
-  ): Promise<Added | undefined> {
-    const key = certified.keyInfo;
-    const known = this.#entries.get(key.keyId);
-    if (known === undefined) return undefined;
-    this.#checkFork(known, certified);
-    const newest = this.#combine(known, certified, isApproved);
-    if (newest !== undefined) {
-      const sinceMs = key.epoch > known.key.epoch ? this.#deps.wallMs() : known.sinceMs;
-      const times = { createdAtMs: known.createdAtMs ?? createdAtMs, sinceMs };
-      const entry = entryOf(newest, times);
-      return this.#replace({ ...entry, retirement: entry.retirement ?? known.retirement });
-    }
-    // Another party may have sent the certificate before this node's own session ended.
-    if (known.createdAtMs !== null || createdAtMs === null) return { entry: known, added: false };
-    const entry = { ...known, createdAtMs };
-    await this.#store(entry);
-    this.#set(entry);
-    return { entry, added: false };
-  }
-
-  /** Verifies a certificate without adding it. @throws BAD_MESSAGE. */
-  verify(certificate: Uint8Array): Certified {
-    return this.#deps.verify(certificate);
-  }
-
-  /** Combines a known key with another certificate; undefined if that has nothing new. */
-  #combine(known: KeyEntry, other: Certified, isApproved: boolean): Certified | undefined {
-    const { verify, join, self, logger } = this.#deps;
-    const [epoch, seq] = known.order;
-    const [otherEpoch, otherSeq] = other.order;
-    if (otherEpoch <= epoch && otherSeq <= seq) return undefined;
-    const unagreed = isApproved ? undefined : contestedEpoch(known, other.chain, self);
-    if (unagreed !== undefined || (!isApproved && this.#hasExpiredConsents(known, other))) {
-      throw unagreedChange(known.key, unagreed ?? otherEpoch);
-    }
-    if (otherEpoch >= epoch && otherSeq >= seq) return other;
-    const mine = verify(known.certificate);
-    const [shares, changes] = otherEpoch > epoch ? [other, mine] : [mine, other];
-    try {
-      return verify(join(shares, changes));
-    } catch (error) {
-      // Two changes of the same terms were agreed. The one with the newer shares wins.
-      const { keyId, name } = known.key;
-      logger.warn(
-        { keyId, name, error: textOf(error) },
-        'a change of a key came too late: a newer one is in force',
-      );
-      return shares === other ? other : undefined;
-    }
+  /**
+   * Consent expiry. A change takes effect if a threshold of holders stand by it now: each with a
+   * consent that has not expired, or by sending the change as part of its own state.
+   */
+  #isCurrent({ change, before, consents }: Step, from: PeerId | undefined): boolean {
+    const nowMs = this.#deps.wallMs();
+    const holders = electorate(before);
+    const delivered = this.#deliveries.get(change.keyId) ?? new Map<PeerId, ChangeId>();
+    if (from !== undefined && holders.includes(from)) delivered.set(from, change.id);
+    const vouches = (peer: PeerId): boolean =>
+      delivered.get(peer) === change.id ||
+      consents.some(({ by, untilMs }) => by === peer && untilMs + CLOCK_TOLERANCE_MS >= nowMs);
+    const isCurrent = holders.filter(vouches).length >= before.threshold;
+    if (isCurrent) this.#deliveries.delete(change.keyId);
+    else this.#deliveries.set(change.keyId, delivered);
+    return isCurrent;
   }
 
   /**
-   * Whether it has a new change whose consents have expired. Those must have no effect any more.
+   * Replaces the state of a known key with a peer's, on the operator's order.
+   * @throws NOT_FOUND; DISK_FAILED.
    */
-  #hasExpiredConsents({ changeIds }: KeyEntry, { chain: { steps } }: Certified): boolean {
-    const nowMs = this.#deps.wallMs();
-    return steps.some(
-      ({ id, untilMs }) => untilMs + CLOCK_TOLERANCE_MS < nowMs && !changeIds.includes(id),
+  trust(state: KeyHistory): Promise<KeyEntry> {
+    const keyId = keyIdIn(state);
+    return this.#queue.run(keyId, () =>
+      this.#replace(state, { ...this.#known(keyId), retirement: undefined, isRestored: false }),
     );
   }
 
+  /** Ends the hold on a key that was restored from a backup. @throws NOT_FOUND; DISK_FAILED. */
+  confirm(keyId: KeyId): Promise<void> {
+    return this.#queue.run(keyId, async () => {
+      const known = this.#known(keyId);
+      if (known.isRestored) this.#notify(await this.#store({ ...known, isRestored: false }));
+    });
+  }
+
   /**
-   * Applies an agreed change that needs no new shares, and stores the result.
-   * @throws NOT_FOUND for an unknown key; what {@link add} throws.
+   * Deletes keys, and refuses them from now on. The caller checks that none is held here.
+   * @param blocked the key id or the creator whose keys must not return.
+   * @throws DISK_FAILED.
    */
-  async addChange(keyId: KeyId, agreed: AgreedChange): Promise<Added> {
-    return this.add(this.#deps.amend(this.#known(keyId).certificate, agreed));
+  async forget(keyIds: readonly KeyId[], blocked: string): Promise<void> {
+    const { kv } = this.#deps;
+    await kv.batch(setForgotten(blocked, true), { sync: true });
+    this.#admission.forgotten.add(blocked);
+    for (const keyId of keyIds) {
+      await this.#queue.run(keyId, async () => {
+        const known = this.#entries.get(keyId);
+        if (known === undefined) return;
+        await kv.batch(deleteEntry(keyId), { sync: keyId === keyIds.at(-1) });
+        this.#unindex(known);
+      });
+    }
+  }
+
+  /** Admits a forgotten key id or creator again. @returns false if it was not blocked. */
+  async unblock(blocked: string): Promise<boolean> {
+    if (!this.#admission.forgotten.has(blocked)) return false;
+    await this.#deps.kv.batch(setForgotten(blocked, false), { sync: true });
+    return this.#admission.forgotten.delete(blocked);
   }
 
   /**
@@ -253,32 +269,18 @@ export class Keyring {
    * @throws NOT_FOUND for an unknown key; BAD_MESSAGE if its author may not retire the key.
    */
   async addRetirementStatement(keyId: KeyId, envelope: Uint8Array): Promise<void> {
-    await this.#changes.run(keyId, async () => {
+    await this.#queue.run(keyId, async () => {
       const known = this.#known(keyId);
       if (known.retirement === undefined || known.retirement.envelope !== undefined) return;
-      const { envelope: checked } = this.#deps.retire(envelope, known);
-      const entry = { ...known, retirement: { ...known.retirement, envelope: checked } };
-      await this.#store(entry);
-      this.#set(entry);
+      const checked = openRetirement(envelope, known, this.#deps.clusterId).envelope;
+      await this.#store({ ...known, retirement: { ...known.retirement, envelope: checked } });
     });
   }
 
   #known(keyId: KeyId): KeyEntry {
     const known = this.#entries.get(keyId);
-    if (known !== undefined) return known;
-    throw new BzzzError('NOT_FOUND', `key ${keyId} is not known`);
-  }
-
-  /**
-   * Adds the link of the next epoch and stores the result. For sessions in which this host had a
-   * seat: it checked the consents before.
-   * @param agreed the change that gave the key its new holders; undefined for a refresh.
-   * @throws NOT_FOUND for an unknown key; BAD_MESSAGE if the link does not follow; as {@link add}.
-   */
-  async addEpoch(keyId: KeyId, link: Uint8Array, agreed?: AgreedChange): Promise<Added> {
-    const known = this.#known(keyId);
-    if (equalBytes(known.newest, link)) return { entry: known, added: false };
-    return this.add(this.#deps.extend(known.certificate, link, agreed), null, true);
+    if (known === undefined) throw unknownKey(keyId);
+    return known;
   }
 
   byId(keyId: KeyId): KeyEntry | undefined {
@@ -297,11 +299,11 @@ export class Keyring {
     return keyId === undefined ? undefined : this.#entries.get(keyId);
   }
 
-  /**
-   * All keys with this name. There are several if two partitions used the name at the same time.
-   */
+  /** The keys that a name refers to. There are several if they arrived at about the same time. */
   byName(name: string): readonly KeyEntry[] {
-    return (this.#byName.get(name) ?? []).flatMap((keyId) => this.#entries.get(keyId) ?? []);
+    const all = (this.#byName.get(name) ?? []).flatMap((keyId) => this.#entries.get(keyId) ?? []);
+    const owners = all.filter(({ isShadowed }) => !isShadowed);
+    return owners.length > 0 ? owners : all;
   }
 
   /** Number of known keys. */
@@ -309,11 +311,9 @@ export class Keyring {
     return this.#entries.size;
   }
 
-  /**
-   * Whether another key can be created. Retired keys have a limit of their own, of the same size.
-   */
-  get hasRoom(): boolean {
-    return this.#inUse < LIMITS.keys && this.#entries.size < 2 * LIMITS.keys;
+  /** Whether this member may create another key. */
+  hasRoom(creator: PeerId): boolean {
+    return this.#admission.hasRoom(creator);
   }
 
   /**
@@ -334,75 +334,11 @@ export class Keyring {
       const keyIds = [entry, ...more].map(({ key }) => key.keyId);
       throw new BzzzError('CONFLICT', `${keyIds.length} keys are named ${nameOrId}`, {
         why: keyIds.join(', '),
-        hint: 'give the key id instead of the name',
+        hint: 'give the key id instead of the name, or remove the wrong key: `bzzz key forget ID`',
         details: { keyIds },
       });
     }
     return entry;
-  }
-
-  async #store(entry: KeyEntry): Promise<void> {
-    const { key, certificate, createdAtMs, sinceMs, isVersion3 } = entry;
-    const retirement = entry.retirement?.envelope ?? null;
-    const value = encode({ v: 1, certificate, createdAtMs, sinceMs, retirement });
-    const [row, other] = isVersion3 ? [ROWS.new, ROWS.first] : [ROWS.first, ROWS.new];
-    await this.#deps.kv.batch(
-      [
-        { type: 'put', key: row + key.keyId, value },
-        { type: 'del', key: other + key.keyId },
-      ],
-      { sync: true },
-    );
-  }
-
-  /** Stores an entry before it takes effect, because listeners then delete the old share (K2). */
-  async #replace(entry: KeyEntry): Promise<Added> {
-    await this.#store(entry);
-    this.#set(entry);
-    for (const listener of this.#listeners) listener(entry);
-    return { entry, added: true };
-  }
-
-  #checkFork(known: KeyEntry, other: Certified): void {
-    if (known.key.epoch !== other.keyInfo.epoch || equalBytes(known.hash, other.hash)) return;
-    const { name, keyId, epoch } = known.key;
-    this.#deps.logger.error(
-      { keyId, epoch, hint: PARTED },
-      'a key has two lists of holders that exclude each other',
-    );
-    throw new BzzzError('CONFLICT', `two changes of key ${name} both made epoch ${epoch}`, {
-      hint: PARTED,
-      details: { keyId, epoch, sessionIds: [known.key.sid, other.keyInfo.sid] },
-    });
-  }
-
-  /** @throws TOO_LARGE when the key ring is full. */
-  #checkRoom({ keyInfo: { keyId, epoch }, retired }: Certified): void {
-    const isFull = retired === undefined ? !this.hasRoom : this.size >= 2 * LIMITS.keys;
-    if (isFull) throw noRoom({ keyId, epoch });
-  }
-
-  #forget({ key: { keyId, sid, name }, retirement }: KeyEntry): void {
-    this.#entries.delete(keyId);
-    this.#bySession.delete(sid);
-    const others = (this.#byName.get(name) ?? []).filter((other) => other !== keyId);
-    if (others.length === 0) this.#byName.delete(name);
-    else this.#byName.set(name, others);
-    if (retirement === undefined) this.#inUse--;
-    this.#sorted = undefined;
-  }
-
-  #set(entry: KeyEntry): void {
-    const { keyId, name } = entry.key;
-    const known = this.#entries.get(keyId);
-    if (known === undefined) {
-      this.#byName.set(name, [...(this.#byName.get(name) ?? []), keyId].sort());
-    }
-    if (known !== undefined && known.retirement === undefined) this.#inUse--;
-    if (entry.retirement === undefined) this.#inUse++;
-    this.#sorted = undefined;
-    this.#entries.set(keyId, entry);
-    for (const { sid } of [...entry.history, entry.key]) this.#bySession.set(sid, keyId);
   }
 
   /** All keys, sorted by name and then by id. */
@@ -412,60 +348,57 @@ export class Keyring {
     return this.#sorted;
   }
 
-  /** Calls back for each new key, new epoch and change of terms. */
+  /** Calls back for each new key, new link and new configuration. */
   onChange(listener: (entry: KeyEntry) => void): Cancel {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }
+
+  async #replace(state: KeyHistory, known: KeyEntry): Promise<KeyEntry> {
+    const isNewLink = linkInForce(state).sealed.sid !== known.key.sid;
+    const facts: LocalFacts = {
+      ...known,
+      sinceMs: isNewLink ? this.#deps.wallMs() : known.sinceMs,
+      isPortable: isPortable(state, this.#rules),
+    };
+    const entry = await this.#store(entryOf(state, facts));
+    this.#notify(entry);
+    return entry;
+  }
+
+  async #store(entry: KeyEntry): Promise<KeyEntry> {
+    await this.#deps.kv.batch(putEntry(entry), { sync: true });
+    this.#index(entry);
+    return entry;
+  }
+
+  #notify(entry: KeyEntry): void {
+    for (const listener of this.#listeners) listener(entry);
+  }
+
+  #index(entry: KeyEntry): void {
+    const { keyId, name } = entry.key;
+    if (!this.#entries.has(keyId)) {
+      this.#byName.set(name, [...(this.#byName.get(name) ?? []), keyId].sort());
+      this.#admission.charge(entry.creator, 1);
+    }
+    this.#entries.set(keyId, entry);
+    for (const { sid } of [...entry.history, entry.key]) this.#bySession.set(sid, keyId);
+    this.#sorted = undefined;
+  }
+
+  #unindex({ key, history, creator }: KeyEntry): void {
+    const { keyId, name } = key;
+    this.#entries.delete(keyId);
+    this.#deliveries.delete(keyId);
+    for (const { sid } of [...history, key]) this.#bySession.delete(sid);
+    const others = (this.#byName.get(name) ?? []).filter((other) => other !== keyId);
+    if (others.length === 0) this.#byName.delete(name);
+    else this.#byName.set(name, others);
+    this.#admission.charge(creator, -1);
+    this.#sorted = undefined;
+  }
 }
 
-const PARTED =
-  'compare `bzzz key show NAME` on its holders; if they stay apart, make a new key and retire this';
-
-/** The error for a full key ring. @param details the key that could not be added. */
-export const noRoom = (details: Readonly<Record<string, unknown>> = {}): BzzzError =>
-  new BzzzError('TOO_LARGE', `more than ${LIMITS.keys} keys`, {
-    hint: 'retire keys that nobody uses: `bzzz key retire NAME`',
-    details,
-  });
-
-/** Whether the first of two certificates is older. */
-export const isBehind = ([epoch, seq]: HeadOrder, [otherEpoch, otherSeq]: HeadOrder): boolean =>
-  epoch < otherEpoch || (epoch === otherEpoch && seq < otherSeq);
-
-const unagreedChange = ({ keyId, name }: KeyInfo, epoch: number): BzzzError =>
-  new BzzzError(
-    'REFUSED_BY_POLICY',
-    `key ${name} was changed without valid consents, up to epoch ${epoch}`,
-    {
-      why: 'too few operators of its holders agreed; this host keeps to the key as it was',
-      hint:
-        '`bzzz session ls` has the question; before a yes, compare `bzzz key show NAME` on the ' +
-        'former holders',
-      details: { rule: UNAGREED, keyId, epoch },
-    },
-  );
-
-const entryOf = (
-  { keyInfo, hash, newest, history, creator, order, isVersion3, retired, chain, bytes }: Certified,
-  times: Pick<KeyEntry, 'createdAtMs' | 'sinceMs'>,
-): KeyEntry => ({
-  ...times,
-  key: keyInfo,
-  hash,
-  newest,
-  history,
-  creator,
-  order,
-  isVersion3,
-  certificate: new Uint8Array(bytes),
-  changes: chain.changes.length,
-  changeIds: chain.steps.map(({ id }) => id),
-  retirement: retirementOf(retired),
-});
-
-/** The retirement as shown to operators: by the author and at the time of the first consent. */
-function retirementOf(retired: Certified['retired']): Retirement | undefined {
-  const [first] = retired ?? [];
-  return first && { by: first.by, timeMs: first.timeMs, envelope: undefined };
-}
+const unknownKey = (keyId: KeyId): BzzzError =>
+  new BzzzError('NOT_FOUND', `key ${keyId} is not known`, { details: { keyId } });

@@ -172,7 +172,20 @@ export class Keystore {
     throw corrupt(header, 'what was read back is not the share of this party');
   }
 
-  /** Deletes a pending share. Only for sessions whose key or epoch can never exist. */
+  /** Turns the active or disabled share of a key into a pending one, in one atomic write. */
+  async displace(keyId: KeyId, id: SessionId, stored: StoredShare): Promise<void> {
+    const value = this.#encrypt(this.#header('pending', id, stored.epoch), stored);
+    await this.#deps.kv.batch(
+      [
+        { type: 'put', key: pendingRow(id), value },
+        { type: 'del', key: activeRow(keyId) },
+        { type: 'del', key: disabledRow(keyId) },
+      ],
+      { sync: true },
+    );
+  }
+
+  /** Deletes a pending share. Only for a link that can never come into force. */
   async dropPending(sid: SessionId): Promise<void> {
     await this.#drop(pendingRow(sid));
   }

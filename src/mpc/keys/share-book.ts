@@ -1,7 +1,7 @@
 /**
- * Knows the state of this node's share of every key, opens shares for signing, and replaces a share
- * when a new epoch of its key is certified. The old share is deleted only after the new certificate
- * is on disk (K2).
+ * Tracks this host's share of every key, opens shares for signing, and switches to the share of the
+ * link in force. A share is erased only after a later epoch is on disk (K2). The share of a rival
+ * link of the same epoch is kept as a pending share (pending-shares.ts).
  *
  * | newest epoch lists this node | on disk                    | state   | action                 |
  * | ---------------------------- | -------------------------- | ------- | ---------------------- |
@@ -11,6 +11,7 @@
  * | as a party                   | no share, or a damaged one | lost    | needs `key repair`     |
  * | as a party, key retired      | no share: it was wiped     | none    |                        |
  * | as a party                   | disabled by `key stop`     | stopped | needs `key start`      |
+ * | as a party, from a backup    | any share                  | stopped | waits for the holders  |
  * | no                           | a share of an older epoch  | none    | wipes it               |
  *
  * Delegates and temporary parties have their shares in memory, see memory-shares.ts.
@@ -22,10 +23,13 @@ import { CountingMap } from '../../base/keeper.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import type { Role } from '../../roster/types.ts';
+import type { Suites } from '../suites/types.ts';
 import type { KeyInfo, KeyShare } from '../types.ts';
+import { isHolder } from './key-entry.ts';
 import type { KeyEntry, Keyring } from './keyring.ts';
 import type { Keystore } from './keystore.ts';
 import { isInMemoryOnly, MemoryShares } from './memory-shares.ts';
+import { displacedId, PendingShares } from './pending-shares.ts';
 import { copyShare, wipe } from './sharefile.ts';
 import type { StoppedKeys, StopReason } from './stopped-keys.ts';
 
@@ -40,6 +44,7 @@ export interface SharesDeps {
   readonly keyring: Pick<Keyring, 'byId'>;
   readonly keystore: Keystore;
   readonly stops: StoppedKeys;
+  readonly suites: Suites;
   readonly clock: Clock;
   /** Time in ms after which a delegate's share is wiped. @default 15 minutes */
   readonly delegateMs: number | undefined;
@@ -59,14 +64,19 @@ const OPEN_SHARES = 32;
 export class ShareBook {
   /** Shares that exist in memory only. */
   readonly memory: MemoryShares;
+  /** Shares on disk that are not in use. */
+  readonly pending: PendingShares;
   readonly #deps: SharesDeps;
   readonly #standing = new CountingMap<KeyId, ShareStanding>();
+  /** The link that the last successful update of each key was for. */
+  readonly #linkOnDisk = new Map<KeyId, SessionId>();
   readonly #open = new Map<KeyId, OpenShare>();
   /** Runs the changes of one key one after the other. */
   readonly #changes = new KeyQueue();
 
   constructor(deps: SharesDeps) {
     this.#deps = deps;
+    this.pending = new PendingShares(deps.keystore, deps.suites);
     this.memory = new MemoryShares(deps.clock, deps.delegateMs ?? DELEGATE_MS);
   }
 
@@ -138,12 +148,18 @@ export class ShareBook {
   }
 
   /**
-   * This node's share of one epoch of a key. The caller wipes it.
-   * @returns undefined if there is none of that epoch. @throws SHARE_CORRUPT.
+   * This node's share of one link of a key. The caller wipes it.
+   * @returns undefined if there is none of that link. @throws SHARE_CORRUPT.
    */
-  async open({ keyId, epoch }: Pick<KeyInfo, 'keyId' | 'epoch'>): Promise<KeyShare | undefined> {
-    await this.#changes.settled(keyId);
-    if (this.isStopped(keyId)) return undefined;
+  open(key: KeyInfo): Promise<KeyShare | undefined> {
+    // In the queue, so that no switch to a rival link happens between the check and the read.
+    return this.#changes.run(key.keyId, () => this.#openNow(key));
+  }
+
+  async #openNow({ keyId, epoch, sid }: KeyInfo): Promise<KeyShare | undefined> {
+    const entry = this.#deps.keyring.byId(keyId);
+    if (this.isStopped(keyId) || entry?.isRestored === true) return undefined;
+    if (epoch > 0 && this.#linkOnDisk.get(keyId) !== sid) return undefined;
     const memory = this.memory.open(keyId, epoch);
     if (memory !== undefined) return memory;
     const known = this.#open.get(keyId);
@@ -218,30 +234,52 @@ export class ShareBook {
   }
 
   /**
-   * Destroys this node's share of a retired key, also in the database files. @throws DISK_FAILED.
+   * Destroys all of this node's shares of a key, also in the database files. @throws DISK_FAILED.
    */
   async wipe(entry: KeyEntry): Promise<void> {
     this.#forget(entry.key.keyId);
     const taken = this.memory.take(entry.key.keyId);
     if (taken !== undefined) wipe(taken.signingShare);
     const { keystore, stops } = this.#deps;
-    await keystore.dropActive(entry.key.keyId);
-    await stops.wipe(entry.key.keyId);
+    await this.#changes.run(entry.key.keyId, async () => {
+      await this.pending.eraseBefore(entry.key.keyId, Infinity);
+      await keystore.dropActive(entry.key.keyId);
+      await stops.wipe(entry.key.keyId);
+    });
     await this.update(entry);
     await keystore.erasure.swept();
   }
 
-  async #update({ key, retirement }: KeyEntry): Promise<ShareStanding> {
+  /** The keys among these of which this node has a share, or should have one. */
+  async heldAmong(entries: readonly KeyEntry[]): Promise<ReadonlySet<KeyId>> {
+    const { self, keystore } = this.#deps;
+    const onDisk = new Set([
+      ...(await this.pending.list()).map(({ keyId }) => keyId),
+      ...(await keystore.activeKeys()),
+      ...(await keystore.disabledKeys()),
+    ]);
+    const isHeld = ({ key, retirement }: KeyEntry): boolean =>
+      onDisk.has(key.keyId) || (retirement === undefined && isHolder(key, self));
+    return new Set(entries.filter(isHeld).map(({ key }) => key.keyId));
+  }
+
+  async #update({ key, retirement, isRestored }: KeyEntry): Promise<ShareStanding> {
     const { self, keystore } = this.#deps;
     const { keyId, sid, epoch, parties } = key;
-    const role = parties.find(({ peerId }) => peerId === self)?.role;
-    const isParty = role !== undefined;
-    if (role !== undefined && isInMemoryOnly(role)) return this.#updateInMemory(key, role);
+    const party = parties.find(({ peerId }) => peerId === self);
+    const isParty = party !== undefined;
+    this.#linkOnDisk.delete(keyId);
+    if (isParty && isInMemoryOnly(party.role)) return this.#updateInMemory(key, party.role);
     let now: ShareStanding;
     try {
-      const held = (await this.#activate(sid, keyId))
-        ? await keystore.activeEpoch(keyId)
-        : undefined;
+      await this.pending.displaceRival(key);
+      const point = party && key.verifyingShares[party.index - 1];
+      const isActive =
+        (await this.#activate(sid, keyId)) ||
+        (point !== undefined &&
+          epoch > 0 &&
+          (await this.#activate(displacedId(keyId, point), keyId)));
+      const held = isActive ? await keystore.activeEpoch(keyId) : undefined;
       if (held !== undefined && !isParty && held < epoch) await keystore.dropActive(keyId);
       if (!isParty) await this.#deps.stops.wipe(keyId);
       if (isParty && this.isStopped(keyId)) {
@@ -250,13 +288,16 @@ export class ShareBook {
         now = 'stopped';
       } else if (!isParty || (held === undefined && retirement !== undefined)) now = 'none';
       else if (held === undefined) now = 'lost';
-      else now = held === epoch ? 'active' : 'stale';
+      else if (held !== epoch) now = 'stale';
+      else now = isRestored ? 'stopped' : 'active';
     } catch (thrown) {
       const error = toBzzzError(thrown, 'DISK_FAILED');
       if (error.code !== 'SHARE_CORRUPT') throw error;
       now = isParty ? 'lost' : 'none';
     }
+    this.#linkOnDisk.set(keyId, sid);
     this.#note(key, now);
+    await this.pending.eraseBefore(keyId, epoch);
     return now;
   }
 

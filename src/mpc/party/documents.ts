@@ -11,6 +11,8 @@ import type {
   SessionDocument,
 } from '../api/documents.ts';
 import { certificateAddress } from '../certificate/certificate.ts';
+import { linkInForce } from '../certificate/history.ts';
+import { epochOf } from '../certificate/link.ts';
 import type { ChangeSession } from '../changes/document.ts';
 import { ruleText } from '../forms/rule-text.ts';
 import type { Attestation } from '../keygen/index.ts';
@@ -26,6 +28,7 @@ import { suiteOf } from '../suites/index.ts';
 import { taprootScript } from '../suites/secp256k1-tr.ts';
 import type { Suites } from '../suites/types.ts';
 import type { KeygenProposal, KeyInfo, Proposal, SealedProposal } from '../types.ts';
+import type { Report } from './exchange/conflicts.ts';
 import { operatorsReason } from './running/denied-text.ts';
 
 const statusOf = (standing: ShareStanding): KeyDocument['status'] =>
@@ -58,6 +61,31 @@ export function keyDocument(
     ...(retirement === undefined ? { validity } : {}),
     ...(isEnding ? { waitingFor: end?.waitingFor ?? [] } : {}),
     ...(changes.length === 0 ? {} : { changes }),
+  };
+}
+
+/** The fields of a key's document that concern its history and its agreement with other hosts. */
+export function historyParts(
+  { state, configHash, changes, creator, isRestored, isShadowed }: KeyEntry,
+  reports: readonly Report[],
+): Partial<KeyDocument> {
+  const conflicts = reports.map(({ peer, configHash: hash, history }) => ({
+    peerId: peer,
+    configHash: hash,
+    localTerms: state.terms,
+    ...(history && {
+      configNumber: history.changes.length,
+      epoch: epochOf(linkInForce(history)),
+      terms: history.retired === undefined ? history.terms : null,
+    }),
+  }));
+  return {
+    configHash,
+    configNumber: changes,
+    creator,
+    ...(isRestored ? { restored: true } : {}),
+    ...(isShadowed ? { shadowed: true } : {}),
+    ...(conflicts.length === 0 ? {} : { conflicts }),
   };
 }
 

@@ -10,19 +10,24 @@ import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type {
+  ForgetDocument,
   GatheringDocument,
   ImportDocument,
   JoinedDocument,
   KeyDocument,
+  ResolutionDocument,
   SignDocument,
 } from '../api/documents.ts';
 import type {
   ChangeKeyRequest,
   CreateKeyRequest,
+  ForgetKeysRequest,
   ImportKeyRequest,
   KeyRulesRequest,
   RepairKeyRequest,
+  ResolveKeyRequest,
   RetireKeyRequest,
+  TrustKeyRequest,
 } from '../api/requests.ts';
 import { checkInUse } from '../certificate/retirement.ts';
 import { type KeyAge, validityOf } from '../keys/key-age.ts';
@@ -34,13 +39,14 @@ import { isPrivate } from '../policy/private-results.ts';
 import { suiteOf } from '../suites/index.ts';
 import type { KeyInfo } from '../types.ts';
 import { AllKeys, type KeyGlance } from './all-keys.ts';
-import { keyDocument, pendingDocument } from './documents.ts';
+import { historyParts, keyDocument, pendingDocument } from './documents.ts';
 import type { PartyDeps, PartyOptions } from './ports/ports.ts';
 import type { SessionFigures } from './reports/session-meter.ts';
 import { changeRules } from './requests/change-rules.ts';
 import { createKey } from './requests/create-key.ts';
 import { importKey } from './requests/import-key.ts';
 import { joinGathering } from './requests/join-gathering.ts';
+import { forgetKeys, resolveKey, trustKey } from './requests/key-conflicts.ts';
 import { type CheckedRequest, checkSignRequest, withNewEpoch } from './requests/plan-signature.ts';
 import { repairKey } from './requests/repair-key.ts';
 import { changeKey, dealTerms } from './requests/reshare-key.ts';
@@ -99,7 +105,7 @@ export class Party {
     await changes.load();
     this.#services.start();
     this.#registry.start();
-    await recoverSessions(this.#deps, this.#registry);
+    await recoverSessions(this.#services, this.#registry);
     changes.start();
     this.#started = true;
   }
@@ -213,6 +219,24 @@ export class Party {
     return this.key((await changeRules(request, signal, this.#services)).key.keyId);
   }
 
+  /** Consents to the repair of a fork. @throws what `resolveKey` throws; DRAINING. */
+  async resolveKey(request: ResolveKeyRequest): Promise<ResolutionDocument> {
+    this.#checkAble();
+    const { keyId } = this.#deps.keyring.get(request.key).key;
+    return { ...(await resolveKey(request, this.#services)), key: this.key(keyId) };
+  }
+
+  /** Adopts another host's state of a key. @throws what `trustKey` throws. */
+  async trustKey(request: TrustKeyRequest): Promise<KeyDocument> {
+    await trustKey(request, this.#services);
+    return this.key(request.key);
+  }
+
+  /** Deletes keys that are not held here. @throws what `forgetKeys` throws. */
+  forgetKeys(request: ForgetKeysRequest): Promise<ForgetDocument> {
+    return forgetKeys(request, this.#services);
+  }
+
   /** Ends the use of a key on this host alone. @throws NOT_FOUND, CONFLICT; DISK_FAILED. */
   async stopKey(name: string): Promise<KeyDocument> {
     const entry = this.#deps.keyring.get(name);
@@ -272,7 +296,7 @@ export class Party {
       );
     } catch (error) {
       const now = this.#deps.keyring.byId(key.keyId)?.key;
-      if (signal.aborted || now === undefined || now.epoch === key.epoch) throw error;
+      if (signal.aborted || now === undefined || now.sid === key.sid) throw error;
       return this.#signed(withNewEpoch(request, now, this.#services), signal);
     }
   }
@@ -349,7 +373,16 @@ export class Party {
     const { clusterName } = roster();
     const ageMs = this.#deps.clock.wallMs() - entry.sinceMs;
     const validity = validityOf(ageMs, this.#options.keyRefreshMs);
-    return keyDocument(entry, standing, stops.reason(keyId), asked, validity, clusterName, suites);
+    const document = keyDocument(
+      entry,
+      standing,
+      stops.reason(keyId),
+      asked,
+      validity,
+      clusterName,
+      suites,
+    );
+    return { ...document, ...historyParts(entry, this.#services.states.conflicts.of(entry)) };
   }
 
   /** @throws NOT_FOUND, CONFLICT; NOT_SUPPORTED when no standard tool reads such a key. */

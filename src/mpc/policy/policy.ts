@@ -12,7 +12,7 @@ import type { RosterView } from '../../roster/types.ts';
 import { userIdOf } from '../forms/files/openpgp-write.ts';
 import { validateRules } from '../forms/rule-text.ts';
 import { whyNotAllowed } from '../forms/rules.ts';
-import { noRoom } from '../keys/keyring.ts';
+import { noRoom } from '../keys/key-admission.ts';
 import { OTHER_NAME, refusalHint } from '../request-errors.ts';
 import {
   type Content,
@@ -41,7 +41,7 @@ export interface PolicyContext {
   readonly running: readonly Running[];
   readonly suites: { has(suite: Proposal['suite']): boolean };
   /** Whether the key ring has room for another key. */
-  readonly hasRoom: boolean;
+  readonly hasRoom: (creator: PeerId) => boolean;
   /** Its clock, in ms since 1970. */
   readonly wallMs: number;
 }
@@ -132,7 +132,7 @@ export function checkKeygen(
     });
   }
   // Checked now: after the session, all parties would have attested and wait for a certificate.
-  if (!context.hasRoom) throw noRoom();
+  if (!context.hasRoom(proposal.proposer)) throw noRoom(proposal.proposer);
 }
 
 /**

@@ -14,7 +14,7 @@
  *   holders.
  * @module
  */
-import type { PeerId } from '../../base/brands.ts';
+import type { PeerId, SessionId } from '../../base/brands.ts';
 import { compareText, equalBytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { RosterView } from '../../roster/types.ts';
@@ -45,10 +45,20 @@ export const nextRequesters = (key: KeyInfo, parties: readonly Party[]): readonl
     ? sorted(peersOf(parties))
     : key.requesters;
 
-/** @throws STALE_EPOCH if `epoch` is older than the key's newest; NOT_FOUND if it is newer. */
-export function checkEpoch(key: KeyInfo, epoch: number): void {
-  if (epoch === key.epoch) return;
+/** Two links of one epoch can exist until their hosts have compared them; nobody is to blame. */
+const rivalLink = ({ keyId, name, epoch }: KeyInfo): BzzzError =>
+  new BzzzError('STALE_EPOCH', `key ${name} has other shares in epoch ${epoch}`, {
+    details: { keyId, epoch },
+  });
+
+/**
+ * @param link the session that dealt the shares, if the sender names it.
+ * @throws STALE_EPOCH for an older epoch or a rival link; NOT_FOUND for a newer epoch.
+ */
+export function checkEpoch(key: KeyInfo, epoch: number, link: SessionId = key.sid): void {
+  if (epoch === key.epoch && link === key.sid) return;
   const details = { keyId: key.keyId, epoch: key.epoch };
+  if (epoch === key.epoch) throw rivalLink(key);
   if (epoch < key.epoch) {
     const message = `key ${key.name} is in epoch ${key.epoch}, not ${epoch}`;
     throw new BzzzError('STALE_EPOCH', message, { details });
@@ -79,7 +89,7 @@ export function checkReshare(
     throw new BzzzError('BAD_MESSAGE', `the change of key ${key.name} is not valid: ${what}`);
   };
   if (proposal.keyId !== key.keyId || proposal.suite !== key.suite) wrong('it is for another key');
-  if (!equalBytes(proposal.previous, hash)) wrong('it follows another certificate of this epoch');
+  if (!equalBytes(proposal.previous, hash)) throw rivalLink(key);
   const { dealers, witnesses, removed, parties } = proposal;
   if (dealers.length !== key.threshold || dealers.some((peer) => !holders.includes(peer))) {
     wrong('not as many holders deal as the threshold');

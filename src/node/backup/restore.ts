@@ -11,6 +11,7 @@ import { equalBytes } from '../../base/bytes.ts';
 import { encode } from '../../base/codec.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Random } from '../../base/ports.ts';
+import { markKeysRestored } from '../../mpc/keys/key-rows.ts';
 import type { KeySource } from '../../mpc/keys/keyfile.ts';
 import { Keystore } from '../../mpc/keys/keystore.ts';
 import type { KeyShare } from '../../mpc/types.ts';
@@ -109,6 +110,7 @@ async function fill(
   } finally {
     keystore.close();
   }
+  await markKeysRestored(root.sub('keys'));
   const node = root.sub('node');
   await rememberBackup(node, { createdAtMs, epochs });
   await markRestored(node, createdAtMs);

@@ -3,11 +3,7 @@ import { ed25519 } from '@noble/curves/ed25519.js';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { openEnvelope } from '../../../src/base/envelope.ts';
 import { toBzzzError } from '../../../src/base/errors.ts';
-import {
-  amendCertificate,
-  extendCertificate,
-  verifyCertificate,
-} from '../../../src/mpc/certificate/certificate.ts';
+import { verifyCertificate } from '../../../src/mpc/certificate/certificate.ts';
 import {
   openChange,
   openConsent,
@@ -27,6 +23,7 @@ import {
   openBatch,
   sealBatch,
 } from '../../../src/mpc/nonces/batch.ts';
+import { keyStateWire } from '../../../src/mpc/party/exchange/key-state-wire.ts';
 import {
   openGatheringToken,
   sealGatheringToken,
@@ -39,6 +36,7 @@ import { openResult, requestIdOf, sealResult } from '../../../src/mpc/sessions/r
 import * as signing from '../../../src/mpc/signing/messages.ts';
 import type { KeygenProposal, Proposal, ReshareProposal, Terms } from '../../../src/mpc/types.ts';
 import { ada, ben } from '../../roster/support.ts';
+import { amendCertificate, extendCertificate } from '../../support/certificates.ts';
 import {
   bytes,
   clusterId,
@@ -212,12 +210,47 @@ export const topics: Record<string, Samples> = {
     request: sample(
       { epoch: 1, retired: false, seq: 3 },
       (known) => wire.certsRequest([{ keyId, ...known }]),
-      (encoded) => wire.readCertsRequest(encoded).get(keyId),
+      (encoded) => wire.readCertsRequest(encoded).known.get(keyId),
     ),
     response: sample(
       { certificates: [bytes(9)], retirements: [bytes(8)], more: true },
       wire.certsAnswer,
       wire.readCertsAnswer,
+    ),
+    'request for a range': sample(
+      { after: keyId, upTo: null },
+      (range) =>
+        wire.certsRequest(
+          [{ keyId, epoch: 1, retired: false, changes: 2, digest: 'ab'.repeat(16) }],
+          range,
+        ),
+      (encoded) => wire.readCertsRequest(encoded).range,
+    ),
+    'response with a cursor': sample(
+      { certificates: [], retirements: [], more: true, next: keyId },
+      wire.certsAnswer,
+      wire.readCertsAnswer,
+    ),
+  },
+  'mpc/key-state': {
+    request: sample(
+      {
+        keyId,
+        state: { config: 'ab'.repeat(32), link: sid },
+        certificate: bytes(9),
+        wantsConsents: true as const,
+      },
+      keyStateWire.request,
+      keyStateWire.readRequest,
+    ),
+    response: sample(
+      {
+        state: { config: 'ab'.repeat(32), link: sid },
+        certificate: bytes(9),
+        consents: [bytes(8)],
+      },
+      keyStateWire.response,
+      keyStateWire.readResponse,
     ),
   },
   'mpc/nonces': {

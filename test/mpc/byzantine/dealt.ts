@@ -1,13 +1,14 @@
 /** Attacks in key generation, refresh and reshare, with real suites and signatures. */
 import { expect } from 'vitest';
 import { encode } from '../../../src/base/codec.ts';
-import { extendCertificate, verifyCertificate } from '../../../src/mpc/certificate/certificate.ts';
+import { verifyCertificate } from '../../../src/mpc/certificate/certificate.ts';
 import { encodeCertificate } from '../../../src/mpc/certificate/link.ts';
 import { keygenDomain } from '../../../src/mpc/certificate/statement.ts';
 import { type Payloads, pack, type SignedKind, unpack } from '../../../src/mpc/keygen/messages.ts';
 import { checkReshare } from '../../../src/mpc/reshare/rules.ts';
 import { suiteOf } from '../../../src/mpc/suites/index.ts';
 import type { ReshareProposal } from '../../../src/mpc/types.ts';
+import { extendCertificate } from '../../support/certificates.ts';
 import {
   alterMessages,
   attestToOneOnly,

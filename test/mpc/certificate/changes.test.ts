@@ -1,23 +1,22 @@
-/** Certificates with agreed changes of a key's terms, and with invalid ones. */
+/** Certificates with changes, read as self-contained chains the way earlier releases do. */
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { encode } from '../../../src/base/codec.ts';
 import {
-  amendCertificate,
   type Certified,
-  extendCertificate,
-  joinCertificates,
+  orderOf,
   verifyCertificate,
 } from '../../../src/mpc/certificate/certificate.ts';
-import { contestedEpoch } from '../../../src/mpc/certificate/chain.ts';
 import {
   type AgreedChange,
   planChangeOf,
   sealConsent,
 } from '../../../src/mpc/certificate/consents.ts';
+import { encodeParts, needsVersion3 } from '../../../src/mpc/certificate/encoding.ts';
 import { keyOfLink, openLink } from '../../../src/mpc/certificate/link.ts';
 import { termsOf, withTerms } from '../../../src/mpc/terms.ts';
 import type { KeygenProposal, KeyInfo, Terms } from '../../../src/mpc/types.ts';
+import { amendCertificate, extendCertificate } from '../../support/certificates.ts';
 import { CLUSTER, type Network, SIGNERS, toySigner } from '../keygen/network.ts';
 import { certificateDeps, handOn, makeKey } from '../reshare/support.ts';
 
@@ -60,12 +59,14 @@ describe('new rules in a certificate', () => {
   it('take effect with the consents of as many holders as the threshold, one after the other', () => {
     const first = amend(held.certificate, agreed(made, 0, approve));
     expect(first.keyInfo).toMatchObject({ policy: 'approve', epoch: 0, keyId: made.keyId });
-    expect([first.isVersion3, first.chain.changes.length]).toEqual([true, 1]);
-    const back = amend(first.bytes, agreed(first.keyInfo, 1, termsOf(made)));
+    expect([needsVersion3(first.chain), first.chain.changes.length]).toEqual([true, 1]);
+    const back = amend(encodeParts(first.chain), agreed(first.keyInfo, 1, termsOf(made)));
     expect(back.keyInfo.policy).toBe('auto');
-    expect(back.order[1]).toBeGreaterThan(first.order[1]);
+    expect(orderOf(back.chain)[1]).toBeGreaterThan(orderOf(first.chain)[1]);
     // Consents count once, also when the same terms come back.
-    expect(() => amend(back.bytes, agreed(made, 0, approve))).toThrow(/follows other terms/);
+    expect(() => amend(encodeParts(back.chain), agreed(made, 0, approve))).toThrow(
+      /follows other terms/,
+    );
   });
 
   it.each([
@@ -95,21 +96,23 @@ describe('new rules in a certificate', () => {
 
   it('are refused after the retirement of the key', () => {
     const ended = amend(held.certificate, agreed(made, 0, null));
-    expect(ended.retired?.map(({ by }) => by)).toEqual(holders.slice(0, 2));
-    expect(() => amend(ended.bytes, agreed(made, 1, approve))).toThrow(
+    expect(ended.chain.retired?.map(({ by }) => by)).toEqual(holders.slice(0, 2));
+    expect(() => amend(encodeParts(ended.chain), agreed(made, 1, approve))).toThrow(
       expect.objectContaining({ code: 'BAD_MESSAGE' }),
     );
   });
 
-  it('are chosen alike by all hosts if two were agreed at once, and a retirement wins', () => {
+  it('have one order in the record store if two were agreed at once, and a retirement wins', () => {
     const rules = amend(held.certificate, agreed(made, 0, approve));
     const other = amend(
       held.certificate,
       agreed(made, 0, { ...termsOf(made), limits: { perMinute: 1 } }, holders.slice(1)),
     );
     const end = amend(held.certificate, agreed(made, 0, null));
-    expect(rules.order[1]).not.toBe(other.order[1]);
-    expect(end.order[1]).toBeGreaterThan(Math.max(rules.order[1], other.order[1]));
+    expect(orderOf(rules.chain)[1]).not.toBe(orderOf(other.chain)[1]);
+    expect(orderOf(end.chain)[1]).toBeGreaterThan(
+      Math.max(orderOf(rules.chain)[1], orderOf(other.chain)[1]),
+    );
   });
 });
 
@@ -123,45 +126,27 @@ describe('new holders in a certificate', () => {
   const terms = { ...termsOf(made), threshold, parties, requesters };
   const outsider = 'somebody else' as PeerId;
 
-  it('are accepted by all hosts with the consents of the old ones', () => {
+  it('are read with the consents of the old ones', () => {
     const given = extend(agreed(made, 0, terms));
-    expect([given.keyInfo.epoch, given.chain.links.at(-1)?.isAgreed]).toEqual([1, true]);
-    expect(contestedEpoch({ key: made, hash: held.certified.hash }, given.chain, outsider)).toBe(
-      undefined,
-    );
+    expect([given.keyInfo.epoch, given.chain.changes.length]).toEqual([1, 1]);
   });
 
-  it('are contested without these consents by hosts that knew the key', () => {
-    expect(taken.chain.links.at(-1)?.isAgreed).toBe(false);
-    expect(contestedEpoch({ key: made, hash: held.certified.hash }, taken.chain, outsider)).toBe(1);
+  it('are read without consents too, as the first release made them', () => {
+    expect([taken.keyInfo.epoch, taken.chain.changes.length]).toEqual([1, 0]);
+    expect(taken.chain.terms.parties).not.toEqual(made.parties);
   });
 
-  it('are contested with consents to other holders', () => {
+  it('are refused with consents to other terms', () => {
     const others = { ...terms, policy: 'approve' as const, requesters: [outsider] };
     expect(() => extend(agreed(made, 0, others))).toThrow();
-  });
-
-  it('can be combined with new rules from the certificate of another host', () => {
-    const refreshed = handOn(held, { threshold: 2, parties: [0, 1, 2], nonce: 9 });
-    const shares = verify(
-      extendCertificate(
-        held.certificate,
-        linkOf(refreshed.start().run()),
-        CLUSTER,
-        certificateDeps,
-      ),
-    );
-    const rules = amend(held.certificate, agreed(made, 0, approve));
-    const both = verify(joinCertificates(shares, rules, CLUSTER, certificateDeps));
-    expect([both.keyInfo.epoch, both.keyInfo.policy]).toEqual([1, 'approve']);
   });
 });
 
 it('a certificate of version 3 is refused with unknown or missing fields', () => {
-  const { bytes, chain } = amend(held.certificate, agreed(made, 0, approve));
+  const { chain } = amend(held.certificate, agreed(made, 0, approve));
   const links = chain.links.map((one) => one.bytes);
   const parts = { v: 3, links, changes: chain.changes };
-  expect(encode(parts)).toEqual(bytes);
+  expect(encode(parts)).toEqual(encodeParts(chain));
   for (const bad of [
     { ...parts, more: 1 },
     { v: 3, links },

@@ -2,6 +2,8 @@
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.ts';
 import { checkReshareFits } from '../../../src/mpc/certificate/certificate.ts';
+import { linkInForce } from '../../../src/mpc/certificate/history.ts';
+import { entryOf, type LocalFacts } from '../../../src/mpc/keys/key-entry.ts';
 import type { SealedProposal } from '../../../src/mpc/types.ts';
 import type { Network } from '../keygen/network.ts';
 import { type Held, handOn, makeKey, next, type Wish } from '../reshare/support.ts';
@@ -9,9 +11,10 @@ import { type Held, handOn, makeKey, next, type Wish } from '../reshare/support.
 const proposalOf = ({ sealed }: Network): SealedProposal<never> => sealed as SealedProposal<never>;
 
 const check = (held: Held, net: Network): void => {
-  const { keyInfo: key, history, newest } = held.certified;
-  checkReshareFits({ key, history, newest, certificate: held.certificate }, proposalOf(net));
+  checkReshareFits(entryOf(held.certified.chain, {} as LocalFacts), proposalOf(net));
 };
+
+const newestOf = ({ certified }: Held): Uint8Array => linkInForce(certified.chain).bytes;
 
 /** Reshares until the certificate is full. @returns the last certificate, and how many fitted. */
 function fill(held: Held, wishes: readonly Wish[], most: number): { held: Held; count: number } {
@@ -39,14 +42,14 @@ describe('the certificate of a key', () => {
     expect(count).toBeLessThan(200);
     // The free rest is for the consents to this change, and to the retirement of the key.
     expect(held.certificate.length).toBeGreaterThan(
-      LIMITS.recordBytes - 2 * held.certified.newest.length - 8_192,
+      LIMITS.recordBytes - 2 * newestOf(held).length - 8_192,
     );
   });
 
   it('does not grow with refreshes', () => {
     const { held, count } = fill(makeKey(2, 3), [{ threshold: 2, parties: [0, 1, 2] }], 50);
     expect(count).toBe(50);
-    expect(held.certificate.length).toBeLessThan(4 * held.certified.newest.length);
+    expect(held.certificate.length).toBeLessThan(4 * newestOf(held).length);
   });
 
   it('grows by a reshare with many parties no more than was estimated', () => {

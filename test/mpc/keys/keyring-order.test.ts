@@ -1,7 +1,6 @@
 /** Simultaneous changes of one key in the key ring, while the disk is slow. */
 import { expect, it } from 'vitest';
 import type { KeyValue } from '../../../src/base/ports.ts';
-import { certificateRules } from '../../../src/mpc/certificate/certificate.ts';
 import { planChangeOf, sealConsent } from '../../../src/mpc/certificate/consents.ts';
 import { Keyring } from '../../../src/mpc/keys/keyring.ts';
 import { termsOf } from '../../../src/mpc/terms.ts';
@@ -26,10 +25,9 @@ const open = (kv: KeyValue) =>
     wallMs: () => 1_000,
     self: SIGNERS[0]?.peerId as never,
     logger: quietLogger,
-    ...certificateRules(CLUSTER, certificateDeps),
-    retire: () => {
-      throw new Error('no key is retired here');
-    },
+    clusterId: CLUSTER,
+    certificates: certificateDeps,
+    roster: () => ({ members: new Map(), standing: () => 'removed' }),
   });
 
 it.each(['new shares first', 'new rules first'])(

@@ -1,219 +1,269 @@
+/** The key ring: lookup, storage, migration, and the admission of unknown keys. */
 import { describe, expect, it } from 'vitest';
-import type { KeyId, PeerId, SessionId } from '../../../src/base/brands.ts';
-import { sha256, toHex } from '../../../src/base/bytes.ts';
+import type { ClusterId, KeyId, PeerId } from '../../../src/base/brands.ts';
+import { encode } from '../../../src/base/codec.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
-import type { KeyValue } from '../../../src/base/ports.ts';
-import type { Certified } from '../../../src/mpc/certificate/certificate.ts';
-import { exportKey } from '../../../src/mpc/keys/key-export.ts';
-import { Keyring } from '../../../src/mpc/keys/keyring.ts';
-import { suiteOf } from '../../../src/mpc/suites/index.ts';
-import type { KeyInfo } from '../../../src/mpc/types.ts';
-import { memoryKeyValue, quietLogger } from '../../support/world.ts';
+import { LIMITS } from '../../../src/base/limits.ts';
+import type { KeyValue, Signer } from '../../../src/base/ports.ts';
+import { planChangeOf, sealConsent } from '../../../src/mpc/certificate/consents.ts';
+import { KeyAdmission, type Membership } from '../../../src/mpc/keys/key-admission.ts';
+import { markKeysRestored } from '../../../src/mpc/keys/key-rows.ts';
+import { type KeyEntry, Keyring } from '../../../src/mpc/keys/keyring.ts';
+import { termsOf } from '../../../src/mpc/terms.ts';
+import type { DealtProposal, Terms } from '../../../src/mpc/types.ts';
+import type { Member, Role } from '../../../src/roster/types.ts';
+import { amendCertificate } from '../../support/certificates.ts';
+import { dealKey, manyCertificates } from '../../support/many-keys.ts';
+import { memoryKeyValue, quietLogger, testRandom, testSigner } from '../../support/world.ts';
 
-/** A stand-in for a certificate: the text `name/number`. */
-const certificate = (name: string, n = 0): Uint8Array => Buffer.from(`${name}/${n}`);
-const verify = (bytes: Uint8Array): Certified => ({
-  keyInfo: infoOf(bytes),
-  proposal: {} as Certified['proposal'],
-  hash: sha256(bytes),
-  history: [],
-  newest: new Uint8Array(bytes),
-  creator: 'p1' as PeerId,
-  order: [0, 0],
-  isVersion3: false,
-  retired: undefined,
-  chain: { links: [], changes: [], steps: [], key: infoOf(bytes), retired: undefined },
-  bytes: new Uint8Array(bytes),
-});
-const infoOf = (bytes: Uint8Array): KeyInfo => {
-  const [name = '', n] = Buffer.from(bytes).toString().split('/');
-  if (n === undefined) throw new BzzzError('BAD_MESSAGE', 'no certificate');
-  return {
-    keyId: toHex(sha256(bytes)) as KeyId,
-    name,
-    suite: 'ed25519',
-    threshold: 2,
-    parties: [1, 2].map((index) => ({
-      peerId: `p${index}` as PeerId,
-      index,
-      role: 'persistent' as const,
-    })),
-    groupKey: sha256(bytes),
-    commitments: [],
-    verifyingShares: [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)],
-    purpose: '',
-    requesters: [],
-    policy: 'auto',
-    epoch: 0,
-    sid: toHex(sha256(Buffer.from(`sid ${name}/${n}`))) as SessionId,
-  };
+const clusterId = 'c1'.repeat(32) as ClusterId;
+const [a, b, c, observer, outsider] = (await Promise.all(
+  ['a', 'b', 'c', 'observer', 'outsider'].map((name) => testSigner(name)),
+)) as [Signer, Signer, Signer, Signer, Signer];
+const random = testRandom('key ring');
+const outcome = dealKey(3, random).outcome;
+const DAY_MS = 86_400_000;
+
+const roles = new Map<PeerId, Role>([
+  ...[a, b, c].map(({ peerId }) => [peerId, 'persistent'] as const),
+  [observer.peerId, 'observer'],
+]);
+const roster: Membership = {
+  members: new Map([...roles].map(([peerId, role]) => [peerId, { peerId, role } as Member])),
+  standing: (peer) => (roles.has(peer) ? 'member' : 'stranger'),
 };
-const never = () => {
-  throw new Error('no key is handed on here');
-};
-const open = (kv: KeyValue) =>
+
+function certificate(name: string, holders = [a, b, c]): Uint8Array {
+  const [made] = manyCertificates(1, clusterId, holders, random, { outcome, called: () => name });
+  return made!.certificate;
+}
+
+const open = (kv: KeyValue, { self = c, wallMs = (): number => 1_000 } = {}) =>
   Keyring.open({
     kv,
-    wallMs: () => 1_000,
-    self: 'p1' as PeerId,
-    verify,
-    extend: never,
-    amend: never,
-    join: never,
-    retire: never,
+    self: self.peerId,
+    clusterId,
+    roster: () => roster,
+    wallMs,
     logger: quietLogger,
   });
 
+/** The next change of a key, with the consents of a and b at time 1,000. */
+function agreed({ key, changes }: KeyEntry, rules: Partial<Terms>) {
+  const { id, body } = planChangeOf(key, changes, { ...termsOf(key), ...rules });
+  return { body, consents: [a, b].map((by) => sealConsent(id, 1_000, clusterId, by).envelope) };
+}
+
+const rowOf = (bytes: Uint8Array) =>
+  encode({ v: 1, certificate: bytes, createdAtMs: null, sinceMs: 5, retirement: null });
+
 describe('the key ring', () => {
   it('finds a key by id, name and session, also after a restart', async () => {
-    const map = new Map<string, Uint8Array>();
-    const ring = await open(memoryKeyValue(map));
-    const { entry, added } = await ring.add(certificate('release'), 1_000);
+    const kv = memoryKeyValue();
+    const ring = await open(kv);
+    const bytes = certificate('release');
+    const { entry, added } = await ring.add(bytes, { createdAtMs: 1_000 });
     expect(added).toBe(true);
-    expect((await ring.add(certificate('release'))).added).toBe(false);
-    const again = await open(memoryKeyValue(map));
-    for (const one of [ring, again]) {
+    expect((await ring.add(bytes)).added).toBe(false);
+    for (const one of [ring, await open(kv)]) {
       expect(one.get('release')).toEqual(entry);
       expect(one.get(entry.key.keyId)).toEqual(entry);
       expect(one.bySession(entry.key.sid)).toEqual(entry);
-      expect(one.get('release').createdAtMs).toBe(1_000);
     }
     expect(() => ring.get('other')).toThrow(expect.objectContaining({ code: 'NOT_FOUND' }));
+    expect(ring.list()).toBe(ring.list());
   });
 
-  it('notes the creation time of its own key even if another node sent the certificate first', async () => {
-    const map = new Map<string, Uint8Array>();
-    const ring = await open(memoryKeyValue(map));
-    await ring.add(certificate('release'));
-    expect(ring.get('release').createdAtMs).toBeNull();
-    await ring.add(certificate('release'), 5_000);
-    await ring.add(certificate('release'), 6_000);
-    expect(ring.get('release').createdAtMs).toBe(5_000);
-    expect((await open(memoryKeyValue(map))).get('release').createdAtMs).toBe(5_000);
-  });
-
-  it('refuses a name that two keys have', async () => {
-    const ring = await open(memoryKeyValue());
-    const one = (await ring.add(certificate('twin', 1))).entry.key.keyId;
-    const two = (await ring.add(certificate('twin', 2))).entry.key.keyId;
-    expect(() => ring.get('twin')).toThrow(
-      expect.objectContaining({ code: 'CONFLICT', details: { keyIds: [one, two].sort() } }),
-    );
-    expect(ring.get(two).key.keyId).toBe(two);
+  it('notes the creation time of its own key even if a peer sent the certificate first', async () => {
+    const kv = memoryKeyValue();
+    const ring = await open(kv);
+    const bytes = certificate('release');
+    expect((await ring.add(bytes)).entry.createdAtMs).toBeNull();
+    await ring.add(bytes, { createdAtMs: 5_000 });
+    await ring.add(bytes, { createdAtMs: 6_000 });
+    expect((await open(kv)).get('release').createdAtMs).toBe(5_000);
   });
 
   it('adds only valid certificates that it could store, and calls its listeners once', async () => {
     const inner = memoryKeyValue();
-    let full = false;
+    let isFull = false;
     const ring = await open({
       ...inner,
       batch: async (...args) => {
-        if (full) throw new BzzzError('DISK_FAILED', 'full');
+        if (isFull) throw new BzzzError('DISK_FAILED', 'full');
         await inner.batch(...args);
       },
     });
     const heard: string[] = [];
     const stop = ring.onChange(({ key }) => heard.push(key.name));
     await expect(ring.add(Buffer.from('forged'))).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
-    await Promise.all([ring.add(certificate('a')), ring.add(certificate('a'))]);
-    full = true;
+    const first = certificate('a');
+    await Promise.all([ring.add(first), ring.add(first)]);
+    isFull = true;
     await expect(ring.add(certificate('b'))).rejects.toMatchObject({ code: 'DISK_FAILED' });
     expect(ring.byName('b')).toEqual([]);
     stop();
-    full = false;
+    isFull = false;
     await ring.add(certificate('c'));
     expect(heard).toEqual(['a']);
     expect(ring.list().map(({ key }) => key.name)).toEqual(['a', 'c']);
   });
 
-  it('starts without a damaged certificate', async () => {
+  it('survives one damaged row of a key, and starts without a key that has no sound row', async () => {
     const map = new Map<string, Uint8Array>();
     const ring = await open(memoryKeyValue(map));
-    const { entry } = await ring.add(certificate('a'));
+    const { keyId } = (await ring.add(certificate('a'))).entry.key;
     await ring.add(certificate('b'));
-    map.set(`c/${entry.key.keyId}`, Uint8Array.of(1, 2, 3));
-    expect((await open(memoryKeyValue(map))).list().map(({ key }) => key.name)).toEqual(['b']);
+    const names = async () => (await open(memoryKeyValue(map))).list().map(({ key }) => key.name);
+    const damage = (row: string) =>
+      map.set(
+        row,
+        map.get(row)!.map((byte, i) => (i === 99 ? ~byte : byte)),
+      );
+    damage(`h/${keyId}`);
+    expect(await names()).toEqual(['a', 'b']);
+    for (const prefix of ['h/', 'c/']) damage(prefix + keyId);
+    expect(await names()).toEqual(['b']);
   });
 });
 
-describe('key export', () => {
-  it('writes the public key package of the Zcash Foundation library', () => {
-    const key = infoOf(certificate('release'));
-    const document = JSON.parse(exportKey(key, 'zf-json', suiteOf('ed25519')));
-    expect(document).toEqual({
-      header: { version: 0, ciphersuite: 'FROST-ED25519-SHA512-v1' },
-      verifying_shares: {
-        [`01${'00'.repeat(31)}`]: '01'.repeat(32),
-        [`02${'00'.repeat(31)}`]: '02'.repeat(32),
-      },
-      verifying_key: toHex(key.groupKey),
-      min_signers: 2,
-    });
-    const taproot = exportKey({ ...key, suite: 'secp256k1-tr' }, 'zf-json', suiteOf('ed25519'));
-    expect(Object.keys(JSON.parse(taproot).verifying_shares)).toEqual([
-      `${'00'.repeat(31)}01`,
-      `${'00'.repeat(31)}02`,
-    ]);
+describe('the rows of an earlier release', () => {
+  it('become the state once, and are only evidence afterwards', async () => {
+    const bytes = certificate('release');
+    const { entry } = await (await open(memoryKeyValue())).add(bytes);
+    const { keyId } = entry.key;
+    const strict = amendCertificate(bytes, agreed(entry, { policy: 'approve' }), clusterId);
+    const map = new Map([[`d/${keyId}`, rowOf(strict)]]);
+    const migrated = (await open(memoryKeyValue(map))).get(keyId);
+    expect(migrated.key.policy).toBe('approve');
+
+    // After a downgrade, the earlier release lost the change.
+    map.delete(`d/${keyId}`);
+    map.set(`c/${keyId}`, rowOf(bytes));
+    expect((await open(memoryKeyValue(map))).get(keyId).key.policy).toBe('approve');
+
+    // Or it applied another one.
+    const limits = { perMinute: 7 };
+    map.set(`d/${keyId}`, rowOf(amendCertificate(strict, agreed(migrated, { limits }), clusterId)));
+    expect((await open(memoryKeyValue(map))).get(keyId).key.limits).toEqual(limits);
+  });
+
+  it('are marked after a restore if this host is a holder, until it confirms them', async () => {
+    for (const [self, isMarked] of [
+      [c, true],
+      [observer, false],
+    ] as const) {
+      const kv = memoryKeyValue();
+      const { keyId } = (await (await open(kv, { self })).add(certificate('a'))).entry.key;
+      await markKeysRestored(kv);
+      await open(kv, { self });
+      const ring = await open(kv, { self });
+      expect(ring.get(keyId).isRestored).toBe(isMarked);
+      await ring.confirm(keyId);
+      expect((await open(kv, { self })).get(keyId).isRestored).toBe(false);
+    }
   });
 });
 
-describe('a full key ring', () => {
-  /** Names of keys that were looked at. */
-  let looks = 0;
-  const counted = (bytes: Uint8Array): Certified => {
-    const certified = verify(bytes);
-    const { name, ...rest } = certified.keyInfo;
-    const keyInfo = {
-      ...rest,
-      get name() {
-        looks++;
-        return name;
-      },
+describe('a change whose consents have expired', () => {
+  const later = { wallMs: () => 3 * DAY_MS };
+
+  async function changed() {
+    const bytes = certificate('release');
+    const ring = await open(memoryKeyValue(), later);
+    const { entry } = await ring.add(bytes);
+    return {
+      ring,
+      newer: amendCertificate(bytes, agreed(entry, { policy: 'approve' }), clusterId),
     };
-    const retired = name.startsWith('old') ? [{ by: 'p1' as PeerId, timeMs: 1 }] : undefined;
-    return { ...certified, keyInfo, retired } as Certified;
-  };
-  const full = async (count: number): Promise<Keyring> => {
-    const ring = await Keyring.open({
-      kv: memoryKeyValue(new Map()),
-      wallMs: () => 1_000,
-      self: 'p1' as PeerId,
-      verify: counted,
-      extend: never,
-      amend: never,
-      join: never,
-      retire: never,
-      logger: quietLogger,
-    });
-    for (let i = 0; i < count; i++) await ring.add(certificate(`k${i}`));
-    return ring;
-  };
+  }
 
-  it('finds a key by name without searching all others', async () => {
-    const ring = await full(500);
-    looks = 0;
-    expect(ring.get('k7').key.keyId).toBe(infoOf(certificate('k7')).keyId);
-    expect(() => ring.get('k500')).toThrow(expect.objectContaining({ code: 'NOT_FOUND' }));
-    expect(looks).toBeLessThan(5);
-    expect(ring.list()).toBe(ring.list());
-    await ring.add(certificate('k500'));
-    expect(ring.list()).toHaveLength(501);
+  it('waits until a threshold of holders have sent it', async () => {
+    const { ring, newer } = await changed();
+    for (const { peerId } of [a, a, observer]) await ring.add(newer, { from: peerId });
+    expect(ring.get('release').key.policy).toBe('auto');
+    await ring.add(newer, { from: b.peerId });
+    expect(ring.get('release').key.policy).toBe('approve');
   });
 
-  it('adds no key of others, but retired keys and those that this host helped to create', async () => {
-    const ring = await full(4_095);
-    await ring.add(certificate('old'));
-    expect(ring.hasRoom).toBe(true);
-    await ring.add(certificate('k4095'));
-    expect(ring.hasRoom).toBe(false);
-    const { keyId } = infoOf(certificate('more'));
-    await expect(ring.add(certificate('more'))).rejects.toMatchObject({
-      code: 'TOO_LARGE',
-      details: { keyId, epoch: 0 },
+  it('counts at first sight, except on a holder', async () => {
+    const { newer } = await changed();
+    const policyAt = async (self: Signer) =>
+      (await (await open(memoryKeyValue(), { ...later, self })).add(newer)).entry.key.policy;
+    expect([await policyAt(observer), await policyAt(c)]).toEqual(['approve', 'auto']);
+  });
+});
+
+describe('an unknown key', () => {
+  it.each([
+    ['its creator is no member', [outsider, a, b]],
+    ['a holder is no member', [a, b, outsider]],
+    ['a holder is an observer', [a, b, observer]],
+  ])('is refused if %s', async (_why, holders) => {
+    const ring = await open(memoryKeyValue());
+    await expect(ring.add(certificate('x', holders))).rejects.toMatchObject({
+      code: 'NOT_A_MEMBER',
     });
-    expect(ring.byName('more')).toEqual([]);
-    await ring.add(certificate('old too'));
-    await ring.add(certificate('more'), 1_000);
-    expect(ring.get('more').key.keyId).toBe(keyId);
+    expect(ring.size).toBe(0);
+  });
+
+  it('is refused if its proposal has made another key', async () => {
+    const ring = await open(memoryKeyValue());
+    const [first, second] = [outcome, dealKey(3, random).outcome].map((dealt) => {
+      const made = { outcome: dealt, called: () => 'x' };
+      return [...manyCertificates(1, clusterId, [a, b, c], testRandom('one proposal'), made)][0]!;
+    });
+    await ring.add(first!.certificate);
+    await expect(ring.add(second!.certificate)).rejects.toMatchObject({ code: 'CONFLICT' });
+  });
+
+  it('does not take the name of a key that was here first, also after a restart', async () => {
+    let nowMs = 0;
+    const kv = memoryKeyValue();
+    const ring = await open(kv, { wallMs: () => nowMs });
+    const first = (await ring.add(certificate('release'))).entry.key.keyId;
+    nowMs += 600_000;
+    const second = (await ring.add(certificate('release'))).entry.key.keyId;
+    for (const one of [ring, await open(kv)]) {
+      expect(one.get('release').key.keyId).toBe(first);
+      expect(one.get(second).isShadowed).toBe(true);
+    }
+  });
+
+  it('makes the name ambiguous if both arrive together, until one is forgotten', async () => {
+    const kv = memoryKeyValue();
+    const ring = await open(kv);
+    const unwanted = certificate('twin');
+    const one = (await ring.add(unwanted)).entry.key.keyId;
+    const two = (await ring.add(certificate('twin'))).entry.key.keyId;
+    expect(() => ring.get('twin')).toThrow(
+      expect.objectContaining({ code: 'CONFLICT', details: { keyIds: [one, two].sort() } }),
+    );
+    await ring.forget([one], one);
+    const again = await open(kv);
+    await expect(again.add(unwanted)).rejects.toMatchObject({ code: 'REFUSED_BY_POLICY' });
+    expect(again.get('twin').key.keyId).toBe(two);
+    await again.unblock(one);
+    expect((await again.add(unwanted)).added).toBe(true);
+  });
+
+  it('is charged to its creator, who gets half of the free space', () => {
+    const admission = new KeyAdmission(() => roster, new Set());
+    const fill = ({ peerId }: Signer): number => {
+      let count = 0;
+      for (; admission.hasRoom(peerId); count++) admission.charge(peerId, 1);
+      return count;
+    };
+    expect([fill(a), fill(b)]).toEqual([LIMITS.keys, LIMITS.keys / 2]);
+    const check =
+      ({ peerId: proposer }: Signer) =>
+      () =>
+        admission.check(
+          'aa' as KeyId,
+          { proposer, parties: [] } as unknown as DealtProposal,
+          false,
+        );
+    expect(check(a)).toThrow(expect.objectContaining({ code: 'TOO_LARGE' }));
+    expect(check(c)).not.toThrow();
   });
 });

@@ -3,7 +3,7 @@ import { ed25519 } from '@noble/curves/ed25519.js';
 import { afterEach, expect, it } from 'vitest';
 import { toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
-import { amendCertificate, encodeCertificate } from '../../../src/mpc/certificate/certificate.ts';
+import { encodeCertificate, verifyCertificate } from '../../../src/mpc/certificate/certificate.ts';
 import { planChangeOf, sealConsent, sealDenial } from '../../../src/mpc/certificate/consents.ts';
 import { sealRetirement } from '../../../src/mpc/certificate/retirement.ts';
 import { CHANGE_TOPIC, decodeChanges, encodeChanges } from '../../../src/mpc/changes/wire.ts';
@@ -12,6 +12,7 @@ import { TOPICS, wire } from '../../../src/mpc/party/ports/wire.ts';
 import { sealProposal } from '../../../src/mpc/sessions/proposal.ts';
 import { termsOf } from '../../../src/mpc/terms.ts';
 import type { KeyInfo, Party, ReshareProposal } from '../../../src/mpc/types.ts';
+import { amendCertificate } from '../../support/certificates.ts';
 import type { SeenFrame } from '../../support/memory-net.ts';
 import {
   type ClusterOptions,
@@ -51,6 +52,10 @@ const standing = ({ party }: TestNode): string => {
 const later = (ms: number): void => {
   for (const { clock } of cluster.nodes) clock.wallMs = () => Date.now() + ms;
 };
+
+/** A faulty host stores any certificate that it likes. */
+const adopt = ({ deps }: TestNode, certificate: Uint8Array) =>
+  deps.keyring.trust(verifyCertificate(certificate, clusterId).chain);
 
 const inOrder = (nodes: readonly TestNode[]) =>
   [...nodes].sort((a, b) => (a.peerId < b.peerId ? -1 : 1));
@@ -112,11 +117,11 @@ it('former holders cannot replace epochs that they do not know', async () => {
     ...{ v: 3, links: [certificate, link(0, hash, [c]), link(98, new Uint8Array(32), [])] },
     changes: [{ body: change.body, consents }],
   });
-  expect((await x.deps.keyring.add(forged, null, true)).entry.key.epoch).toBe(99);
+  expect((await adopt(x, forged)).key.epoch).toBe(99);
   for (const node of now) node.party.peerConnected(x.peerId);
-  const hasAsked = ({ events }: TestNode): boolean =>
-    events.some(({ kind }) => kind === 'key.contested');
-  await until('all contest it', () => now.every(hasAsked));
+  const hasReported = ({ events }: TestNode): boolean =>
+    events.some(({ kind }) => kind === 'key.conflict');
+  await until('all report the conflict', () => now.every(hasReported));
   expect(now.map(standing)).toEqual(now.map(() => 'active 2'));
 });
 
@@ -125,13 +130,13 @@ it('a holder that was left out keeps its share even when it gets the new certifi
   const { certificate, hash, key } = x.deps.keyring.get('release');
   const left = { keyEpoch: 0, previous: hash, removed: [c.peerId] };
   const { sealed, link } = forgedLink(inOrder([x, y]), key, left);
-  await x.deps.keyring.add(encode({ v: 2, links: [certificate, link] }), null, true);
+  await adopt(x, encode({ v: 2, links: [certificate, link] }));
   // Whoever is asked to take part, or hears of the session, knows it from then on.
   const asked = wire.propose({ proposal: sealed.envelope, token: new Uint8Array(), message: null });
   await x.deps.direct.request(c.peerId, TOPICS.propose, asked);
   const sent = wire.message(sealed.sid, pack('certificate', link));
   await x.deps.direct.send(c.peerId, TOPICS.message, sent);
-  await until('c is asked', () => c.events.some(({ kind }) => kind === 'key.contested'));
+  await until('c reports the conflict', () => c.events.some(({ kind }) => kind === 'key.conflict'));
   expect(standing(c)).toBe('active 0');
 });
 
@@ -148,10 +153,10 @@ it('a consent that is older than a day retires no key', async () => {
   const { id, body } = planChangeOf(key, changes, null);
   const own = sealConsent(id, Date.now() + 300 * DAY_MS, clusterId, m.signer).envelope;
   const agreed = { body, consents: [heard[0] as Uint8Array, own] };
-  await m.deps.keyring.add(amendCertificate(certificate, agreed, clusterId), null, true);
+  await adopt(m, amendCertificate(certificate, agreed, clusterId));
   for (const node of [a, b]) node.party.peerConnected(m.peerId);
-  const question = ({ party }: TestNode) => party.key('release').changes?.[0];
-  await until('both ask their operators', () => [a, b].every((node) => question(node)?.retires));
+  const seesEnd = ({ party }: TestNode) => party.key('release').conflicts?.[0]?.terms === null;
+  await until('both report the conflict', () => [a, b].every(seesEnd));
   expect([a, b].map(standing)).toEqual(['active 0', 'active 0']);
 });
 

@@ -152,7 +152,7 @@ describe('a refresh', () => {
 });
 
 describe('a change that one host never finishes', () => {
-  it('K4: blocks the epoch until that host has left the roster', async () => {
+  it('K4: does not block a reshare without that host', async () => {
     // Those who deal are the first by their ids: d is none of them.
     const nodes = [...(await start(4))].sort((x, y) => (x.peerId < y.peerId ? -1 : 1));
     const [a, b, c, d] = nodes as [TestNode, TestNode, TestNode, TestNode];
@@ -172,13 +172,14 @@ describe('a change that one host never finishes', () => {
     await sign(b, 'the old epoch signs');
     const wish = { participants: ids([a, b, c]), threshold: 2 };
     await until('the first has ended', () => a.party.liveSessions === 0);
-    expect((await failure(change(a, wish))).code).toBe('CONFLICT');
-    cluster.nodes.splice(cluster.nodes.indexOf(d), 1);
     const { epoch } = await change(a, wish);
     expect(epoch).toBe(1);
     await all([a, b, c], 'active 1');
-    for (const node of [a, b, c]) expect([onDisk(node, 'a'), onDisk(node, 'p')]).toEqual([1, 0]);
+    // The unfinished session has the same epoch, so its share stays until the next one.
+    for (const node of [a, b, c]) expect([onDisk(node, 'a'), onDisk(node, 'p')]).toEqual([1, 1]);
     await sign(c, 'the new epoch signs');
+    await change(a);
+    await until('it is erased', () => [a, b, c].every((node) => onDisk(node, 'p') === 0));
   });
 });
 

@@ -2,8 +2,6 @@
 import type { ClusterId, Epoch, PeerId, Term } from '../../../src/base/brands.ts';
 import type { Clock, KeyValue, Logger, Signer } from '../../../src/base/ports.ts';
 import type { TagSupport } from '../../../src/base/tags.ts';
-import { certificateRules } from '../../../src/mpc/certificate/certificate.ts';
-import { openRetirement } from '../../../src/mpc/certificate/retirement.ts';
 import { Keyring } from '../../../src/mpc/keys/keyring.ts';
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
 import { StoppedKeys } from '../../../src/mpc/keys/stopped-keys.ts';
@@ -261,8 +259,9 @@ export class TestCluster {
       keyring: await Keyring.open({
         kv: kv.sub('keys'),
         wallMs: () => clock.wallMs(),
-        ...{ self: peerId, ...certificateRules(clusterId) },
-        retire: (envelope, known) => openRetirement(envelope, known, clusterId),
+        self: peerId,
+        clusterId,
+        roster: () => this.roster(),
         logger,
       }),
       sessions: await SessionStore.open({

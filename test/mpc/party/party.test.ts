@@ -195,7 +195,7 @@ describe('party service', () => {
     'a %s with no room for another key is said at once, and nobody keeps a share',
     async (_, full) => {
       const { nodes } = await start(3);
-      Object.defineProperty(nodes[full]!.deps.keyring, 'hasRoom', { get: () => false });
+      Object.defineProperty(nodes[full]!.deps.keyring, 'hasRoom', { value: () => false });
       const startedAt = steadyClock.now();
       await expect(makeKey(nodes[0]!, 2, 3)).rejects.toMatchObject({ code: 'TOO_LARGE' });
       expect(steadyClock.now() - startedAt).toBeLessThan(5_000);

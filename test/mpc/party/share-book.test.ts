@@ -5,14 +5,27 @@ import { ShareBook, type SharesDeps } from '../../../src/mpc/keys/share-book.ts'
 
 const self = 'self' as PeerId;
 const entryOf = (epoch: number) =>
-  ({ key: { keyId: 'aa', epoch, parties: [{ peerId: self, role: 'persistent' }] } }) as never;
+  ({
+    key: {
+      keyId: 'aa',
+      epoch,
+      verifyingShares: [],
+      parties: [{ peerId: self, role: 'persistent' }],
+    },
+  }) as never;
 
 it('a share is checked against the newest epoch, even where the key was known before', async () => {
   const before: KeyEntry = entryOf(0);
   const now: KeyEntry = entryOf(1);
   const shares = new ShareBook({
     ...{ self, keyring: { byId: () => now }, stops: { isStopped: () => false } },
-    keystore: { activate: async () => undefined, activeEpoch: async () => 1 },
+    keystore: {
+      share: async () => undefined,
+      disabledShare: async () => undefined,
+      pendingSessions: async () => [],
+      activate: async () => undefined,
+      activeEpoch: async () => 1,
+    },
     logger: { error: () => undefined },
     emit: () => undefined,
   } as unknown as SharesDeps);

@@ -1,10 +1,11 @@
 /** Refresh and reshare with honest and with malicious parties. */
 import { describe, expect, it } from 'vitest';
 import { equalBytes } from '../../../src/base/bytes.ts';
-import { extendCertificate, verifyCertificate } from '../../../src/mpc/certificate/certificate.ts';
+import { verifyCertificate } from '../../../src/mpc/certificate/certificate.ts';
 import { encodeCertificate } from '../../../src/mpc/certificate/link.ts';
 import { pack, sealMessage, unpack } from '../../../src/mpc/keygen/messages.ts';
 import type { ReshareProposal } from '../../../src/mpc/types.ts';
+import { extendCertificate } from '../../support/certificates.ts';
 import {
   alterMessages,
   attestToOneOnly,
@@ -88,7 +89,7 @@ describe('a reshare', () => {
     net.run();
     expectHandedOn(two3, net);
     const held = next(two3, net);
-    expect(held.certified.history).toHaveLength(1);
+    expect(held.certified.chain.links).toHaveLength(2);
     const again = handOn(held, { threshold: 2, parties: [0, 1, 2], nonce: 8 })
       .start()
       .run();

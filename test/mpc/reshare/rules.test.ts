@@ -67,7 +67,7 @@ describe('the rules for refresh and reshare', () => {
     ['the same, begun by another host', 'allowed', proposal({ proposer: stranger }, [a, b, c])],
     ['a minority of the holders', 'majority', proposal({}, [a, b], [c, d, e])],
     ['a majority of the holders', 'allowed', proposal({}, [a, b, c], [d, e])],
-    ['an older epoch', 'BAD_MESSAGE', proposal({ previous: new Uint8Array(32) })],
+    ['a rival link of the epoch', 'STALE_EPOCH', proposal({ previous: new Uint8Array(32) })],
     ['an epoch to come', 'NOT_FOUND', proposal({ keyEpoch: 1 })],
     ['a holder that is not named', 'BAD_MESSAGE', proposal({ witnesses: [] }, [a, b, c])],
     ['a witness that held no share', 'BAD_MESSAGE', proposal({ witnesses: [stranger] })],

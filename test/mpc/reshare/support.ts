@@ -1,15 +1,12 @@
 /** Refresh and reshare of a key in tests, on the in-memory network of the key generation tests. */
 import type { Epoch } from '../../../src/base/brands.ts';
 import type { Signer } from '../../../src/base/ports.ts';
-import {
-  type Certified,
-  extendCertificate,
-  verifyCertificate,
-} from '../../../src/mpc/certificate/certificate.ts';
+import { type Certified, verifyCertificate } from '../../../src/mpc/certificate/certificate.ts';
 import { reshareDealing } from '../../../src/mpc/reshare/dealing.ts';
 import { planReshare } from '../../../src/mpc/reshare/plan.ts';
 import { sealProposal } from '../../../src/mpc/sessions/proposal.ts';
 import type { KeyShare, ReshareProposal } from '../../../src/mpc/types.ts';
+import { extendCertificate } from '../../support/certificates.ts';
 import { toyDkg } from '../../support/toy-dkg.ts';
 import { CLUSTER, Network, type Options, TTL_MS, toyOpen } from '../keygen/network.ts';
 

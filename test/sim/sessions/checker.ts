@@ -6,6 +6,7 @@ import { decode } from '@ipld/dag-cbor';
 import type { KeyId, PeerId, SessionId } from '../../../src/base/brands.ts';
 import { isBadMessage } from '../../../src/base/errors.ts';
 import { verifyCertificate } from '../../../src/mpc/certificate/certificate.ts';
+import { keyAtLink } from '../../../src/mpc/certificate/link.ts';
 import { openMessage, unpack } from '../../../src/mpc/keygen/messages.ts';
 import { claimedEpoch } from '../../../src/mpc/keys/sharefile.ts';
 import { TOPICS, wire } from '../../../src/mpc/party/ports/wire.ts';
@@ -194,8 +195,8 @@ export class Checker {
     this.#seen.add(bytes);
     const { certificate } = decode<{ readonly certificate: Uint8Array }>(bytes);
     const { clusterId, suites } = this.#world;
-    const { keyInfo, history } = verifyCertificate(certificate, clusterId, { suites });
-    for (const one of [...history, keyInfo]) this.#exists(one);
+    const { keyInfo, chain } = verifyCertificate(certificate, clusterId, { suites });
+    for (const link of chain.links) this.#exists(keyAtLink(keyInfo, link));
   }
 
   #exists(key: KeyInfo): void {

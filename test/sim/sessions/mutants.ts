@@ -96,7 +96,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     edits: [
       {
         file: 'src/mpc/party/running/registry.ts',
-        snippet: '    requireUnlocked(this.live(), proposal, this.#services.deps.roster());\n',
+        snippet: '    requireUnlocked(this.live(), proposal, this.#services.deps);\n',
         replacement: '',
       },
     ],

@@ -5,13 +5,7 @@
  */
 import { type Millis, millis } from '../../../src/base/brands.ts';
 import type { Cancel, Clock, Logger } from '../../../src/base/ports.ts';
-import {
-  type Certified,
-  certificateRules,
-  verifyCertificate,
-} from '../../../src/mpc/certificate/certificate.ts';
-import { openRetirement } from '../../../src/mpc/certificate/retirement.ts';
-import { Keyring, type KeyringDeps } from '../../../src/mpc/keys/keyring.ts';
+import { Keyring } from '../../../src/mpc/keys/keyring.ts';
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
 import { StoppedKeys } from '../../../src/mpc/keys/stopped-keys.ts';
 import { Party } from '../../../src/mpc/party/party.ts';
@@ -129,10 +123,6 @@ export class Process {
     const { clusterId } = world;
     const kv = host.disk.port(this);
     const random = world.randomOf(this);
-    const rules = certificateRules(clusterId, { suites: world.suites });
-    const verify = (bytes: Uint8Array) => certified(bytes, world);
-    const retire: KeyringDeps['retire'] = (envelope, key) =>
-      openRetirement(envelope, key, clusterId);
     const source = { kind: 'file' as const, path: 'key', read: async () => [KEY.slice()] };
     const self = host.id;
     const keystore = await Keystore.open({
@@ -151,7 +141,10 @@ export class Process {
       keyring: await Keyring.open({
         kv: kv.sub('keys'),
         wallMs: clock.wallMs,
-        ...{ self, ...rules, verify, retire },
+        self,
+        clusterId,
+        roster: () => world.roster,
+        certificates: { suites: world.suites },
         logger,
       }),
       sessions: await SessionStore.open({
@@ -210,16 +203,3 @@ export class Process {
 }
 
 const KEY = new Uint8Array(32).fill(7);
-
-/** Every host verifies the same few certificates at every start; once is enough. */
-const known = new Map<string, Certified>();
-
-function certified(bytes: Uint8Array, { clusterId, suites }: World): Certified {
-  const name = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
-  const before = known.get(name);
-  if (before !== undefined) return before;
-  const fresh = verifyCertificate(bytes, clusterId, { suites });
-  if (known.size > 256) known.clear();
-  known.set(name, fresh);
-  return fresh;
-}

@@ -1,6 +1,7 @@
 /** One seed: a key in peace, then faults, then peace again, and what must have come of it. */
 import type { PeerId, SessionId } from '../../../src/base/brands.ts';
 import type { SessionDocument } from '../../../src/mpc/api/documents.ts';
+import type { PartyDeps } from '../../../src/mpc/party/ports/ports.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import { Disk } from '../disk.ts';
 import type { SeedResult } from '../seeds.ts';
@@ -314,17 +315,27 @@ function ended(world: World, there: readonly Host[]): void {
   }
 }
 
+/** Whether another session made the epoch that this session was for. */
+function isRival(sid: SessionId, deps: PartyDeps | undefined): boolean {
+  const proposal = deps?.sessions.get(sid)?.sealed.proposal;
+  if (proposal?.kind !== 'reshare') return false;
+  const key = deps?.keyring.byId(proposal.keyId)?.key;
+  return key?.epoch === proposal.keyEpoch + 1 && key.sid !== sid;
+}
+
 /**
  * K4: when all parties of a key generation are there, either all hold the key or nobody does. A
- * share beside another's refusal waits for nothing; it is kept in case that one lied.
+ * share beside another's refusal waits for nothing; it is kept in case that one lied. Nor does the
+ * share of a rival session, which stays until the key has a later epoch.
  */
 async function settled(world: World, there: readonly Host[]): Promise<void> {
   const { checker } = world;
   if (there.length < world.plan.hosts || checker.suspects.size > 0) return;
   const pending = (): readonly string[] =>
-    there.flatMap(({ disk, name }) =>
+    there.flatMap(({ disk, name, process }) =>
       disk
         .keys('shares!p/')
+        .filter((key) => !isRival(key.slice('shares!p/'.length) as SessionId, process?.deps))
         .filter((key) => !disk.isSynced(`sessions!r/${key.slice('shares!p/'.length)}`))
         .map((key) => `${name} ${key}`),
     );

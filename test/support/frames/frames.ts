@@ -2,7 +2,6 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ClusterId, PeerId } from '../../../src/base/brands.ts';
-import { certificateRules } from '../../../src/mpc/certificate/certificate.ts';
 import { Keyring } from '../../../src/mpc/keys/keyring.ts';
 import { openStore } from '../../../src/node/data/store.ts';
 import { projectRoot, type TestNode } from '../cluster.ts';
@@ -44,8 +43,10 @@ async function keysOf(node: TestNode, clusterId: ClusterId) {
     const keyring = await Keyring.open({
       kv: store.root.sub('keys'),
       wallMs: Date.now,
-      ...{ ...certificateRules(clusterId), self: node.peerId as PeerId },
-      ...{ retire: unused, logger: quietLogger },
+      self: node.peerId as PeerId,
+      clusterId,
+      roster: unused,
+      logger: quietLogger,
     });
     return keyring.list().flatMap(({ key, history }) => [...history, key]);
   } finally {

@@ -1,39 +1,56 @@
 /**
- * Spreads certificates, so that every node lists all keys. A node asks a peer for those it lacks
- * when the peer connects, and when session news name a key that is not known here. A certificate
- * proves itself, whoever sends it.
+ * Anti-entropy for the whole key ring, so that every host lists all keys. A host pulls the
+ * certificates that it lacks when a peer connects, and when a session names a key or epoch that it
+ * does not know. The key ring treats each certificate as evidence, whoever sent it.
  * @module
  */
 import type { KeyId, PeerId } from '../../../base/brands.ts';
+import { compareText, equalBytes } from '../../../base/bytes.ts';
 import { toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import { UNAGREED } from '../../keys/keyring.ts';
+import type { KeyEntry } from '../../keys/keyring.ts';
 import type { PartyDeps } from '../ports/ports.ts';
-import { CERTS_ANSWER_BYTES, TOPICS, wire } from '../ports/wire.ts';
+import { CERTS_ANSWER_BYTES, type KnownKey, TOPICS, wire } from '../ports/wire.ts';
+import type { KeyStates } from './key-states.ts';
 
-/** Most answers that are taken from one peer in a row. */
-const ROUNDS = 64;
-const ABOUT_ONE_KEY: ReadonlySet<string> = new Set(['BAD_MESSAGE', 'CONFLICT', 'TOO_LARGE']);
+/** Maximum number of pages in one pull. */
+const PAGES = 128;
 
-/** Findings that only operators can decide on. */
-export interface Doubts {
-  /** A known key has new holders without the consent of the old ones. */
-  readonly contested: (certificate: Uint8Array, from: PeerId) => void;
-  /** The statement of a single host that a key is retired. */
+type ExchangeDeps = Pick<PartyDeps, 'direct' | 'keyring' | 'tags' | 'logger' | 'emit'>;
+
+export interface ExchangeHooks {
+  readonly states: Pick<KeyStates, 'differs' | 'caughtUpWith'>;
+  /** Handles the statement of a single host that a key is retired. */
   readonly retired: (envelope: Uint8Array) => Promise<void>;
 }
 
-type ExchangeDeps = Pick<PartyDeps, 'direct' | 'keyring' | 'tags' | 'logger' | 'emit'>;
+/** The progress of one pull. */
+interface Pull {
+  readonly peer: PeerId;
+  /** The keys for which the peer has sent a certificate. */
+  readonly seen: Set<KeyId>;
+  /** Those of them whose certificate is still not this host's own. */
+  readonly differing: Set<KeyId>;
+  /** The first refusal, and the number of refusals; they are logged once per pull. */
+  refused?: { readonly first: string; readonly count: number };
+}
+
+const byId = (entries: readonly KeyEntry[]): readonly KeyEntry[] =>
+  entries.toSorted((a, b) => compareText(a.key.keyId, b.key.keyId));
+
+/** Identifies a configuration and a link. 128 bits keep a full list of keys within one frame. */
+const digestOf = ({ configHash, key }: KeyEntry): string =>
+  configHash.slice(0, 16) + key.sid.slice(0, 16);
 
 /** Requests certificates from peers, and answers their requests. */
 export class CertificateExchange {
   readonly #deps: ExchangeDeps;
+  readonly #hooks: ExchangeHooks;
   readonly #running = new Map<PeerId, Promise<void>>();
-  readonly #doubts: Doubts;
 
-  constructor(deps: ExchangeDeps, doubts: Doubts) {
+  constructor(deps: ExchangeDeps, hooks: ExchangeHooks) {
     this.#deps = deps;
-    this.#doubts = doubts;
+    this.#hooks = hooks;
   }
 
   start(): void {
@@ -41,112 +58,168 @@ export class CertificateExchange {
   }
 
   /**
-   * Learns the certificates that `peer` has and this node lacks. One exchange per peer at a time;
-   * a peer that does not answer is asked again when it connects.
+   * Learns the certificates that `peer` has and this host lacks. One pull per peer at a time; a
+   * peer that does not answer is asked again when it connects.
    */
   pull(peer: PeerId): Promise<void> {
     const running = this.#running.get(peer);
     if (running !== undefined) return running;
-    const work = this.#pull(peer)
+    const { logger } = this.#deps;
+    const pull: Pull = { peer, seen: new Set(), differing: new Set() };
+    const work = this.#pull(pull)
       .catch((error: unknown) => {
         const { code, message } = toBzzzError(error);
-        this.#deps.logger.debug({ peer, code }, `no certificates: ${message}`);
+        if (code !== 'BAD_MESSAGE') logger.debug({ peer, code }, `no certificates: ${message}`);
+        else
+          logger.warn(
+            { peer, code, hint: FAULTY },
+            `a member sent an invalid certificate: ${message}`,
+          );
       })
-      .finally(() => this.#running.delete(peer));
+      .finally(() => {
+        this.#running.delete(peer);
+        if (pull.refused !== undefined)
+          logger.info({ peer, ...pull.refused }, 'refused keys that a member sent');
+      });
     this.#running.set(peer, work);
     return work;
   }
 
-  async #pull(peer: PeerId): Promise<void> {
-    const { direct, keyring, tags } = this.#deps;
-    /**
-     * Keys refused here, with their epochs. They are listed as known, because the next answer would
-     * contain nothing else.
-     */
-    const refused = new Map<KeyId, number>();
-    for (let round = 0; round < ROUNDS; round++) {
-      const isNew = tags.supports(peer, 'keys/2');
-      const known = keyring.list().map(({ key: { keyId, epoch }, retirement, order: [, seq] }) => ({
-        ...{ keyId, epoch, ...(isNew && seq > 0 ? { seq } : {}) },
-        retired: retirement !== undefined,
-      }));
-      const named = new Map(known.map((one) => [one.keyId, one]));
-      for (const [keyId, epoch] of refused) {
-        named.set(keyId, { retired: false, ...named.get(keyId), keyId, epoch });
-      }
-      const request = wire.certsRequest([...named.values()].slice(0, LIMITS.keys));
+  async #pull(pull: Pull): Promise<void> {
+    const { direct, tags } = this.#deps;
+    const { peer, seen, differing } = pull;
+    const isPaged = tags.supports(peer, 'keys/3');
+    let after: KeyId | undefined;
+    for (let page = 0; page < PAGES; page++) {
+      const request = isPaged ? this.#pageRequest(after) : this.#olderRequest(pull);
       const answer = wire.readCertsAnswer(await direct.request(peer, TOPICS.certificates, request));
-      let isNews = false;
-      for (const certificate of answer.certificates) {
-        if (await this.#learn(certificate, peer, refused)) isNews = true;
-      }
+      const before = seen.size;
+      for (const certificate of answer.certificates) await this.#learn(certificate, pull);
       for (const envelope of answer.retirements) {
-        await this.#doubts.retired(envelope).catch((thrown) => this.#passOver(thrown, peer));
+        await this.#hooks.retired(envelope).catch((thrown: unknown) => refuse(thrown, pull));
       }
-      // A peer that says "more" and sends nothing new would keep this going for ever.
-      if (!answer.more || !isNews) return;
+      if (!answer.more) return this.#hooks.states.caughtUpWith(peer, differing);
+      // A peer that promises more without making progress would keep this going.
+      const isStuck = isPaged ? (answer.next ?? '') <= (after ?? '') : seen.size === before;
+      if (isStuck) return;
+      after = answer.next;
     }
   }
 
-  /** @returns whether it was new, or is refused for the first time. */
-  async #learn(
-    certificate: Uint8Array,
-    from: PeerId,
-    refused: Map<KeyId, number>,
-  ): Promise<boolean> {
-    const { keyring, logger, emit } = this.#deps;
-    try {
-      const { entry, added } = await keyring.add(certificate);
-      if (!added) return false;
-      const { keyId, name, epoch } = entry.key;
-      logger.info({ keyId, name, epoch, peer: from }, 'learned a key');
-      emit('key.learned', { keyId, name, epoch, from });
-      return true;
-    } catch (thrown) {
-      const { rule, keyId, epoch } = toBzzzError(thrown).details ?? {};
-      if (rule === UNAGREED) this.#doubts.contested(certificate, from);
-      else this.#passOver(thrown, from);
-      if (typeof keyId !== 'string' || typeof epoch !== 'number') return false;
-      if (refused.has(keyId as KeyId)) return false;
-      refused.set(keyId as KeyId, epoch);
-      return true;
-    }
+  /** Lists this host's keys in the order of their ids, from a cursor. */
+  #pageRequest(after: KeyId | undefined): Uint8Array {
+    const rest = byId(this.#deps.keyring.list()).filter(({ key }) => key.keyId > (after ?? ''));
+    const page = rest.slice(0, LIMITS.keys);
+    const upTo = rest.length > page.length ? page.at(-1)?.key.keyId : undefined;
+    const known = page.map((entry) => ({
+      ...knownKey(entry),
+      changes: entry.changes,
+      digest: digestOf(entry),
+    }));
+    return wire.certsRequest(known, { after: after ?? null, upTo: upTo ?? null });
   }
 
-  /**
-   * Logs an error that concerns one key, so that the others are still learned. @throws any other.
-   */
-  #passOver(thrown: unknown, peer: PeerId): void {
-    const { code, message, hint } = toBzzzError(thrown);
-    if (!ABOUT_ONE_KEY.has(code)) throw thrown;
-    this.#deps.logger.warn(
-      { peer, code, hint },
-      `another host told of a key that cannot be used: ${message}`,
+  /** Older hosts have no cursor, so the keys that they have sent are listed as up to date. */
+  #olderRequest({ peer, seen }: Pull): Uint8Array {
+    const { keyring, tags } = this.#deps;
+    const seq = (rank: number) => (rank > 0 && tags.supports(peer, 'keys/2') ? { seq: rank } : {});
+    const known = new Map<KeyId, KnownKey>(
+      keyring
+        .list()
+        .map((entry) => [entry.key.keyId, { ...knownKey(entry), ...seq(entry.order[1]) }]),
     );
+    for (const keyId of seen) {
+      const retired = known.get(keyId)?.retired ?? false;
+      known.set(keyId, {
+        keyId,
+        retired,
+        epoch: Number.MAX_SAFE_INTEGER,
+        ...seq(Number.MAX_SAFE_INTEGER),
+      });
+    }
+    return wire.certsRequest([...known.values()].slice(0, LIMITS.keys));
+  }
+
+  /** @throws BAD_MESSAGE, which ends the pull: no honest host sends a malformed certificate. */
+  async #learn(certificate: Uint8Array, pull: Pull): Promise<void> {
+    const { keyring, logger, emit } = this.#deps;
+    const { peer: from, seen, differing } = pull;
+    try {
+      const { entry, added } = await keyring.add(certificate, { from });
+      const { keyId, name, epoch } = entry.key;
+      if (added) {
+        logger.info({ keyId, name, epoch, peer: from }, 'learned a key');
+        emit('key.learned', { keyId, name, epoch, from });
+      }
+      seen.add(keyId);
+      if (equalBytes(entry.certificate, certificate)) return;
+      differing.add(keyId);
+      await this.#hooks.states.differs(keyId, from, certificate);
+    } catch (thrown) {
+      const { code, details } = toBzzzError(thrown);
+      if (code === 'BAD_MESSAGE') throw thrown;
+      refuse(thrown, pull);
+      if (typeof details.keyId !== 'string') return;
+      seen.add(details.keyId as KeyId);
+      differing.add(details.keyId as KeyId);
+    }
   }
 
   #answer(from: PeerId, body: Uint8Array): Uint8Array {
-    const isNew = this.#deps.tags.supports(from, 'keys/2');
-    const known = wire.readCertsRequest(body);
+    const { keyring, tags } = this.#deps;
+    const { known, range } = wire.readCertsRequest(body);
+    const { after = null, upTo = null } = range ?? {};
+    const readsVersion3 = range !== undefined || tags.supports(from, 'keys/2');
     const certificates: Uint8Array[] = [];
     const retirements: Uint8Array[] = [];
+    const page = (more: boolean, next: KeyId | null): Uint8Array =>
+      wire.certsAnswer({ certificates, retirements, more, ...(range && next ? { next } : {}) });
     let size = 0;
-    for (const entry of this.#deps.keyring.list()) {
-      const { key, retirement, order } = entry;
-      const theirs = known.get(key.keyId);
-      const isNews = (theirs?.epoch ?? -1) < order[0] || (theirs?.seq ?? 0) < order[1];
-      // The asker cannot read the new form, and would then learn no other certificate either.
-      const news = isNews && (isNew || !entry.isVersion3) ? entry.certificate : undefined;
-      const end =
-        theirs?.retired === true || (isNew && entry.isVersion3) ? undefined : retirement?.envelope;
-      const more = (news?.length ?? 0) + (end?.length ?? 0);
-      if (size + more > CERTS_ANSWER_BYTES) {
-        return wire.certsAnswer({ certificates, retirements, more: true });
-      }
-      if (news !== undefined) certificates.push(news);
-      if (end !== undefined) retirements.push(end);
-      size += more;
+    let last: KeyId | null = null;
+    for (const entry of byId(keyring.list())) {
+      const { keyId } = entry.key;
+      if ((after !== null && keyId <= after) || (upTo !== null && keyId > upTo)) continue;
+      const theirs = known.get(keyId);
+      const isWanted =
+        range === undefined
+          ? entry.isPortable && (readsVersion3 || !entry.isVersion3) && outranks(entry, theirs)
+          : mayHaveNews(entry, theirs);
+      const isInCertificate = readsVersion3 && entry.state.retired !== undefined;
+      const statement = theirs?.retired || isInCertificate ? undefined : entry.retirement?.envelope;
+      size += (isWanted ? entry.certificate.length : 0) + (statement?.length ?? 0);
+      if (size > CERTS_ANSWER_BYTES) return page(true, last);
+      if (isWanted) certificates.push(entry.certificate);
+      if (statement !== undefined) retirements.push(statement);
+      last = keyId;
     }
-    return wire.certsAnswer({ certificates, retirements, more: false });
+    return page(upTo !== null, upTo);
   }
+}
+
+const FAULTY = 'if it happens again, remove that member: `bzzz roster remove PEER`';
+
+const knownKey = ({ key: { keyId, epoch }, retirement }: KeyEntry): KnownKey => ({
+  keyId,
+  epoch,
+  retired: retirement !== undefined,
+});
+
+/** Whether a host without the tag `keys/3` would rank this certificate above its own. */
+const outranks = ({ order: [epoch, seq] }: KeyEntry, theirs: KnownKey | undefined): boolean =>
+  (theirs?.epoch ?? -1) < epoch || (theirs?.seq ?? 0) < seq;
+
+/** Whether the states differ, unless the requester is simply ahead: then this host pulls from it. */
+function mayHaveNews(entry: KeyEntry, theirs: KnownKey | undefined): boolean {
+  if (theirs === undefined) return true;
+  const epochs = theirs.epoch - entry.key.epoch;
+  const changes = (theirs.changes ?? 0) - entry.changes;
+  const isAhead = epochs >= 0 && changes >= 0 && epochs + changes > 0;
+  return !isAhead && theirs.digest !== digestOf(entry);
+}
+
+/** Counts an error that concerns one key, so that the others are still learned. */
+function refuse(thrown: unknown, pull: Pull): void {
+  const { code, message } = toBzzzError(thrown);
+  if (code === 'DISK_FAILED' || code === 'INTERNAL') throw thrown;
+  pull.refused = { first: pull.refused?.first ?? message, count: (pull.refused?.count ?? 0) + 1 };
 }

@@ -77,3 +77,7 @@ export const membership =
 /** A request that cannot be: what is wrong, and what would be right. */
 export const badRequest = (message: string, hint?: string): BzzzError =>
   new BzzzError('BAD_REQUEST', message, hint === undefined ? {} : { hint });
+
+/** Names the shares that a session uses. Epoch 0 needs no name, because it has only one link. */
+export const withLink = <P extends Proposal>(plan: Plan<P>, { epoch, sid }: KeyInfo): Plan<P> =>
+  epoch === 0 ? plan : { ...plan, body: { ...plan.body, link: sid } };

@@ -29,6 +29,8 @@ export const TOPICS = {
   cancel: 'mpc/cancel',
   /** Request: keys known, with their epochs; answered with what is newer. */
   certificates: 'mpc/certs',
+  /** Request: the state of one key, see exchange/key-state-wire.ts. Tag `keys/3`. */
+  keyState: 'mpc/key-state',
   /** Request: nonce commitments ahead of signatures, see nonces/batch.ts. */
   nonces: 'mpc/nonces',
   /** Request: a digest of terms; answered whether an operator brought them. */
@@ -55,6 +57,8 @@ export interface ProposeBody {
   readonly shown?: Uint8Array;
   /** In place of a message above 1 MiB. Only for hosts with the tag `forms/1`. */
   readonly pieces?: PiecesOf;
+  /** The session that dealt the shares to be used. Only for hosts with the tag `keys/3`. */
+  readonly link?: SessionId;
 }
 
 /** Where a message above 1 MiB is. */
@@ -87,6 +91,7 @@ const proposeSchema: z.ZodType<ProposeFrame> = wireObject({
       .max(LIMITS.parties + 1)
       .readonly(),
   }).exactOptional(),
+  link: field.hash<SessionId>().exactOptional(),
   first: envelope.nullable(),
 });
 
@@ -130,10 +135,22 @@ const certsRequestSchema = wireObject({
       wireObject({
         ...{ keyId: field.bytes(32), epoch: field.uint, retired: z.boolean() },
         seq: field.uint.exactOptional(),
+        changes: field.uint.exactOptional(),
+        digest: field.text(32).exactOptional(),
       }),
     )
     .max(LIMITS.keys),
+  range: wireObject({
+    after: field.hash<KeyId>().nullable(),
+    upTo: field.hash<KeyId>().nullable(),
+  }).exactOptional(),
 });
+/** The key ids that a request covers; null is an open end. Only for hosts with the tag `keys/3`. */
+interface KeyRange {
+  readonly after: KeyId | null;
+  readonly upTo: KeyId | null;
+}
+
 /** What a node that asks for certificates has already. */
 export interface KnownKey {
   readonly keyId: KeyId;
@@ -141,6 +158,10 @@ export interface KnownKey {
   readonly retired: boolean;
   /** Of its certificate's order, for hosts with the tag `keys/2`; 0 where it is not named. */
   readonly seq?: number;
+  /** The number of changes, for hosts with the tag `keys/3`. */
+  readonly changes?: number;
+  /** Of the configuration and the link, for hosts with the tag `keys/3`. */
+  readonly digest?: string;
 }
 
 /** What the asker lacks; `more` when not all of it fits. */
@@ -149,6 +170,8 @@ export interface CertsAnswer {
   readonly certificates: readonly Uint8Array[];
   readonly retirements: readonly Uint8Array[];
   readonly more: boolean;
+  /** The cursor for the next request, if this one had a range. */
+  readonly next?: KeyId;
 }
 
 const certsAnswerSchema: z.ZodType<CertsAnswer> = wireObject({
@@ -157,6 +180,7 @@ const certsAnswerSchema: z.ZodType<CertsAnswer> = wireObject({
   /** Statements about keys that the asker has, or gets with this answer. */
   retirements: z.array(field.bytesUpTo(RETIREMENT_BYTES)).max(LIMITS.keys).readonly(),
   more: z.boolean(),
+  next: field.hash<KeyId>().exactOptional(),
 });
 const importAskSchema = wireObject({ v: z.literal(1), terms: field.bytes(32) });
 const importAnswerSchema = wireObject({ v: z.literal(1), brought: z.boolean() });
@@ -226,18 +250,19 @@ export const wire = {
   cancel: (sid: SessionId, reason: string) => encode({ v: 1, sid, reason: reason.slice(0, 256) }),
   readCancel: (bytes: Uint8Array) => decode('cancel frame', cancelSchema, bytes, 4_096),
 
-  certsRequest: (known: readonly KnownKey[]) =>
+  certsRequest: (known: readonly KnownKey[], range?: KeyRange) =>
     encode({
       v: 1,
+      ...(range && { range }),
       known: known.map(({ keyId, ...rest }) => ({
         keyId: fromHex(keyId) ?? new Uint8Array(),
         ...rest,
       })),
     }),
-  /** @returns what the asker knows of each key. */
-  readCertsRequest(bytes: Uint8Array): ReadonlyMap<KeyId, Omit<KnownKey, 'keyId'>> {
-    const { known } = decode('certificate request', certsRequestSchema, bytes, FRAME);
-    return new Map(known.map(({ keyId, ...rest }) => [toHex(keyId) as KeyId, rest]));
+  readCertsRequest(bytes: Uint8Array) {
+    const { known, range } = decode('certificate request', certsRequestSchema, bytes, FRAME);
+    const keys = known.map((key): KnownKey => ({ ...key, keyId: toHex(key.keyId) as KeyId }));
+    return { known: new Map(keys.map((key) => [key.keyId, key])), range };
   },
   certsAnswer: (answer: Omit<CertsAnswer, 'v'>) => encode({ v: 1, ...answer }),
   readCertsAnswer: (bytes: Uint8Array) =>

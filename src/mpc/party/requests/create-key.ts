@@ -16,6 +16,7 @@ import type { Plan } from '../ports/plan.ts';
 import { planPatiently } from '../ports/presence.ts';
 import { failureError, waitForEnd } from '../ports/wait.ts';
 import { type ProposeBody, TOPICS, wire } from '../ports/wire.ts';
+import { bodyFor } from '../running/send-proposal.ts';
 import type { Services } from '../running/services.ts';
 import type { Kind, Session } from '../running/session.ts';
 import type { Sessions } from '../running/sessions.ts';
@@ -104,9 +105,9 @@ export function proposeToAll(
   body: ProposeBody,
   services: ProposerServices,
 ): void {
-  const frame = wire.propose(body);
   for (const peer of session.parties) {
     if (peer === services.self) continue;
+    const frame = wire.propose(bodyFor(peer, body, undefined, services.deps));
     services.background('send a request', propose(session, peer, frame, services));
   }
 }

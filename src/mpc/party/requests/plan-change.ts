@@ -14,7 +14,14 @@ import { planReshare } from '../../reshare/plan.ts';
 import { checkParticipants } from '../../selection.ts';
 import { seatParties } from '../../sessions/proposal.ts';
 import type { KeyInfo, Party, RepairProposal, ReshareProposal } from '../../types.ts';
-import { keyTerms, membership, type Plan, proposalHead, sealPlan } from '../ports/plan.ts';
+import {
+  keyTerms,
+  membership,
+  type Plan,
+  proposalHead,
+  sealPlan,
+  withLink,
+} from '../ports/plan.ts';
 import type { PartyDeps, PartyOptions } from '../ports/ports.ts';
 import { connectedPeers } from '../ports/presence.ts';
 
@@ -57,7 +64,7 @@ export function planChange(
     previous: hash,
     ...planReshare(key, { threshold, parties }, present, without.unfit, member),
   };
-  return sealPlan(proposal, seatParties(proposal), null, deps);
+  return withLink(sealPlan(proposal, seatParties(proposal), null, deps), key);
 }
 
 /**
@@ -104,5 +111,5 @@ export function planRepair(
     lost: lost.index,
     helpers: indices,
   };
-  return sealPlan(proposal, [...helpers, lost], null, deps);
+  return withLink(sealPlan(proposal, [...helpers, lost], null, deps), key);
 }

@@ -10,7 +10,7 @@ import { isPrivate } from '../../policy/private-results.ts';
 import { ASKING_BYTES } from '../../sessions/proposal.ts';
 import { hashRequest, type SigningRequest } from '../../signing/request.ts';
 import type { KeyInfo, SignProposal } from '../../types.ts';
-import { keyTerms, type Plan, proposalHead, sealPlan, timeoutOf } from '../ports/plan.ts';
+import { keyTerms, type Plan, proposalHead, sealPlan, timeoutOf, withLink } from '../ports/plan.ts';
 import type { PartyDeps, PartyOptions } from '../ports/ports.ts';
 import type { Services } from '../running/services.ts';
 import type { HandOut } from './hand-out.ts';
@@ -98,5 +98,5 @@ export function planSignature(
   const inMemory = message instanceof Uint8Array ? message : null;
   const { sealed, body } = sealPlan(proposal, key.parties, inMemory, deps);
   const beside = { ...(shown && { shown }), ...(handOut && { pieces: handOut.pieces }) };
-  return { sealed, body: { ...body, ...beside } };
+  return withLink({ sealed, body: { ...body, ...beside } }, key);
 }

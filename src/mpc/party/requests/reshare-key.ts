@@ -120,12 +120,12 @@ async function deal(
     const { failure, error } = end;
     const { culprits } = failure;
     const found = [...culprits, ...shareless(error)].filter((peer) => !unfit.has(peer));
-    const stopped = stoppedAt(error, request, deps);
-    if ((found.length === 0 && stopped === undefined) || attempt === ATTEMPTS) throw error;
+    const skipped = obstructors(end, request, deps).filter((peer) => !away.has(peer));
+    if (found.length + skipped.length === 0 || attempt === ATTEMPTS) throw error;
     for (const peer of found) unfit.add(peer);
-    if (stopped !== undefined) away.add(stopped);
+    for (const peer of skipped) away.add(peer);
     deps.logger.warn(
-      { culprits, left: found, stopped },
+      { culprits, left: found, skipped },
       'a change of a key failed at some of its holders; the others try again',
     );
   }
@@ -136,17 +136,17 @@ const shareless = ({ code, details }: BzzzError): readonly PeerId[] =>
   code === 'NOT_FOUND' && details?.party !== undefined ? [details.party as PeerId] : [];
 
 /**
- * The holder whose operator stopped the key there. It is left out like one that is away, unless it
- * is to hold the key on.
+ * The departing holders that refused, cheated or stayed silent. The next attempt leaves them out
+ * like offline ones, so that no holder can block its own removal.
  */
-function stoppedAt(
-  { details }: BzzzError,
+function obstructors(
+  { failure, error }: Extract<End, { readonly failure: Failure }>,
   { key, participants }: ChangeKeyRequest,
   { keyring }: Pick<PartyDeps, 'keyring'>,
-): PeerId | undefined {
-  const next = participants ?? peersOf(keyring.get(key).key.parties);
-  const party = details?.rule === 'stopped' ? (details.party as PeerId) : undefined;
-  return party !== undefined && next.includes(party) ? undefined : party;
+): readonly PeerId[] {
+  const holders = peersOf(keyring.get(key).key.parties);
+  const named = [error.details.party, ...failure.culprits, ...failure.silent];
+  return holders.filter((peer) => named.includes(peer) && participants?.includes(peer) === false);
 }
 
 type End = { readonly entry: KeyEntry } | { readonly failure: Failure; readonly error: BzzzError };
@@ -180,9 +180,11 @@ async function attemptChange(
   if (outcome.state !== 'completed') {
     return { failure: outcome, error: failureError(outcome, session.sid) };
   }
-  const now = deps.keyring.byId(key.keyId);
-  if (now === undefined) throw new BzzzError('INTERNAL', 'a certified key is not in the ring');
-  return { entry: now };
+  const now = deps.keyring.get(key.keyId);
+  if (now.key.epoch > key.epoch) return { entry: now };
+  throw new BzzzError('CONFLICT', `key ${key.name} was changed during the reshare`, {
+    hint: 'ask for the reshare again',
+  });
 }
 
 /** Plans a change and checks it completely, before anything is sent. */

@@ -43,11 +43,13 @@ export async function startKey(
   { deps, shares, changes }: Pick<Services, 'deps' | 'shares' | 'changes'>,
 ): Promise<void> {
   const { keyId, name } = entry.key;
-  checkInUse(entry, { isStopped: () => false });
+  checkInUse({ ...entry, isRestored: false }, { isStopped: () => false });
+  if (entry.isRestored) requireOwner('the key was restored from a backup');
   const retirements = changes
     .of(keyId)
     .filter(({ change }) => change.after === null && change.answer === 'approved');
   if (retirements.length > 0) requireOwner('it would withdraw the consent to retire the key');
+  await deps.keyring.confirm(keyId);
   await shares.start(entry, (reason) => {
     if (reason === undefined || reason === 'stopped') return;
     requireOwner('the key was not stopped with `bzzz key stop`');
@@ -66,12 +68,14 @@ export async function startKey(
 export async function retireKey(
   { key: name, wipe = false }: RetireKeyRequest,
   services: Pick<Services, 'deps' | 'shares' | 'nonces' | 'changes'>,
-  sessions: Pick<Sessions, 'endSigning'>,
+  sessions: Pick<Sessions, 'endSigning' | 'endResharing'>,
 ): Promise<void> {
   const entry = services.deps.keyring.get(name);
   if (entry.retirement === undefined) {
     await services.changes.ask(entry, null);
     await stopKey(entry, 'retired', services, sessions);
   }
-  if (wipe) await services.shares.wipe(entry);
+  if (!wipe) return;
+  sessions.endResharing(entry.key.keyId, 'the shares of the key were erased on this host');
+  await services.shares.wipe(entry);
 }

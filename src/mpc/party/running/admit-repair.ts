@@ -104,9 +104,10 @@ export async function admitRepair(
   context: AdmissionContext,
 ): Promise<RepairStart> {
   const { proposal } = sealed;
-  const entry = await learnedKey(from, proposal, context);
+  const entry = await learnedKey(from, proposal, context, body.link);
   const { key } = entry;
   checkInUse(entry, context.shares);
+  checkEpoch(key, proposal.keyEpoch, body.link);
   checkCommon(proposal, context.registry.policy);
   await checkRepair(proposal, entry, context);
   const seats = repairSeats(proposal, key);

@@ -4,7 +4,7 @@
  * handlers in inbound.ts call them; nothing is stored or answered here.
  * @module
  */
-import type { KeyId, PeerId } from '../../../base/brands.ts';
+import type { KeyId, PeerId, SessionId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { checkReshareFits } from '../../certificate/certificate.ts';
 import { checkInUse } from '../../certificate/retirement.ts';
@@ -142,10 +142,10 @@ export async function admitSigning(
   again: boolean,
 ): Promise<AdmittedSigning> {
   const { proposal } = sealed;
-  const entry = await learnedKey(from, proposal, context);
+  const entry = await learnedKey(from, proposal, context, body.link);
   const { key } = entry;
   checkInUse(entry, context.shares);
-  checkEpoch(key, proposal.keyEpoch);
+  checkEpoch(key, proposal.keyEpoch, body.link);
   checkSender(from, proposal.proposer, key.parties);
   const { shown } = body;
   const message = body.message ?? (await largeMessage(from, sealed, body, key, context));
@@ -249,7 +249,7 @@ export async function admitReshare(
   context: AdmissionContext,
 ): Promise<AdmittedReshare> {
   const { proposal } = sealed;
-  const entry = await learnedKey(from, proposal, context);
+  const entry = await learnedKey(from, proposal, context, body.link);
   checkInUse(entry, context.shares);
   const { policy } = context.registry;
   const seats = seatParties(proposal);
@@ -294,14 +294,20 @@ export async function dealersShare(
   return dealers.includes(self) ? ownShare(key, { shares, self }) : undefined;
 }
 
-/** The key in the proposer's epoch or a newer one. @throws NOT_FOUND. */
+/**
+ * The key, after learning from the sender whatever this node lacks for a proposal.
+ * @param link the link that the sender names.
+ * @throws NOT_FOUND.
+ */
 export async function learnedKey(
   from: PeerId,
   { keyId, keyEpoch }: { readonly keyId: KeyId; readonly keyEpoch: number },
   { deps, certificates }: Pick<Services, 'deps' | 'certificates'>,
+  link?: SessionId,
 ): Promise<KeyEntry> {
   const known = deps.keyring.byId(keyId);
-  if (known !== undefined && known.key.epoch >= keyEpoch) return known;
+  if (known !== undefined && known.key.epoch > keyEpoch) return known;
+  if (known?.key.epoch === keyEpoch && (link ?? known.key.sid) === known.key.sid) return known;
   // Its certificate may still be on its way here; the sender of the proposal has it.
   await certificates.pull(from);
   const learned = deps.keyring.byId(keyId);

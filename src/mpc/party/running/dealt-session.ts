@@ -39,6 +39,8 @@ export interface DealtKind {
   readonly epoch: number;
   /** Undefined for a new key. */
   readonly dealing: ((deps: DealingDeps) => Dealing) | undefined;
+  /** The last check before this party attests. @throws the reason to refuse instead. */
+  beforeAttesting?(): Promise<void>;
   /** Makes the certificate durable, and the share that it certifies active. */
   certified(certificate: Uint8Array, key: KeyInfo): Promise<void>;
 }
@@ -56,6 +58,7 @@ export abstract class DealtSession<P extends DealtProposal> extends Session<Deal
   readonly #kind: DealtKind;
   readonly #deps: KeygenDeps;
   #pending = false;
+  #isAbandoned = false;
   #attestation: Attestation | undefined;
 
   constructor(
@@ -102,11 +105,15 @@ export abstract class DealtSession<P extends DealtProposal> extends Session<Deal
     this.feed({ type: 'connected', peer });
   }
 
-  /** Ends the session for good: its certificate cannot come any more, and its share is wiped. */
-  protected abandon(error: ErrorShape): void {
+  /**
+   * Stops waiting for the certificate. An attested share stays on disk: if the link exists
+   * somewhere, it may still come into force.
+   */
+  abandon(error: ErrorShape): void {
     const waits = !this.ended || this.#pending;
+    this.#isAbandoned = true;
     this.close();
-    this.host.background('forget a share', this.#wipePending());
+    this.host.background('forget a session', this.host.deps.sessions.dropConsent(this.sid));
     if (waits) this.finish({ state: 'failed', error, culprits: [], silent: [] });
   }
 
@@ -138,8 +145,21 @@ export abstract class DealtSession<P extends DealtProposal> extends Session<Deal
 
   async #store(effect: Store): Promise<KeygenInput> {
     const { name } = effect;
+    const isAttesting = name === 'share' || name === 'consent';
+    try {
+      if (isAttesting) await this.#kind.beforeAttesting?.();
+    } catch (thrown) {
+      const error = toBzzzError(thrown);
+      this.host.deps.logger.info(
+        { sessionId: this.sid, code: error.code },
+        `not attesting: ${error.message}`,
+      );
+      return { type: 'withdraw', error: error.toShape() };
+    }
     try {
       await this.#write(effect);
+      // Abandoned during the write: no statement will leave, so no link can need this share.
+      if (isAttesting && this.#isAbandoned) await this.#wipePending();
       return { type: 'stored', name };
     } catch (thrown) {
       const error = toBzzzError(thrown, 'DISK_FAILED');

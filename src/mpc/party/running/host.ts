@@ -14,6 +14,8 @@ type Shared =
   | 'clusterId'
   | 'shares'
   | 'changes'
+  | 'states'
+  | 'certificates'
   | 'imports'
   | 'publish'
   | 'background';

@@ -8,14 +8,7 @@ import { BzzzError, type ErrorShape, isBadMessage, toBzzzError } from '../../../
 import { KeyQueue } from '../../../base/key-queue.ts';
 import { checkEpoch } from '../../reshare/rules.ts';
 import { isTerminal } from '../../sessions/fold.ts';
-import {
-  isKeygen,
-  isRepair,
-  isReshare,
-  isSigning,
-  openProposal,
-  seatPeers,
-} from '../../sessions/proposal.ts';
+import { isKeygen, isRepair, isReshare, isSigning, openProposal } from '../../sessions/proposal.ts';
 import type { SigningStart } from '../../signing/types.ts';
 import type { SealedProposal, SignProposal } from '../../types.ts';
 import { type ProposeBody, TOPICS, wire } from '../ports/wire.ts';
@@ -38,6 +31,7 @@ import {
   readLateInquiry,
 } from './late-messages.ts';
 import { servePieces } from './pieces.ts';
+import { offerLink } from './reshare-session.ts';
 import { bodyFor } from './send-proposal.ts';
 import type { Services } from './services.ts';
 import type { Sessions } from './sessions.ts';
@@ -201,21 +195,17 @@ export class Inbound {
 
   /** The certificate of a session that is over here: a new key's, or the next epoch's. */
   async #learn(from: PeerId, sid: SessionId, certificate: Uint8Array): Promise<void> {
-    const { deps, certificates, self } = this.#context;
-    const { keyring, sessions } = deps;
-    const sealed = sessions.get(sid)?.sealed;
+    const { deps, certificates } = this.#context;
+    const sealed = deps.sessions.get(sid)?.sealed;
     if (sealed === undefined || !isReshare(sealed)) {
-      await keyring.add(certificate);
+      await deps.keyring.add(certificate);
       return;
     }
-    const { keyId, keyEpoch } = sealed.proposal;
-    // This epoch or a later one is known here. A sender that was away is not at fault.
-    if ((keyring.byId(keyId)?.key.epoch ?? 0) > keyEpoch) return;
-    if (seatPeers(sealed.proposal).includes(self)) await keyring.addEpoch(keyId, certificate);
-    else {
-      // A host without a seat checked no consents: it needs the whole certificate, which has them.
-      await certificates.pull(from);
-    }
+    const { proposal } = sealed;
+    const isKnown = deps.keyring.byId(proposal.keyId) !== undefined;
+    const entry = isKnown ? await offerLink(certificate, proposal, this.#context) : undefined;
+    // New holders need the agreed change too, which the sender's whole certificate has.
+    if ((entry?.key.epoch ?? 0) <= proposal.keyEpoch) await certificates.pull(from);
   }
 
   /** Takes part, then handles the message that came with the proposal. @throws the refusal. */

@@ -29,7 +29,7 @@ async function keep(
   { keyId, name }: KeyInfo,
 ): Promise<void> {
   const { keyring, clock, logger, emit } = host.deps;
-  const { entry } = await keyring.add(certificate, clock.wallMs());
+  const { entry } = await keyring.add(certificate, { createdAtMs: clock.wallMs() });
   await host.shares.update(entry);
   await host.deps.sessions.dropConsent(sid);
   logger.info({ sessionId: sid, keyId, name }, 'a key was made');

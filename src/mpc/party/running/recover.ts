@@ -5,6 +5,7 @@
  */
 import type { SessionId } from '../../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import { firstLink } from '../../certificate/history.ts';
 import { type Attestation, checkPending, type PersistedKeygen } from '../../keygen/index.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import { checkCommon } from '../../policy/policy.ts';
@@ -12,7 +13,6 @@ import { isTerminal } from '../../sessions/fold.ts';
 import { isDealt, isKeygen, isReshare } from '../../sessions/proposal.ts';
 import { suiteOf } from '../../suites/index.ts';
 import type { DealtProposal, SealedProposal } from '../../types.ts';
-import type { PartyDeps } from '../ports/ports.ts';
 import { decodeAttestation } from './attestation.ts';
 import type { Host } from './host.ts';
 import { KeygenSession } from './keygen-session.ts';
@@ -50,7 +50,7 @@ export async function readPersisted(
     const entry = keyring.bySession(sid);
     if (entry !== undefined) {
       await host.shares.update(entry);
-      return { sealed, certificate: entry.certificate };
+      return { sealed, certificate: firstLink(entry.state).bytes };
     }
   }
   const refusal = await sessions.refusals.get(sid);
@@ -108,13 +108,12 @@ export function dealtSession(
 
 /** The next epoch is certified, by this session or another: settles what the session left. */
 async function passed(sid: SessionId, host: Host): Promise<void> {
-  const { keyring, keystore, sessions } = host.deps;
+  const { keyring, sessions } = host.deps;
   const entry = keyring.bySession(sid);
   if (entry !== undefined) {
     await host.shares.update(entry);
     await sessions.markCompleted(sid);
   }
-  await keystore.dropPending(sid);
   await sessions.dropConsent(sid);
   const stale = { code: 'STALE_EPOCH', message: 'another change was certified' } as const;
   if (entry === undefined) host.reports.add(sid, 'failed', stale);
@@ -141,15 +140,20 @@ async function attested(
 
 /** Resumes every such session that was running, or left a share without a certificate. */
 export async function recoverSessions(
-  deps: Pick<PartyDeps, 'sessions' | 'keystore' | 'keyring' | 'logger'>,
+  { deps, shares }: Pick<Host, 'deps' | 'shares'>,
   registry: Pick<Sessions, 'resumeDealt'>,
 ): Promise<void> {
-  const { sessions, keystore, logger } = deps;
+  const { sessions, keystore, keyring, logger } = deps;
   await dropPassedRefusals(deps);
   for (const { sealed, taking, view } of sessions.list()) {
     if (isDealt(sealed) && taking && !isTerminal(view.state)) await registry.resumeDealt(sealed);
   }
-  for (const sid of [...(await keystore.pendingSessions()), ...(await sessions.consents())]) {
+  // The share of a rival link in the current epoch stays on disk, but waits for nothing.
+  const rivals = (await shares.pending.list())
+    .filter(({ keyId, epoch }) => keyring.byId(keyId)?.key.epoch === epoch)
+    .map(({ id }) => id);
+  const awaited = (await keystore.pendingSessions()).filter((sid) => !rivals.includes(sid));
+  for (const sid of [...awaited, ...(await sessions.consents())]) {
     const sealed = sessions.get(sid)?.sealed;
     if (sealed !== undefined && isDealt(sealed)) await registry.resumeDealt(sealed);
     // Kept, because the certificate may still arrive, or an inquiry that contains the proposal.

@@ -124,7 +124,7 @@ export class SessionRegistry implements Sessions {
           bytes: sizeOf(body),
         })),
       suites: deps.suites,
-      hasRoom: deps.keyring.hasRoom,
+      hasRoom: (creator) => deps.keyring.hasRoom(creator),
       wallMs: deps.clock.wallMs(),
     };
   }
@@ -231,7 +231,7 @@ export class SessionRegistry implements Sessions {
    * @throws CONFLICT.
    */
   checkUnlocked(proposal: ReshareProposal): void {
-    requireUnlocked(this.live(), proposal, this.#services.deps.roster());
+    requireUnlocked(this.live(), proposal, this.#services.deps);
   }
 
   /**
@@ -286,6 +286,14 @@ export class SessionRegistry implements Sessions {
       if (live instanceof SigningSession) live.recheck();
       if (live.sid === entry.key.sid && live instanceof DealtSession) live.certify(entry.newest);
       else if (live instanceof ReshareSession) live.passedBy(entry);
+    }
+  }
+
+  endResharing(keyId: KeyId, reason: string): void {
+    for (const live of this.live()) {
+      if (live instanceof ReshareSession && live.sealed.proposal.keyId === keyId) {
+        live.abandon({ code: 'CANCELLED', message: reason });
+      }
     }
   }
 

@@ -67,7 +67,7 @@ export class RepairSession extends Session<Repair> {
       await shares.exclusively(keyId, async () => {
         // The key may have got new shares since, including this node's.
         const now = keyring.byId(keyId);
-        if (now !== undefined) checkEpoch(now.key, epoch);
+        if (now !== undefined) checkEpoch(now.key, epoch, key.sid);
         await keystore.restore(keyId, { share, epoch, attached: new Uint8Array() }, (back) => {
           const point = suiteOf(key.suite, suites).verifyingShareOf(back);
           return expected !== undefined && equalBytes(point, expected);

@@ -4,21 +4,23 @@
  */
 
 import { BzzzError } from '../../../base/errors.ts';
-import type { RosterView } from '../../../roster/types.ts';
 import type { KeyEntry } from '../../keys/keyring.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import { type OldEpoch, reshareDealing } from '../../reshare/dealing.ts';
+import { isRefresh } from '../../reshare/rules.ts';
 import { seatPeers } from '../../sessions/proposal.ts';
 import type { KeyInfo, ReshareProposal, SealedProposal } from '../../types.ts';
 import type { Live } from '../ports/live.ts';
 import type { PartyDeps } from '../ports/ports.ts';
 import type { ProposeBody } from '../ports/wire.ts';
+import { Agreement } from './agreement.ts';
 import { DealtSession } from './dealt-session.ts';
 import type { Host } from './host.ts';
 
 /** One running refresh or reshare. */
 export class ReshareSession extends DealtSession<ReshareProposal> {
   readonly #old: OldEpoch;
+  readonly #agreement: Agreement;
 
   /** @param old its share is wiped when it was dealt, and at the latest when the session closes. */
   constructor(
@@ -27,31 +29,34 @@ export class ReshareSession extends DealtSession<ReshareProposal> {
     body: ProposeBody | undefined,
     old: OldEpoch,
   ) {
+    const agreement = new Agreement(host, sealed.proposal);
     super(host, sealed, body, {
       epoch: sealed.proposal.keyEpoch + 1,
       dealing: (deps) => reshareDealing(sealed, old, deps),
+      beforeAttesting: () => agreement.require(),
       certified: (certificate, key) => keep(host, sealed, certificate, key),
     });
     this.#old = old;
+    this.#agreement = agreement;
     this.onEnd(() => this.#forget());
   }
 
-  /** Another epoch is certified. If another session made it, this one's shares are useless. */
-  passedBy({ key, history, certificate }: KeyEntry): void {
-    const { keyId, keyEpoch } = this.sealed.proposal;
-    if (key.keyId !== keyId || key.epoch <= keyEpoch || key.sid === this.sid) return;
-    if (history.some(({ sid }) => sid === this.sid)) {
-      if (!this.ended || this.pending) this.#certifyFrom(certificate);
-      return;
-    }
-    this.abandon({ code: 'STALE_EPOCH', message: 'another change of the key was certified' });
+  override start(): void {
+    if (this.parties.includes(this.host.self)) this.#agreement.begin();
+    super.start();
   }
 
-  /** Takes this session's own certificate from a later one: peers may have only that by now. */
-  #certifyFrom(later: Uint8Array): void {
-    const { links } = this.host.deps.keyring.verify(later).chain;
-    const own = links.find(({ sealed }) => sealed.sid === this.sid);
-    if (own !== undefined) this.certify(own.bytes);
+  /** The key has a new state. A session for an epoch that the key has reached is over. */
+  passedBy({ key, state }: KeyEntry): void {
+    const { keyId, keyEpoch } = this.sealed.proposal;
+    if (key.keyId !== keyId || key.epoch <= keyEpoch || key.sid === this.sid) return;
+    // Peers may have only a later certificate by now, which contains this session's link.
+    const own = state.links.find(({ sealed }) => sealed.sid === this.sid);
+    if (own === undefined) {
+      this.abandon({ code: 'STALE_EPOCH', message: 'another change of the key was certified' });
+    } else if (!this.ended || this.pending) {
+      this.certify(own.bytes);
+    }
   }
 
   override close(): void {
@@ -65,9 +70,20 @@ export class ReshareSession extends DealtSession<ReshareProposal> {
 }
 
 /**
- * Stores the certificate, then switches the share; a crash in between is repaired at the next
- * start.
+ * Offers the link of a session to the key ring, with the change that its holders need. Being a
+ * participant earns it no exemption: it is evidence like any other certificate.
+ * @throws BAD_MESSAGE, TOO_LARGE, DISK_FAILED.
  */
+export async function offerLink(
+  link: Uint8Array,
+  proposal: ReshareProposal,
+  { deps: { keyring }, changes }: Pick<Host, 'deps' | 'changes'>,
+): Promise<KeyEntry> {
+  const agreed = changes.agreed(keyring.get(proposal.keyId), proposal, true);
+  return (await keyring.addEpoch(proposal.keyId, link, agreed)).entry;
+}
+
+/** Stores the new state, then switches the share. The next start repairs a crash in between. */
 async function keep(
   host: Host,
   { sid, proposal }: SealedProposal<ReshareProposal>,
@@ -75,17 +91,18 @@ async function keep(
   { keyId, name, epoch, threshold, parties }: KeyInfo,
 ): Promise<void> {
   const { keyring, logger, emit } = host.deps;
-  const known = keyring.byId(keyId);
-  // The change and the new shares go into the certificate in one write.
-  const agreed = known && host.changes.agreed(known, proposal, true);
-  // A host that was away may know a later epoch already, whose certificate has this one in it.
-  const isPassed = known?.history.some((earlier) => earlier.sid === sid) === true;
-  const { entry } = isPassed ? { entry: known } : await keyring.addEpoch(keyId, link, agreed);
+  const entry = await offerLink(link, proposal, host);
   await host.shares.update(entry);
-  // The share of an epoch that was passed signs nothing. With enough old ones the key can be made.
-  if (keyring.byId(keyId)?.key.sid !== sid) await host.shares.dropPending(sid);
   await host.deps.sessions.dropConsent(sid);
   await dropPassedRefusals(host.deps);
+  if (keyring.bySession(sid) === undefined) {
+    // A rival link ranks higher, or the change is missing here. The other participants may have it.
+    logger.info({ sessionId: sid, keyId, name }, 'the new shares of a key are not in force here');
+    for (const peer of seatPeers(proposal)) {
+      if (peer !== host.self) host.background('learn keys', host.certificates.pull(peer));
+    }
+    return;
+  }
   logger.info({ sessionId: sid, keyId, name, epoch }, 'a key has new shares');
   const holders = parties.map(({ peerId }) => peerId);
   emit('key.refreshed', { keyId, name, epoch, threshold, holders, sessionId: sid });
@@ -100,26 +117,36 @@ export const dropPassedRefusals = ({
   sessions.refusals.dropPassed((keyId) => keyring.byId(keyId)?.key.epoch);
 
 /**
- * One change of an epoch at a time: a seat that agreed to one agrees to no other, because the first
- * could still be certified. If a seat of the first change has left the roster, its statement may be
- * missing for ever. Then another change may begin, provided that every other party that could have
- * the first certificate has a seat in it: such a party refuses, and the second change fails.
+ * One session per epoch at a time. A participant that has attested joins no other session, because
+ * the first link could still be completed. There are two exceptions:
+ *
+ * - A participant of the first session has left the roster, so its statement may never come. Every
+ *   other participant must take part again; one that has the first link refuses.
+ * - Operators agreed to a reshare, and the first session has timed out, or its proposer tries
+ *   again with fewer participants. Otherwise a holder could block its own removal by withholding a statement. All participants
+ *   need the tag `keys/3`, because older hosts erase the shares of a rival link.
  * @param live every session with a machine here.
- * @throws CONFLICT while another change of the same epoch is open.
+ * @throws CONFLICT while another session of the same epoch is open.
  */
 export function requireUnlocked(
   live: readonly Live[],
   wanted: ReshareProposal,
-  { members }: Pick<RosterView, 'members'>,
+  { roster, tags, keyring }: Pick<PartyDeps, 'roster' | 'tags' | 'keyring'>,
 ): void {
-  const asked = new Set(seatPeers(wanted));
+  const { members } = roster();
+  const asked = seatPeers(wanted);
+  const overrides =
+    !isRefresh(wanted, keyring.get(wanted.keyId).key) &&
+    asked.every((peer) => tags.supports(peer, 'keys/3'));
   for (const one of live) {
     if (!(one instanceof ReshareSession) || (one.ended && !one.pending)) continue;
     const { proposal } = one.sealed;
     if (proposal.keyId !== wanted.keyId || proposal.keyEpoch !== wanted.keyEpoch) continue;
     const left = one.parties.filter((peer) => members.has(peer));
     const isStuck = one.ended && left.length < one.parties.length;
-    if (isStuck && left.every((peer) => asked.has(peer))) continue;
+    if (isStuck && left.every((peer) => asked.includes(peer))) continue;
+    const isRetry = proposal.proposer === wanted.proposer && asked.length < one.parties.length;
+    if (overrides && (one.ended || isRetry)) continue;
     throw new BzzzError('CONFLICT', `the key is being changed in session ${one.sid}`, {
       hint: `wait for its end: \`bzzz session show ${one.sid}\` names who is missing`,
       details: { sessionId: one.sid },

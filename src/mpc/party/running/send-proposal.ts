@@ -44,10 +44,12 @@ export function canHave(
  */
 export function bodyFor(
   peer: PeerId,
-  body: ProposeBody,
+  whole: ProposeBody,
   keyId: KeyId | undefined,
   { tags, keyring }: Pick<PartyDeps, 'tags' | 'keyring'>,
 ): ProposeBody {
+  const { link: _link, ...withoutLink } = whole;
+  const body = tags.supports(peer, 'keys/3') ? whole : withoutLink;
   if (body.shown === undefined || tags.supports(peer, 'forms/1')) return body;
   if (keyId && keyring.byId(keyId)?.key.allow !== undefined) return body;
   const { shown: _unknown, ...rest } = body;
@@ -90,8 +92,11 @@ async function learnEpoch(
 ): Promise<void> {
   await certificates.pull(peer);
   const { keyId, keyEpoch, proposer } = session.sealed.proposal;
-  const now = deps.keyring.byId(keyId)?.key.epoch ?? 0;
-  if (now > keyEpoch && proposer === self) session.cancel(self, `the key is in epoch ${now}`);
+  const now = deps.keyring.byId(keyId)?.key;
+  if (now === undefined || proposer !== self) return;
+  if (now.epoch > keyEpoch || now.sid !== (session.body.link ?? now.sid)) {
+    session.cancel(self, `the key is in epoch ${now.epoch}`);
+  }
 }
 
 /** The error of a holder that does not sign, as the machine takes it. */

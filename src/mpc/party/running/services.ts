@@ -15,6 +15,7 @@ import { ShareBook } from '../../keys/share-book.ts';
 import { RateBook } from '../../policy/rate.ts';
 import { CertificateExchange } from '../exchange/certificates.ts';
 import { ImportDesk } from '../exchange/imports.ts';
+import { KeyStates } from '../exchange/key-states.ts';
 import { NonceExchange } from '../exchange/nonces.ts';
 import { Retirements } from '../exchange/retirements.ts';
 import { Gatherings } from '../gathering/gatherings.ts';
@@ -42,6 +43,8 @@ export class Services {
   /** What is left of key sessions at their addresses. */
   readonly traces: SessionTraces;
   readonly certificates: CertificateExchange;
+  /** Comparisons of single keys with other hosts, and the conflicts that they found. */
+  readonly states: KeyStates;
   /** The shares on this node. */
   readonly shares: ShareBook;
   /** How often each requester asked lately. */
@@ -73,8 +76,9 @@ export class Services {
     this.#retirements = new Retirements(deps, clusterId, (entry, by) =>
       this.changes.ask(entry, null, by),
     );
+    this.states = new KeyStates(deps);
     this.certificates = new CertificateExchange(deps, {
-      contested: (certificate, from) => this.changes.contest(certificate, from),
+      states: this.states,
       retired: (envelope) => this.#retirements.receive(envelope),
     });
     this.shares = new ShareBook({ ...deps, self, delegateMs: options.delegateMs });
@@ -102,7 +106,7 @@ export class Services {
 
   /** Running timers. */
   get timers(): number {
-    const exchange = [this.imports, this.traces, this.gatherings, this.changes];
+    const exchange = [this.imports, this.traces, this.gatherings, this.changes, this.states];
     const parts = [...exchange, this.results, this.large];
     return parts.reduce((sum, { timers }) => sum + timers, 0);
   }
@@ -114,6 +118,7 @@ export class Services {
     this.nonces.start();
     this.#unsubscribe.push(this.deps.keyring.onChange(() => this.nonces.prune()));
     this.certificates.start();
+    this.states.start();
     this.imports.start();
     this.gatherings.start();
     this.#retirements.start();
@@ -121,6 +126,7 @@ export class Services {
 
   close(): void {
     for (const stop of this.#unsubscribe.splice(0)) stop();
+    this.states.close();
     this.nonces.close();
     this.shares.close();
     this.changes.close();
@@ -138,7 +144,10 @@ export class Services {
   }
 
   /** Publishes a key's certificate at its address; a failure is logged. */
-  readonly publish = ({ key, certificate }: KeyEntry, role: 'author' | 'witness'): void => {
+  readonly publish = (entry: KeyEntry, role: 'author' | 'witness'): void => {
+    const { key, certificate, isPortable } = entry;
+    // Every release validates a record as a self-contained chain, and would refuse this one.
+    if (!isPortable) return;
     const address = certificateAddress(key.keyId, this.deps.roster().clusterName);
     this.background(
       'publish the certificate of a key',

@@ -79,4 +79,6 @@ export interface Sessions {
   ): void;
   /** Cancels this node's part in the signatures of a key. */
   endSigning(keyId: KeyId, reason: string): void;
+  /** Ends the unfinished refreshes and reshares of a key, so that none stores another share. */
+  endResharing(keyId: KeyId, reason: string): void;
 }

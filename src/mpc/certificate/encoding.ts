@@ -1,0 +1,77 @@
+/**
+ * The encoding of a certificate: a list of links (link.ts) and a list of agreed changes
+ * (consents.ts). Nothing is verified here.
+ *
+ * | version | content                                                      | read by       |
+ * | ------- | ------------------------------------------------------------ | ------------- |
+ * | 1       | a single link, without a wrapper                             | every release |
+ * | 2       | several links                                                | every release |
+ * | 3       | links and changes, or a key generation proposal of version 2 | tag `keys/2`  |
+ * @module
+ */
+import { z } from 'zod';
+import { decode, encode, field } from '../../base/codec.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import type { KeyInfo } from '../types.ts';
+import { type AgreedChange, ANSWER_BYTES, CHANGE_BYTES } from './consents.ts';
+import type { OpenedLink } from './link.ts';
+
+/** Maximum number of links in a certificate. */
+export const MAX_LINKS = 256;
+/** Maximum number of changes in a certificate. */
+export const MAX_CHANGES = 256;
+
+const links = z.array(field.bytesUpTo(LIMITS.recordBytes)).max(MAX_LINKS);
+const chainSchema = z.strictObject({ v: z.literal(2), links: links.min(2) });
+const agreedSchema = z.strictObject({
+  v: z.literal(3),
+  links: links.min(1),
+  changes: z
+    .array(
+      z.strictObject({
+        body: field.bytesUpTo(CHANGE_BYTES),
+        consents: z.array(field.bytesUpTo(ANSWER_BYTES)).min(1).max(LIMITS.parties),
+      }),
+    )
+    .max(MAX_CHANGES),
+});
+const anySchema = z.union([chainSchema, agreedSchema, z.looseObject({ v: z.literal(1) })]);
+
+/** The encoded links and changes of a certificate. */
+export interface CertificateParts {
+  readonly links: readonly Uint8Array[];
+  readonly changes: readonly AgreedChange[];
+}
+
+/** Links whose signatures were verified, with the changes that go with them. */
+export interface OpenedParts {
+  readonly links: readonly OpenedLink[];
+  readonly changes: readonly AgreedChange[];
+}
+
+/** @throws BAD_MESSAGE. */
+export function decodeParts(bytes: Uint8Array): CertificateParts {
+  const raw = decode('the certificate of a key', anySchema, bytes, LIMITS.recordBytes);
+  if (raw.v === 3) return raw as CertificateParts;
+  return { links: raw.v === 2 ? (raw.links as readonly Uint8Array[]) : [bytes], changes: [] };
+}
+
+export const needsVersion3 = ({ links, changes }: OpenedParts): boolean =>
+  changes.length > 0 || links[0]?.sealed.proposal.v === 2;
+
+/** Uses the lowest version that fits, so that as many releases as possible can read it. */
+export function encodeParts(parts: OpenedParts): Uint8Array {
+  const links = parts.links.map(({ bytes }) => bytes);
+  if (needsVersion3(parts)) return encode({ v: 3, links, changes: parts.changes });
+  const [first, ...more] = links;
+  return first !== undefined && more.length === 0 ? first : encode({ v: 2, links });
+}
+
+/** The error for a certificate that would not fit in a record. */
+export const certificateFull = ({ keyId, name, epoch }: KeyInfo): BzzzError =>
+  new BzzzError('TOO_LARGE', `key ${name} was changed too often`, {
+    why: `its certificates up to epoch ${epoch} fill a record, and a change adds one`,
+    hint: 'make a new key',
+    details: { keyId },
+  });

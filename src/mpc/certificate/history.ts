@@ -1,0 +1,263 @@
+/**
+ * The key history rule: a host advances its own state of a key, and a certificate that it receives
+ * is only evidence. Every certificate, agreed change and session result goes through
+ * {@link advance}. docs/keys.md explains what the rule guarantees.
+ *
+ * The state has two parts:
+ *
+ * - The configuration: the number of changes so far and the terms, or "retired". It moves only by
+ *   a change that a threshold of its own holders consented to. Configurations are never ranked, so
+ *   no certificate can roll one back or replace it.
+ * - The link in force: the record of one dealing of shares, signed by all holders of the
+ *   configuration. Links can safely be ranked, because they confer no authority.
+ * @module
+ */
+import type { ClusterId, KeyId } from '../../base/brands.ts';
+import { compareText, equalBytes, taggedHash, toHex } from '../../base/bytes.ts';
+import { assert } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { sameHolders, termsHash, termsOf, withTerms } from '../terms.ts';
+import type { KeyInfo, Terms } from '../types.ts';
+import {
+  type Consent,
+  type OpenChange,
+  openChange,
+  openConsent,
+  quorumOf,
+  replacesTerms,
+} from './consents.ts';
+import {
+  certificateFull,
+  decodeParts,
+  encodeParts,
+  MAX_CHANGES,
+  MAX_LINKS,
+  type OpenedParts,
+} from './encoding.ts';
+import {
+  type CertificateDeps,
+  compactLinks,
+  epochOf,
+  keyAtLink,
+  keyOfLink,
+  type OpenedLink,
+  openLink,
+  refuseCertificate,
+} from './link.ts';
+
+/**
+ * One host's state of a key. `links` begins with the key generation and ends with the link in
+ * force; `changes` has every change that was applied, each with exactly a threshold of consents.
+ */
+export interface KeyHistory extends OpenedParts {
+  /** The terms in force. A retired key keeps its last terms. */
+  readonly terms: Terms;
+  /** The consents to retire the key; undefined while it is in use. */
+  readonly retired: readonly Consent[] | undefined;
+}
+
+export interface HistoryDeps extends CertificateDeps {
+  readonly clusterId: ClusterId;
+}
+
+/** A change that has enough consents under the configuration before it. */
+export interface Step {
+  readonly change: OpenChange;
+  readonly before: Terms;
+  readonly consents: readonly Consent[];
+}
+
+/** Decides whether the last change of a walk may take effect although its consents may be old. */
+export type ExpiryFilter = (step: Step) => boolean;
+
+function linkAt({ links }: OpenedParts, index: 0 | -1): OpenedLink {
+  const link = links.at(index);
+  assert(link !== undefined, 'a certificate has a link');
+  return link;
+}
+
+export const firstLink = (parts: OpenedParts): OpenedLink => linkAt(parts, 0);
+export const linkInForce = (history: KeyHistory): OpenedLink => linkAt(history, -1);
+export const keyIdIn = (parts: OpenedParts): KeyId => firstLink(parts).statement.keyId;
+
+/** The key with its current terms and the public shares of the link in force. */
+export const keyOf = (history: KeyHistory): KeyInfo =>
+  keyAtLink(
+    withTerms(keyOfLink(firstLink(history)), history.terms),
+    linkInForce(history),
+    history.terms,
+  );
+
+/** All retired states have one hash: nothing follows them, so they never conflict. */
+const RETIRED_HASH = toHex(taggedHash('bzzz/key/retired/1'));
+
+/** Identifies the configuration. It is the hash that the next change names as `before`. */
+export const configHash = ({ changes, terms, retired }: KeyHistory): string =>
+  retired === undefined ? toHex(termsHash(changes.length + 1, terms)) : RETIRED_HASH;
+
+/** Whether the history passed through the configuration with this hash. */
+export const hasPassed = ({ changes }: KeyHistory, hash: string): boolean =>
+  changes.some(({ body }) => toHex(openChange(body).before) === hash);
+
+/**
+ * Decodes a certificate and verifies each link by itself. {@link advance} checks the changes.
+ * @throws BAD_MESSAGE.
+ */
+export function openEvidence(certificate: Uint8Array, deps: HistoryDeps): OpenedParts {
+  const { links, changes } = decodeParts(certificate);
+  return { links: links.map((link) => openLink(link, deps.clusterId, deps)), changes };
+}
+
+/** The state right after key generation. @throws BAD_MESSAGE unless the first link is one. */
+export function initialHistory(evidence: OpenedParts): KeyHistory {
+  const link = firstLink(evidence);
+  return { links: [link], changes: [], terms: termsOf(keyOfLink(link)), retired: undefined };
+}
+
+/** Reopens a state that this host stored as a certificate and its terms. @throws BAD_MESSAGE. */
+export function reopenHistory(
+  certificate: Uint8Array,
+  terms: Terms,
+  deps: HistoryDeps,
+): KeyHistory {
+  const parts = openEvidence(certificate, deps);
+  const last = parts.changes.at(-1);
+  const isRetired = last !== undefined && openChange(last.body).terms === null;
+  const retired = isRetired
+    ? last.consents.map((envelope) => openConsent(envelope, deps.clusterId, deps.open))
+    : undefined;
+  return { ...parts, terms, retired };
+}
+
+/**
+ * Applies whatever the evidence proves from the configuration in force, and ignores the rest.
+ * @returns `known` itself if the evidence proves nothing new.
+ * @throws BAD_MESSAGE for a link of another key or a malformed change; TOO_LARGE if the changes
+ * alone no longer fit in a record.
+ */
+export function advance(
+  known: KeyHistory,
+  evidence: OpenedParts,
+  deps: HistoryDeps,
+  isCurrent: ExpiryFilter = () => true,
+): KeyHistory {
+  if (known.retired !== undefined) return known;
+  const current = linkInForce(known);
+  const offered = evidence.links.filter((link) => isResharing(link, current));
+  const usable = [current, ...offered].filter((link) => epochOf(link) >= epochOf(current));
+  const steps = walk(known, evidence, deps);
+  // Only the last change needs the filter: an honest holder built on each of the earlier ones. New
+  // holders need none either, because they checked the consents before they signed their link.
+  const last = steps.at(-1);
+  if (last !== undefined && sameHolders(termsAfter(last), last.before) && !isCurrent(last)) {
+    steps.pop();
+  }
+  // Stop at the furthest configuration whose holders have shares. The one in force always has.
+  for (; ; steps.pop()) {
+    const step = steps.at(-1);
+    const terms = step === undefined ? known.terms : termsAfter(step);
+    const link = highest(linksOf(terms, usable));
+    if (link === undefined) {
+      assert(step !== undefined, 'the link in force has the holders in force');
+      continue;
+    }
+    if (step === undefined && link === current) return known;
+    const applied = steps.map(({ change, consents }) => ({
+      body: change.body,
+      consents: consents.map(({ envelope }) => envelope),
+    }));
+    const next: KeyHistory = {
+      links: linksToKeep(known, steps, usable, link),
+      changes: [...known.changes, ...applied],
+      terms,
+      retired: step?.change.terms === null ? step.consents : undefined,
+    };
+    return fitted(next, deps.maxBytes ?? LIMITS.recordBytes);
+  }
+}
+
+const termsAfter = ({ change, before }: Step): Terms => termsOf(change.terms ?? before);
+
+/** Whether a link is a refresh or reshare. @throws BAD_MESSAGE if it belongs to another key. */
+function isResharing({ sealed, statement }: OpenedLink, current: OpenedLink): boolean {
+  const isSameKey =
+    statement.keyId === current.statement.keyId &&
+    sealed.proposal.suite === current.sealed.proposal.suite &&
+    equalBytes(statement.groupKey, current.statement.groupKey);
+  if (!isSameKey) refuseCertificate('a link is of another key');
+  return sealed.proposal.kind === 'reshare';
+}
+
+/** Follows each change that names the preceding configuration and has its holders' consents. */
+function walk(known: KeyHistory, evidence: OpenedParts, deps: HistoryDeps): Step[] {
+  const keyId = keyIdIn(known);
+  const steps: Step[] = [];
+  let before = known.terms;
+  for (const agreed of evidence.changes) {
+    const change = openChange(agreed.body);
+    if (!replacesTerms(change, keyId, known.changes.length + steps.length, before)) continue;
+    const consents = quorumOf(change, agreed.consents, before, deps.clusterId, deps.open);
+    if (consents === undefined) continue;
+    steps.push({ change, before, consents });
+    if (change.terms === null) break;
+    before = change.terms;
+  }
+  return steps;
+}
+
+const linksOf = (terms: Terms, links: readonly OpenedLink[]): readonly OpenedLink[] =>
+  links.filter(({ sealed }) => sameHolders(sealed.proposal, terms));
+
+/** By epoch, then by session id, so that all hosts choose the same one of two rival links. */
+const compareLinks = (a: OpenedLink, b: OpenedLink): number =>
+  epochOf(a) - epochOf(b) || compareText(a.sealed.sid, b.sealed.sid);
+
+/** Of equal links the first one wins, so another copy of the link in force changes nothing. */
+const highest = (links: readonly OpenedLink[]): OpenedLink | undefined =>
+  links.toSorted((a, b) => compareLinks(b, a))[0];
+
+/**
+ * Keeps at most the first and the last link of each successive set of holders, so a certificate
+ * grows only with consents. The rule needs none of these links. They name the earlier holders, and
+ * hosts without the tag `keys/3` cannot follow a reshare without them.
+ */
+function linksToKeep(
+  known: KeyHistory,
+  steps: readonly Step[],
+  usable: readonly OpenedLink[],
+  inForce: OpenedLink,
+): readonly OpenedLink[] {
+  const reshares = steps.filter((step) => !sameHolders(termsAfter(step), step.before));
+  const sets = [known.terms, ...reshares.map(termsAfter)];
+  const kept = [inForce];
+  const earlier = (terms: Terms | undefined): readonly OpenedLink[] =>
+    terms === undefined
+      ? []
+      : linksOf(terms, usable).filter((link) => epochOf(link) < epochOf(kept[0] ?? inForce));
+  for (const [i, terms] of [...sets.entries()].reverse()) {
+    if (i < sets.length - 1) {
+      const last = highest(earlier(terms));
+      if (last !== undefined) kept.unshift(last);
+    }
+    if (i === 0) break;
+    const floor = Math.max(-1, ...earlier(sets[i - 1]).map(epochOf));
+    const [first] = earlier(terms)
+      .filter((link) => epochOf(link) > floor)
+      .toSorted(compareLinks);
+    if (first !== undefined) kept.unshift(first);
+  }
+  const older = known.links.filter((link) => epochOf(link) < epochOf(kept[0] ?? inForce));
+  return compactLinks([...older, ...kept]);
+}
+
+/** Drops intermediate links, oldest first, until the certificate fits. Changes are never dropped. */
+function fitted(history: KeyHistory, maxBytes: number): KeyHistory {
+  const links = [...history.links];
+  const { changes } = history;
+  while (links.length > MAX_LINKS || encodeParts({ links, changes }).length > maxBytes) {
+    if (links.length <= 2) throw certificateFull(keyOf(history));
+    links.splice(1, 1);
+  }
+  if (changes.length > MAX_CHANGES) throw certificateFull(keyOf(history));
+  return { ...history, links };
+}

@@ -1,0 +1,103 @@
+/**
+ * The shares on disk that are not in use: those of unfinished sessions, and those of a link that a
+ * rival link of the same epoch displaced. Either link may still come into force, so these shares
+ * are erased only when the key reaches a later epoch, or on `key retire --wipe`.
+ * @module
+ */
+import { z } from 'zod';
+import type { KeyId, SessionId } from '../../base/brands.ts';
+import { equalBytes, taggedHash, toHex, utf8Bytes } from '../../base/bytes.ts';
+import { decode, encode, field } from '../../base/codec.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { suiteOf } from '../suites/index.ts';
+import type { Suites } from '../suites/types.ts';
+import type { KeyInfo } from '../types.ts';
+import type { Keystore, StoredShare } from './keystore.ts';
+import { wipe } from './sharefile.ts';
+
+/** The data attached to a pending share names its key. */
+const attachedSchema = z.looseObject({ keyId: field.hash<KeyId>() });
+
+export interface PendingShare {
+  readonly id: SessionId;
+  readonly keyId: KeyId;
+  readonly epoch: number;
+}
+
+/** A displaced share does not record its session, so it is filed under its verifying share. */
+export const displacedId = (keyId: KeyId, verifyingShare: Uint8Array): SessionId =>
+  toHex(taggedHash('bzzz/key/displaced/1', utf8Bytes(keyId), verifyingShare)) as SessionId;
+
+/** A damaged share can neither be identified nor used; the caller reports the key as lost. */
+async function unlessCorrupt(
+  read: Promise<StoredShare | undefined>,
+): Promise<StoredShare | undefined> {
+  try {
+    return await read;
+  } catch (error) {
+    if (error instanceof BzzzError && error.code === 'SHARE_CORRUPT') return undefined;
+    throw error;
+  }
+}
+
+export class PendingShares {
+  readonly #keystore: Keystore;
+  readonly #suites: Suites;
+  /** Cache, so that each pending share is decrypted once. */
+  #known = new Map<SessionId, PendingShare>();
+
+  constructor(keystore: Keystore, suites: Suites) {
+    this.#keystore = keystore;
+    this.#suites = suites;
+  }
+
+  /** All pending shares that can be read. */
+  async list(): Promise<readonly PendingShare[]> {
+    const found = new Map<SessionId, PendingShare>();
+    for (const id of await this.#keystore.pendingSessions()) {
+      const pending = this.#known.get(id) ?? (await this.#identify(id));
+      if (pending !== undefined) found.set(id, pending);
+    }
+    this.#known = found;
+    return [...found.values()];
+  }
+
+  /** Erases the pending shares of a key from the epochs before `epoch`. */
+  async eraseBefore(keyId: KeyId, epoch: number): Promise<void> {
+    if (epoch === 0) return;
+    for (const pending of await this.list()) {
+      if (pending.keyId === keyId && pending.epoch < epoch)
+        await this.#keystore.dropPending(pending.id);
+    }
+  }
+
+  /** Makes the share in use a pending one if it has the key's epoch but belongs to a rival link. */
+  async displaceRival({ keyId, epoch, suite, verifyingShares }: KeyInfo): Promise<void> {
+    // A key has only one link of epoch 0.
+    if (epoch === 0) return;
+    const keystore = this.#keystore;
+    const stored =
+      (await unlessCorrupt(keystore.share(keyId))) ??
+      (await unlessCorrupt(keystore.disabledShare(keyId)));
+    if (stored === undefined) return;
+    try {
+      if (stored.epoch !== epoch) return;
+      const point = suiteOf(suite, this.#suites).verifyingShareOf(stored.share);
+      const expected = verifyingShares[stored.share.index - 1];
+      if (expected !== undefined && equalBytes(point, expected)) return;
+      const attached = encode({ keyId });
+      await keystore.displace(keyId, displacedId(keyId, point), { ...stored, attached });
+    } finally {
+      wipe(stored.share.signingShare);
+    }
+  }
+
+  async #identify(id: SessionId): Promise<PendingShare | undefined> {
+    const stored = await unlessCorrupt(this.#keystore.pending(id));
+    if (stored === undefined) return undefined;
+    wipe(stored.share.signingShare);
+    const { keyId } = decode('pending share', attachedSchema, stored.attached, LIMITS.recordBytes);
+    return { id, keyId, epoch: stored.epoch };
+  }
+}

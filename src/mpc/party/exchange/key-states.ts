@@ -1,0 +1,267 @@
+/**
+ * Anti-entropy for a single key. Two hosts compare their configuration hash and link, and exchange
+ * certificates if those differ. Whatever difference remains is a conflict (conflicts.ts).
+ *
+ * Holders compare shortly after a key changes, so that rival links converge and rival changes are
+ * noticed at once. The participants of a refresh or reshare compare before they attest.
+ * @module
+ */
+import type { KeyId, PeerId } from '../../../base/brands.ts';
+import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import type { Cancel } from '../../../base/ports.ts';
+import { type Consent, electorate } from '../../certificate/consents.ts';
+import { configHash } from '../../certificate/history.ts';
+import { isHolder, type KeyEntry } from '../../keys/key-entry.ts';
+import type { PartyDeps } from '../ports/ports.ts';
+import { TOPICS } from '../ports/wire.ts';
+import { Conflicts, type Report } from './conflicts.ts';
+import {
+  type KeyState,
+  type KeyStateRequest,
+  type KeyStateResponse,
+  keyStateWire,
+} from './key-state-wire.ts';
+
+/** Delay before a comparison, in ms. By then the other holders normally have the same change. */
+const DELAY_MS = 500;
+/** Timeout of one request, in ms. It covers a participant that has to reconnect. */
+const REQUEST_MS = 15_000;
+
+type KeyStateDeps = Pick<
+  PartyDeps,
+  'direct' | 'keyring' | 'tags' | 'roster' | 'clock' | 'signer' | 'logger' | 'emit'
+>;
+
+/** The outcome of a comparison with one peer. */
+export interface Comparison extends Report {
+  /** The peer's consents to the repair of a fork, if they were requested. */
+  readonly consents: readonly Uint8Array[];
+}
+
+const stateOf = ({ configHash: config, key }: KeyEntry): KeyState => ({ config, link: key.sid });
+
+const isSame = (entry: KeyEntry, { config, link }: KeyState): boolean =>
+  config === entry.configHash && (link === entry.key.sid || entry.state.retired !== undefined);
+
+export class KeyStates {
+  readonly conflicts: Conflicts;
+  /** This host's consents to the repair of a fork, for peers to collect. */
+  readonly resolutionConsents = new Map<KeyId, readonly Consent[]>();
+  readonly #deps: KeyStateDeps;
+  /** The keys to compare with each peer when the timer fires. */
+  readonly #due = new Map<PeerId, Set<KeyId>>();
+  /** Peers with a scheduled comparison under way. */
+  readonly #busy = new Set<PeerId>();
+  /** For each restored key, the holders that have shown the same configuration. */
+  readonly #confirmations = new Map<KeyId, Set<PeerId>>();
+  #timer: Cancel | undefined;
+  #unsubscribe: Cancel | undefined;
+
+  constructor(deps: KeyStateDeps) {
+    this.#deps = deps;
+    this.conflicts = new Conflicts(deps);
+  }
+
+  /** Running timers. */
+  get timers(): number {
+    return this.#timer === undefined ? 0 : 1;
+  }
+
+  start(): void {
+    const { direct, keyring } = this.#deps;
+    direct.handle(TOPICS.keyState, async (from, body) =>
+      keyStateWire.response(await this.#respond(from, keyStateWire.readRequest(body))),
+    );
+    this.#unsubscribe = keyring.onChange((entry) => this.#changed(entry));
+  }
+
+  close(): void {
+    this.#unsubscribe?.();
+    this.#unsubscribe = undefined;
+    this.#timer?.();
+    this.#timer = undefined;
+    this.#due.clear();
+  }
+
+  /**
+   * Exchanges certificates of a key with a peer that has the tag `keys/3`.
+   * @returns undefined if the key is not known there.
+   * @throws PEER_UNREACHABLE, TIMEOUT, BAD_MESSAGE; NOT_FOUND if the key is not known here.
+   */
+  async compare(
+    keyId: KeyId,
+    peer: PeerId,
+    wantsConsents = false,
+  ): Promise<Comparison | undefined> {
+    const { keyring } = this.#deps;
+    const extra = wantsConsents ? { wantsConsents } : {};
+    let response = await this.#request(keyId, peer, extra);
+    if (response.state !== null && !isSame(keyring.get(keyId), response.state)) {
+      const { certificate } = keyring.get(keyId);
+      response = await this.#request(keyId, peer, { ...extra, certificate });
+    }
+    if (response.state === null) return undefined;
+    const report = await this.#note(keyId, peer, response.state.config, response.certificate);
+    return { ...report, consents: response.consents ?? [] };
+  }
+
+  /** Sends a peer evidence about a key. @throws as {@link compare}. */
+  async offer(keyId: KeyId, peer: PeerId, certificate: Uint8Array): Promise<void> {
+    await this.#request(keyId, peer, { certificate });
+  }
+
+  /**
+   * Checks that every participant of a refresh or reshare has this host's configuration. A host
+   * that was led onto a forged branch therefore gets no share, and a completed refresh proves that
+   * all holders have the current rules. Each pair compares directly, so no third host can interfere.
+   * @throws CONFLICT; as {@link compare}.
+   */
+  async requireAgreement(keyId: KeyId, participants: readonly PeerId[]): Promise<void> {
+    const { keyring } = this.#deps;
+    await Promise.all(
+      participants
+        .filter((peer) => this.canCompare(peer))
+        .map(async (peer) => {
+          const theirs = await this.compare(keyId, peer);
+          const { key, configHash: own } = keyring.get(keyId);
+          if (theirs?.configHash === own) return;
+          throw new BzzzError('CONFLICT', `${peer} has another configuration of key ${key.name}`, {
+            hint: `\`bzzz key show ${key.name}\` on both hosts shows the difference`,
+            details: { party: peer },
+          });
+        }),
+    );
+  }
+
+  canCompare(peer: PeerId): boolean {
+    const { signer, tags } = this.#deps;
+    return peer !== signer.peerId && tags.supports(peer, 'keys/3');
+  }
+
+  /** A peer sent a certificate that is not this host's own, even after it was applied. */
+  async differs(keyId: KeyId, peer: PeerId, certificate: Uint8Array): Promise<void> {
+    if (this.canCompare(peer)) this.#schedule(keyId, peer);
+    else await this.#note(keyId, peer, undefined, certificate);
+  }
+
+  /**
+   * A peer has sent all that it knows beyond this host's state.
+   * @param differing the keys for which its certificate is not this host's own.
+   */
+  async caughtUpWith(peer: PeerId, differing: ReadonlySet<KeyId>): Promise<void> {
+    for (const entry of this.#deps.keyring.list()) {
+      if (entry.isRestored && !differing.has(entry.key.keyId)) await this.#confirm(entry, peer);
+    }
+  }
+
+  async #request(
+    keyId: KeyId,
+    peer: PeerId,
+    extra: Pick<KeyStateRequest, 'certificate' | 'wantsConsents'>,
+  ): Promise<KeyStateResponse> {
+    const { direct, keyring } = this.#deps;
+    const request = keyStateWire.request({ keyId, state: stateOf(keyring.get(keyId)), ...extra });
+    const bytes = await direct.request(peer, TOPICS.keyState, request, REQUEST_MS);
+    const response = keyStateWire.readResponse(bytes);
+    if (response.certificate !== undefined) await this.#apply(keyId, peer, response.certificate);
+    return response;
+  }
+
+  async #respond(from: PeerId, request: KeyStateRequest): Promise<Omit<KeyStateResponse, 'v'>> {
+    const { keyring, clock } = this.#deps;
+    const { keyId, state, certificate, wantsConsents } = request;
+    if (keyring.byId(keyId) === undefined) return { state: null };
+    if (certificate !== undefined) await this.#apply(keyId, from, certificate);
+    // A first request has no certificate. If the hashes differ, a second one brings it.
+    if (certificate !== undefined || state.config === keyring.get(keyId).configHash) {
+      await this.#note(keyId, from, state.config, certificate);
+    }
+    const entry = keyring.get(keyId);
+    const consents = (this.resolutionConsents.get(keyId) ?? [])
+      .filter(({ untilMs }) => untilMs > clock.wallMs())
+      .map(({ envelope }) => envelope);
+    return {
+      state: stateOf(entry),
+      ...(isSame(entry, state) ? {} : { certificate: entry.certificate }),
+      ...(wantsConsents ? { consents } : {}),
+    };
+  }
+
+  #apply(keyId: KeyId, from: PeerId, certificate: Uint8Array): Promise<unknown> {
+    return this.#deps.keyring.add(certificate, { from, keyId });
+  }
+
+  /** Records the state of a peer. @param hash undefined for a peer without the tag `keys/3`. */
+  async #note(
+    keyId: KeyId,
+    peer: PeerId,
+    hash: string | undefined,
+    certificate: Uint8Array | undefined,
+  ): Promise<Report> {
+    const { keyring } = this.#deps;
+    const entry = keyring.get(keyId);
+    const claimed =
+      certificate && hash !== entry.configHash ? keyring.claimed(certificate, hash) : undefined;
+    const report = {
+      peer,
+      configHash: hash ?? configHash(claimed ?? entry.state),
+      history: hash === entry.configHash ? entry.state : claimed,
+    };
+    this.conflicts.record(entry, report);
+    if (entry.isRestored && report.configHash === entry.configHash)
+      await this.#confirm(entry, peer);
+    return report;
+  }
+
+  /**
+   * A restored host would enforce the rules of its backup. It takes part again once a threshold of
+   * other holders have the same configuration, because at least one of them is honest.
+   */
+  async #confirm({ key }: KeyEntry, peer: PeerId): Promise<void> {
+    const { keyring, logger } = this.#deps;
+    const { keyId, name } = key;
+    const peers = (this.#confirmations.get(keyId) ?? new Set<PeerId>()).add(peer);
+    this.#confirmations.set(keyId, peers);
+    if (electorate(key).filter((holder) => peers.has(holder)).length < key.threshold) return;
+    this.#confirmations.delete(keyId);
+    await keyring.confirm(keyId);
+    logger.info({ keyId, name }, 'the other holders confirmed a restored key');
+  }
+
+  #changed(entry: KeyEntry): void {
+    const { key, changes } = entry;
+    if (key.epoch === 0 && changes === 0) return;
+    const holds = isHolder(key, this.#deps.signer.peerId);
+    const holders = holds ? key.parties.map(({ peerId }) => peerId) : [];
+    for (const peer of [...holders, ...this.conflicts.of(entry).map((report) => report.peer)]) {
+      if (this.canCompare(peer)) this.#schedule(key.keyId, peer);
+    }
+  }
+
+  #schedule(keyId: KeyId, peer: PeerId): void {
+    if (this.#unsubscribe === undefined) return;
+    this.#due.set(peer, (this.#due.get(peer) ?? new Set<KeyId>()).add(keyId));
+    this.#timer ??= this.#deps.clock.after(DELAY_MS, () => {
+      this.#timer = undefined;
+      for (const due of this.#due.keys()) void this.#compareDue(due);
+    });
+  }
+
+  /** One comparison per peer at a time. A peer that is offline compares when it connects. */
+  async #compareDue(peer: PeerId): Promise<void> {
+    const { direct, logger } = this.#deps;
+    if (this.#busy.has(peer)) return;
+    this.#busy.add(peer);
+    for (let keyIds = this.#due.get(peer); keyIds !== undefined; keyIds = this.#due.get(peer)) {
+      this.#due.delete(peer);
+      for (const keyId of keyIds) {
+        if (this.#unsubscribe === undefined || !direct.connected().includes(peer)) break;
+        await this.compare(keyId, peer).catch((thrown: unknown) => {
+          const { code, message } = toBzzzError(thrown);
+          logger.debug({ peer, keyId, code }, `could not compare the state of a key: ${message}`);
+        });
+      }
+    }
+    this.#busy.delete(peer);
+  }
+}

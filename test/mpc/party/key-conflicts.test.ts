@@ -1,0 +1,152 @@
+/** Forks of a key's configuration, and the operator's remedies: resolve, trust and forget. */
+import { afterEach, describe, expect, it } from 'vitest';
+import { encode } from '../../../src/base/codec.ts';
+import { termsOf } from '../../../src/mpc/terms.ts';
+import type { Terms } from '../../../src/mpc/types.ts';
+import { forever, type TestNode, until } from './cluster.ts';
+import { consented, converged, entryAt, idsOf, key, Scene, sign } from './key-scenes.ts';
+
+let scene: Scene;
+afterEach(() => scene.cluster.stop());
+
+const rate = (perMinute: number): Partial<Terms> => ({ limits: { perMinute } });
+const conflictsAt = ({ party }: TestNode) => party.key(key).conflicts ?? [];
+const resolve = ({ party }: TestNode, { peerId }: TestNode) =>
+  party.resolveKey({ key, with: peerId });
+
+/** Applies changes at one host only, as a partition would. null retires the key. */
+async function applyAt(node: TestNode, ...changes: readonly (Partial<Terms> | null)[]) {
+  for (const rules of changes) {
+    const entry = entryAt(node);
+    const terms = rules && { ...termsOf(entry.key), ...rules };
+    const agreed = consented(entry.key, entry.changes, terms, scene.nodes.slice(0, 2));
+    await node.deps.keyring.addChange(entry.key.keyId, agreed);
+  }
+}
+
+/** Host a applies `own`, and hosts b and c apply `others`. */
+async function fork(own: readonly (Partial<Terms> | null)[], others: readonly Partial<Terms>[]) {
+  scene = await Scene.start(3, {}, { consents: () => false });
+  const [a, b, c] = scene.nodes;
+  await Promise.all([applyAt(a, ...own), applyAt(b, ...others), applyAt(c, ...others)]);
+  await until(
+    'the conflict is known',
+    () => conflictsAt(a).length === 2 && conflictsAt(b).length === 1,
+  );
+  return scene.nodes;
+}
+
+describe('two rival changes', () => {
+  it('are reported once; each host keeps its own, signs, and deals no shares', async () => {
+    const [a, b, c] = await fork([rate(50)], [rate(60)]);
+    expect(conflictsAt(b)).toMatchObject([
+      { peerId: a.peerId, configHash: entryAt(a).configHash, configNumber: 1, terms: rate(50) },
+    ]);
+    await sign(a, 'during the fork');
+    await expect(b.party.changeKey({ key }, forever())).rejects.toThrow(
+      /another configuration|withdrawn/,
+    );
+    expect([a, b, c].map((node) => entryAt(node).key.epoch)).toEqual([0, 0, 0]);
+    expect(a.events.filter(({ kind }) => kind === 'key.conflict')).toHaveLength(1);
+    expect(entryAt(a).key).toMatchObject(rate(50));
+  });
+
+  it.each([
+    ['of equal length', [rate(50)], [rate(60)]],
+    ['where the losing one is longer', [rate(50), rate(51), rate(52)], [rate(60)]],
+    ['where the winning one is longer', [rate(50)], [rate(58), rate(59), rate(60)]],
+  ])('are resolved by a threshold of operators: branches %s', async (_case, own, others) => {
+    const [a, b, c] = await fork(own, others);
+    const { state, waitingFor } = await resolve(a, b);
+    expect([state, new Set(waitingFor)]).toEqual(['waiting', new Set(idsOf([b, c]))]);
+    expect(entryAt(a).key).toMatchObject(own.at(-1)!);
+    expect(await resolve(c, b)).toMatchObject({ state: 'done', key: rate(60) });
+    await converged([a, b, c]);
+    await until('no conflict is left', () =>
+      [a, b, c].every((node) => conflictsAt(node).length === 0),
+    );
+    await scene.restart(a);
+    expect((await a.party.changeKey({ key }, forever())).epoch).toBe(1);
+    await sign(a, 'afterwards');
+  });
+
+  it('can only be resolved towards a retirement, if one of them is one', async () => {
+    const [a, b, c] = await fork([null], [rate(60)]);
+    for (const node of [a, b])
+      await expect(resolve(node, b)).rejects.toMatchObject({ code: 'CONFLICT' });
+    await resolve(a, a);
+    expect((await resolve(b, a)).state).toBe('done');
+    await until('it is retired', () =>
+      [b, c].every(({ party }) => party.key(key).status === 'retired'),
+    );
+  });
+
+  it('are not resolved towards another configuration than the operator saw', async () => {
+    const [a, b] = await fork([rate(50)], [rate(60)]);
+    const request = { key, with: b.peerId, configHash: 'ab'.repeat(32) };
+    await expect(a.party.resolveKey(request)).rejects.toMatchObject({ code: 'CONFLICT' });
+    expect((await resolve(b, b)).state).toBe('waiting');
+  });
+});
+
+it('a new member on a forged branch reports the conflict, and `key trust` rescues it', async () => {
+  scene = await Scene.start(5, { limits: { messageBytes: 8 } });
+  const [x, y, c, d, newcomer] = scene.nodes;
+  const first = entryAt(c);
+  await scene.cluster.kill(newcomer);
+  await c.party.changeKey({ key, threshold: 3, participants: idsOf([x, y, c, d]) }, forever());
+  await converged([x, y, c, d], 1);
+
+  // Two of the first three holders tell the newcomer another history, with the same holders.
+  const { limits: _limits, ...loose } = termsOf(entryAt(c).key);
+  const changes = [consented(first.key, 0, loose, [x, y])];
+  const forged = encode({ v: 3, links: [first.newest, entryAt(c).newest], changes });
+  scene.cluster.net.tamper = ({ from, to }) =>
+    [from, to].includes(newcomer.peerId) ? 'drop' : 'pass';
+  await scene.cluster.boot(newcomer);
+  await newcomer.deps.keyring.add(forged);
+  await scene.cluster.kill(newcomer);
+  scene.cluster.net.tamper = () => 'pass';
+  await scene.cluster.boot(newcomer);
+  await until('it sees the conflict', () => conflictsAt(newcomer).length > 0);
+  expect(entryAt(newcomer).key.limits).toBeUndefined();
+
+  const unknown = { key, configHash: 'ab'.repeat(32) };
+  await expect(newcomer.party.trustKey(unknown)).rejects.toMatchObject({ code: 'NOT_FOUND' });
+  const trusted = await newcomer.party.trustKey({ key, configHash: entryAt(c).configHash });
+  expect(trusted).toMatchObject({ limits: { messageBytes: 8 } });
+  expect(trusted.conflicts).toBeUndefined();
+  await c.party.changeKey({ key, participants: idsOf(scene.nodes) }, forever());
+  await converged(scene.nodes, 2);
+});
+
+describe('key forget', () => {
+  it('deletes a key that is not held here, keeps it out, and can be undone', async () => {
+    scene = await Scene.start(4);
+    const [a, , , d] = scene.nodes;
+    const { keyId } = entryAt(a).key;
+    await expect(a.party.forgetKeys({ key })).rejects.toMatchObject({ code: 'REFUSED_BY_POLICY' });
+    expect(await d.party.forgetKeys({ key })).toEqual({ forgotten: [keyId], kept: [] });
+    await scene.restart(d);
+    await until('it was offered again', () => d.log.some((line) => line.includes('was forgotten')));
+    expect(d.party.keyCount).toBe(0);
+    await d.party.forgetKeys({ key: keyId, undo: true });
+    await until('it is back', () => {
+      d.party.peerConnected(a.peerId);
+      return d.party.keyCount === 1;
+    });
+  });
+
+  it('by creator leaves the keys that are held here', async () => {
+    scene = await Scene.start(4);
+    const [a, b, , d] = scene.nodes;
+    const request = { name: 'held', suite: 'ed25519', threshold: 2, participants: idsOf([b, d]) };
+    const held = await a.party.createKey(request, forever());
+    await until('d has both', () => d.deps.keyring.size === 2);
+    expect(await d.party.forgetKeys({ creator: a.peerId })).toEqual({
+      forgotten: [entryAt(a).key.keyId],
+      kept: [held.keyId],
+    });
+    await expect(d.party.forgetKeys({})).rejects.toMatchObject({ code: 'BAD_REQUEST' });
+  });
+});

@@ -1,0 +1,180 @@
+/** The key history rule between party services: what fewer than a threshold of holders cannot do. */
+import { afterEach, describe, expect, it } from 'vitest';
+import { encode } from '../../../src/base/codec.ts';
+import { markKeysRestored } from '../../../src/mpc/keys/key-rows.ts';
+import { termsOf, withTerms } from '../../../src/mpc/terms.ts';
+import { manyCertificates } from '../../support/many-keys.ts';
+import { memoryKeyValue, testRandom, testSigner } from '../../support/world.ts';
+import { clusterId, forever, putBack, type TestNode, until } from './cluster.ts';
+import { consented, converged, entryAt, idsOf, key, Scene, send, sign } from './key-scenes.ts';
+
+let scene: Scene;
+afterEach(() => scene.cluster.stop());
+
+const SHORT = { limits: { messageBytes: 8 } };
+const TOO_LONG = 'longer than eight bytes';
+const refused = { code: 'REFUSED_BY_POLICY' };
+const refresh = ({ party }: TestNode, timeoutMs = 20_000) =>
+  party.changeKey({ key, timeoutMs }, forever());
+const pendingAt = ({ deps }: TestNode) => deps.keystore.pendingSessions();
+
+async function tighten(): Promise<void> {
+  await scene.nodes[0].party.changeRules({ key, ...SHORT }, forever());
+  await converged(scene.cluster.nodes.filter(({ up }) => up));
+}
+
+describe('K6: agreed rules stay in force', () => {
+  it('when a holder presents the link of a reshare without any change', async () => {
+    scene = await Scene.start(5);
+    const [a, b, faulty, d, messenger] = scene.nodes;
+    const first = entryAt(a).newest;
+    await tighten();
+    const participants = idsOf([a, b, faulty, d]);
+    const link = await scene.withheldLink(faulty, () =>
+      a.party.changeKey({ key, participants }, forever()),
+    );
+    for (const node of [a, b, d])
+      await send(messenger, node, encode({ v: 2, links: [first, link] }));
+    await scene.restart(a, b, d);
+    for (const node of [a, b, d]) expect(entryAt(node).key).toMatchObject(SHORT);
+    await expect(sign(a, TOO_LONG)).rejects.toMatchObject(refused);
+  });
+
+  it('and the certificate stays small, when a holder presents every refresh and no change', async () => {
+    scene = await Scene.start(4);
+    const [a, b, faulty, messenger] = scene.nodes;
+    const links = [entryAt(a).newest];
+    await tighten();
+    for (let epoch = 1; epoch <= 4; epoch++) {
+      await refresh(faulty);
+      await converged([a, b, faulty], epoch);
+      links.push(entryAt(a).newest);
+    }
+    links.push(await scene.withheldLink(faulty, () => refresh(faulty)));
+    for (const node of [a, b]) await send(messenger, node, encode({ v: 2, links }));
+    for (const node of [a, b]) {
+      expect(entryAt(node).key).toMatchObject({ ...SHORT, epoch: 5 });
+      expect(entryAt(node).state.links).toHaveLength(2);
+    }
+    await sign(a, 'short');
+  });
+
+  it('when a threshold of the first holders signs another history', async () => {
+    scene = await Scene.start(5, SHORT);
+    const [a, x, y, d, e] = scene.nodes;
+    const first = entryAt(a);
+    await a.party.changeKey({ key, threshold: 3, participants: idsOf(scene.nodes) }, forever());
+    await converged(scene.nodes, 1);
+    const { limits: _limits, ...loose } = termsOf(entryAt(a).key);
+    const detour = { ...termsOf(first.key), policy: 'approve' as const };
+    const changes = [
+      consented(first.key, 0, detour, [x, y]),
+      consented(withTerms(first.key, detour), 1, loose, [x, y]),
+    ];
+    const forged = encode({ v: 3, links: [first.newest, entryAt(a).newest], changes });
+    for (const node of [a, d, e]) {
+      await send(x, node, forged);
+      expect(entryAt(node)).toMatchObject({ changes: 1, key: SHORT });
+    }
+  });
+});
+
+describe('a holder that withholds its statement', () => {
+  it('K7: cannot leave the others with shares that do not fit together', async () => {
+    scene = await Scene.start(4);
+    const [a, b, faulty, messenger] = scene.nodes;
+    const links: Uint8Array[] = [];
+    await scene.cluster.kill(faulty);
+    const backup = new Map(faulty.disk);
+    for (let round = 0; round < 2; round++) {
+      await scene.cluster.boot(faulty);
+      links.push(await scene.withheldLink(faulty, () => refresh(faulty)));
+      // Without its memory of the session it refuses, which frees the epoch for another one.
+      putBack(faulty, backup);
+      await scene.cluster.boot(faulty);
+      await until('the session has failed', () =>
+        [a, b].every(({ party }) => party.liveSessions === 0),
+      );
+      await scene.cluster.kill(faulty);
+    }
+    await Promise.all([send(messenger, a, links[0]!), send(messenger, b, links[1]!)]);
+    expect(entryAt(a).key.sid).not.toBe(entryAt(b).key.sid);
+    await converged([a, b], 1);
+    await scene.restart(a, b);
+    await sign(a, 'after');
+
+    // The share of the losing link stays until the next epoch.
+    expect(await Promise.all([a, b].map(pendingAt))).toMatchObject([{ length: 1 }, { length: 1 }]);
+    await a.party.changeKey({ key, participants: idsOf([a, b, messenger]) }, forever());
+    await converged([a, b], 2);
+    await scene.restart(a, b);
+    expect(await Promise.all([a, b].map(pendingAt))).toEqual([[], []]);
+  });
+
+  it('cannot block its own removal', async () => {
+    scene = await Scene.start(4);
+    const [a, b, faulty, d] = scene.nodes;
+    scene.withhold(faulty);
+    faulty.deps.keyring.addEpoch = () => new Promise(() => {});
+    await expect(refresh(a, 1_500)).rejects.toMatchObject({ code: 'SESSION_EXPIRED' });
+    await a.party.changeKey({ key, participants: idsOf([a, b, d]), timeoutMs: 120_000 }, forever());
+    await converged([a, b, d], 1);
+    const holders = entryAt(a).key.parties.map(({ peerId }) => peerId);
+    expect(new Set(holders)).toEqual(new Set(idsOf([a, b, d])));
+  });
+
+  it('leaves no pending share behind after `key retire --wipe`', async () => {
+    scene = await Scene.start(3);
+    const [a, b, faulty] = scene.nodes;
+    await scene.withheldLink(faulty, () => refresh(faulty));
+    expect(await pendingAt(a)).toHaveLength(1);
+    for (const { party } of [a, b]) await party.retireKey({ key, wipe: true });
+    await scene.restart(a, b);
+    expect(await Promise.all([a, b].map(pendingAt))).toEqual([[], []]);
+    expect(await a.deps.keystore.activeKeys()).toEqual([]);
+  });
+});
+
+it('a member cannot take the name of a key with an invented one', async () => {
+  scene = await Scene.start(4);
+  const [a, , , faulty] = scene.nodes;
+  const ghosts = await Promise.all(['x', 'y', 'z'].map((name) => testSigner(`ghost ${name}`)));
+  const [made] = manyCertificates(1, clusterId, ghosts, testRandom('ghosts'), {
+    called: () => key,
+  });
+  await expect(send(faulty, a, made!.certificate)).rejects.toMatchObject({ code: 'NOT_A_MEMBER' });
+  expect(a.party.keyCount).toBe(1);
+});
+
+describe('a host that was restored from a backup', () => {
+  async function restored(): Promise<void> {
+    scene = await Scene.start(3);
+    const [, b, c] = scene.nodes;
+    await scene.cluster.kill(c);
+    await tighten();
+    await scene.cluster.kill(b);
+    await markKeysRestored(memoryKeyValue(c.disk).sub('keys'));
+    await scene.cluster.boot(c);
+  }
+
+  it('neither signs nor consents until a threshold of other holders have answered', async () => {
+    await restored();
+    const [a, b, c] = scene.nodes;
+    await converged([a, c]);
+    expect(c.party.key(key)).toMatchObject({ status: 'stopped', restored: true });
+    await expect(sign(c, 'short')).rejects.toMatchObject(refused);
+    await expect(c.party.retireKey({ key })).rejects.toMatchObject(refused);
+    await scene.cluster.boot(b);
+    c.party.peerConnected(b.peerId);
+    await until('it is confirmed', () => c.party.key(key).status === 'active');
+    await scene.cluster.kill(a);
+    await sign(c, 'short');
+  });
+
+  it('signs after `key start`', async () => {
+    await restored();
+    const [, , c] = scene.nodes;
+    expect(await c.party.startKey(key)).toMatchObject({ status: 'active' });
+    await sign(c, 'short');
+  });
+});
