@@ -42,6 +42,7 @@ export const CI: readonly string[] = [
   'mpc/party/consent',
   'mpc/party/far-hosts',
   'mpc/party/gathering',
+  'mpc/party/key-history',
   'mpc/party/large-messages',
   'mpc/party/long-request',
   'mpc/party/one-share',

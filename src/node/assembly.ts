@@ -109,6 +109,7 @@ export async function assemble<N extends Assembled>(
     journal: store.root.sub('records'),
     versions: await openVersionRows(store.root.sub('versions'), roster, random),
     keepVersions: () => keepRule(liveSettings.current),
+    acceptedCertificate: (found) => keyring.accepted(found),
     unpublished: (place) => outbox.at(place),
     refused: (peer, why) => recorder.violated(peer, 'records', why),
     isSilent: silence !== undefined,
@@ -153,7 +154,7 @@ export async function assemble<N extends Assembled>(
     { clusterId, self, random, source },
     logOf('keys'),
   );
-  const keyring = await Keyring.open({
+  const keyring: Keyring = await Keyring.open({
     kv: store.root.sub('keys'),
     wallMs: () => clock.wallMs(),
     self,

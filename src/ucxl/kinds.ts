@@ -60,6 +60,11 @@ export interface HeadKind extends AnyKind {
   readonly copies: 'newest';
   /** The order of verified bytes. @throws BAD_MESSAGE for bytes that `verify` would refuse. */
   order(bytes: Uint8Array): HeadOrder;
+  /**
+   * For kinds whose order does not prove which version is current: the version that this host
+   * accepts, given the highest one that a read found.
+   */
+  accepted?(bytes: Uint8Array): Promise<Uint8Array>;
 }
 
 /**

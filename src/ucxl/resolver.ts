@@ -282,9 +282,15 @@ export class Resolver {
   async open(address: Address | string, options: ReadOptions = {}): Promise<Opened> {
     const target = this.#concrete(address);
     const found = await this.#find(target, options);
-    const { meta, bytes, list } = found;
+    const { kind, meta, list } = found;
     if (list !== undefined) return this.#openLarge(target, found, list, options);
-    return { ...meta, read: () => streamOf(new Uint8Array(bytes)) };
+    const isHead = kind?.copies === 'newest' && target.temporal.form !== 'pin';
+    const bytes = (isHead ? await kind.accepted?.(found.bytes) : undefined) ?? found.bytes;
+    const replaced =
+      bytes === found.bytes
+        ? {}
+        : { pin: contentPin(bytes), size: bytes.length, source: 'local' as const };
+    return { ...meta, ...replaced, read: () => streamOf(new Uint8Array(bytes)) };
   }
 
   /**

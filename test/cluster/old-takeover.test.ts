@@ -1,6 +1,6 @@
 /**
- * Hosts of the first release hand a key on without asking anybody. A host of this version that knew
- * the key keeps to what it knew, until its operator says that the change was meant.
+ * Hosts of the first release reshare a key without consents. An upgraded host that knew the key
+ * keeps its own state until its operator runs `key trust`.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { bzzzPath, Cluster, until } from '../support/cluster.ts';
@@ -12,7 +12,7 @@ if (missing !== undefined) console.warn(`skipped: a takeover by old hosts: ${mis
 interface Key {
   readonly epoch: number;
   readonly status: string;
-  readonly changes?: readonly { readonly sessionId: string; readonly state: string }[];
+  readonly conflicts?: readonly { readonly configHash: string }[];
 }
 
 describe.skipIf(missing !== undefined)('a key that old hosts handed on', () => {
@@ -27,7 +27,7 @@ describe.skipIf(missing !== undefined)('a key that old hosts handed on', () => {
     old?.remove();
   });
 
-  it('stays what it was at a holder that was updated, which asks its operator', async () => {
+  it('stays what it was at a holder that was updated, until its operator trusts the new state', async () => {
     const [a, b, c] = [cluster.node(0), cluster.node(1), cluster.node(2)];
     await a.json(['key', 'create', 'release', '--threshold', '2', '--parties', '3']);
     const show = () => c.get<Key>('/v1/keys/release');
@@ -39,18 +39,17 @@ describe.skipIf(missing !== undefined)('a key that old hosts handed on', () => {
 
     c.program = bzzzPath;
     await c.start();
-    await until('c has seen what was done', async () => (await show()).changes !== undefined);
-    const [question] = (await show()).changes ?? [];
+    await until('c has seen what was done', async () => (await show()).conflicts !== undefined);
+    const [conflict] = (await show()).conflicts ?? [];
     expect(await show()).toMatchObject({ epoch: 0, status: 'active' });
-    const list = await c.cli(['session', 'ls']);
-    expect(list.stdout).toMatch(/made elsewhere without consents that count here/);
+    expect((await c.cli(['key', 'show', 'release'])).stdout).toMatch(/removed holder/);
     // It stands after a restart too.
     await c.kill('SIGTERM');
     await c.start();
-    await until('c asks again', async () => (await show()).changes !== undefined);
+    await until('c sees it again', async () => (await show()).conflicts !== undefined);
     expect(await show()).toMatchObject({ epoch: 0, status: 'active' });
 
-    const ran = await c.cli(['session', 'approve', question?.sessionId.slice(0, 16) ?? '']);
+    const ran = await c.cli(['key', 'trust', 'release', conflict?.configHash ?? '']);
     expect(ran.code, ran.stderr).toBe(0);
     await until('c follows', async () => (await show()).status === 'public');
     expect((await show()).epoch).toBe(1);

@@ -44,6 +44,41 @@ export interface KeysRoutes {
         needs: number;
         reason?: string;
       }[];
+      configHash?: string;
+      configNumber?: number;
+      creator?: string;
+      conflicts?: {
+        peerId: string;
+        configHash: string;
+        configNumber?: number;
+        epoch?: number;
+        terms?: {
+          threshold: number;
+          parties: {
+            peerId: string;
+            index: number;
+            role: 'persistent' | 'delegate' | 'temporary' | 'observer';
+          }[];
+          requesters: string[];
+          policy: 'auto' | 'approve';
+          limits?: { messageBytes?: number; perMinute?: number };
+          allow?: { form: string; limits: [string, string][] }[];
+        } | null;
+        localTerms: {
+          threshold: number;
+          parties: {
+            peerId: string;
+            index: number;
+            role: 'persistent' | 'delegate' | 'temporary' | 'observer';
+          }[];
+          requesters: string[];
+          policy: 'auto' | 'approve';
+          limits?: { messageBytes?: number; perMinute?: number };
+          allow?: { form: string; limits: [string, string][] }[];
+        };
+      }[];
+      restored?: true;
+      shadowed?: true;
       purpose: string;
       requesters: string[];
       policy: 'auto' | 'approve';
@@ -119,6 +154,41 @@ export interface KeysRoutes {
           needs: number;
           reason?: string;
         }[];
+        configHash?: string;
+        configNumber?: number;
+        creator?: string;
+        conflicts?: {
+          peerId: string;
+          configHash: string;
+          configNumber?: number;
+          epoch?: number;
+          terms?: {
+            threshold: number;
+            parties: {
+              peerId: string;
+              index: number;
+              role: 'persistent' | 'delegate' | 'temporary' | 'observer';
+            }[];
+            requesters: string[];
+            policy: 'auto' | 'approve';
+            limits?: { messageBytes?: number; perMinute?: number };
+            allow?: { form: string; limits: [string, string][] }[];
+          } | null;
+          localTerms: {
+            threshold: number;
+            parties: {
+              peerId: string;
+              index: number;
+              role: 'persistent' | 'delegate' | 'temporary' | 'observer';
+            }[];
+            requesters: string[];
+            policy: 'auto' | 'approve';
+            limits?: { messageBytes?: number; perMinute?: number };
+            allow?: { form: string; limits: [string, string][] }[];
+          };
+        }[];
+        restored?: true;
+        shadowed?: true;
         purpose: string;
         requesters: string[];
         policy: 'auto' | 'approve';
@@ -198,6 +268,94 @@ export interface KeysRoutes {
     path: { name: string };
     body: { wipe?: boolean };
     result: KeysRoutes['POST /v1/keys']['result'];
+  };
+  'POST /v1/keys/{name}/resolve': {
+    path: { name: string };
+    body: { with: string; configHash?: string };
+    result: {
+      state: 'done' | 'waiting';
+      waitingFor: string[];
+      key: {
+        keyId: string;
+        name: string;
+        suite: 'ed25519' | 'secp256k1-tr' | 'secp256k1' | 'p256' | 'ristretto255';
+        threshold: number;
+        parties: {
+          peerId: string;
+          index: number;
+          role: 'persistent' | 'delegate' | 'temporary' | 'observer';
+        }[];
+        publicKey: string;
+        epoch: number;
+        address: string;
+        sessionId: string;
+        createdAt: string | null;
+        status: 'active' | 'pending' | 'public' | 'stale' | 'lost' | 'stopped' | 'retired';
+        validity?: 'active' | 'expiring' | 'expired';
+        waitingFor?: string[];
+        changes?: {
+          sessionId: string;
+          state: 'open' | 'agreed';
+          retires: boolean;
+          initiator: string;
+          answer: 'waiting' | 'approved' | 'denied' | 'none';
+          waitingFor: string[];
+          needs: number;
+          reason?: string;
+        }[];
+        configHash?: string;
+        configNumber?: number;
+        creator?: string;
+        conflicts?: {
+          peerId: string;
+          configHash: string;
+          configNumber?: number;
+          epoch?: number;
+          terms?: {
+            threshold: number;
+            parties: {
+              peerId: string;
+              index: number;
+              role: 'persistent' | 'delegate' | 'temporary' | 'observer';
+            }[];
+            requesters: string[];
+            policy: 'auto' | 'approve';
+            limits?: { messageBytes?: number; perMinute?: number };
+            allow?: { form: string; limits: [string, string][] }[];
+          } | null;
+          localTerms: {
+            threshold: number;
+            parties: {
+              peerId: string;
+              index: number;
+              role: 'persistent' | 'delegate' | 'temporary' | 'observer';
+            }[];
+            requesters: string[];
+            policy: 'auto' | 'approve';
+            limits?: { messageBytes?: number; perMinute?: number };
+            allow?: { form: string; limits: [string, string][] }[];
+          };
+        }[];
+        restored?: true;
+        shadowed?: true;
+        purpose: string;
+        requesters: string[];
+        policy: 'auto' | 'approve';
+        limits: { messageBytes?: number; perMinute?: number };
+        allow?: string[];
+        imported: boolean;
+        taproot?: { outputKey: string; scriptPubKey: string };
+      };
+    };
+  };
+  'POST /v1/keys/{name}/trust': {
+    path: { name: string };
+    body: { configHash: string };
+    result: KeysRoutes['POST /v1/keys']['result'];
+  };
+  'POST /v1/keys/forget': {
+    body: { key?: string; creator?: string; undo?: boolean };
+    result: { forgotten: string[]; kept: string[] };
   };
   'GET /v1/keys': { result: KeysRoutes['POST /v1/keys']['result'][] };
 }

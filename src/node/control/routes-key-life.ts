@@ -2,7 +2,7 @@
  * Routes that change or end an existing key, or stop it on this host.
  * @module
  */
-import { key } from '../../mpc/api/documents.ts';
+import { forgotten, key, resolution } from '../../mpc/api/documents.ts';
 import * as s from '../../mpc/api/requests.ts';
 import { checkOwner } from '../access/scope.ts';
 import { peerOf } from '../net/members/reference.ts';
@@ -78,5 +78,36 @@ export const keyLifeRoutes: readonly Route[] = [
     response: key,
     handle: ({ services, params, body }) =>
       services.asMember().retireKey({ key: params.name ?? '', ...body }),
+  }),
+  route('POST /v1/keys/:name/resolve', {
+    scope: 'owner',
+    act: 'key.resolve',
+    doc: "Consents to the changes that give every holder one host's configuration of the key",
+    body: s.resolveRequest,
+    response: resolution,
+    handle: ({ services, params, body }) =>
+      services
+        .asMember()
+        .resolveKey({ ...body, key: params.name ?? '', with: peerOf(services, body.with) }),
+  }),
+  route('POST /v1/keys/:name/trust', {
+    scope: 'owner',
+    act: 'key.trust',
+    doc: "Replaces this host's state of the key with the state of a peer that has this hash",
+    body: s.trustRequest,
+    response: key,
+    handle: ({ services, params, body }) =>
+      services.asMember().trustKey({ ...body, key: params.name ?? '' }),
+  }),
+  route('POST /v1/keys/forget', {
+    scope: 'owner',
+    act: 'key.forget',
+    doc: 'Deletes a key, or the keys of one creator, unless they are held here, and blocks their return',
+    body: s.forgetRequest,
+    response: forgotten,
+    handle: ({ services, body }) => {
+      const creator = body.creator === undefined ? {} : { creator: peerOf(services, body.creator) };
+      return services.party.forgetKeys({ ...body, ...creator });
+    },
   }),
 ];

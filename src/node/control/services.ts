@@ -76,6 +76,7 @@ type KeyServices = Pick<
   Party,
   | 'keys'
   | 'key'
+  | 'forgetKeys'
   | 'stopKey'
   | 'startKey'
   | 'exportKey'
@@ -94,6 +95,8 @@ type MemberServices = Pick<
   | 'changeKey'
   | 'repairKey'
   | 'retireKey'
+  | 'resolveKey'
+  | 'trustKey'
   | 'changeRules'
   | 'importKey'
   | 'sign'

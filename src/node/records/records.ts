@@ -64,6 +64,8 @@ export interface RecordsOptions {
 }
 
 export interface RecordsDeps {
+  /** Passes a certificate that a read found through the key ring; see `HeadKind.accepted`. */
+  readonly acceptedCertificate?: (found: Uint8Array) => Promise<Uint8Array>;
   readonly store: Store;
   /** A namespace that nothing else uses. */
   readonly journal: KeyValue;
@@ -135,7 +137,7 @@ export interface Records {
 export function planRecords(options: RecordsOptions, deps: RecordsDeps): RecordsPlan {
   const { store, journal, roster, clock, random, log } = deps;
   const counters = new Counters();
-  const recordRules = rulesOf(roster, counters);
+  const recordRules = rulesOf(deps, counters);
   const namespaces = recordNamespaces(recordRules);
   const rules = createRules(namespaces);
   const unpublished = ({ namespace, suffix }: Rule): Uint8Array | undefined => {
@@ -263,11 +265,14 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
 const republishing = ({ republishMs }: DhtOptions) =>
   republishMs === undefined ? {} : { republishMs };
 
-function rulesOf(roster: RosterService, counters: Counters): RecordRules {
+function rulesOf({ roster, acceptedCertificate }: RecordsDeps, counters: Counters): RecordRules {
   const { clusterId, clusterName } = roster.view;
   return {
     kinds: [
-      certificateKind(clusterId, clusterName),
+      {
+        ...certificateKind(clusterId, clusterName),
+        ...(acceptedCertificate && { accepted: acceptedCertificate }),
+      },
       proposalKind(clusterId, clusterName),
       eventsKind(clusterId, clusterName),
       resultKind(clusterName, clusterId),

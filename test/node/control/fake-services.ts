@@ -345,6 +345,11 @@ export function fakeNode(): FakeNode {
     repairKey: async (request) => note('repairKey', [request], KEY),
     retireKey: async (request) => note('retireKey', [request], { ...KEY, status: 'retired' }),
     changeRules: async (request) => note('changeRules', [request], KEY),
+    resolveKey: async (request) =>
+      note('resolveKey', [request], { state: 'done', waitingFor: [], key: KEY }),
+    trustKey: async (request) => note('trustKey', [request], KEY),
+    forgetKeys: async (request) =>
+      note('forgetKeys', [request], { forgotten: [KEY.keyId], kept: [] }),
     stopKey: async (name) => note('stopKey', [name], { ...KEY, status: 'stopped' }),
     startKey: async (name) => note('startKey', [name], KEY),
     asMember: () => node,

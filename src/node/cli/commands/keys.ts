@@ -10,6 +10,7 @@ import type { Context } from '../terminal/context.ts';
 import { commaList, composition, wholeNumber } from '../terminal/input.ts';
 import { table } from '../terminal/text.ts';
 import { whileGathering } from './gathering.ts';
+import { addKeyConflicts } from './key-conflicts.ts';
 import { addKeyForms } from './key-forms.ts';
 import { addKeyLife } from './key-life.ts';
 import {
@@ -147,5 +148,6 @@ export function addKeys(program: Command, act: Act): void {
     .action(act((context, _o, [name = '']) => showKey(context, name)));
   addKeyForms(key, act);
   addKeyLife(key, act);
+  addKeyConflicts(key, act);
   addKeyPassphrase(key, act);
 }

@@ -72,6 +72,11 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'key stop': ['bzzz key stop release'],
   'key start': ['bzzz key start release'],
   'key retire': ['bzzz key retire release', 'bzzz key retire release --wipe --yes release'],
+  'key resolve': ['bzzz key resolve release --with cellar'],
+  'key trust': [
+    'bzzz key trust release 5b0e7d1c9a4f38e2b6d07c51a9e3f4826d1b0c7e95a3f28d4c6b1e0f7a92d358',
+  ],
+  'key forget': ['bzzz key forget old-release', 'bzzz key forget --creator shed'],
   'key passphrase': ['bzzz key passphrase --file pass', 'bzzz key passphrase --none'],
   sign: [
     'bzzz sign release --message hello',

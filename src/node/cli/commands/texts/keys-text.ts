@@ -7,7 +7,9 @@ import type { KeyDocument } from '../../../../mpc/api/documents.ts';
 import type { ControlClient } from '../../../control/client.ts';
 import type { RosterDocument } from '../../../control/schemas.ts';
 import type { Context } from '../../terminal/context.ts';
+import { naming } from '../../terminal/naming.ts';
 import { fields, visible } from '../../terminal/text.ts';
+import { conflictsText } from './key-conflicts.ts';
 
 const limitRows = ({ limits }: KeyDocument): readonly (readonly [string, string])[] => [
   ...(limits.messageBytes === undefined
@@ -47,7 +49,11 @@ export function statusText(
 
 /** What helps a key that cannot be used as it is. */
 function statusRows(key: KeyDocument, members: Names): readonly (readonly [string, string])[] {
-  const { name, parties, status } = key;
+  const { name, parties, status, threshold } = key;
+  if (key.restored) {
+    const start = `or run \`bzzz key start ${name}\``;
+    return [['restored', `waits until ${threshold} other holders confirm its rules; ${start}`]];
+  }
   const text = statusText(key, members);
   if (text === 'stopped' && status === 'retired') {
     const back = `\`bzzz key start ${name}\` takes it back`;
@@ -61,7 +67,7 @@ function statusRows(key: KeyDocument, members: Names): readonly (readonly [strin
 /** Describes a key, one line for each field. @param names shown beside the ids. */
 export const keyText = (context: Context, k: KeyDocument, names: Names = new Map()): string =>
   fields([
-    ['name', k.name],
+    ['name', k.shadowed ? `${k.name} (another key has this name; use the key id)` : k.name],
     ['key id', k.keyId],
     ['suite', k.suite],
     ['threshold', `${k.threshold} of ${k.parties.length}`],
@@ -80,11 +86,23 @@ export const keyText = (context: Context, k: KeyDocument, names: Names = new Map
     ...(k.allow ?? []).map((rule) => ['may sign', visible(rule)] as const),
     ['created', k.createdAt ?? 'unknown'],
     ['session', k.sessionId],
+    ...(k.creator === undefined
+      ? []
+      : [['creator', idsAndNames(context, [k.creator], names)] as const]),
+    ...(k.configHash === undefined ? [] : [['config hash', k.configHash] as const]),
     ...k.parties.map(
       (p) => [`party ${p.index}`, `${p.peerId} ${p.role}${beside(names, p.peerId)}`] as const,
     ),
     ['requesters', idsAndNames(context, k.requesters, names)],
-  ]);
+  ]) +
+  conflictsText(
+    context,
+    k,
+    naming(
+      [...names].map(([peerId, name]) => ({ peerId, name })),
+      context.full,
+    ),
+  );
 
 /** Lists ids with their names on one line. */
 export const idsAndNames = (context: Context, peers: readonly string[], names: Names): string =>

@@ -1,0 +1,102 @@
+/** A real fork between daemons, and the commands of docs/key-history.md. */
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import type { KeyDocument } from '../../src/mpc/api/documents.ts';
+import { Cluster, type TestNode, until } from '../support/cluster.ts';
+import { consented } from '../support/consents.ts';
+import { steps } from '../support/pages.ts';
+
+let cluster: Cluster;
+let [a, b, c, d] = [] as unknown as [TestNode, TestNode, TestNode, TestNode];
+beforeAll(async () => {
+  cluster = await Cluster.start(4);
+  [a, b, c, d] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode];
+});
+afterAll(() => cluster?.stop());
+
+const argumentsOf = (typed: string) => typed.trim().split(' ').slice(1);
+const show = (node: TestNode, name = 'release') => node.get<KeyDocument>(`/v1/keys/${name}`);
+const knows = async (node: TestNode, name: string) =>
+  (await node.get<KeyDocument[]>('/v1/keys')).some(
+    (key) => key.name === name && key.status !== 'pending',
+  );
+
+/** Two holders change the rate limit while the other two are down. */
+async function changeAlone(up: readonly TestNode[], down: readonly TestNode[], rate: string) {
+  for (const node of down) if (node.running) await node.kill('SIGTERM');
+  // Without a majority of the voters they never report ready, but they can change a key.
+  for (const node of up) if (!node.running) node.spawn();
+  for (const node of up) {
+    await until(`${node.name} is connected`, async () => {
+      const peers = await node.get<{ connected: boolean }[]>('/v1/peers');
+      return peers.some(({ connected }) => connected);
+    });
+  }
+  await consented(up, 'release', up[0]!.json(['key', 'rules', 'release', '--max-rate', rate]));
+  for (const node of up) {
+    await until(
+      `${node.name} has the limit`,
+      async () => (await show(node)).limits.perMinute === Number(rate),
+    );
+  }
+}
+
+it('`key resolve` gives both sides of a fork the rules of the chosen host', async () => {
+  await a.json(['key', 'create', 'release', '--threshold', '2', '--parties', '4']);
+  for (const node of cluster.nodes)
+    await until(`${node.name} has it`, () => knows(node, 'release'));
+  await changeAlone([a, b], [c, d], '50');
+  await changeAlone([c, d], [a, b], '60');
+  await Promise.all([a.start(), b.start()]);
+  await cluster.meshed();
+  for (const node of [a, b]) {
+    await until(
+      `${node.name} sees the fork`,
+      async () => (await show(node)).conflicts?.length === 2,
+    );
+  }
+  const { stdout } = await a.cli(argumentsOf(steps('history:show', 'docs/key-history.md')));
+  expect(stdout).toContain(`${c.name} has another configuration:`);
+  expect(stdout).toContain((await show(c)).configHash);
+  expect(stdout).toMatch(/rate +60 requests a minute/);
+  await a.json(['sign', 'release', '--message', 'during the fork']);
+
+  const resolve = argumentsOf(steps('history:resolve', 'docs/key-history.md', { cellar: c.name }));
+  const first = await a.cli(resolve);
+  expect([first.code, first.stderr]).toEqual([
+    0,
+    expect.stringContaining('more consents are needed'),
+  ]);
+  expect(await b.json(resolve)).toMatchObject({ state: 'done' });
+  const all = await Promise.all(cluster.nodes.map((node) => show(node)));
+  expect(new Set(all.map(({ configHash }) => configHash)).size).toBe(1);
+  expect(all.map(({ limits }) => limits.perMinute)).toEqual([60, 60, 60, 60]);
+  expect(await a.json(['key', 'refresh', 'release'])).toMatchObject({ epoch: 1 });
+});
+
+it('`key forget` deletes a key of other hosts, and `--undo` brings it back', async () => {
+  const holders = `${a.peerId},${b.peerId}`;
+  const made = await a.json<KeyDocument>([
+    'key',
+    'create',
+    'other',
+    '--threshold',
+    '2',
+    '--participants',
+    holders,
+  ]);
+  await until('c has it', () => knows(c, 'other'));
+  expect((await a.cli(['key', 'forget', 'other'])).stderr).toContain('holds a share');
+  expect((await c.cli(['key', 'forget', 'other'])).stdout).toContain(`--undo ${made.keyId}`);
+  expect(await knows(c, 'other')).toBe(false);
+  expect((await c.cli(['get', made.address])).stderr).toContain('was forgotten on this host');
+  await c.json(['key', 'forget', '--undo', made.keyId]);
+  await until('it is back', () => knows(c, 'other'));
+});
+
+it('`key trust` names what is wrong with a hash', async () => {
+  const trust = async (hash: string) =>
+    (await a.cli(argumentsOf(steps('history:trust', 'docs/key-history.md', { HASH: hash }))))
+      .stderr;
+  expect(await trust('abc')).toContain('64 hexadecimal digits');
+  expect(await trust('AB'.repeat(32))).toContain('no connected member has the configuration');
+});
