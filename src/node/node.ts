@@ -154,6 +154,7 @@ export class Node {
     await this.leadership.start();
     this.#ends.push(
       network.announcer.onChange(({ peerId }) => this.audit.witness.meet(peerId)),
+      network.announcer.onChange(({ peerId }) => party.peerAnnounced(peerId)),
       roster.onChange((view) => {
         deps.recorder.violations.keep((peer) => view.members.has(peer));
         records.backends.membersChanged();

@@ -139,6 +139,11 @@ export class Party {
     background('learn keys', certificates.pull(peer));
   }
 
+  /** Call it whenever an announcement of a member arrives: its tags may have changed. */
+  peerAnnounced(peer: PeerId): void {
+    this.#services.certificates.announced(peer);
+  }
+
   /** Sessions under way. */
   get liveSessions(): number {
     return this.#registry.liveSessions;

@@ -77,3 +77,23 @@ it('a pull ends at the first malformed certificate, with one line in the log', a
   });
   expect(warnings()).toEqual([expect.stringContaining('a member sent an invalid certificate')]);
 });
+
+it('a host pulls again when the announcement of a peer arrives after its stream opened', async () => {
+  let isAnnounced = false;
+  const tags = () => ({ supports: () => isAnnounced, allSupport: () => isAnnounced });
+  cluster = await TestCluster.start(3, { tags });
+  const [asker, taught] = cluster.nodes as [TestNode, TestNode];
+  const ranges = () =>
+    cluster.net.frames
+      .filter(
+        ({ from, to, topic }) =>
+          from === asker.peerId && to === taught.peerId && topic === TOPICS.certificates,
+      )
+      .map(({ body }) => wire.readCertsRequest(body).range);
+  asker.party.peerConnected(taught.peerId);
+  await until('the first pull', () => ranges().length === 1);
+  isAnnounced = true;
+  for (let i = 0; i < 3; i++) asker.party.peerAnnounced(taught.peerId);
+  await until('the second pull', () => ranges().length === 2);
+  expect(ranges()).toEqual([undefined, { after: null, upTo: null }]);
+});

@@ -47,6 +47,8 @@ export class CertificateExchange {
   readonly #deps: ExchangeDeps;
   readonly #hooks: ExchangeHooks;
   readonly #running = new Map<PeerId, Promise<void>>();
+  /** The protocol version of the last pull from each peer. */
+  readonly #pulledWith = new Map<PeerId, number>();
 
   constructor(deps: ExchangeDeps, hooks: ExchangeHooks) {
     this.#deps = deps;
@@ -65,6 +67,7 @@ export class CertificateExchange {
     const running = this.#running.get(peer);
     if (running !== undefined) return running;
     const { logger } = this.#deps;
+    this.#pulledWith.set(peer, this.#versionOf(peer));
     const pull: Pull = { peer, seen: new Set(), differing: new Set() };
     const work = this.#pull(pull)
       .catch((error: unknown) => {
@@ -78,6 +81,7 @@ export class CertificateExchange {
       })
       .finally(() => {
         this.#running.delete(peer);
+        this.announced(peer);
         if (pull.refused !== undefined)
           logger.info({ peer, ...pull.refused }, 'refused keys that a member sent');
       });
@@ -85,10 +89,27 @@ export class CertificateExchange {
     return work;
   }
 
+  /**
+   * Pulls again if a peer has other tags than at the last pull. A stream often opens before the
+   * peer's announcement arrives, and the older protocol misses rival links and changes.
+   */
+  announced(peer: PeerId): void {
+    const last = this.#pulledWith.get(peer);
+    if (last === undefined || last === this.#versionOf(peer)) return;
+    if (this.#deps.direct.connected().includes(peer)) void this.pull(peer);
+  }
+
+  #versionOf(peer: PeerId): number {
+    const { tags } = this.#deps;
+    if (tags.supports(peer, 'keys/3')) return 3;
+    return tags.supports(peer, 'keys/2') ? 2 : 1;
+  }
+
   async #pull(pull: Pull): Promise<void> {
-    const { direct, tags } = this.#deps;
+    const { direct } = this.#deps;
     const { peer, seen, differing } = pull;
-    const isPaged = tags.supports(peer, 'keys/3');
+    const version = this.#versionOf(peer);
+    const isPaged = version === 3;
     let after: KeyId | undefined;
     for (let page = 0; page < PAGES; page++) {
       const request = isPaged ? this.#pageRequest(after) : this.#olderRequest(pull);
@@ -98,7 +119,11 @@ export class CertificateExchange {
       for (const envelope of answer.retirements) {
         await this.#hooks.retired(envelope).catch((thrown: unknown) => refuse(thrown, pull));
       }
-      if (!answer.more) return this.#hooks.states.caughtUpWith(peer, differing);
+      if (!answer.more) {
+        // Version 1 carries no changes, so it cannot show that this host has missed none.
+        if (version > 1) await this.#hooks.states.caughtUpWith(peer, differing);
+        return;
+      }
       // A peer that promises more without making progress would keep this going.
       const isStuck = isPaged ? (answer.next ?? '') <= (after ?? '') : seen.size === before;
       if (isStuck) return;
