@@ -20,7 +20,7 @@ const LACKS = {
 } as const;
 
 /** @throws NOT_SUPPORTED naming the hosts whose version lacks what a tag stands for. */
-export function requireTag(
+function requireTag(
   peers: readonly PeerId[],
   tag: keyof typeof LACKS & Tag,
   { tags }: Pick<PartyDeps, 'tags'>,
