@@ -2,6 +2,7 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import { contentPin } from '../../src/base/codec.ts';
 import { Portions } from '../../src/base/portions.ts';
+import { addressOf } from '../../src/node/records/content.ts';
 import { Sealed } from '../../src/node/records/sealed.ts';
 import { parseConcrete } from '../../src/ucxl/parse.ts';
 import type { Opener } from '../../src/ucxl/sealed/keys.ts';
@@ -40,7 +41,7 @@ describe('A4: the key of a content', () => {
     const { preamble, key } = sealingFor(CLUSTER, PAGE, [ann.self]);
     const pin = contentPin(preamble);
     const daemon = daemonOf(ann, [[PAGE, pin, SEALED_TYPE]]);
-    for (const address of [PAGE, pinned(PAGE, pin), pinned('ucxl://self:a@lab:b', pin)]) {
+    for (const address of [PAGE, pinned(PAGE, pin), addressOf(pin, 'lab')]) {
       expect(await daemon.unseal(address, preamble)).toEqual(key);
     }
   });
@@ -62,6 +63,13 @@ describe('A4: the key of a content', () => {
     for (const address of [PUBLIC, pinned(PUBLIC, pin)]) {
       await expect(daemon.unseal(address, preamble)).rejects.toThrow(/was not written for it/);
     }
+  });
+
+  it('is not given out for its pin inside another address that has no such version', async () => {
+    const { preamble } = sealingFor(CLUSTER, PAGE, [ann.self]);
+    const pin = contentPin(preamble);
+    const daemon = daemonOf(ann, [[PAGE, pin, SEALED_TYPE]]);
+    await expect(daemon.unseal(pinned(PUBLIC, pin), preamble)).rejects.toThrow(/not written for it/);
   });
 });
 

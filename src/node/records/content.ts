@@ -9,6 +9,7 @@ import { Blocks, type BlocksDeps, type BlocksOptions } from '../../dht/blocks/bl
 import { pieceFetcher, Spool, type SpoolDeps } from '../../dht/blocks/spool.ts';
 import type { Providers } from '../../dht/providers.ts';
 import type { Repairer } from '../../dht/repair.ts';
+import type { Address } from '../../ucxl/address.ts';
 import { parseConcrete } from '../../ucxl/parse.ts';
 import { parseTemporal } from '../../ucxl/temporal.ts';
 import type { ContentDocument, RemovedDocument } from '../control/schemas.ts';
@@ -86,6 +87,10 @@ const isBarePin = (what: string): boolean => /^bafkrei/i.test(what);
 /** An address for content that is named by its pin alone; any other text is returned unchanged. */
 export const addressOf = (what: string, cluster: string): string =>
   isBarePin(what) ? `ucxl://self:content@${cluster}:pinned/*=${what}` : what;
+
+/** Whether an address is one that {@link addressOf} makes for a bare pin. */
+export const standsForBarePin = ({ role, task, path }: Address): boolean =>
+  role === 'content' && task === 'pinned' && path === '';
 
 function pinOf(what: string): string {
   const bare = isBarePin(what) ? parseTemporal(`*=${what}`, 0) : undefined;

@@ -15,6 +15,7 @@ import type { Opener } from '../../ucxl/sealed/keys.ts';
 import { type Preamble, peekPreamble, readPreamble } from '../../ucxl/sealed/preamble.ts';
 import type { VersionFacts } from '../../ucxl/version-reader.ts';
 import type { Versions } from '../../ucxl/versions/versions.ts';
+import { standsForBarePin } from './content.ts';
 
 export interface SealedDeps {
   readonly clusterId: ClusterId;
@@ -83,7 +84,10 @@ export class Sealed {
     });
   }
 
-  /** The version that an address means. A pin may stand in any address, or alone. */
+  /**
+   * The version that an address means, and the address that the content must have been written for.
+   * Only a bare pin names no address, so only then is the preamble's own address accepted.
+   */
   async #placed(target: ConcreteAddress, { at }: Preamble): Promise<Placed> {
     const { versions } = this.#deps;
     const asked = series(target);
@@ -93,7 +97,8 @@ export class Sealed {
     }
     const here = await versions.withContent(asked, temporal.cid);
     if (here !== undefined) return { at: asked, version: here };
-    return { at, version: await versions.withContent(at, temporal.cid) };
+    const version = await versions.withContent(at, temporal.cid);
+    return { at: standsForBarePin(target) ? at : asked, version };
   }
 }
 

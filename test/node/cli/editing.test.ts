@@ -1,7 +1,7 @@
 /** Who can read a text that was made from encrypted ones, with a fake daemon and a real editor. */
 import { chmod, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { contentPin } from '../../../src/base/codec.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
@@ -26,6 +26,8 @@ const all = new Map<string, Stored>();
 /** What was put, with its readers. */
 let puts: { readonly readers: unknown; readonly type: unknown; readonly bytes: Uint8Array }[] = [];
 let beforePut = (): void => {};
+/** The addresses for which the daemon was asked for a key. */
+let unsealed: string[] = [];
 
 const on = (opener: Opener | undefined): Opener => {
   if (opener === undefined) throw new Error('no such member');
@@ -45,6 +47,16 @@ const forSome = async (text: string, ...readers: (Opener | undefined)[]): Promis
     ),
   );
 const forAll = (text: string): Stored => keep('text/plain', utf8Bytes(text));
+
+const versionOf = ({ type, bytes }: Stored) => ({
+  version: 1,
+  pin: contentPin(bytes),
+  type,
+  size: bytes.length,
+  author: on(ann).self,
+  time: '2026-01-01T00:00:00.000Z',
+  deleted: false,
+});
 
 const run = (...args: string[]): Promise<Ran> =>
   inProcess(args, {
@@ -69,10 +81,6 @@ beforeAll(async () => {
       return { peerId: on(one).self, role: 'persistent', voter: true, since: 0 } as const;
     }),
   }));
-  const versionOf = ({ type, bytes }: Stored) => ({
-    ...{ version: 1, pin: contentPin(bytes), type, size: bytes.length, author: self },
-    ...{ time: '2026-01-01T00:00:00.000Z', deleted: false },
-  });
   const newest = (): Stored => {
     const [first] = open;
     if (first === undefined) throw new BzzzError('NOT_FOUND', 'nothing is there');
@@ -86,10 +94,12 @@ beforeAll(async () => {
     };
   });
   h.node.set('read', async (address) => {
-    const { type, bytes } = all.get(address) ?? newest();
+    const [pin = ''] = /bafkrei\w+/.exec(address) ?? [];
+    const { type, bytes } = all.get(pin) ?? newest();
     return Object.assign(streamOf(bytes), { type });
   });
-  h.node.set('unseal', async (_address, preamble) => {
+  h.node.set('unseal', async (address, preamble) => {
+    unsealed.push(address);
     const key = on(ann).open(CLUSTER, readPreamble(preamble));
     if (key === undefined) throw new BzzzError('NOT_A_READER', 'not for this host');
     return key;
@@ -106,6 +116,7 @@ beforeAll(async () => {
 afterAll(() => h.stop());
 beforeEach(() => {
   puts = [];
+  unsealed = [];
   beforePut = () => {};
 });
 
@@ -141,6 +152,48 @@ describe('an edited text', () => {
     expect(ran.code, ran.stderr).toBe(0);
     expect(await canRead()).toEqual(['ann', 'ben']);
     expect(ran.stdout).toMatch(/^readers /m);
+  });
+});
+
+describe('A4: edit', () => {
+  const APPEND = 'echo more >> "$1"';
+
+  it('does not decrypt encrypted bytes that were put on the page as a plain file', async () => {
+    const { bytes } = await forSome('a secret\n');
+    // Read by its pin, this content still has the encrypted type.
+    open = [{ type: 'text/plain', bytes }];
+    await editor(APPEND);
+    const ran = await run('edit', PAGE);
+    expect([ran.code, unsealed], ran.stderr).toEqual([0, []]);
+    expect(puts.map((put) => toHex(put.bytes))).toEqual([toHex(bytes) + toHex(utf8Bytes('more\n'))]);
+  });
+
+  it('asks for keys under the edited address, so that the daemon checks that address', async () => {
+    const page = await forSome('a secret\n');
+    open = [page];
+    await editor(APPEND);
+    expect((await run('edit', PAGE)).code).toBe(0);
+    expect(unsealed).toEqual([PAGE.replace(/(?<=^ucxl:\/\/[^/]*)\//, `/*=${contentPin(page.bytes)}/`)]);
+  });
+
+  it('keeps the readers of an encrypted merge base, as the merge reveals which lines it has', async () => {
+    const base = await forSome('pin 1234\n');
+    open = [forAll('pin 1234\n'), forAll('another text\n')];
+    const { resolve, history } = h.node;
+    onTestFinished(() => {
+      h.node.set('resolve', resolve);
+      h.node.set('history', history);
+    });
+    h.node.set('resolve', async (address) => {
+      const found = await resolve(address);
+      const siblings = (found.siblings ?? []).map((one) => ({ ...one, version: 2 }));
+      return { ...found, version: 2, siblings };
+    });
+    h.node.set('history', async () => [{ ...versionOf(base), siblings: [] }]);
+    await editor(APPEND);
+    const ran = await run('edit', PAGE);
+    expect(ran.code, ran.stderr).toBe(0);
+    expect(await canRead()).toEqual(['ann']);
   });
 });
 

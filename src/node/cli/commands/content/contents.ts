@@ -72,6 +72,13 @@ async function begin(client: ControlClient, query: ContentQuery) {
 export const contentAt = (client: ControlClient, address: string): Promise<Uint8Array[]> =>
   gathered(partsAt(client, { address }));
 
+/**
+ * The address of one content at an address. Use it for a pin that the user did not type: a bare pin
+ * decrypts content that was written for any address, this only what was written for `address`.
+ */
+export const withPin = (address: string, pin: string): string =>
+  address.replace(/^ucxl:\/\/[^/]*/, (names) => `${names}/*=${pin}`);
+
 /** All of them, in memory. */
 export async function gathered(parts: AsyncIterable<Uint8Array>): Promise<Uint8Array[]> {
   const pieces: Uint8Array[] = [];

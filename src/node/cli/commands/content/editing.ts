@@ -15,7 +15,7 @@ import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
 import { Editor, type Merged, type Side } from '../../terminal/editor.ts';
 import { type Naming, namesOrIds } from '../../terminal/naming.ts';
-import { contentAt } from './contents.ts';
+import { gathered, partsAt, withPin } from './contents.ts';
 import { putForSame, putText } from './putting.ts';
 import { writeQuery } from './versions.ts';
 
@@ -44,7 +44,7 @@ class Editing {
   readonly #editor: Editor;
   readonly #address: string;
   readonly #called: Naming;
-  /** Encrypted versions that the text was made from, by their pins. */
+  /** Pins of all contents that were decrypted. Only their common readers may read the result. */
   readonly #sealed = new Set<string>();
 
   constructor(
@@ -101,9 +101,6 @@ class Editing {
 
   async #read(): Promise<Page> {
     const open = await this.#open();
-    for (const { type, pin } of open) {
-      if (type === SEALED_TYPE && pin !== null) this.#sealed.add(pin);
-    }
     const [newest, ...others] = await Promise.all(open.map((one) => this.#sideOf(one)));
     let merged: Merged = { text: newest?.text ?? Buffer.alloc(0), hasMarks: false };
     if (newest === undefined || others.length === 0) return { open, ...merged };
@@ -153,15 +150,20 @@ class Editing {
     const before = Math.min(...open.map(({ version }) => version));
     if (before < 2) return Buffer.alloc(0);
     const rows = await this.#history({ before: `${before}`, limit: `${ROWS}` });
-    return this.#textOf(rows.findLast(({ siblings }) => siblings.length === 0)?.pin);
+    return this.#textOf(rows.findLast(({ siblings }) => siblings.length === 0));
   }
 
   async #sideOf(one: Open): Promise<Side> {
-    return { label: this.#labelOf([one]), text: await this.#textOf(one.pin) };
+    return { label: this.#labelOf([one]), text: await this.#textOf(one) };
   }
 
-  async #textOf(pin: string | null | undefined): Promise<Buffer> {
-    return Buffer.concat((pin ?? null) === null ? [] : await contentAt(this.#client, `${pin}`));
+  /** Decrypts only a version of the encrypted type, and only if it was written for this address. */
+  async #textOf(version: Pick<Open, 'pin' | 'type'> | undefined): Promise<Buffer> {
+    if (version === undefined || version.pin === null) return Buffer.alloc(0);
+    const isSealed = version.type === SEALED_TYPE;
+    if (isSealed) this.#sealed.add(version.pin);
+    const query = { address: withPin(this.#address, version.pin) };
+    return Buffer.concat(await gathered(partsAt(this.#client, query, !isSealed)));
   }
 
   #labelOf(open: readonly Open[]): string {

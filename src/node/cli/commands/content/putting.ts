@@ -32,6 +32,7 @@ import {
   loadSealing,
   partsAt,
   readersOf,
+  withPin,
 } from './contents.ts';
 import { readersCalled } from './readers.ts';
 import type { Encryption } from './sealing.ts';
@@ -146,8 +147,9 @@ async function sameBefore(
   if (before?.join() !== readers.join()) return undefined;
   const { opened } = await loadSealing();
   const now = opened(client, address, new Portions(Readable.from(octets)));
-  const isSame = (await hashOf(now)) === (await hashOf(partsAt(client, { address: pin })));
-  return isSame ? gathered(partsAt(client, { address: pin }, true)) : undefined;
+  const stored = { address: withPin(at, pin) };
+  const isSame = (await hashOf(now)) === (await hashOf(partsAt(client, stored)));
+  return isSame ? gathered(partsAt(client, stored, true)) : undefined;
 }
 
 async function hashOf(parts: AsyncIterable<Uint8Array>): Promise<string> {

@@ -12,7 +12,7 @@ import type { ControlClient } from '../../../control/client.ts';
 import type { DiscoverDocument } from '../../../control/schemas.ts';
 import type { Context } from '../../terminal/context.ts';
 import { visible } from '../../terminal/text.ts';
-import { contentAt } from './contents.ts';
+import { contentAt, withPin } from './contents.ts';
 
 export interface Program {
   /** A path, or a name that is looked for in PATH. */
@@ -148,9 +148,5 @@ export class Follower {
     }, againMs);
   }
 }
-
-/** The address of exactly these bytes. */
-const withPin = (address: string, pin: string): string =>
-  address.replace(/^ucxl:\/\/[^/]*/, (names) => `${names}/*=${pin}`);
 
 const nameOf = (newest: Newest | undefined): string => `${newest?.version} ${newest?.pin}`;
