@@ -25,6 +25,7 @@
  * | `forms/2` | knows the rule limits `purpose`, `extension`, `sub`, `command`, `source` |
  * | `keys/3`  | follows the key history rule: answers `mpc/key-state`, pages `mpc/certs` |
  * |           | by key id, and checks the `link` that a proposal names                   |
+ * | `checkpoints/1` | signs and returns checkpoints of version feeds (`versions/follow`) |
  *
  * @module
  */
@@ -46,6 +47,7 @@ export const TAGS = [
   'forms/1',
   'forms/2',
   'keys/3',
+  'checkpoints/1',
 ] as const;
 
 export type Tag = (typeof TAGS)[number];

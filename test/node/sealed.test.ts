@@ -69,7 +69,9 @@ describe('A4: the key of a content', () => {
     const { preamble } = sealingFor(CLUSTER, PAGE, [ann.self]);
     const pin = contentPin(preamble);
     const daemon = daemonOf(ann, [[PAGE, pin, SEALED_TYPE]]);
-    await expect(daemon.unseal(pinned(PUBLIC, pin), preamble)).rejects.toThrow(/not written for it/);
+    await expect(daemon.unseal(pinned(PUBLIC, pin), preamble)).rejects.toThrow(
+      /not written for it/,
+    );
   });
 });
 

@@ -84,7 +84,7 @@ export function joinVersions(deps: VersionNetworkDeps) {
   const olderDisks = new OlderDisks({ clock, emit, voters });
   const exchange = new Exchange({
     ...{ ...rows, clusterId, direct, tags, roundTrip, clock, log, refused },
-    ...{ self: signer.peerId, voters, members, verifyAhead: verifyVersions },
+    ...{ signer, voters, members, verifyAhead: verifyVersions },
     isSilent: () => deps.isSilent,
     wentBack: (peer) => olderDisks.noticed(peer),
     isOpen: (at) => {

@@ -5,12 +5,15 @@
  */
 import type { VersionId } from '../../base/brands.ts';
 import type { Partner } from './partner.ts';
+import type { ReceiveBuffer } from './receive-buffers.ts';
 import type { VersionStore } from './store.ts';
 import type { Version } from './version.ts';
 import { WANTS } from './wire.ts';
 
 export interface BringingDeps {
   readonly store: Pick<VersionStore, 'has'>;
+  /** Holds the versions until their history is complete. */
+  readonly buffer: ReceiveBuffer;
   /** Verifies versions. Leaves out what cannot be read. */
   readonly open: (envelopes: readonly Uint8Array[]) => Promise<readonly Version[]>;
   readonly add: (versions: readonly Version[]) => Promise<unknown>;
@@ -23,7 +26,7 @@ const MOST = 16_384;
 export async function bring(
   partner: Partner,
   ids: readonly VersionId[],
-  { store, open, add }: BringingDeps,
+  { store, buffer, open, add }: BringingDeps,
 ): Promise<void> {
   const asked = new Set<VersionId>();
   let wanted: VersionId[] = [];
@@ -34,9 +37,8 @@ export async function bring(
       wanted.push(id);
     }
   };
-  const found: Version[] = [];
   await want(ids);
-  for (let round = 1; wanted.length > 0 && asked.size <= MOST; round++) {
+  for (let round = 1; wanted.length > 0; round++) {
     const ids = wanted.slice(0, WANTS);
     // Where the parent is missing too, more are.
     const past = round > 1 ? { past: true } : {};
@@ -45,8 +47,11 @@ export async function bring(
     for (const { id } of came) asked.add(id);
     const isHere = new Set([...ids.slice(0, done), ...came.map(({ id }) => id)]);
     wanted = wanted.filter((id) => !isHere.has(id));
-    found.push(...came);
-    for (const { parents } of came) await want(parents);
+    if (!came.every((version) => buffer.add(version))) return;
+    for (const { parents } of came) {
+      await want(parents);
+      if (asked.size > MOST) return;
+    }
   }
-  if (wanted.length === 0) await add(found);
+  await add(buffer.versions());
 }

@@ -9,6 +9,10 @@
  * | neither | wait until the versions are here that the others have there |
  *
  * Members that it followed may be as new as itself. Therefore one is not enough.
+ *
+ * One faulty member must not block writes. A member that lists versions and does not deliver them
+ * is skipped, unless a second member fails too, or a version signed by another member shows that
+ * the history exists. Nor can a member whose feed never ends delay catching up beyond `GRACE_MS`.
  * @module
  */
 import type { PeerId, VersionId } from '../../base/brands.ts';
@@ -18,6 +22,7 @@ import { majority } from '../../roster/entry.ts';
 import { parseSeries } from '../parse.ts';
 import { type BringingDeps, bring } from './bringing.ts';
 import { closed, Partner, type PartnerDeps } from './partner.ts';
+import type { ReceiveBuffers } from './receive-buffers.ts';
 import type { Rounds } from './rounds.ts';
 import type { VersionStore } from './store.ts';
 import type { Version } from './version.ts';
@@ -31,6 +36,7 @@ export interface CatchingUpDeps extends PartnerDeps {
   readonly partners: () => readonly PeerId[];
   readonly rounds: Pick<Rounds, 'heard' | 'isOld' | 'knows' | 'untried'>;
   readonly store: Pick<VersionStore, 'has' | 'head'>;
+  readonly buffers: ReceiveBuffers;
   readonly open: BringingDeps['open'];
   readonly add: (versions: readonly Version[], from: PeerId) => Promise<unknown>;
   readonly clock: Clock;
@@ -43,14 +49,24 @@ const SETTLED_MS = 5_000;
 const CLIENT_MS = 5_000;
 /** The same for a voter, whose own answer has to be there after 5 s. */
 const VOTER_MS = 2_000;
-/** For the versions themselves, of one address. */
+/** For one member to deliver the versions of one address. */
 const BRING_MS = 2_000;
 const LOOK_AGAIN_MS = 100;
+/** After a start, how long a single member is waited for that claims to have more versions. */
+const GRACE_MS = 300_000;
 
 /** The open versions of an address at another member. */
 interface Listed {
   readonly peer: PeerId;
   readonly ids: readonly VersionId[];
+}
+
+/** The result of asking members for the versions of an address. */
+interface Fetched {
+  /** Members whose versions are all here. Those of an earlier release count: they have none. */
+  readonly heard: number;
+  /** A member that listed versions and did not deliver them. */
+  readonly failed?: PeerId;
 }
 
 /** Brings versions of single addresses here, before the feeds of the others do. */
@@ -75,7 +91,12 @@ export class CatchingUp {
     if (all.length < 2) return true;
     this.#isDone ||= this.followed(all);
     if (this.#isDone) return true;
-    return this.#isSettled && rounds.untried === 0 && rounds.heard + 1 >= majority(all.length);
+    const hasTried = rounds.untried <= (this.#isInGrace ? 0 : 1);
+    return this.#isSettled && hasTried && rounds.heard + 1 >= majority(all.length);
+  }
+
+  get #isInGrace(): boolean {
+    return this.#deps.clock.now() < this.#settledMs + GRACE_MS;
   }
 
   get #isSettled(): boolean {
@@ -93,13 +114,21 @@ export class CatchingUp {
   }
 
   /**
-   * Resolves when this host may write at an address, 7 s later at most.
+   * Resolves when this host may write at an address.
    * @throws BUSY if others have versions there that did not come.
    */
   async forWrite(at: string): Promise<void> {
     if (!this.#deps.isOpen() || this.isDone) return;
     const others = this.#othersOf(this.#deps.members());
-    await this.#bringNewest(at, others, overlap(others.length), CLIENT_MS);
+    const { heard, failed } = await this.#bringNewest(
+      at,
+      others,
+      overlap(others.length),
+      CLIENT_MS,
+    );
+    // Without a majority, the member that failed may be the only source of a long history.
+    const isOutvoted = heard + 1 >= majority(others.length + 1);
+    if (failed !== undefined && !isOutvoted && this.#isInGrace) throw lacks(at);
   }
 
   /**
@@ -109,7 +138,7 @@ export class CatchingUp {
   async forRead(at: string): Promise<void> {
     const others = this.#othersOf(this.#deps.members());
     const need = majority(others.length + 1) - 1;
-    if ((await this.#bringNewest(at, others, need, CLIENT_MS)) >= need) return;
+    if ((await this.#bringNewest(at, others, need, CLIENT_MS)).heard >= need) return;
     throw new BzzzError('NO_QUORUM', 'too few members answered');
   }
 
@@ -120,7 +149,7 @@ export class CatchingUp {
     // Without partners nobody else hears its word, which is no majority by itself.
     if (others.length === 0 || partners().length === 0 || this.followed(voters())) return true;
     try {
-      const heard = await this.#bringNewest(at, others, overlap(others.length), VOTER_MS);
+      const { heard } = await this.#bringNewest(at, others, overlap(others.length), VOTER_MS);
       return heard + 1 >= majority(others.length + 1);
     } catch (thrown) {
       log.debug({ at, error: textOf(thrown) }, 'a voter lacks versions of an address');
@@ -131,16 +160,45 @@ export class CatchingUp {
   /**
    * Brings the versions here that others have at an address.
    * @param need how many of them have to answer; fewer do if no more can be reached in time.
-   * @returns how many did. Those of an earlier release count, as they have nothing to say.
-   * @throws BUSY if some of their versions did not come.
+   * @throws BUSY if versions are missing, and more than one member's word says that they exist.
    */
   async #bringNewest(
     at: string,
     others: readonly PeerId[],
     need: number,
     ms: number,
-  ): Promise<number> {
-    const { clock, partners, rounds, store } = this.#deps;
+  ): Promise<Fetched> {
+    const members = new Set(this.#deps.members());
+    let proof: Version | undefined;
+    const first = await this.#fetchFrom(at, others, need, ms, (version, from) => {
+      const { author } = version;
+      if (version.at !== at || author === from || !members.has(author)) return;
+      if (proof === undefined || version.seq > proof.seq) proof = version;
+    });
+    const { failed } = first;
+    if (failed === undefined) return first;
+    const rest = others.filter((peer) => peer !== failed);
+    const second = await this.#fetchFrom(at, rest, need, ms);
+    if (second.failed !== undefined || !(await this.#hasAll(proof ? [proof.id] : []))) {
+      throw lacks(at);
+    }
+    return { heard: second.heard, failed };
+  }
+
+  async #hasAll(ids: readonly VersionId[]): Promise<boolean> {
+    for (const id of ids) if (!(await this.#deps.store.has(id))) return false;
+    return true;
+  }
+
+  /** One attempt of `#bringNewest`. It ends at the first member that does not deliver. */
+  async #fetchFrom(
+    at: string,
+    others: readonly PeerId[],
+    need: number,
+    ms: number,
+    received?: (version: Version, from: PeerId) => void,
+  ): Promise<Fetched> {
+    const { partners, rounds } = this.#deps;
     const lists: Listed[] = [];
     const old = (): number => others.filter((peer) => rounds.isOld(peer)).length;
     const there = (): readonly PeerId[] => partners().filter((peer) => others.includes(peer));
@@ -155,13 +213,12 @@ export class CatchingUp {
         return lists.length + old() >= need || ended >= possible;
       },
     );
-    const endMs = clock.now() + BRING_MS;
     // One after the other, as they usually have the same.
-    for (const { peer, ids } of lists) await this.bring(peer, ids, endMs - clock.now());
-    for (const id of new Set(lists.flatMap(({ ids }) => ids))) {
-      if (!(await store.has(id))) throw lacks(at);
+    for (const [i, { peer, ids }] of lists.entries()) {
+      await this.bring(peer, ids, BRING_MS, received);
+      if (!(await this.#hasAll(ids))) return { heard: i + old(), failed: peer };
     }
-    return lists.length + old();
+    return { heard: lists.length + old() };
   }
 
   /** Brings an address here from others, up to version `seq`, or for 5 s. @throws DISK_FAILED. */
@@ -226,14 +283,28 @@ export class CatchingUp {
     }
   }
 
-  /** Brings versions of a member here, and what they were built on, if that takes a moment only. */
-  async bring(peer: PeerId, ids: readonly VersionId[], ms = BRING_MS): Promise<void> {
-    const { clock, store, open, add, log } = this.#deps;
+  /**
+   * Brings versions of a member here, and what they were built on, if that takes a moment only.
+   * @param received is called for each version with a valid signature, even if it is not stored.
+   */
+  async bring(
+    peer: PeerId,
+    ids: readonly VersionId[],
+    ms = BRING_MS,
+    received?: (version: Version, from: PeerId) => void,
+  ): Promise<void> {
+    const { clock, store, buffers, log } = this.#deps;
     const end = new AbortController();
     const cancel = clock.after(Math.max(0, ms), () => end.abort(closed()));
     try {
       const partner = new Partner(this.#deps, peer, end.signal);
-      await bring(partner, ids, { store, open, add: (versions) => add(versions, peer) });
+      const open: BringingDeps['open'] = async (envelopes) => {
+        const versions = await this.#deps.open(envelopes);
+        for (const version of versions) received?.(version, peer);
+        return versions;
+      };
+      const add: BringingDeps['add'] = (versions) => this.#deps.add(versions, peer);
+      await buffers.use(peer, (buffer) => bring(partner, ids, { store, buffer, open, add }));
     } catch (thrown) {
       // They come with the feed.
       log.debug({ peer, error: textOf(thrown) }, 'versions of an address were not fetched');

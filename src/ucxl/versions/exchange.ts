@@ -7,15 +7,17 @@
 import type { PeerId } from '../../base/brands.ts';
 import { textOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Clock, Direct } from '../../base/ports.ts';
+import type { Clock, Direct, Signer } from '../../base/ports.ts';
 import type { TagSupport } from '../../base/tags.ts';
 import { TokenBuckets } from '../../base/token-buckets.ts';
 import { CatchingUp } from './catching-up.ts';
 import { Claiming } from './claiming.ts';
 import type { Contents } from './contents.ts';
+import { FeedCheckpoints } from './feed-checkpoints.ts';
 import { Fetching } from './fetching.ts';
 import type { Owed } from './owed.ts';
 import { NEWS_RATE, tooFast } from './rates.ts';
+import { ReceiveBuffers } from './receive-buffers.ts';
 import { Rounds } from './rounds.ts';
 import { serveVersions } from './serving.ts';
 import type { VersionStore } from './store.ts';
@@ -25,7 +27,8 @@ import { Voting } from './voting.ts';
 import { decodeTaken, encodeNews, TOPICS } from './wire.ts';
 
 export interface ExchangeDeps extends Omit<TakingDeps, 'holds' | 'isBehind'> {
-  readonly self: PeerId;
+  /** This host. */
+  readonly signer: Signer;
   readonly store: VersionStore;
   readonly contents: Contents;
   readonly owed: Owed;
@@ -73,7 +76,8 @@ export class Exchange {
 
   constructor(deps: ExchangeDeps) {
     this.#deps = deps;
-    const { self, store, contents, owed, clock, direct, tags, voters, log } = deps;
+    const { clusterId, signer, store, contents, owed, clock, direct, tags, voters, log } = deps;
+    const self = signer.peerId;
     const reach = {
       isOpen: () => deps.isOpen(),
       partners: () => this.partners(),
@@ -86,15 +90,23 @@ export class Exchange {
     });
     this.#taking = taking;
     this.#fetching = new Fetching({ ...reach, contents, owed, direct, clock, log });
-    this.#rounds = new Rounds({
-      ...{ ...reach, store, fetching: this.#fetching, direct, tags, clock, log },
-      add: async (envelopes, from) => taking.add(await taking.open(envelopes), from),
-    });
+    const transfer = {
+      ...reach,
+      store,
+      direct,
+      clock,
+      log,
+      buffers: new ReceiveBuffers(),
+      open: (envelopes: readonly Uint8Array[]) => taking.open(envelopes),
+      add: (versions: readonly Version[], from: PeerId) => taking.add(versions, from),
+    };
+    this.#rounds = new Rounds({ ...transfer, fetching: this.#fetching, tags });
     const catchingUp = new CatchingUp({
-      ...{ ...reach, self, store, direct, clock, log, voters, members: deps.members },
+      ...transfer,
+      self,
+      voters,
+      members: deps.members,
       rounds: this.#rounds,
-      open: (envelopes) => taking.open(envelopes),
-      add: (versions, from) => taking.add(versions, from),
     });
     this.#catchingUp = catchingUp;
     this.#voting = new Voting({
@@ -112,7 +124,11 @@ export class Exchange {
       learn: (from, versions) => taking.take(from, { versions, contents: [] }),
     });
     serveVersions({
-      ...{ store, contents, direct, log },
+      store,
+      contents,
+      direct,
+      log,
+      checkpoints: new FeedCheckpoints({ clusterId, signer, store }),
       isOpen: () => deps.isOpen(),
       claim: (from, wish) => this.#voting.answer(from, wish),
       take: (from, news) => {

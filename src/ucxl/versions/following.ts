@@ -19,9 +19,11 @@ import { BoundedMap } from '../../base/bounded.ts';
 import type { PeerId, VersionId } from '../../base/brands.ts';
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { LIMITS } from '../../base/limits.ts';
+import type { TagSupport } from '../../base/tags.ts';
 import type { Admission } from './admission.ts';
 import type { Fetching } from './fetching.ts';
 import { Partner, type PartnerDeps } from './partner.ts';
+import type { ReceiveBuffers } from './receive-buffers.ts';
 import type { VersionStore } from './store.ts';
 import { differing } from './sums.ts';
 import type { Version } from './version.ts';
@@ -29,9 +31,13 @@ import { IDS, WANTS } from './wire.ts';
 
 export interface FollowingDeps extends PartnerDeps {
   readonly store: VersionStore;
+  readonly tags: Pick<TagSupport, 'supports'>;
   readonly fetching: Pick<Fetching, 'follow'>;
-  /** Verifies versions of a peer and adds them, the lowest first. Leaves out the unreadable. */
-  readonly add: (envelopes: readonly Uint8Array[], from: PeerId) => Promise<readonly Arrival[]>;
+  readonly buffers: ReceiveBuffers;
+  /** Verifies versions. Leaves out what cannot be read. */
+  readonly open: (envelopes: readonly Uint8Array[]) => Promise<readonly Version[]>;
+  /** Stores versions that a peer sent, the lowest first. */
+  readonly add: (versions: readonly Version[], from: PeerId) => Promise<readonly Arrival[]>;
 }
 
 export interface Arrival {
@@ -42,7 +48,8 @@ export interface Arrival {
 /** Some of the versions that were asked for, and what came of them. */
 interface Batch {
   readonly ids: readonly VersionId[];
-  readonly envelopes: readonly Uint8Array[];
+  /** Verified, and among `ids`. */
+  readonly versions: readonly Version[];
 }
 
 /** Unknown versions that one comparison of ids brings; the next one brings more. */
@@ -50,13 +57,16 @@ const MOST_COMPARED = 4 * IDS;
 /** One that was forgotten is fetched once more. */
 const MOST_UNFIT = 16_384;
 
+/** Cache key of a feed. It includes the peer, as any member can claim another's feed name. */
+const feedOf = ({ peer, life }: Partner): string => `${peer}/${life}`;
+
 /** Follows one host at a time. */
 export class Following {
   readonly #deps: FollowingDeps;
   /** The hashes of both sides at the last comparison of a feed, which need not be made again. */
   readonly #compared = new BoundedMap<string, string>(LIMITS.rosterMembers);
   /**
-   * Versions that are not fetched from a feed again, as `life/id`. Another host may have them, and
+   * Versions that are not fetched from a feed again, as `feed/id`. Another host may have them, and
    * so may this one after a restart, with another disk.
    */
   readonly #unfit = new BoundedMap<string, true>(MOST_UNFIT);
@@ -81,31 +91,35 @@ export class Following {
   }
 
   async #follow(partner: Partner): Promise<boolean> {
-    const { store } = this.#deps;
+    const { store, tags } = this.#deps;
     const { peer } = partner;
     for (;;) {
-      const feed = await partner.feed(await store.followed(peer), store.hash);
+      const cursor = await store.followed(peer);
+      const checkpoint = tags.supports(peer, 'checkpoints/1')
+        ? ((await store.checkpointOf(peer)) ?? new Uint8Array())
+        : undefined;
+      const feed = await partner.feed(cursor, store.hash, checkpoint);
       const { life, end, ids } = feed;
       if (equalBytes(feed.hash, store.hash)) {
-        await store.follow(peer, { life, n: end });
+        await store.follow(peer, { life, n: end }, feed.checkpoint);
         return true;
       }
-      const unknown = await this.#unknown(life, ids);
+      const unknown = await this.#unknown(feedOf(partner), ids);
       const next = feed.from + ids.length;
       const isEnd = next >= end || ids.length === 0;
       let isWhole = await this.#fetch(partner, unknown);
       if (!isWhole) await this.#compare(partner, feed.hash);
       else if (isEnd && unknown.length === 0) isWhole = await this.#compare(partner, feed.hash);
       // From its begin: what was early now is not early then, or never fits.
-      await store.follow(peer, { life, n: isWhole ? next : 0 });
+      await store.follow(peer, { life, n: isWhole ? next : 0 }, feed.checkpoint);
       if (isEnd || !isWhole) return isWhole;
     }
   }
 
-  async #unknown(life: string, ids: readonly VersionId[]): Promise<VersionId[]> {
+  async #unknown(feed: string, ids: readonly VersionId[]): Promise<VersionId[]> {
     const unknown: VersionId[] = [];
     for (const id of ids) {
-      if (!this.#isUnfit(life, id) && !(await this.#deps.store.has(id))) unknown.push(id);
+      if (!this.#isUnfit(feed, id) && !(await this.#deps.store.has(id))) unknown.push(id);
     }
     return unknown;
   }
@@ -124,62 +138,74 @@ export class Following {
     for (let at = 0; at < ids.length; ) {
       const asked = ids.slice(at, at + WANTS);
       const { done, versions } = await partner.give({ ids: asked, pins: [] });
-      yield { ids: asked.slice(0, done), envelopes: versions };
+      const covered = new Set(asked.slice(0, done));
+      const opened = await this.#deps.open(versions);
+      yield { ids: [...covered], versions: opened.filter(({ id }) => covered.has(id)) };
       at += done;
     }
   }
 
   /** As `#fetch`. */
-  async #take(partner: Partner, { ids, envelopes }: Batch): Promise<boolean> {
-    const arrivals = await this.#deps.add(envelopes, partner.peer);
-    return this.#judge(partner.life, ids, arrivals);
+  async #take(partner: Partner, { ids, versions }: Batch): Promise<boolean> {
+    const arrivals = await this.#deps.add(versions, partner.peer);
+    return this.#judge(feedOf(partner), ids, arrivals);
   }
 
   /** Remembers which of the versions are unfit. @returns false if others came too early. */
-  #judge(life: string, ids: readonly VersionId[], arrivals: readonly Arrival[]): boolean {
+  #judge(feed: string, ids: readonly VersionId[], arrivals: readonly Arrival[]): boolean {
     const read = new Set(arrivals.map(({ version }) => version.id));
-    for (const id of ids) if (!read.has(id)) this.#unfit.set(`${life}/${id}`, true);
+    for (const id of ids) if (!read.has(id)) this.#unfit.set(`${feed}/${id}`, true);
     let isWhole = true;
     // Parents first, as an unfit one makes its children unfit.
     const sorted = [...arrivals].sort((a, b) => a.version.seq - b.version.seq);
     for (const { version, admission } of sorted) {
       const isEarly = admission.state === 'early';
-      const isLost = isEarly && version.parents.some((id) => this.#isUnfit(life, id));
-      if (isLost || admission.state === 'refused') this.#unfit.set(`${life}/${version.id}`, true);
+      const isLost = isEarly && version.parents.some((id) => this.#isUnfit(feed, id));
+      if (isLost || admission.state === 'refused') this.#unfit.set(`${feed}/${version.id}`, true);
       else if (isEarly) isWhole = false;
     }
     return isWhole;
   }
 
-  #isUnfit(life: string, id: VersionId): boolean {
-    return this.#unfit.get(`${life}/${id}`) === true;
+  #isUnfit(feed: string, id: VersionId): boolean {
+    return this.#unfit.get(`${feed}/${id}`) === true;
   }
 
   /** Finds versions that the feed did not bring. @returns as `#fetch`. */
   async #compare(partner: Partner, hash: Uint8Array): Promise<boolean> {
     const { store } = this.#deps;
-    const { life } = partner;
+    const feed = feedOf(partner);
     const both = `${toHex(hash)}/${toHex(store.hash)}`;
-    if (this.#compared.get(life) === both) return true;
+    if (this.#compared.get(feed) === both) return true;
     const bytes = differing(await partner.sums(), store.sums);
     if (bytes.length === 0) return true;
     const unknown: VersionId[] = [];
     let after: VersionId | undefined;
     do {
       const ids = await partner.ids(bytes, after);
-      unknown.push(...(await this.#unknown(life, ids)));
+      unknown.push(...(await this.#unknown(feed, ids)));
       after = ids.length < IDS ? undefined : ids.at(-1);
     } while (after !== undefined && unknown.length < MOST_COMPARED);
     const isWhole = await this.#fetchInOrder(partner, unknown);
     // One that failed on its way is made again.
-    this.#compared.set(life, both);
+    this.#compared.set(feed, both);
     return isWhole;
   }
 
-  /** As `#fetch`. Ids say nothing of the order, so all are fetched before the first is added. */
-  async #fetchInOrder(partner: Partner, ids: readonly VersionId[]): Promise<boolean> {
-    const envelopes: Uint8Array[] = [];
-    for await (const batch of this.#get(partner, ids)) envelopes.push(...batch.envelopes);
-    return this.#take(partner, { ids, envelopes });
+  /**
+   * As `#fetch`. Ids do not tell the order, so versions are buffered until all have arrived. If the
+   * buffer fills up, the result is false: the feed then delivers the rest in order.
+   */
+  #fetchInOrder(partner: Partner, ids: readonly VersionId[]): Promise<boolean> {
+    return this.#deps.buffers.use(partner.peer, async (buffer) => {
+      const covered: VersionId[] = [];
+      let hasFit = true;
+      for await (const batch of this.#get(partner, ids)) {
+        hasFit = batch.versions.every((version) => buffer.add(version));
+        if (!hasFit) break;
+        covered.push(...batch.ids);
+      }
+      return (await this.#take(partner, { ids: covered, versions: buffer.versions() })) && hasFit;
+    });
   }
 }

@@ -21,6 +21,7 @@ import {
   type Feed,
   type Given,
   type Listed,
+  SHOWN,
   TOPICS,
   type Wants,
 } from './wire.ts';
@@ -59,10 +60,14 @@ export class Partner {
     return this.#life;
   }
 
-  /** The part of its feed that follows `cursor`. @param hash of this host's sums. */
-  async feed(cursor: Cursor | undefined, hash: Uint8Array): Promise<Feed> {
+  /**
+   * The part of its feed that follows `cursor`.
+   * @param hash of this host's sums. @param checkpoint the last one that this member signed.
+   */
+  async feed(cursor: Cursor | undefined, hash: Uint8Array, checkpoint?: Uint8Array): Promise<Feed> {
     const question = { life: cursor?.life ?? null, from: cursor?.n ?? 0, hash };
-    const feed = decodeFeed(await this.#ask(TOPICS.follow, encodeFollow(question)));
+    const body = encodeFollow({ ...question, ...(checkpoint && { checkpoint }) });
+    const feed = decodeFeed(await this.#ask(TOPICS.follow, body));
     // Between two runs its name changes, and its disk may be another one, but not with each answer.
     const isFirst = !this.#hasBegun && feed.from <= question.from;
     const isNext = feed.life === question.life && feed.from === question.from;
@@ -73,9 +78,9 @@ export class Partner {
     return feed;
   }
 
-  /** Open versions of an address, at most as many as one answer has. */
+  /** The highest open versions of an address. */
   async newest(at: string): Promise<readonly VersionId[]> {
-    return (await this.#list([], undefined, at)).ids;
+    return (await this.#list([], undefined, at)).ids.slice(0, SHOWN);
   }
 
   async sums(): Promise<Sums> {
@@ -89,10 +94,16 @@ export class Partner {
     throw this.#fault('listed them in another order');
   }
 
+  /** Rejects a response that has more items than the part of the request that it covers. */
   async give(wants: Wants): Promise<Given> {
     const given = decodeGiven(await this.#ask(TOPICS.get, encodeWants(wants)));
-    if (given.done > 0) return given;
-    throw this.#fault('covered none');
+    const { done, versions, contents } = given;
+    if (done === 0) throw this.#fault('covered none');
+    const ids = Math.min(done, wants.ids.length);
+    const pins = Math.min(done - ids, wants.pins.length);
+    const hasExtraVersions = wants.past !== true && versions.length > ids;
+    if (hasExtraVersions || contents.length > pins) throw this.#fault('sent more than requested');
+    return given;
   }
 
   async #list(bytes: readonly string[], after?: VersionId, at?: string): Promise<Listed> {

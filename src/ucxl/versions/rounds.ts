@@ -15,12 +15,10 @@ import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, textOf } from '../../base/errors.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import type { Cancel, Clock, Direct, Logger } from '../../base/ports.ts';
-import type { TagSupport } from '../../base/tags.ts';
 import { Following, type FollowingDeps } from './following.ts';
 
 export interface RoundsDeps extends FollowingDeps {
   readonly direct: Pick<Direct, 'request' | 'connected' | 'onPeer'>;
-  readonly tags: Pick<TagSupport, 'supports'>;
   readonly clock: Clock;
   readonly log: Logger;
   /** Members that can be followed now. */

@@ -14,6 +14,8 @@
  * | `u/<author>` | bytes of its versions |
  * | `runs` | names of the feed, one for each run of the daemon; see feed-names.ts |
  * | `p/<peer>` | how far its versions were followed |
+ * | `pc/<peer>` | the last checkpoint that it signed; see feed-checkpoints.ts |
+ * | `pr/<peer>/<life>` | nothing; the peer has proved that this host lost a part of that run |
  * | `total` | number of addresses, and of those with several open versions |
  * @module
  */
@@ -54,6 +56,8 @@ export const rowKeys = {
   sum: (byte: string) => `s/${byte}`,
   author: (peer: PeerId) => `u/${peer}`,
   followed: (peer: PeerId) => `p/${peer}`,
+  checkpoint: (peer: PeerId) => `pc/${peer}`,
+  rollback: (peer: PeerId, life: string) => `pr/${peer}/${life}`,
 } as const;
 
 /** The value of a row that has a number alone. @throws BAD_MESSAGE. */

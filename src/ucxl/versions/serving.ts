@@ -6,9 +6,10 @@
 import type { PeerId, VersionId } from '../../base/brands.ts';
 import type { Topic } from '../../base/budgets.ts';
 import { equalBytes, toHex } from '../../base/bytes.ts';
-import { textOf } from '../../base/errors.ts';
+import { isBadMessage, textOf } from '../../base/errors.ts';
 import type { Direct, Logger } from '../../base/ports.ts';
 import type { Contents } from './contents.ts';
+import type { FeedCheckpoints } from './feed-checkpoints.ts';
 import { closed } from './partner.ts';
 import { isDamage, type VersionStore } from './store.ts';
 import {
@@ -50,7 +51,8 @@ export interface ServingDeps {
   /** Answers a host that writes on condition. */
   readonly claim: (from: PeerId, wish: ClaimWish) => Promise<Claimed>;
   readonly log: Logger;
-  /** Another host has followed this one further than its disk goes. */
+  readonly checkpoints: FeedCheckpoints;
+  /** Another host has proved that this host's disk was rolled back. */
   readonly wentBack: () => void;
 }
 
@@ -62,21 +64,43 @@ export function serveVersions({ direct, isOpen, take, claim, ...deps }: ServingD
       return work(from, body);
     });
   answer(TOPICS.news, async (from, body) => encodeTaken(await take(from, decodeNews(body))));
-  answer(TOPICS.follow, async (_, body) => encodeFeed(await feedFor(deps, decodeFollow(body))));
+  answer(TOPICS.follow, async (by, body) =>
+    encodeFeed(await feedFor(deps, by, decodeFollow(body))),
+  );
   answer(TOPICS.ids, async (_, body) => encodeListed(await listFor(deps, decodeListWish(body))));
   answer(TOPICS.get, async (_, body) => encodeGiven(await giveTo(deps, decodeWants(body))));
   answer(TOPICS.claim, async (by, body) => encodeClaimed(await claim(by, decodeClaim(body))));
 }
 
-type Held = Pick<ServingDeps, 'store' | 'contents' | 'log' | 'wentBack'>;
+type Held = Pick<ServingDeps, 'store' | 'contents' | 'log' | 'checkpoints' | 'wentBack'>;
 
 /** A host that followed other rows than these goes back to where they part. */
-async function feedFor({ store, wentBack }: Held, { life, from, hash }: Follow): Promise<Feed> {
+async function feedFor(held: Held, peer: PeerId, follow: Follow): Promise<Feed> {
+  const { store, checkpoints } = held;
+  const { life, from, hash } = follow;
   const begin = (life === null ? undefined : store.placeOf({ life, n: from })) ?? 0;
-  if (life !== null && begin < from) wentBack();
-  const own = { life: store.life, from: begin, end: store.end, hash: store.hash };
+  if (begin < from && (await provesRollback(held, peer, follow))) held.wentBack();
+  const end = { life: store.life, n: store.end };
+  const signed = follow.checkpoint === undefined ? {} : { checkpoint: checkpoints.sign(end) };
+  const own = { life: end.life, from: begin, end: end.n, hash: store.hash, ...signed };
   if (equalBytes(hash, own.hash)) return { ...own, ids: [] };
   return { ...own, ids: await store.ids(begin, IDS) };
+}
+
+/** An invalid checkpoint does not fail the request: the follower needs the response to replace it. */
+async function provesRollback(
+  { checkpoints, log }: Held,
+  peer: PeerId,
+  { checkpoint }: Follow,
+): Promise<boolean> {
+  if (checkpoint === undefined || checkpoint.length === 0) return false;
+  try {
+    return await checkpoints.provesRollback(peer, checkpoint);
+  } catch (thrown) {
+    if (!isBadMessage(thrown)) throw thrown;
+    log.debug({ peer, error: textOf(thrown) }, 'ignoring an invalid feed checkpoint');
+    return false;
+  }
 }
 
 async function listFor({ store }: Held, { bytes, after, at }: ListWish): Promise<Listed> {

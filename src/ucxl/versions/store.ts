@@ -11,7 +11,7 @@ import { decode, encode, field } from '../../base/codec.ts';
 import { Draft } from '../../base/draft.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { KeyValue, Random } from '../../base/ports.ts';
+import type { KeyValue, KeyValueOp, Random } from '../../base/ports.ts';
 import { type Address, seriesId } from '../address.ts';
 import { parseSeries } from '../parse.ts';
 import {
@@ -402,8 +402,25 @@ export class VersionStore {
     return row === undefined ? undefined : decode('cursor', cursorRow, row, 128);
   }
 
-  async follow(peer: PeerId, cursor: Cursor): Promise<void> {
-    await this.#deps.kv.put(rowKeys.followed(peer), encode(cursor));
+  /** The last feed checkpoint that a peer signed. */
+  checkpointOf(peer: PeerId): Promise<Uint8Array | undefined> {
+    return this.#deps.kv.get(rowKeys.checkpoint(peer));
+  }
+
+  async follow(peer: PeerId, cursor: Cursor, checkpoint?: Uint8Array): Promise<void> {
+    const ops: KeyValueOp[] = [{ type: 'put', key: rowKeys.followed(peer), value: encode(cursor) }];
+    if (checkpoint !== undefined)
+      ops.push({ type: 'put', key: rowKeys.checkpoint(peer), value: checkpoint });
+    await this.#deps.kv.batch(ops);
+  }
+
+  /** Records that a peer proved a rollback of the run `life`. @returns false if it did so before. */
+  async noteRollback(peer: PeerId, life: string): Promise<boolean> {
+    const { kv } = this.#deps;
+    const key = rowKeys.rollback(peer, life);
+    if ((await kv.get(key)) !== undefined) return false;
+    await kv.put(key, new Uint8Array());
+    return true;
   }
 }
 

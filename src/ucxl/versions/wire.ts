@@ -65,20 +65,36 @@ export const encodeTaken = (taken: readonly Taken[]): Uint8Array => encode({ tak
 export const decodeTaken = (bytes: Uint8Array): readonly Taken[] =>
   decode('answer to new versions', takenSchema, bytes, MOST_BYTES).taken;
 
-const followSchema = wireObject({ life: life.nullable(), from: field.uint, hash: idBytes });
+const checkpoint = field.bytesUpTo(512).exactOptional();
+
+const followSchema = wireObject({
+  life: life.nullable(),
+  from: field.uint,
+  hash: idBytes,
+  checkpoint,
+});
 export interface Follow {
   /** Null if the asker knows nothing of this feed. */
   readonly life: string | null;
   readonly from: number;
   /** Of the asker's sums. */
   readonly hash: Uint8Array;
+  /**
+   * The last one that the requester got from this host, or empty. The response has a checkpoint
+   * only if this field is present. Needs the tag `checkpoints/1`.
+   */
+  readonly checkpoint?: Uint8Array;
 }
 export const encodeFollow = (follow: Follow): Uint8Array => encode(follow);
 export const decodeFollow = (bytes: Uint8Array): Follow =>
   decode('question for versions', followSchema, bytes, 1_024);
 
 const feedSchema = wireObject({
-  ...{ life, from: field.uint, end: field.uint, hash: idBytes },
+  life,
+  from: field.uint,
+  end: field.uint,
+  hash: idBytes,
+  checkpoint,
   ids: z.array(versionId).max(IDS),
 });
 /** A part of a feed. */
@@ -88,6 +104,8 @@ export interface Feed {
   readonly from: number;
   readonly end: number;
   readonly hash: Uint8Array;
+  /** `life` and `end`, signed; see feed-checkpoints.ts. */
+  readonly checkpoint?: Uint8Array;
   /** Empty if both have the same versions. */
   readonly ids: readonly VersionId[];
 }

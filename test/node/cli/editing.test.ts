@@ -165,7 +165,9 @@ describe('A4: edit', () => {
     await editor(APPEND);
     const ran = await run('edit', PAGE);
     expect([ran.code, unsealed], ran.stderr).toEqual([0, []]);
-    expect(puts.map((put) => toHex(put.bytes))).toEqual([toHex(bytes) + toHex(utf8Bytes('more\n'))]);
+    expect(puts.map((put) => toHex(put.bytes))).toEqual([
+      toHex(bytes) + toHex(utf8Bytes('more\n')),
+    ]);
   });
 
   it('asks for keys under the edited address, so that the daemon checks that address', async () => {
@@ -173,7 +175,9 @@ describe('A4: edit', () => {
     open = [page];
     await editor(APPEND);
     expect((await run('edit', PAGE)).code).toBe(0);
-    expect(unsealed).toEqual([PAGE.replace(/(?<=^ucxl:\/\/[^/]*)\//, `/*=${contentPin(page.bytes)}/`)]);
+    expect(unsealed).toEqual([
+      PAGE.replace(/(?<=^ucxl:\/\/[^/]*)\//, `/*=${contentPin(page.bytes)}/`),
+    ]);
   });
 
   it('keeps the readers of an encrypted merge base, as the merge reveals which lines it has', async () => {

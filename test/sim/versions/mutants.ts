@@ -99,7 +99,7 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
       },
       {
         file: FOLLOWING,
-        snippet: 'if (this.#compared.get(life) === both) return true;',
+        snippet: 'if (this.#compared.get(feed) === both) return true;',
         replacement: 'return true;',
       },
     ],

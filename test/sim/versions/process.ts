@@ -100,7 +100,7 @@ export class Process implements DiskUser {
     const owed = await Owed.open({ kv, store, contents });
     const log = this.#logger();
     const exchange = new Exchange({
-      ...{ self: host.id, clusterId, store, contents, owed, direct, tags: allOfToday },
+      ...{ signer, clusterId, store, contents, owed, direct, tags: allOfToday },
       ...{ clock, log, isOpen: () => true, roundTrip: () => null, isSilent: () => false },
       ...{ wentBack: () => {}, verifyAhead: nextTurn },
       voters: () => world.hosts.map(({ id }) => id),

@@ -132,7 +132,7 @@ export class TestLan {
     const exchange = new Exchange({
       ...{ clusterId: CLUSTER, store, contents, owed, clock: this.clock },
       tags: { supports: (peer) => !this.old.has(peer) },
-      ...{ self, log: quietLogger, isOpen, roundTrip: () => null },
+      ...{ signer, log: quietLogger, isOpen, roundTrip: () => null },
       voters: () => this.voters(self),
       members: () => [...this.#members],
       forked: (one, other) => forks.push([one.id, other.id]),

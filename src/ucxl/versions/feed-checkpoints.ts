@@ -1,0 +1,64 @@
+/**
+ * Signed checkpoints, by which a host detects that its disk was rolled back.
+ *
+ * ```
+ * envelope("bzzz/<clusterId>/feed-checkpoint/1", {life, n})        DAG-CBOR
+ * ```
+ *
+ * A host signs the end of its feed in each response to `versions/follow`. The follower stores the
+ * checkpoint and presents it in its next request. If the feed on disk does not reach a checkpoint
+ * that the host has signed, the disk is an older copy. A cursor alone proves nothing, because any
+ * member can invent one.
+ * @module
+ */
+import type { ClusterId, PeerId } from '../../base/brands.ts';
+import { decode, encode, field, wireObject } from '../../base/codec.ts';
+import { openEnvelope } from '../../base/envelope.ts';
+import { BzzzError } from '../../base/errors.ts';
+import type { Signer } from '../../base/ports.ts';
+import type { Cursor } from './feed-names.ts';
+import type { VersionStore } from './store.ts';
+
+export interface FeedCheckpointsDeps {
+  readonly clusterId: ClusterId;
+  readonly signer: Signer;
+  readonly store: Pick<VersionStore, 'placeOf' | 'noteRollback'>;
+}
+
+const schema = wireObject({ life: field.text(32), n: field.uint });
+const PAYLOAD_BYTES = 256;
+
+/** Signs and verifies the checkpoints of this host's own feed. */
+export class FeedCheckpoints {
+  readonly #deps: FeedCheckpointsDeps;
+  readonly #domain: string;
+  #last: (Cursor & { readonly signed: Uint8Array }) | undefined;
+
+  constructor(deps: FeedCheckpointsDeps) {
+    this.#deps = deps;
+    this.#domain = `bzzz/${deps.clusterId}/feed-checkpoint/1`;
+  }
+
+  /** @param end a position up to which the feed is synced to disk. */
+  sign({ life, n }: Cursor): Uint8Array {
+    if (this.#last?.life !== life || this.#last.n !== n) {
+      this.#last = { life, n, signed: this.#deps.signer.seal(this.#domain, encode({ life, n })) };
+    }
+    return this.#last.signed;
+  }
+
+  /**
+   * Whether a checkpoint proves a rollback. A checkpoint stays valid for ever, so each peer can
+   * report each lost run only once.
+   * @throws BAD_MESSAGE if this host did not sign it; DISK_FAILED.
+   */
+  async provesRollback(peer: PeerId, checkpoint: Uint8Array): Promise<boolean> {
+    const { signer, store } = this.#deps;
+    const opened = openEnvelope(this.#domain, checkpoint);
+    if (opened.signer !== signer.peerId) {
+      throw new BzzzError('BAD_MESSAGE', 'the feed checkpoint was signed by another host');
+    }
+    const cursor = decode('feed checkpoint', schema, opened.payload, PAYLOAD_BYTES);
+    return (store.placeOf(cursor) ?? 0) < cursor.n && store.noteRollback(peer, cursor.life);
+  }
+}

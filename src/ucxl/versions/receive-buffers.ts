@@ -1,0 +1,44 @@
+/**
+ * Memory for versions that a peer has sent and that cannot be stored before their ancestors have
+ * arrived. All buffers of one peer share one budget, so parallel transfers do not multiply it.
+ * @module
+ */
+import type { PeerId, VersionId } from '../../base/brands.ts';
+import type { Version } from './version.ts';
+
+/** Budget for each peer, in bytes of signed records: some 40,000 typical versions. */
+export const PEER_BUFFER_BYTES = 16 * 1_048_576;
+
+/** Verified versions, each at most once. */
+export interface ReceiveBuffer {
+  /** @returns false if the peer's budget is used up. The version is not kept then. */
+  add(version: Version): boolean;
+  versions(): readonly Version[];
+}
+
+/** The buffers of all transfers on one host. */
+export class ReceiveBuffers {
+  readonly #used = new Map<PeerId, number>();
+
+  /** Runs a transfer from `peer` with a new buffer, and releases the buffer afterwards. */
+  async use<T>(peer: PeerId, transfer: (buffer: ReceiveBuffer) => Promise<T>): Promise<T> {
+    const kept = new Map<VersionId, Version>();
+    let bytes = 0;
+    const add = (version: Version): boolean => {
+      if (kept.has(version.id)) return true;
+      const used = (this.#used.get(peer) ?? 0) + version.envelope.length;
+      if (used > PEER_BUFFER_BYTES) return false;
+      this.#used.set(peer, used);
+      bytes += version.envelope.length;
+      kept.set(version.id, version);
+      return true;
+    };
+    try {
+      return await transfer({ add, versions: () => [...kept.values()] });
+    } finally {
+      const used = (this.#used.get(peer) ?? 0) - bytes;
+      if (used > 0) this.#used.set(peer, used);
+      else this.#used.delete(peer);
+    }
+  }
+}
