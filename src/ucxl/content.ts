@@ -19,7 +19,7 @@ import type { PutOutcome } from '../dht/store.ts';
 export interface BlockStorage {
   add(
     source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
-    accept?: (root: string) => void,
+    accept?: (root: string) => Promise<void>,
   ): Promise<Added>;
   ensure(root: string, list?: Uint8Array): Promise<PutOutcome>;
   read(list: Uint8Array, signal?: AbortSignal): AsyncIterable<Uint8Array>;

@@ -123,7 +123,7 @@ export interface StoreOptions extends PutOptions {
   /** Whether small content gets no record, because every host keeps it beside its version. */
   readonly withoutSmall?: boolean;
   /** Called with the pin before anything is stored. It may refuse the content by throwing. */
-  readonly accept?: (pin: string) => void;
+  readonly accept?: (pin: string) => Promise<void>;
 }
 
 /** Content that was stored under its hash. */
@@ -240,15 +240,15 @@ export class Resolver {
     { withoutSmall = false, accept: agree, ...options }: StoreOptions = {},
   ): Promise<StoredContent> {
     const target = this.writable(address);
-    const accept = (pin: string): void => {
+    const accept = async (pin: string): Promise<void> => {
       requireSamePin(target, pin);
-      agree?.(pin);
+      await agree?.(pin);
     };
     const content = await splitBySize(source);
     if (content.form === 'large') return this.#putLarge(target, content.parts, accept, options);
     const small = content.bytes;
     const pin = contentPin(small);
-    accept(pin);
+    await accept(pin);
     const outcome = withoutSmall
       ? ({ ack: 'local', holders: [this.#self], pending: 0 } as const)
       : await this.#reader.write(contentPlace(pin), small, options);
@@ -397,14 +397,14 @@ export class Resolver {
   async #putLarge(
     target: ConcreteAddress,
     parts: AsyncIterable<Uint8Array>,
-    accept: (pin: string) => void,
+    accept: (pin: string) => Promise<void>,
     options: PutOptions,
   ) {
     const blocks = this.#blocks;
     if (blocks === undefined) throw tooLargeForRecord();
     let isNewHere = false;
-    const { root, list } = await blocks.add(parts, (pin) => {
-      accept(pin);
+    const { root, list } = await blocks.add(parts, async (pin) => {
+      await accept(pin);
       isNewHere = !blocks.has(pin);
     });
     const placed = await blocks.ensure(root);

@@ -267,7 +267,7 @@ export class Blocks implements Service {
    */
   async add(
     source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
-    accept: (root: string) => void = () => {},
+    accept?: (root: string) => Promise<void>,
   ): Promise<Added> {
     const chunks: string[] = [];
     let size = 0;
@@ -282,7 +282,7 @@ export class Blocks implements Service {
       }
       const list = encodeBlockList({ size, chunks });
       const root = rootOf(list);
-      accept(root);
+      await accept?.(root);
       await this.#store.pin(list, this.#deps.self);
       await this.#statements.add(root, true);
       return { root, list, size };

@@ -7,6 +7,7 @@ import { z } from 'zod';
 import type { RouteName } from '../../base/budgets.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { allows } from '../access/scope.ts';
 import { requestOf } from './idempotency-key.ts';
 import type { Call, Route } from './route.ts';
 import { bytesOf, countParam, flagParam, route } from './route.ts';
@@ -80,6 +81,23 @@ function writeOf({ query, idempotencyKey }: Call<Write>, body: Write = {}): PutR
   };
 }
 
+/**
+ * The conflict of a reused request id describes the earlier write. A token without `read` must not
+ * learn of that write, which may be at any address.
+ */
+async function hidingEarlierWrite<T>({ granted }: Call, write: Promise<T>): Promise<T> {
+  try {
+    return await write;
+  } catch (thrown) {
+    const isReused =
+      thrown instanceof BzzzError && thrown.code === 'CONFLICT' && 'at' in thrown.details;
+    if (!isReused || typeof granted === 'string' || allows(granted, 'read')) throw thrown;
+    throw new BzzzError('CONFLICT', 'this request id was already used for a different write', {
+      hint: 'use a new request, or Idempotency-Key, for each write',
+    });
+  }
+}
+
 /** The audit log names the version that was made. */
 const toldOf = (_call: unknown, made: { readonly version: number | null } | undefined) => ({
   details: made === undefined || made.version === null ? {} : { version: made.version },
@@ -115,8 +133,10 @@ const storing = (place: RouteName, { action, doc, isNew = false }: Storing): Rou
       const address = addressOf(body?.address ?? query.address);
       const bytes = parts ?? bytesOf('bytes', body?.bytes ?? '', body?.encoding ?? 'hex');
       const how = writeOf(call, body);
-      if (!isNew) return services.put(address, bytes, how);
-      if ((how.ifVersion ?? 0) === 0) return services.put(address, bytes, { ...how, ifVersion: 0 });
+      const put = (options: PutRequest) =>
+        hidingEarlierWrite(call, services.put(address, bytes, options));
+      if (!isNew) return put(how);
+      if ((how.ifVersion ?? 0) === 0) return put({ ...how, ifVersion: 0 });
       throw new BzzzError('BAD_REQUEST', `ifVersion ${how.ifVersion} is for /v1/records/put`, {
         why: 'POST makes the first version of an address',
         hint: 'leave ifVersion away',
@@ -201,7 +221,8 @@ export const recordRoutes: readonly Route[] = [
     response: s.versionRemoved,
     wrapping: 'ucxi',
     isWork: true,
-    handle: async (call) => call.services.removeVersion(call.query.address, writeOf(call)),
+    handle: async (call) =>
+      hidingEarlierWrite(call, call.services.removeVersion(call.query.address, writeOf(call))),
   }),
   route('GET /v1/records/contents', {
     scope: 'read',

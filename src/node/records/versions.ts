@@ -38,6 +38,7 @@ export async function openVersionRows(
 ): Promise<VersionRows> {
   const store = await VersionStore.open({
     ...{ kv, random, nextTurn, clusterId: roster.view.clusterId },
+    memberCount: () => roster.view.members.size,
     mayWrite: (author, { agent }) =>
       roster.view.standing(author) === 'stranger' ? undefined : mayWriteAs(author, agent),
   });

@@ -107,7 +107,7 @@ const refused = (message: string): Admission => ({
 });
 
 /** Undefined for what is no address in canonical form. */
-function readAddress(at: string): Address | undefined {
+export function readAddress(at: string): Address | undefined {
   try {
     return parseSeries(at);
   } catch {
@@ -179,14 +179,31 @@ class Adding {
     return !named;
   }
 
-  /** A repeated request is answered with its highest version, so by all hosts alike. */
+  /**
+   * Indexes the version by its request. If another version has the same request, both are also
+   * indexed by address and content, so that neither hides the other.
+   */
   async #keepAnswer(request: string): Promise<void> {
-    const { id, seq } = this.#version;
-    const key = rowKeys.request(request);
+    const other = await this.#keepHighest(rowKeys.request(request), this.#version);
+    if (other === undefined) return;
+    for (const version of [await this.#rows.version(other.id), this.#version]) {
+      if (version === undefined) continue;
+      await this.#keepHighest(rowKeys.sharedRequest(request, version.at), version);
+      await this.#keepHighest(rowKeys.sharedRequest(request, version.at, version), version);
+    }
+  }
+
+  /**
+   * A repeated request is answered with its highest version, so by all hosts alike.
+   * @returns the version that the row had before.
+   */
+  async #keepHighest(key: string, { id, seq }: Rank): Promise<Rank | undefined> {
     const row = await this.#draft.get(key);
-    if (row === undefined || byRank(this.#version, readAnswer(row)) < 0) {
+    const before = row === undefined ? undefined : readAnswer(row);
+    if (before === undefined || byRank({ id, seq }, before) < 0) {
       this.#draft.put(key, encode({ id, seq }));
     }
+    return before;
   }
 
   /** Another version was built on this one: neither it nor a twin of it is open any more. */

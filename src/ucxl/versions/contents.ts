@@ -19,7 +19,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, KeyValueOp } from '../../base/ports.ts';
-import { type RoomUse, roomUse } from './room.ts';
+import { authorsToEvict, fits, type RoomUse, roomUse } from './room.ts';
 import { readNumber, readUsed } from './rows.ts';
 
 export interface ContentsOptions {
@@ -124,6 +124,11 @@ export class Contents {
     return roomUse(this.#used, this.#maxBytes);
   }
 
+  /** The authors that have too much of the room, so that the age of their contents does not count. */
+  get authorsToEvict(): ReadonlySet<PeerId> {
+    return authorsToEvict(this.#used, this.#maxBytes);
+  }
+
   /**
    * Keeps contents while `add` adds the versions that name them, so that whoever has a version on
    * its disk has its content too. What no version names afterwards goes again.
@@ -208,10 +213,8 @@ export class Contents {
 
   /** @returns false if there is no room, or the author has its half. */
   #take(used: Map<PeerId, number>, author: PeerId, bytes: number): boolean {
-    const own = (used.get(author) ?? 0) + bytes;
-    const all = [...used.values()].reduce((sum, one) => sum + one, bytes);
-    if (all > this.#maxBytes || own > this.#maxBytes / 2) return false;
-    used.set(author, own);
+    if (!fits(author, bytes, used, this.#maxBytes)) return false;
+    used.set(author, (used.get(author) ?? 0) + bytes);
     return true;
   }
 
@@ -277,7 +280,7 @@ export class Contents {
 
   /** Whether the largest small content that `author` may bring has room. */
   hasRoom(author: PeerId): boolean {
-    return this.#take(new Map(this.#used), author, LIMITS.contentBytes + OVERHEAD);
+    return fits(author, LIMITS.contentBytes + OVERHEAD, this.#used, this.#maxBytes);
   }
 
   /** The error for a new content of `author` that found no room. */

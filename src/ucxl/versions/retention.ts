@@ -4,7 +4,8 @@
  *
  * - is not among the newest ones of its address, of which so many stay,
  * - is not open: another version was built on it,
- * - is old enough. While there is too little room, age does not count, and the oldest go first.
+ * - is old enough. Age does not count while its author has too much of the room (room.ts); the
+ *   oldest go first then.
  *
  * All of this stays true once it is. So a version is looked at when it arrives, when it leaves the
  * newest ones, and when another one is built on it; not in between.
@@ -12,12 +13,13 @@
  * | key | value |
  * | --- | --- |
  * | `n/<pin>/<place>` | time of a version in the feed that names the content |
- * | `x/<time>/<pin>` | when to look whether the content may go |
+ * | `x/<time>/<pin>` | when to look whether the content may go; the author, if it is known |
  * | `x` | place of the first version that was not looked at, and for how many newest ones |
  * @module
  */
 import { z } from 'zod';
-import type { VersionId } from '../../base/brands.ts';
+import type { PeerId, VersionId } from '../../base/brands.ts';
+import { utf8Bytes } from '../../base/bytes.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { textOf, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -61,8 +63,6 @@ export interface RetentionDeps {
   readonly large: LargeContents;
 }
 
-/** Used part of the room from which on age does not count. */
-const NEARLY_FULL = 0.8;
 const EVERY_MS = 600_000;
 const SOON_MS = 60_000;
 /** Versions, or contents, that are looked at together. */
@@ -76,6 +76,14 @@ const keys = {
 } as const;
 const placeIn = (key: string): number => Number(key.slice(key.lastIndexOf('/') + 1));
 const pinIn = (key: string): string => key.slice(key.lastIndexOf('/') + 1);
+
+/** Which versions are too young to lose their contents. */
+interface AgeLimit {
+  /** Versions from this time on are young. */
+  readonly fromMs: number;
+  /** Authors whose versions never are. */
+  readonly except: ReadonlySet<PeerId>;
+}
 
 /** Works in the background from `start` to `stop`. */
 export class Retention {
@@ -125,12 +133,13 @@ export class Retention {
   async #work(): Promise<void> {
     const { versions } = this.#deps.rule();
     if (versions === undefined) return;
-    while (!this.#isStopped) {
+    let after: string | undefined = '';
+    while (!this.#isStopped && after !== undefined) {
       // Versions that come from now on are in this set, and all others are looked at before.
       this.#named = new Set();
       await this.#deps.owed.look();
       await this.#lookAtNew(versions);
-      if (!(await this.#dropSome(versions))) return;
+      after = await this.#dropSome(versions, after);
     }
   }
 
@@ -172,7 +181,7 @@ export class Retention {
     const lookLater = (version: Version): void => {
       if (version.pin === null) return;
       const key = keys.due(timeOf(version), version.pin);
-      ops.push({ type: 'put', key, value: new Uint8Array() });
+      ops.push({ type: 'put', key, value: utf8Bytes(version.author) });
     };
     for (const [i, version] of group.entries()) {
       const { at, seq, pin, parents } = version;
@@ -194,23 +203,34 @@ export class Retention {
     return ops;
   }
 
-  /** @returns whether there may be more. */
-  async #dropSome(keep: number): Promise<boolean> {
-    const { kv, contents, clock, rule, large } = this.#deps;
-    const isFull = contents.room.part >= NEARLY_FULL;
-    const untilMs = isFull ? Number.MAX_SAFE_INTEGER : clock.wallMs() - rule().ageMs;
+  /** The next group of `x/` rows after the key `after` whose contents may be old enough. */
+  async #due({ fromMs, except }: AgeLimit, after: string): Promise<readonly string[]> {
+    const young = keys.due(Math.max(0, fromMs), '');
     const due: string[] = [];
-    for await (const [key] of kv.entries('x/')) {
-      if (key >= keys.due(Math.max(0, untilMs), '')) break;
+    for await (const [key, row] of this.#deps.kv.entries('x/', after === '' ? 'x/' : after)) {
+      if (key === after) continue;
+      if (key >= young) {
+        if (except.size === 0) break;
+        // Rows of earlier releases name no author.
+        if (row.length > 0 && !except.has(Buffer.from(row).toString() as PeerId)) continue;
+      }
       due.push(key);
       if (due.length === GROUP) break;
     }
-    if (due.length === 0) return false;
+    return due;
+  }
+
+  /** @returns the key after which the run continues; undefined if it is over. */
+  async #dropSome(keep: number, after: string): Promise<string | undefined> {
+    const { kv, contents, clock, rule, large } = this.#deps;
+    const age = { fromMs: clock.wallMs() - rule().ageMs, except: contents.authorsToEvict };
+    const due = await this.#due(age, after);
+    if (due.length === 0) return undefined;
     const ops: KeyValueOp[] = due.map((key) => ({ type: 'del', key }));
     const own = large.own();
     const gone = new Map<string, number>();
     for (const pin of new Set(due.map(pinIn))) {
-      const looked = await this.#look(pin, keep, untilMs);
+      const looked = await this.#look(pin, keep, age);
       ops.push(...looked.ops);
       const { last } = looked;
       if (last === undefined) continue;
@@ -219,22 +239,22 @@ export class Retention {
     }
     const ownGone = [...gone.keys()].filter((pin) => own.has(pin));
     // The whole group has its turn again in the next run.
-    if (ownGone.length > 0 && large.isStoring()) return false;
+    if (ownGone.length > 0 && large.isStoring()) return undefined;
     await contents.drop([...gone.keys()], gone, (pin) => this.#named.has(pin));
     for (const pin of ownGone) {
       // Somebody may have begun meanwhile to store the same bytes.
-      if (large.isStoring()) return false;
+      if (large.isStoring()) return undefined;
       if (!this.#named.has(pin)) await large.giveUp(pin);
     }
     await kv.batch(ops);
-    return true;
+    return due.at(-1);
   }
 
   /**
    * Looks at the versions that name a content, until one of them keeps it.
    * @returns the last one if none does, and the changes of rows.
    */
-  async #look(pin: string, keep: number, untilMs: number) {
+  async #look(pin: string, keep: number, { fromMs, except }: AgeLimit) {
     const { kv, store } = this.#deps;
     const ops: KeyValueOp[] = [];
     let last: { readonly n: number; readonly isLarge: boolean } | undefined;
@@ -247,8 +267,9 @@ export class Retention {
         return undefined;
       });
       if (version === undefined) continue;
-      const isYoung = timeMs >= untilMs;
-      if (isYoung) ops.push({ type: 'put', key: keys.due(timeMs, pin), value: new Uint8Array() });
+      const isYoung = timeMs >= fromMs && !except.has(version.author);
+      if (isYoung)
+        ops.push({ type: 'put', key: keys.due(timeMs, pin), value: utf8Bytes(version.author) });
       if (isYoung || !(await this.#isOld(version, keep))) return { ops, last: undefined };
       ops.push({ type: 'del', key });
       last = { n, isLarge: version.size > LIMITS.contentBytes };

@@ -1,11 +1,18 @@
 /**
- * How much room versions may take on a host.
+ * The quota for version records and for small contents. Pure.
  *
- * Hosts have equal sets only if none refuses what another one took. So an author's part of the room
- * and the end of all room are looked at where a version enters the cluster: on the host of its
- * author, and on those that the author tells of it. Those give it a little more, so that they
- * refuse no honest author, whose own host stops before. What comes from third hosts has been taken
- * by one of them already.
+ * Bytes are charged to the author who signed the version, whoever relayed it. An author's share is
+ * half of the capacity. Totals count each author up to its share, so what one author has beyond that
+ * never causes a refusal or an eviction for another.
+ *
+ * Replicas converge only if no host refuses a record that another host has accepted. Therefore the
+ * limit for an author depends on where a record comes from:
+ *
+ * | origin | limit for the author | why |
+ * | --- | --- | --- |
+ * | a client of this host | its share | |
+ * | the author's host | 9/8 of that | an honest author stops before any peer refuses it |
+ * | a third host | 9/8 of it for each member | a faulty author can give each host other records |
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -14,10 +21,22 @@ import { BzzzError } from '../../base/errors.ts';
 /** Who hands a version to this host: a client, the host of its author, or another one. */
 export type Origin = 'own' | 'author' | 'others';
 
-/** Parts of the room up to which versions are taken. */
+/** Multiples of the capacity up to which records are accepted from any author. */
 const PART = { own: 1, author: 9 / 8, others: 3 / 2 } as const;
-/** One author's part of that. */
+/** One author's part of the capacity. */
 const SHARE = 1 / 2;
+/** Used part of a share, or of the capacity, from which on old contents are evicted early. */
+const NEARLY_FULL = 0.8;
+
+/** Bytes by author. */
+type Usage = ReadonlyMap<PeerId, number>;
+
+/** The sum over all authors, each counted with at most `cap` bytes. */
+function totalUpTo(used: Usage, cap: number): number {
+  let total = 0;
+  for (const bytes of used.values()) total += Math.min(bytes, cap);
+  return total;
+}
 
 /** How much of a room is taken. */
 export interface RoomUse {
@@ -40,21 +59,46 @@ export function roomUse(used: ReadonlyMap<PeerId, number>, maxBytes: number): Ro
   return { bytes: all, part, largest };
 }
 
-/** @param used bytes by author. @returns why a version is not taken. */
+/** Whether `bytes` more of an author fit into its share and into the capacity. */
+export function fits(author: PeerId, bytes: number, used: Usage, maxBytes: number): boolean {
+  const share = SHARE * maxBytes;
+  return (used.get(author) ?? 0) + bytes <= share && totalUpTo(used, share) + bytes <= maxBytes;
+}
+
+/**
+ * The authors whose contents may be evicted early: those near their share, and those above the
+ * max-min fair share of a nearly full store. The latter would nearly fill the store even if no other
+ * author had more than they do.
+ */
+export function authorsToEvict(used: Usage, maxBytes: number): ReadonlySet<PeerId> {
+  const most = NEARLY_FULL * maxBytes;
+  const over = [...used].filter(
+    ([, bytes]) => bytes >= SHARE * most || totalUpTo(used, bytes) >= most,
+  );
+  return new Set(over.map(([author]) => author));
+}
+
+/** The limits of one host for version records. */
+export interface RecordLimits {
+  readonly maxBytes: number;
+  /** Number of members of the cluster. */
+  readonly members: number;
+}
+
+/** @returns why a version record is not accepted. */
 export function refusalFor(
   author: PeerId,
   origin: Origin,
-  used: ReadonlyMap<PeerId, number>,
-  maxBytes: number,
+  used: Usage,
+  { maxBytes, members }: RecordLimits,
 ): BzzzError | undefined {
-  const most = PART[origin] * maxBytes;
+  const share = SHARE * maxBytes;
   const hint = 'what is there can be read, and keys sign as before';
-  let all = 0;
-  for (const bytes of used.values()) all += bytes;
-  if (all >= most) {
+  if (totalUpTo(used, share) >= PART[origin] * maxBytes) {
     return new BzzzError('BUSY', 'this host has no room for more versions', { hint });
   }
-  if (origin === 'others' || (used.get(author) ?? 0) < SHARE * most) return undefined;
+  const shares = origin === 'others' ? members * PART.author : PART[origin];
+  if ((used.get(author) ?? 0) < shares * share) return undefined;
   return new BzzzError('BUSY', `${author} has its share of the room for versions`, {
     why: 'one member may fill half of it, so that the others can go on',
     hint,

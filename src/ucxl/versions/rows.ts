@@ -9,6 +9,7 @@
  * | `o/<series id>/<seq>/<id>` | n; only while it is open, and with the highest first |
  * | `a/<project>/<task>/<agent>:<role>/<path>` | the newest version, and the number of open ones |
  * | `r/<request>` | the highest version with that request |
+ * | `q/<hash>` | the same by address, and by address and content; only if a request has several |
  * | `t/<hash>` | the highest of some twins, and whether another version was built on one |
  * | `s/<first byte of id>` | number and sum of such ids |
  * | `u/<author>` | bytes of its versions |
@@ -41,6 +42,9 @@ const mirrored = (id: string): string => {
 export const RUNS_KEY = 'runs';
 export const TOTAL_KEY = 'total';
 
+/** What a version says about its content. */
+export type Content = Pick<Version, 'pin' | 'type'>;
+
 export const rowKeys = {
   feed: (n: number) => `f/${padded(n)}`,
   id: (id: VersionId | string) => `i/${id}`,
@@ -51,6 +55,10 @@ export const rowKeys = {
   place: ({ agent, role, project, task, path }: Address) =>
     `a/${project}/${task}/${agent}:${role}/${path}`,
   request: (request: string) => `r/${request}`,
+  sharedRequest: (request: string, at: string, content?: Content) => {
+    const parts = [request, at, ...(content ? [content.pin ?? '', content.type] : [])];
+    return `q/${toHex(taggedHash('ucxl/version/request', ...parts.map(utf8Bytes)))}`;
+  },
   twins: ({ at, pin, request = '' }: Pick<Version, 'at' | 'pin' | 'request'>) =>
     `t/${toHex(taggedHash('ucxl/version/twins', ...[at, pin ?? '', request].map(utf8Bytes)))}`,
   sum: (byte: string) => `s/${byte}`,

@@ -19,14 +19,16 @@ import {
   admit,
   type Head,
   type Rows,
+  readAddress,
   readAnswer,
   readHead,
   readTotal,
   type Total,
 } from './admission.ts';
 import { type Cursor, decodeRuns, encodeRuns, placeIn, type Run, withRun } from './feed-names.ts';
-import { type Origin, type RoomUse, refusalFor, roomUse } from './room.ts';
+import { type Origin, type RecordLimits, type RoomUse, refusalFor, roomUse } from './room.ts';
 import {
+  type Content,
   decodeArrived,
   encodeArrived,
   RUNS_KEY,
@@ -44,6 +46,8 @@ export interface VersionStoreDeps {
   readonly clusterId: ClusterId;
   readonly random: Random;
   readonly mayWrite: Rows['mayWrite'];
+  /** Number of members of the cluster. */
+  readonly memberCount: () => number;
   /** Resolves in the next turn of the event loop. */
   readonly nextTurn: () => Promise<void>;
   /** @default LIMITS.versionStoreBytes */
@@ -140,8 +144,18 @@ export class VersionStore {
 
   /** Why `author` can write no more here, if that is so. */
   full(author: PeerId): BzzzError | undefined {
-    const { maxBytes = LIMITS.versionStoreBytes } = this.#deps;
-    return refusalFor(author, 'own', this.#used, maxBytes);
+    return refusalFor(author, 'own', this.#used, this.#limits);
+  }
+
+  get #limits(): RecordLimits {
+    const { maxBytes = LIMITS.versionStoreBytes, memberCount } = this.#deps;
+    return { maxBytes, members: memberCount() };
+  }
+
+  /** Whether the author of a version is known to this host, and may write at its address. */
+  isAuthorized({ author, at }: Version): boolean {
+    const address = readAddress(at);
+    return address !== undefined && this.#deps.mayWrite(author, address) === true;
   }
 
   /** Called for each version that is added, in the order of the feed, once it is on the disk. */
@@ -198,7 +212,8 @@ export class VersionStore {
   }
 
   async #addGroup(group: readonly Waiting[]): Promise<readonly Admission[]> {
-    const { kv, mayWrite, nextTurn, maxBytes = LIMITS.versionStoreBytes } = this.#deps;
+    const { kv, mayWrite, nextTurn } = this.#deps;
+    const limits = this.#limits;
     if (this.#isUncertain) await this.#beginAgain();
     const draft = new Draft(kv);
     const built = new Map<VersionId, Version>();
@@ -214,7 +229,7 @@ export class VersionStore {
     for (const [i, { version, origin }] of group.entries()) {
       if (i % PER_TURN === PER_TURN - 1) await nextTurn();
       if (this.#damaged.delete(version.id)) await mend(version, draft);
-      const full = refusalFor(version.author, origin, used, maxBytes);
+      const full = refusalFor(version.author, origin, used, limits);
       const admission: Admission =
         full === undefined
           ? await admit(draft, version, this.#end + added.length, rows)
@@ -379,11 +394,25 @@ export class VersionStore {
     for await (const [, row] of kv.entries(prefix)) yield await this.#arrived(readNumber(row), kv);
   }
 
-  /** The highest version of a client's request: hosts out of touch may have made one each. */
-  async ofRequest(request: string): Promise<Version | undefined> {
-    const row = await this.#deps.kv.get(rowKeys.request(request));
-    if (row === undefined) return undefined;
-    return this.version(readAnswer(row).id);
+  /**
+   * The version that a client's request made. Request ids are public, so other members can reuse
+   * them. The closest match counts: same address and content, then same address, then any. Of equal
+   * matches it is the highest, as hosts that were out of touch may have made one each.
+   */
+  async ofRequest(request: string, at: string, content?: Content): Promise<Version | undefined> {
+    const versionIn = async (key: string): Promise<Version | undefined> => {
+      const row = await this.#deps.kv.get(key);
+      return row === undefined ? undefined : this.version(readAnswer(row).id);
+    };
+    const highest = await versionIn(rowKeys.request(request));
+    if (highest === undefined) return undefined;
+    const isHere = highest.at === at;
+    if (content !== undefined) {
+      if (isHere && highest.pin === content.pin && highest.type === content.type) return highest;
+      const same = await versionIn(rowKeys.sharedRequest(request, at, content));
+      if (same !== undefined) return same;
+    }
+    return isHere ? highest : ((await versionIn(rowKeys.sharedRequest(request, at))) ?? highest);
   }
 
   async has(id: VersionId): Promise<boolean> {

@@ -14,8 +14,8 @@ import { type News, type Taken, WANTS } from './wire.ts';
 
 export interface TakingDeps {
   readonly clusterId: ClusterId;
-  readonly store: Pick<VersionStore, 'add'>;
-  readonly contents: Pick<Contents, 'keepFor'>;
+  readonly store: Pick<VersionStore, 'add' | 'has' | 'isAuthorized'>;
+  readonly contents: Pick<Contents, 'keepFor' | 'goneWith'>;
   readonly log: Logger;
   /** As `Voting.holds`. */
   readonly holds: (version: Version) => Promise<boolean>;
@@ -49,10 +49,10 @@ export class Taking {
     const { contents: kept, holds, isBehind } = this.#deps;
     const versions = await this.#openEach(envelopes, from);
     const readable = versions.filter(isReadable);
-    const authors = authorsOf(readable);
+    const { authors, skipped } = await this.#chargesFor(readable);
     let bare: readonly (string | null)[] = [];
     const arrivals = await kept.keepFor(contents, authors, async (left) => {
-      bare = left;
+      bare = [...left, ...skipped.filter((pin) => !authors.has(pin))];
       const added = await this.add(readable, from);
       const named = new Set(added.filter(isKept).map(({ version }) => version.pin));
       return [added, (pin) => named.has(pin)];
@@ -71,6 +71,25 @@ export class Taking {
         return isBare ? 'bare' : state;
       }),
     );
+  }
+
+  /**
+   * The author who is charged for each content, by pin. The sender must not be able to choose a
+   * payer: neither an identity that it made up, nor the author of an old version that it replays
+   * after this host has dropped the content.
+   */
+  async #chargesFor(versions: readonly Version[]) {
+    const { store, contents } = this.#deps;
+    const authors = new Map<string, PeerId>();
+    const skipped: string[] = [];
+    for (const version of versions) {
+      const { id, pin, author } = version;
+      if (pin === null) continue;
+      const isReplay = (await contents.goneWith(pin)) !== undefined && (await store.has(id));
+      if (isReplay || !store.isAuthorized(version)) skipped.push(pin);
+      else authors.set(pin, author);
+    }
+    return { authors, skipped };
   }
 
   /** Leaves out what cannot be read: it may be damaged, or of a later release. */
@@ -145,7 +164,3 @@ function authorOf(clusterId: ClusterId, envelope: Uint8Array): PeerId | undefine
 
 const isKept = ({ admission: { state } }: Arrival): boolean => isHere(state);
 const isHere = (state: Admission['state']): boolean => state === 'added' || state === 'known';
-
-/** Of contents, by their pins. */
-const authorsOf = (versions: readonly Version[]): ReadonlyMap<string, PeerId> =>
-  new Map(versions.flatMap(({ pin, author }) => (pin === null ? [] : [[pin, author]])));

@@ -25,13 +25,7 @@ import type { RoomUse } from './room.ts';
 import type { VersionStore } from './store.ts';
 import type { Version } from './version.ts';
 import { Watch } from './watching.ts';
-import {
-  requireSameWrite,
-  requireVersion,
-  type WriteOptions,
-  type Writing,
-  type Written,
-} from './writing.ts';
+import { requireVersion, type WriteOptions, type Writing, type Written } from './writing.ts';
 
 export interface VersionsDeps {
   readonly self: PeerId;
@@ -207,7 +201,8 @@ export class Versions implements VersionReader {
     const countsContent = this.#isMostlyOld();
     const at = series(resolver.writable(address));
     await this.#catchUp(at, options);
-    const before = await this.#madeBy(request);
+    const { writing } = this.#deps;
+    const before = await writing.earlierAttempt(request, at);
     if (before === undefined) await this.#checkPlace(at, options);
     const how = required === undefined ? {} : { require: required };
     const shown = readers === 'some' ? SEALED_TYPE : type;
@@ -216,7 +211,10 @@ export class Versions implements VersionReader {
       const stored = await resolver.storeContent(address, source, {
         withoutSmall: !countsContent,
         // Other hosts get copies of large content at once, so it is refused before that.
-        accept: (pin) => before && requireSameWrite(before, { at, pin, type: shown }),
+        accept: async (pin) => {
+          if (before !== undefined)
+            await writing.requireSameWrite(request, at, { pin, type: shown });
+        },
         ...(countsContent ? how : {}),
       });
       if (stored.isNewHere) await this.#deps.contents.setForVersions(stored.pin, true);
@@ -268,11 +266,6 @@ export class Versions implements VersionReader {
     if (readers === undefined) requireNoReaders(at, open);
   }
 
-  /** The version that an earlier attempt of the same request made. */
-  async #madeBy(request: string | undefined): Promise<Version | undefined> {
-    return request === undefined ? undefined : this.#deps.store.ofRequest(request);
-  }
-
   /** Hosts of earlier versions keep contents only. */
   #isMostlyOld(): boolean {
     const { members, connected, exchange } = this.#deps;
@@ -295,7 +288,8 @@ export class Versions implements VersionReader {
     await this.#catchUp(series(target), options);
     const { request, ...write } = options;
     const { version } = await this.find(target);
-    if (version.pin === null && (await this.#madeBy(request)) === undefined) {
+    const before = await this.#deps.writing.earlierAttempt(request, series(target));
+    if (version.pin === null && before === undefined) {
       throw new BzzzError('GONE', `${series(target)} was removed before`, {
         why: `version ${version.seq} has no content`,
         hint: 'there is nothing to do',

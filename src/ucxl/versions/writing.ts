@@ -22,6 +22,7 @@ import { isShared } from '../agents.ts';
 import type { Contents } from './contents.ts';
 import type { Exchange } from './exchange.ts';
 import { OWN_RATE, tooFast } from './rates.ts';
+import type { Content } from './rows.ts';
 import type { VersionStore } from './store.ts';
 import { sealVersion, type Version, type VersionBody } from './version.ts';
 
@@ -135,7 +136,7 @@ export class Writing {
 
   /** The version that an earlier attempt of the same request made, or else a new one. */
   async #next(at: string, wish: VersionWish, ifVersion: number | undefined) {
-    const before = await this.#answered(at, wish);
+    const before = await this.requireSameWrite(wish.request, at, wish);
     if (before !== undefined) {
       return { version: before, merged: await this.#mergedBy(before), isNew: false };
     }
@@ -151,11 +152,35 @@ export class Writing {
     if (waitMs > 0) throw tooFast(signer.peerId, rate, waitMs);
   }
 
-  /** The version that an earlier attempt of the same request made. */
-  async #answered(at: string, { request, pin, type }: VersionWish): Promise<Version | undefined> {
-    const before = request === undefined ? undefined : await this.#deps.store.ofRequest(request);
-    if (before !== undefined) requireSameWrite(before, { at, pin, type });
-    return before;
+  /**
+   * The version that an earlier attempt of the same request made. At another address only this
+   * host's own versions count, or any member could make a write fail by reusing its request id.
+   * @param content if it is known already.
+   */
+  async earlierAttempt(
+    request: string | undefined,
+    at: string,
+    content?: Content,
+  ): Promise<Version | undefined> {
+    const { store, signer } = this.#deps;
+    const before = request === undefined ? undefined : await store.ofRequest(request, at, content);
+    return before?.at === at || before?.author === signer.peerId ? before : undefined;
+  }
+
+  /** As `earlierAttempt`. @throws CONFLICT if the request wrote something else. */
+  async requireSameWrite(
+    request: string | undefined,
+    at: string,
+    content: Content,
+  ): Promise<Version | undefined> {
+    const before = await this.earlierAttempt(request, at, content);
+    if (before === undefined) return undefined;
+    if (before.at === at && before.pin === content.pin && before.type === content.type)
+      return before;
+    throw new BzzzError('CONFLICT', `this request wrote something else before, at ${before.at}`, {
+      hint: 'use a new request, or Idempotency-Key, for each write',
+      details: { at: before.at, version: before.seq, pin: before.pin },
+    });
   }
 
   async #mergedBy({ parents }: Version): Promise<Version[]> {
@@ -251,18 +276,6 @@ export class Writing {
       details,
     });
   }
-}
-
-/** @throws CONFLICT if a request that wrote `before` comes again, and is another write. */
-export function requireSameWrite(
-  before: Version,
-  { at, pin, type }: Pick<Version, 'at' | 'pin' | 'type'>,
-): void {
-  if (before.at === at && before.pin === pin && before.type === type) return;
-  throw new BzzzError('CONFLICT', `this request wrote something else before, at ${before.at}`, {
-    hint: 'use a new request, or Idempotency-Key, for each write',
-    details: { at: before.at, version: before.seq, pin: before.pin },
-  });
 }
 
 /** @throws CONFLICT unless `wanted` is the only one of the open versions. */

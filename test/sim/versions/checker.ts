@@ -197,9 +197,11 @@ export class Checker {
 
   /** All hosts know all requests, and write none of them again. */
   async #repeated(services: readonly Service[], versions: readonly Version[]): Promise<void> {
-    const requests = new Set(versions.flatMap(({ request }) => request ?? []));
-    for (const request of requests) {
-      const answers = await Promise.all(services.map(({ store }) => store.ofRequest(request)));
+    const requests = new Map(
+      versions.flatMap(({ request, at }) => (request ? [[request, at]] : [])),
+    );
+    for (const [request, at] of requests) {
+      const answers = await Promise.all(services.map(({ store }) => store.ofRequest(request, at)));
       if (new Set(answers.map((answer) => answer?.id)).size === 1) continue;
       const numbers = answers.map((answer) => answer?.seq).join();
       this.fail('A9', `the answers to one request are ${numbers} at ${answers[0]?.at}`);
@@ -221,7 +223,7 @@ export class Checker {
     answer.catch(() => {});
     await this.#world.run(10_000);
     const { id } = (await answer).version;
-    const before = await store.ofRequest(wish.request ?? '');
+    const before = await store.ofRequest(wish.request ?? '', wish.at);
     if (store.end !== end || before?.id !== id) {
       this.fail('A9', `a request is written again at ${wish.at}`);
     }

@@ -71,8 +71,8 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
     edits: [
       {
         file: ADMISSION,
-        snippet: 'if (row === undefined || byRank(this.#version, readAnswer(row)) < 0) {',
-        replacement: 'if (row === undefined) {',
+        snippet: 'if (before === undefined || byRank({ id, seq }, before) < 0) {',
+        replacement: 'if (before === undefined) {',
       },
     ],
     expects: ['A9'],

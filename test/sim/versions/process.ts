@@ -91,6 +91,7 @@ export class Process implements DiskUser {
     const kv = host.disk.port(this);
     const store = await VersionStore.open({
       ...{ kv, clusterId, nextTurn, random: world.randomOf(host) },
+      memberCount: () => world.hosts.length,
       mayWrite: (author, { agent }) => {
         if (!host.knows(author)) return undefined;
         return agent === 'shared' || agent === selfAgent(author);

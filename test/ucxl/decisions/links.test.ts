@@ -51,6 +51,7 @@ class World {
       },
       nextTurn: async () => {},
       mayWrite: () => true,
+      memberCount: () => 3,
     });
   }
 

@@ -27,13 +27,6 @@ export const PAGE = 'ucxl://shared:notes@lab:handbook/page.md';
 
 const nextTurn = (): Promise<void> => new Promise(setImmediate);
 
-const openTestStore = (kv: KeyValue, seed: string, maxBytes?: number): Promise<VersionStore> =>
-  VersionStore.open({
-    ...{ kv, clusterId: CLUSTER, random: testRandom(seed) },
-    ...{ mayWrite: () => true, nextTurn },
-    ...(maxBytes === undefined ? {} : { maxBytes }),
-  });
-
 /** The disk as a process has it, until it is killed. */
 function mortal(kv: KeyValue, life: { readonly isOver: boolean }): KeyValue {
   const live = (): KeyValue => {
@@ -99,6 +92,8 @@ export class TestLan {
   way: (to: PeerId) => Promise<void> = async () => {};
   /** Hosts that know nothing of versions. */
   readonly old = new Set<PeerId>();
+  /** Identities that are in no roster. */
+  readonly strangers = new Set<PeerId>();
   #starts = 0;
   readonly #members = new Set<PeerId>();
   readonly #handlers = new Map<string, DirectHandler>();
@@ -120,8 +115,16 @@ export class TestLan {
     this.#members.add(self);
     const life = { isOver: false };
     const disk = mortal(kv, life);
-    // Each start has other random numbers.
-    const store = await openTestStore(disk, `${name} ${this.#starts++}`, maxBytes);
+    const store = await VersionStore.open({
+      kv: disk,
+      clusterId: CLUSTER,
+      // Each start has other random numbers.
+      random: testRandom(`${name} ${this.#starts++}`),
+      mayWrite: (author) => (this.strangers.has(author) ? undefined : true),
+      memberCount: () => this.#members.size,
+      nextTurn,
+      ...(maxBytes === undefined ? {} : { maxBytes }),
+    });
     const contents = await Contents.open(disk, room === undefined ? {} : { maxBytes: room });
     const owed = await Owed.open({ kv: disk, store, contents });
     const others = (): readonly PeerId[] =>

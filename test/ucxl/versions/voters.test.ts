@@ -91,9 +91,11 @@ describe('a host without versions', () => {
     expect((await lan.pass(putText(again, 'mine'))).version.seq).toBe(21);
   });
 
-  it('writes nothing beside a history that does not come', async () => {
+  it('writes nothing beside a history that two members list and do not deliver', async () => {
     const { lan, old, hosts } = await late(3);
-    lan.lie(old, TOPICS.get, () => () => new Promise(() => {}));
+    await hosts[1].exchange.follow(old.signer.peerId);
+    for (const slow of [old, hosts[1]])
+      lan.lie(slow, TOPICS.get, () => () => new Promise(() => {}));
     await expect(lan.pass(hosts[0].exchange.caughtUp(PAGE))).rejects.toMatchObject({
       code: 'BUSY',
     });
@@ -188,13 +190,30 @@ describe('a host whose disk is put back', () => {
     // What b asks when it connects. It gets no further.
     const cursor = await b.store.followed(older.signer.peerId);
     const question = { life: cursor?.life ?? null, from: cursor?.n ?? 0, hash: b.store.hash };
-    await lan.ask(b.signer.peerId, older, TOPICS.follow, encodeFollow(question));
+    const checkpoint = (await b.store.checkpointOf(older.signer.peerId)) ?? new Uint8Array();
+    await lan.ask(b.signer.peerId, older, TOPICS.follow, encodeFollow({ ...question, checkpoint }));
     await expect(lan.pass(putText(c, 'second', { ifVersion: 0 }))).rejects.toMatchObject({
       code: 'NO_QUORUM',
     });
     lan.cut = () => false;
     await lan.settle();
     expect((await putText(c, 'second', { ifVersion: 1 })).version.seq).toBe(2);
+  });
+
+  it('reports the rollback once, although the same checkpoint is replayed later', async () => {
+    const { lan, a, b, copy, back } = await onDisks();
+    const old = await copy(a);
+    await putText(old, 'lost');
+    await lan.settle();
+    const checkpoint = (await b.store.checkpointOf(old.signer.peerId)) ?? new Uint8Array();
+    const request = encodeFollow({ life: old.store.life, from: 1, hash: b.store.hash, checkpoint });
+    const older = await back(old);
+    await lan.ask(b.signer.peerId, older, TOPICS.follow, request);
+    expect(older.older).toEqual([older.signer.peerId]);
+    await lan.settle();
+    const restarted = await lan.restart(older);
+    await lan.ask(b.signer.peerId, restarted, TOPICS.follow, request);
+    expect(restarted.older).toEqual([]);
   });
 
   it('gets back what it lacks, and who followed it further is told and misses nothing', async () => {

@@ -1,0 +1,359 @@
+/** One faulty member sends well-formed messages. The honest hosts keep their memory, data and service. */
+import { describe, expect, it, onTestFinished } from 'vitest';
+import type { VersionId } from '../../../src/base/brands.ts';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { contentPin } from '../../../src/base/codec.ts';
+import { pause } from '../../../src/base/pause.ts';
+import type { Signer } from '../../../src/base/ports.ts';
+import { parseSeries } from '../../../src/ucxl/parse.ts';
+import { Resolver } from '../../../src/ucxl/resolver.ts';
+import { PEER_BUFFER_BYTES, ReceiveBuffers } from '../../../src/ucxl/versions/receive-buffers.ts';
+import { Retention } from '../../../src/ucxl/versions/retention.ts';
+import { sealVersion, type Version, type VersionBody } from '../../../src/ucxl/versions/version.ts';
+import * as wire from '../../../src/ucxl/versions/wire.ts';
+import { quietLogger, testSigner } from '../../support/world.ts';
+import { MemoryStore, rules } from '../support.ts';
+import { CLUSTER, PAGE, putText, type TestHost, TestLan, versionsOf } from './support.ts';
+
+const { TOPICS } = wire;
+const DAY_MS = 86_400_000;
+const UNKNOWN_RUN = '77'.repeat(16);
+const UNKNOWN_HASH = new Uint8Array(32).fill(7);
+const inventedId = (n: number) => `${n}`.padStart(64, '0') as VersionId;
+const pinOf = (text: string): string => contentPin(utf8Bytes(text));
+const hang = () => () => new Promise<never>(() => {});
+
+function signed(signer: Signer, body: Partial<VersionBody>): Version {
+  const first = {
+    at: PAGE,
+    seq: 1,
+    parents: [],
+    timeMs: 1,
+    pin: null,
+    size: 0,
+    type: 'text/plain',
+  };
+  return sealVersion(signer, CLUSTER, { ...first, ...body });
+}
+
+/** Two honest hosts with the given limits, and `mallory`, whose host has none. */
+async function cluster(limits: Parameters<TestLan['add']>[1] = {}) {
+  const lan = new TestLan();
+  const ann = await lan.add('ann', limits);
+  const ben = await lan.add('ben', limits);
+  const mallory = await lan.add('mallory');
+  const push = (to: TestHost, versions: readonly Version[], texts: readonly string[] = []) => {
+    const news = { versions: versions.map((one) => one.envelope), contents: texts.map(utf8Bytes) };
+    return lan.ask(mallory.signer.peerId, to, TOPICS.news, wire.encodeNews(news));
+  };
+  /** Has `mallory` answer one topic with a fixed response. */
+  const respond = (topic: string, response: Uint8Array) =>
+    lan.lie(mallory, topic, () => async () => response);
+  const offline = async (work: () => Promise<unknown>) => {
+    lan.cut = () => true;
+    await work();
+    lan.cut = () => false;
+  };
+  return { lan, ann, ben, mallory, push, respond, offline };
+}
+
+const sync = (host: TestHost, from: TestHost) => host.exchange.follow(from.signer.peerId);
+const feedOf = (ids: readonly VersionId[], life = UNKNOWN_RUN) =>
+  wire.encodeFeed({ life, from: 0, end: ids.length, hash: UNKNOWN_HASH, ids });
+const listOf = (ids: readonly VersionId[]) => wire.encodeListed({ sums: new Map(), ids });
+const givenOf = (versions: readonly Version[], done = versions.length) =>
+  wire.encodeGiven({ done, versions: versions.map((one) => one.envelope), contents: [] });
+
+describe('P3: responses during replication', () => {
+  it.each([
+    ['versions', { versions: [new Uint8Array(9), new Uint8Array(9)], contents: [] }],
+    ['contents', { versions: [], contents: [new Uint8Array(9)] }],
+  ])('end the run if they have more %s than were requested', async (_, items) => {
+    const { ann, mallory, respond } = await cluster();
+    respond(TOPICS.follow, feedOf([inventedId(1), inventedId(2)]));
+    respond(TOPICS.get, wire.encodeGiven({ done: 1, ...items }));
+    await expect(sync(ann, mallory)).rejects.toThrow('sent more than requested');
+  });
+
+  it('do not deliver a version in place of the requested one', async () => {
+    const { ann, mallory, respond } = await cluster();
+    respond(TOPICS.follow, feedOf([inventedId(1)]));
+    respond(TOPICS.get, givenOf([signed(mallory.signer, {})]));
+    await sync(ann, mallory);
+    expect(ann.store.end).toBe(0);
+  });
+
+  it('stop being requested when a history without a first version has filled the buffer', async () => {
+    const { lan, ann, mallory, respond } = await cluster();
+    const parents = Array.from({ length: 64 }, (_, n) => inventedId(n));
+    let sentBytes = 0;
+    let timeMs = 0;
+    // Each response covers one id, and pads the history with large valid versions.
+    respond(TOPICS.ids, listOf([inventedId(99)]));
+    lan.lie(mallory, TOPICS.get, () => async (_, body) => {
+      const length = wire.decodeWants(body).past ? 300 : 1;
+      const at = `${PAGE}/${'x'.repeat(100)}`;
+      const versions = Array.from({ length }, () =>
+        signed(mallory.signer, { at, seq: 2, parents, timeMs: timeMs++ }),
+      );
+      for (const { envelope } of versions) sentBytes += envelope.length;
+      return givenOf(versions, 1);
+    });
+    await ann.exchange.caughtUp(PAGE);
+    expect(sentBytes).toBeGreaterThan(PEER_BUFFER_BYTES);
+    expect(sentBytes).toBeLessThan(PEER_BUFFER_BYTES + 1_048_576);
+  });
+
+  it('share one budget per peer, which is released when a transfer fails', async () => {
+    const [one, other] = [await testSigner('one'), await testSigner('other')];
+    const large = { ...signed(one, {}), envelope: new Uint8Array(0.75 * PEER_BUFFER_BYTES) };
+    const buffers = new ReceiveBuffers();
+    const fits = ({ peerId }: Signer) => buffers.use(peerId, async (buffer) => buffer.add(large));
+    const failing = buffers.use(one.peerId, async (buffer) => {
+      expect([buffer.add(large), buffer.add(large)]).toEqual([true, true]);
+      expect([await fits(one), await fits(other)]).toEqual([false, true]);
+      throw new Error('disconnected');
+    });
+    await expect(failing).rejects.toThrow('disconnected');
+    expect(await fits(one)).toBe(true);
+  });
+
+  it("do not keep a host from fetching another member's versions", async () => {
+    const { ann, ben, mallory, respond, offline } = await cluster();
+    await offline(() => putText(ben, 'to be suppressed'));
+    respond(TOPICS.follow, feedOf(await ben.store.ids(0, 1), ben.store.life));
+    await sync(ann, mallory);
+    await sync(ann, ben);
+    expect(ann.store.hash).toEqual(ben.store.hash);
+  });
+});
+
+describe('a member that lists versions and does not deliver them', () => {
+  async function listing() {
+    const world = await cluster();
+    const { lan, ben, respond, offline } = world;
+    await offline(() => putText(ben, 'first'));
+    respond(TOPICS.ids, listOf([inventedId(1)]));
+    // The faulty member answers first.
+    lan.way = (to) => pause(lan.clock, to === ben.signer.peerId ? 50 : 1);
+    return world;
+  }
+
+  it.each(['denies having them', 'hangs', 'sends an orphan'])(
+    'is skipped for a write if it %s',
+    async (how) => {
+      const { lan, ann, mallory, respond } = await listing();
+      const orphan = signed(mallory.signer, { seq: 9, parents: [inventedId(2)] });
+      if (how === 'hangs') lan.lie(mallory, TOPICS.get, hang);
+      if (how === 'sends an orphan') respond(TOPICS.get, givenOf([orphan]));
+      await lan.pass(ann.exchange.caughtUp(PAGE));
+      expect((await lan.pass(putText(ann, 'second'))).version.seq).toBe(2);
+    },
+  );
+
+  it('is skipped for a quorum read, which waits for an honest member', async () => {
+    const { lan, ann, ben } = await listing();
+    await lan.pass(ann.exchange.bringNewest(PAGE));
+    expect(ann.store.hash).toEqual(ben.store.hash);
+  });
+
+  it.each([
+    ['another member', 'ben', 'BUSY'],
+    ['an invented identity', 'nobody', undefined],
+  ])('has proof of a history if %s signed a part of it: %s, %s', async (_, name, code) => {
+    const { lan, ann, respond } = await listing();
+    respond(
+      TOPICS.get,
+      givenOf([signed(await testSigner(name), { seq: 9, parents: [inventedId(2)] })]),
+    );
+    const error = await lan.pass(ann.exchange.caughtUp(PAGE)).catch((thrown) => thrown);
+    expect(error?.code).toBe(code);
+  });
+
+  it('is waited for during the first five minutes only, if no other member is online', async () => {
+    const { lan, ann, ben } = await listing();
+    lan.cut = (from, to) => [from, to].includes(ben.signer.peerId);
+    await expect(lan.pass(ann.exchange.caughtUp(PAGE))).rejects.toMatchObject({ code: 'BUSY' });
+    lan.clock.advance(300_000);
+    await lan.pass(ann.exchange.caughtUp(PAGE));
+  });
+
+  it('keeps a host from counting as caught up for five minutes at most', async () => {
+    const { lan, ann, ben, mallory } = await cluster();
+    ann.exchange.start();
+    onTestFinished(() => ann.exchange.stop());
+    await sync(ann, ben);
+    // A member that has just reconnected counts as not yet tried.
+    lan.lie(mallory, TOPICS.follow, hang);
+    lan.clock.advance(10_000);
+    lan.meet(ann, mallory.signer.peerId);
+    expect(ann.exchange.hasCaughtUp).toBe(false);
+    lan.clock.advance(300_000);
+    lan.meet(ann, mallory.signer.peerId);
+    expect(ann.exchange.hasCaughtUp).toBe(true);
+  });
+});
+
+describe("a claim that a voter's disk was rolled back", () => {
+  it.each(['no', 'a malformed', "another host's", 'a genuine earlier'])(
+    'changes nothing with %s checkpoint',
+    async (kind) => {
+      const { lan, ann, ben, mallory } = await cluster();
+      await putText(ann, 'first');
+      await sync(mallory, ann);
+      await sync(mallory, ben);
+      const checkpoint = new Map([
+        ['a malformed', new Uint8Array(80)],
+        ["another host's", await mallory.store.checkpointOf(ann.signer.peerId)],
+        ['a genuine earlier', await mallory.store.checkpointOf(ben.signer.peerId)],
+      ]).get(kind);
+      expect(checkpoint === undefined).toBe(kind === 'no');
+      for (const life of [UNKNOWN_RUN, ben.store.life]) {
+        const claim = { life, from: 50, hash: UNKNOWN_HASH, ...(checkpoint && { checkpoint }) };
+        await lan.ask(mallory.signer.peerId, ben, TOPICS.follow, wire.encodeFollow(claim));
+      }
+      lan.cut = (from, to) => [from, to].includes(mallory.signer.peerId);
+      expect((await putText(ann, 'second', { ifVersion: 1 })).version.seq).toBe(2);
+      expect(ben.older).toEqual([]);
+    },
+  );
+});
+
+describe('the quota for versions', () => {
+  const maxBytes = 32_768;
+  const batch = (author: Signer, name: string, length: number) =>
+    Array.from({ length }, (_, n) => signed(author, { at: `${PAGE}/${name}/${n}` }));
+
+  it('lets honest hosts write and converge after an author gave each of them other versions', async () => {
+    const { lan, ann, ben, mallory, push } = await cluster({ maxBytes });
+    const honest = [ann, ben];
+    for (const name of ['cat', 'dan', 'eva']) honest.push(await lan.add(name, { maxBytes }));
+    lan.cut = (from, to) => [from, to].includes(mallory.signer.peerId);
+    for (const host of honest) await push(host, batch(mallory.signer, host.name, 60));
+    await lan.settle();
+    expect(ann.store.room.bytes).toBeGreaterThan(2 * maxBytes);
+    for (const host of honest) await putText(host, host.name);
+    for (const host of honest) expect(host.store.hash).toEqual(ann.store.hash);
+    expect((await ann.store.head(parseSeries(PAGE)))?.seq).toBe(honest.length);
+  });
+
+  it('is bounded for an author whose versions an accomplice relays', async () => {
+    const { ann, push } = await cluster({ maxBytes });
+    await push(ann, batch(await testSigner('author'), 'relayed', 300));
+    expect(ann.store.room.bytes).toBeLessThan(3 * (9 / 16) * maxBytes + 1_024);
+    await putText(ann, 'still possible');
+  });
+});
+
+describe('the quota for contents', () => {
+  const retain = (lan: TestLan, host: TestHost) =>
+    new Retention({
+      ...host,
+      clock: lan.clock,
+      log: quietLogger,
+      rule: () => ({ versions: 1, ageMs: DAY_MS }),
+      large: { own: () => new Set(), giveUp: async () => {}, isStoring: () => false },
+    }).run();
+  /** Writes contents that are charged with 1,000 bytes each. @returns their pins. */
+  const fill = async (host: TestHost, count: number): Promise<string[]> => {
+    const texts = Array.from({ length: count }, (_, n) => `${host.name} ${n}`.padEnd(744));
+    for (const text of texts) await putText(host, text);
+    return texts.map(pinOf);
+  };
+  const countKept = async ({ contents }: TestHost, pins: readonly string[]) =>
+    (await Promise.all(pins.map((pin) => contents.has(pin)))).filter(Boolean).length;
+
+  it.each([
+    ['its share', 1],
+    ['the store', 35],
+  ])("evicts only the largest author's young contents when %s is nearly full", async (_, own) => {
+    const { lan, ann, mallory } = await cluster({ room: 100_000 });
+    const honest = await fill(ann, own);
+    const flood = await fill(mallory, 49);
+    await retain(lan, ann);
+    expect([await countKept(ann, honest), await countKept(ann, flood)]).toEqual([own, 1]);
+    lan.clock.advance(DAY_MS + 1);
+    await retain(lan, ann);
+    expect(await countKept(ann, honest)).toBe(0);
+  });
+
+  it('evicts young contents of all authors that have filled the store equally', async () => {
+    const { lan, ann } = await cluster({ room: 100_000 });
+    const pins: string[] = [];
+    for (const host of lan.hosts) pins.push(...(await fill(host, 28)));
+    await retain(lan, ann);
+    expect(await countKept(ann, pins)).toBe(1);
+  });
+
+  it('charges no identity that the sender made up', async () => {
+    const { lan, ann, mallory, push } = await cluster();
+    const invented = await testSigner('invented');
+    lan.strangers.add(invented.peerId);
+    const body = { pin: pinOf('text'), size: 4 };
+    await push(ann, [signed(mallory.signer, body), signed(invented, body)], ['text']);
+    expect(ann.contents.room.largest?.author).toBe(mallory.signer.peerId);
+  });
+
+  it('does not charge an author again for a dropped content that somebody replays', async () => {
+    const { lan, ann, ben, push } = await cluster();
+    const { version } = await putText(ben, 'old');
+    await putText(ben, 'new');
+    lan.clock.advance(DAY_MS + 1);
+    await retain(lan, ann);
+    const { bytes } = ann.contents.room;
+    expect(wire.decodeTaken(await push(ann, [version], ['old']))).toEqual(['bare']);
+    expect(ann.contents.room.bytes).toBe(bytes);
+  });
+});
+
+describe('A9: a request id that another member reuses', () => {
+  const request = '5a'.repeat(16);
+  const OTHER = `${PAGE}/other`;
+  const putOn = (lan: TestLan, host: TestHost) => {
+    const versions = versionsOf(lan, host);
+    const self = host.signer.peerId;
+    const deps = {
+      store: new MemoryStore(),
+      versions,
+      rules,
+      self,
+      clock: lan.clock,
+      logger: quietLogger,
+    };
+    const resolver = new Resolver({}, deps);
+    return (text: string, at = PAGE) =>
+      versions.put(resolver, at, utf8Bytes(text), { request, ifVersion: 0, type: 'text/plain' });
+  };
+
+  it.each([
+    ['at another address', { at: OTHER, pin: pinOf('mine') }],
+    ['with another content', { at: PAGE, pin: pinOf('theirs') }],
+    ['with another type', { at: PAGE, pin: pinOf('mine'), type: 'text/html' }],
+  ])('%s does not change the result of a retry on any host', async (_, body) => {
+    const { lan, ann, ben, mallory, push } = await cluster();
+    const first = await putOn(lan, ann)('mine');
+    const parent = await putText(mallory, 'so that the next version ranks higher', { at: body.at });
+    const { seq, id } = parent.version;
+    await push(ben, [signed(mallory.signer, { ...body, request, seq: seq + 1, parents: [id] })]);
+    await lan.settle();
+    for (const host of [ann, ben]) {
+      const { version } = await putText(host, 'mine', { request });
+      expect([version.seq, version.pin]).toEqual([first.version, first.pin]);
+    }
+    expect(await putOn(lan, ben)('mine')).toMatchObject({ version: 1, pin: first.pin });
+  });
+
+  it('beforehand, at another address, does not block the write', async () => {
+    const { lan, ann, mallory } = await cluster();
+    await putText(mallory, 'theirs', { request, at: OTHER });
+    expect(await putOn(lan, ann)('mine')).toMatchObject({ version: 1 });
+  });
+
+  it("is still a conflict when the host's own client reuses it", async () => {
+    const { lan, ann } = await cluster();
+    const put = putOn(lan, ann);
+    await put('mine');
+    for (const at of [PAGE, OTHER])
+      await expect(put('different', at)).rejects.toThrow('wrote something else');
+  });
+});
