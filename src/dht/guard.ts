@@ -21,6 +21,7 @@ import { BzzzError } from '../base/errors.ts';
 import { KeyQueue } from '../base/key-queue.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Cancel, Clock, Logger } from '../base/ports.ts';
+import { ChargeLedger } from './charge-ledger.ts';
 import type { Counters } from './counters.ts';
 import type { EvictableRecord } from './evictable.ts';
 import { type Aged, Evictor } from './eviction.ts';
@@ -40,6 +41,8 @@ const MAX_ARRIVALS = 16_384;
 /** Bytes read at a time in scans of all records: about 250 records, which take a few ms. */
 const SCAN_BYTES = 262_144;
 const DAY_MS = 24 * 3_600_000;
+/** The account for replicas of records that name no writer. */
+const UNSIGNED_REPLICAS = 'unsigned replicas' as PeerId;
 
 export interface GuardOptions {
   /** Total size of the stored records. @default LIMITS.recordStoreBytes */
@@ -88,6 +91,7 @@ export class RecordGuard extends LevelDatastore {
   readonly #measured: Promise<void>;
   readonly #listeners: Listeners<Stored>;
   readonly #space: StoreSpace;
+  readonly #ledger: ChargeLedger;
   readonly #evictor: Evictor;
   /** The peer that sent the value which is being written, and how long the peer has had it. */
   readonly #sender = new AsyncLocalStorage<{ readonly peer: PeerId; readonly ageMs: number }>();
@@ -109,6 +113,7 @@ export class RecordGuard extends LevelDatastore {
     this.#deps = deps;
     this.#providers = new ProviderLimit(this.#options.maxProviders);
     this.#space = new StoreSpace(this.#options, deps.rules);
+    this.#ledger = new ChargeLedger(db, deps.log);
     this.#evictor = new Evictor({
       ...{ ...deps, totals: this.#space.evictable },
       records: () => this.#evictableRecords(),
@@ -156,8 +161,8 @@ export class RecordGuard extends LevelDatastore {
   }
 
   /**
-   * Runs `work`, and treats its writes as sent by `peer`. They count against the quota of the peer
-   * if the record names no writer.
+   * Runs `work`, and treats its writes as sent by `peer`. A new record that names no writer counts
+   * against the quota of the peer.
    * @param ageMs how long the peer has had the record.
    */
   sentBy<T>(peer: PeerId, work: () => T, ageMs = 0): T {
@@ -330,7 +335,8 @@ export class RecordGuard extends LevelDatastore {
     const time = new Date(Math.max(arrivedMs, (raw && viewStored(raw)?.arrivedMs) ?? 0));
     const after = new Libp2pRecord(key, merged, time).serialize();
     // Reserved before the next await, so that two writes cannot both take the last free bytes.
-    const undo = this.#space.take({ rule, writers, before: raw, after });
+    const write = { rule, writers, before: raw, after };
+    const undo = this.#space.take(write);
     try {
       await this.db.put(at, after);
     } catch (cause) {
@@ -345,6 +351,8 @@ export class RecordGuard extends LevelDatastore {
     }
     if (raw === undefined) this.#arrivals.set(at, now);
     this.#listeners.emit({ namespace: rule.namespace.name, suffix: rule.suffix });
+    const charge = this.#space.lastingCharge(write);
+    if (charge !== undefined) await this.#ledger.add(charge);
     return merged;
   }
 
@@ -352,7 +360,9 @@ export class RecordGuard extends LevelDatastore {
     const named = rule.namespace.writers?.(rule.suffix, value) ?? [];
     if (named.length > 0) return named;
     const sender = this.#sender.getStore();
-    return sender === undefined ? [] : [sender.peer];
+    if (sender === undefined) return [];
+    // A peer that repairs replicas must not pay for what a third member gave it.
+    return [sender.ageMs > 0 ? UNSIGNED_REPLICAS : sender.peer];
   }
 
   /** @returns the stored value if it is still valid. A damaged value must not replace a new one. */
@@ -480,6 +490,7 @@ export class RecordGuard extends LevelDatastore {
 
   /** Counts the records of an earlier run, and deletes its health checks. */
   async #measure(): Promise<void> {
+    for (const entry of await this.#ledger.load()) this.#space.restore(entry);
     const range = {
       ...{ gt: `${KAD_PREFIX}/`, lt: `${KAD_PREFIX}/\xff` },
       highWaterMarkBytes: SCAN_BYTES,

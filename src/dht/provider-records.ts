@@ -46,10 +46,17 @@ function parse(text: string): CID | undefined {
 const VALUE_BYTES = 16;
 const KEY_BYTES = 256;
 
-/** Limits the number and size of provider records in the datastore. */
+/** The key of a provider record ends with the provider, whom kad-dht has authenticated. */
+const providerIn = (at: string): string => at.slice(at.lastIndexOf('/') + 1);
+
+/**
+ * Limits the number and size of provider records in the datastore. As in quota.ts, a provider may
+ * have as many records as there are free slots, so one member fills half of them at most.
+ */
 export class ProviderLimit {
   readonly #limit: number;
   readonly #keys = new Set<string>();
+  readonly #counts = new Map<string, number>();
 
   constructor(limit: number) {
     this.#limit = limit;
@@ -61,26 +68,37 @@ export class ProviderLimit {
    */
   admit(at: string, value: Uint8Array): void {
     const fits = value.length <= VALUE_BYTES && at.length <= KEY_BYTES;
-    const room = this.#keys.has(at) || this.#keys.size < this.#limit;
+    const own = this.#counts.get(providerIn(at)) ?? 0;
+    const room = this.#keys.has(at) || own < this.#limit - this.#keys.size;
     if (!fits || !room) {
       throw new BzzzError(
         'BAD_MESSAGE',
         'a note on who has a content was refused (provider record)',
         {
-          why: fits ? `this host keeps ${this.#limit} of them` : 'it is too large',
+          why: fits
+            ? `this host keeps ${this.#limit} of them, at most half for one member`
+            : 'it is too large',
           hint: NOTHING_LOST,
         },
       );
     }
-    this.#keys.add(at);
+    this.found(at);
   }
 
-  /** Counts a record of an earlier run. */
+  /** Counts a record without checking the limit, such as one of an earlier run. */
   found(at: string): void {
+    if (this.#keys.has(at)) return;
     this.#keys.add(at);
+    this.#count(providerIn(at), 1);
   }
 
   removed(at: string): void {
-    this.#keys.delete(at);
+    if (this.#keys.delete(at)) this.#count(providerIn(at), -1);
+  }
+
+  #count(provider: string, change: number): void {
+    const count = (this.#counts.get(provider) ?? 0) + change;
+    if (count === 0) this.#counts.delete(provider);
+    else this.#counts.set(provider, count);
   }
 }

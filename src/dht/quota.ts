@@ -5,8 +5,7 @@
  * writer that floods the store can fill half of it, two can fill a third each, and there is always
  * space left for another. The number of writers need not be known.
  *
- * Records of an earlier run and of this node itself count against no writer. They only reduce the
- * free space.
+ * Unsigned records of this node itself count against no writer. They only reduce the free space.
  * @module
  */
 import { BzzzError } from '../base/errors.ts';
@@ -58,7 +57,12 @@ export class Quota {
     return this.#total.records;
   }
 
-  /** The space that `writer` has taken since the start. */
+  /** Sets what a writer was charged in earlier runs. The total is counted by `adjust`. */
+  restore(writer: string, { bytes, records }: Held): void {
+    this.#writers.set(writer, { bytes, records });
+  }
+
+  /** The space that `writer` has taken. */
   heldBy(writer: string): Held {
     return this.#writers.get(writer) ?? NOTHING;
   }

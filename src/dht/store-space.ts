@@ -13,6 +13,7 @@
  */
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
+import type { LedgerEntry } from './charge-ledger.ts';
 import { type EvictableRecord, EvictableTotals, type WriterTotal } from './evictable.ts';
 import { Quota, type QuotaLimits } from './quota.ts';
 import type { Rule, Rules } from './rules.ts';
@@ -124,6 +125,20 @@ export class StoreSpace {
     const [old, now] = [before && this.evictableOf(before), this.evictableOf(after)];
     if (old !== undefined) this.#evictable.remove(old);
     if (now !== undefined) this.#evictable.add(now);
+  }
+
+  /** The charge of a write that has to outlast a restart, because its record is never evicted. */
+  lastingCharge({ rule, writers: [writer], before, after }: Write): LedgerEntry | undefined {
+    const bytes = after.length - (before?.length ?? 0);
+    if (writer === undefined || bytes === 0 || rule.namespace.isEvictable === true)
+      return undefined;
+    const quota = this.#isReserved(after) ? 'reserved' : 'total';
+    return { quota, writer, bytes, records: before === undefined ? 1 : 0 };
+  }
+
+  /** Counts a writer's charges of earlier runs. */
+  restore({ quota, writer, ...held }: LedgerEntry): void {
+    (quota === 'reserved' ? this.#reserved : this.#shared).restore(writer, held);
   }
 
   /** Counts a record of an earlier run. */

@@ -52,9 +52,11 @@ export function recordNamespaces(rules: RecordRules): readonly Namespace[] {
   // that `writers` need not check the signatures again.
   const writersOf = new WeakMap<Uint8Array, readonly PeerId[]>();
   const remember = (value: Uint8Array, copies: readonly Copy[]): void => {
+    // An identity that was never a member gets no quota of its own: anybody can make up more.
+    const signers = copies.flatMap(({ writer }) => writer ?? []);
     writersOf.set(
       value,
-      copies.flatMap(({ writer }) => writer ?? []),
+      signers.filter((writer) => rules.isKnown(writer)),
     );
   };
   const writers = (_suffix: string, value: Uint8Array) => writersOf.get(value) ?? [];

@@ -233,6 +233,21 @@ describe('a member that stores large content on others', () => {
     expect(writer.blocks.status().usedBytes).toBe(1.5 * MIB);
   });
 
+  it('cannot use up the share of a member that relays its unsigned content', async () => {
+    const nodes = await blockCluster(3, { replication: 3, old: 1, store: { shareBytes: MIB } });
+    open.push(...nodes);
+    const [relay, holder, author] = nodes as [BlockNode, BlockNode, BlockNode];
+    // The author signs no statements, and offers its content to one member only.
+    const { serve } = holder;
+    holder.serve = async (peer, stream) =>
+      peer === author.id ? stream.abort(new Error('not offered')) : serve(peer, stream);
+    const { root } = await author.blocks.add([noise('unsigned', MIB)]);
+    await author.blocks.ensure(root);
+    expect((await relay.blocks.ensure(root)).holders).toContain(holder.id);
+    const own = await relay.blocks.add([noise('signed', MIB)]);
+    expect((await relay.blocks.ensure(own.root)).holders).toContain(holder.id);
+  });
+
   it('can use half of the free places, and the next one half of the rest', async () => {
     const nodes = await blockCluster(3, { replication: 3, store: { maxPins: 8 } });
     open.push(...nodes);

@@ -7,6 +7,7 @@ import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { Counters } from '../../src/dht/counters.ts';
 import { RecordGuard } from '../../src/dht/guard.ts';
+import { ProviderLimit } from '../../src/dht/provider-records.ts';
 import { Quota } from '../../src/dht/quota.ts';
 import { createRules, datastoreKey } from '../../src/dht/rules.ts';
 import type { Namespace } from '../../src/dht/store.ts';
@@ -150,18 +151,50 @@ describe('the guard', () => {
     await disk.remove();
   });
 
-  it('leaves room after a restart as well, though it forgets who wrote what', async () => {
-    const { disk, many, put } = await scene(4_000);
-    await many(A, 'p', 'flood', 0);
-    const counters = new Counters();
-    const deps = { rules, clock: testClock(), log: quietLogger, counters };
-    const again = new RecordGuard(disk.store.db, { maxBytes: 4_000 }, deps);
-    const used = await again.usedBytes();
-    expect(used).toBeGreaterThan(1_500);
-    expect(await again.records()).toBeGreaterThan(10);
-    await put(B, 'p', 'honest', 0);
+  it('does not charge a member for the unsigned records that it replicates', async () => {
+    const { disk, guard, put } = await scene(4_000);
+    const replicate = (from: PeerId, n: number) =>
+      guard.sentBy(from, () => guard.store(rules.key('p', `${n}`), value(0)), 60_000);
+    // More relaying members get no more space than one.
+    const relays = [A, B, 'peer c' as PeerId];
+    await Promise.allSettled(
+      Array.from({ length: 90 }, (_, n) => replicate(relays[n % 3] ?? A, n)),
+    );
+    expect(await guard.usedBytes()).toBeLessThanOrEqual(2_000);
+    await put(A, 'p', 'own', 0);
     await disk.remove();
   });
+
+  it.each(['s', 'p'])(
+    'remembers over a restart who has filled its share (%s)',
+    async (namespace) => {
+      const { disk, put } = await scene(4_000);
+      await expect(async () => {
+        for (let n = 0; n < 60; n++) await put(A, namespace, `${n}`, 1);
+      }).rejects.toThrow('no more records of peer a');
+      const deps = { rules, clock: testClock(), log: quietLogger, counters: new Counters() };
+      const again = new RecordGuard(disk.store.db, { maxBytes: 4_000 }, deps);
+      expect(await again.usedBytes()).toBeGreaterThan(1_500);
+      const store = (from: PeerId, author: number) =>
+        again.sentBy(from, () =>
+          again.store(rules.key(namespace, `after${author}`), value(author)),
+        );
+      await expect(store(A, 1)).rejects.toThrow('no more records of peer a');
+      await store(B, 2);
+      await disk.remove();
+    },
+  );
+});
+
+it('one member gets half of the slots for provider records', () => {
+  const limit = new ProviderLimit(8);
+  const admit = (peer: string, n: number) =>
+    limit.admit(`/dht/provider/cid${n}/${peer}`, Uint8Array.of(1));
+  for (let n = 0; n < 4; n++) admit('flooder', n);
+  expect(() => admit('flooder', 4)).toThrow('provider record');
+  limit.removed('/dht/provider/cid0/flooder');
+  admit('flooder', 4);
+  admit('other', 0);
 });
 
 describe('traces in a full store', () => {

@@ -310,3 +310,14 @@ function flipped(value: Uint8Array): Uint8Array {
 function indefinite(value: Uint8Array): Uint8Array {
   return Uint8Array.from([0xbf, ...value.subarray(1), 0xff]);
 }
+
+test('a signer that was never a member gets no quota of its own', () => {
+  const writersOf = (signer: typeof ada) => {
+    const body = sealBody(signer, 'sign this');
+    const at = proposalAddress(CLUSTER, sessionOf(body));
+    const value = encodeOne(series(at), body);
+    one.validate(suffixOf(at), value);
+    return one.writers?.(suffixOf(at), value);
+  };
+  expect([writersOf(ada), writersOf(stranger)]).toEqual([[ada.peerId], []]);
+});

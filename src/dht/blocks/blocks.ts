@@ -142,6 +142,7 @@ export class Blocks implements Service {
       disk,
       log,
       heldFor: (pin) => this.#retention.heldFor(pin),
+      isRelayed: (pin) => this.#retention.isRelayed(pin),
     });
     this.#statements = new StatementStore(deps);
     this.#localRemovals = new LocalRemovals(deps);

@@ -49,6 +49,16 @@ export class Retention {
   }
 
   /**
+   * Whether the owner of a content only passed it on: its release signs a statement for everything
+   * that it stores itself, and there is none.
+   */
+  isRelayed({ root, owner }: Pick<Pin, 'root' | 'owner'>): boolean {
+    const { self, supportsRemoval, statements } = this.#deps;
+    if (owner === self || !supportsRemoval(owner)) return false;
+    return !statements.about(root).some(({ by }) => by === owner);
+  }
+
+  /**
    * The members that want a content kept. A member without a statement counts only if its version
    * cannot send any: all others make a statement when they store a content.
    */
@@ -182,8 +192,8 @@ export class Retention {
   /**
    * Whether a statement is accepted. Statements of former members are limited, or somebody could
    * admit and remove any number of hosts to fill the disks: all former members together get the
-   * room and the number of statements of one member. Content beyond that counts as stored by the
-   * member that offers it.
+   * room and the number of statements of one member. Content beyond that counts as relayed for an
+   * unknown author.
    */
   #counts({ root, by, keep }: KeepStatement, size: number): boolean {
     const { standing, store, statements } = this.#deps;

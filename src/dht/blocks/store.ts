@@ -45,6 +45,11 @@ export interface BlockStoreDeps {
    * @default its owner
    */
   readonly heldFor?: (pin: Pick<Pin, 'root' | 'owner'>) => readonly PeerId[];
+  /**
+   * Whether the owner only passed on a content whose author is unknown. All such contents have one
+   * share together, so that a member cannot use up the shares of those who relay its content.
+   */
+  readonly isRelayed?: (pin: Pick<Pin, 'root' | 'owner'>) => boolean;
 }
 
 /** The space that one member uses on this node. */
@@ -280,6 +285,12 @@ export class BlockStore {
       for (const i of this.missing(other)) wantedBytes += chunkSize(other, i);
     }
     if (this.#usedBytes + wantedBytes > this.#maxBytes) throw full(`${this.#maxBytes} bytes`);
+    if (this.#isRelayed(pin)) {
+      const relayed = this.pins().filter((other) => this.#isRelayed(other));
+      const bytes = relayed.reduce((sum, { size }) => sum + size, 0);
+      if (this.#fits({ bytes, contents: relayed.length }, pin.size)) return;
+      throw full(`${this.#shareBytes} bytes of unknown authors`);
+    }
     if (this.hasShareFor(pin.owner, pin.size)) return;
     throw new BzzzError('TOO_LARGE', `the room of ${pin.owner} for large content here is full`, {
       why: `one member's contents have at most ${this.#shareBytes} bytes, and half of the places`,
@@ -300,12 +311,21 @@ export class BlockStore {
       bytes += share.bytes;
       contents += share.contents;
     }
+    return this.#fits({ bytes, contents }, size);
+  }
+
+  #fits({ bytes, contents }: Share, size: number): boolean {
     // At most as many contents as places are free, so one member can fill only half of them.
     return bytes + size <= this.#shareBytes && contents < this.#maxPins - this.#pins.size;
   }
 
   #heldFor(pin: Pin): readonly PeerId[] {
-    return this.#deps.heldFor?.(pin) ?? [pin.owner];
+    const peers = this.#deps.heldFor?.(pin) ?? [pin.owner];
+    return this.#isRelayed(pin) ? peers.filter((peer) => peer !== pin.owner) : peers;
+  }
+
+  #isRelayed(pin: Pin): boolean {
+    return this.#deps.isRelayed?.(pin) === true;
   }
 
   #shares(): ReadonlyMap<PeerId, Share> {

@@ -2,8 +2,9 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls, type DetailedPeerCertificate } from 'node:tls';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { KeyId } from '../../../src/base/brands.ts';
+import { BzzzError } from '../../../src/base/errors.ts';
 import type { Permission, Scope } from '../../../src/node/access/scope.ts';
 import { ROUTES } from '../../../src/node/control/app.ts';
 import { PAGE_PATHS } from '../../../src/node/control/page-files.ts';
@@ -109,6 +110,42 @@ describe('a token', () => {
       h.call(['POST', '/v1/records/put'], bearer, { body: { address, bytes: 'ab' } });
     expect((await put('ucxl://shared:notes@lab:handbook/a.md')).status).toBe(201);
     expect((await put('ucxl://shared:films@lab:handbook/a.md')).status).toBe(403);
+  });
+
+  it('learns which write used a request id before only if it may read', async () => {
+    const earlier = {
+      at: 'ucxl://shared:plans@lab:merger/target',
+      version: 7,
+      pin: 'bafkreiearlier',
+    };
+    const refuse = async (): Promise<never> => {
+      throw new BzzzError(
+        'CONFLICT',
+        `this request wrote something else before, at ${earlier.at}`,
+        { details: earlier },
+      );
+    };
+    const { put, removeVersion } = h.node;
+    onTestFinished(() => {
+      h.node.set('put', put);
+      h.node.set('removeVersion', removeVersion);
+    });
+    h.node.set('put', refuse);
+    h.node.set('removeVersion', refuse);
+    const address = 'ucxl://shared:notes@lab:public/a.md';
+    const write = { scope: 'write', address } as const;
+    const body = { address, bytes: 'ab' };
+    for (const may of [[write], [write, { scope: 'read' }]] as const) {
+      const bearer = await h.token(`reuse${may.length}`, may);
+      const replies = [
+        await h.call(['POST', '/v1/records/put'], bearer, { body }),
+        await h.call(['POST', '/v1/records/post'], bearer, { body }),
+        await h.call(['DELETE', `/v1/records?${new URLSearchParams({ address })}`], bearer),
+      ];
+      for (const { status, text } of replies) {
+        expect([status, /merger|bafkreiearlier/.test(text)]).toEqual([409, may.length === 2]);
+      }
+    }
   });
 
   it('stands in the audit log under its name', async () => {

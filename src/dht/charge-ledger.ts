@@ -1,0 +1,69 @@
+/**
+ * What each writer has been charged for records that are never deleted, on disk. Without it, a
+ * writer that floods the store would get half of the remaining space again after each restart. The
+ * records cannot tell: some name no writer, and the others would have to be verified at each start.
+ *
+ * ```
+ * /charges/<quota>/<writer>     {bytes, records}
+ * ```
+ * @module
+ */
+import type { LevelDatastore } from 'datastore-level';
+import { z } from 'zod';
+import { decode, encode } from '../base/codec.ts';
+import { BzzzError, isBadMessage } from '../base/errors.ts';
+import type { Logger } from '../base/ports.ts';
+import type { QuotaName } from './quota.ts';
+
+const PREFIX = '/charges/';
+const rowSchema = z.strictObject({ bytes: z.int(), records: z.int() });
+const ROW_BYTES = 64;
+
+/** A charge to one writer, or the sum of its charges. */
+export interface LedgerEntry {
+  readonly quota: QuotaName;
+  readonly writer: string;
+  readonly bytes: number;
+  readonly records: number;
+}
+
+/** Call `load` first. */
+export class ChargeLedger {
+  readonly #db: LevelDatastore['db'];
+  readonly #log: Logger;
+  readonly #sums = new Map<string, LedgerEntry>();
+
+  constructor(db: LevelDatastore['db'], log: Logger) {
+    this.#db = db;
+    this.#log = log;
+  }
+
+  /** Reads the sums of earlier runs. */
+  async load(): Promise<readonly LedgerEntry[]> {
+    for await (const [key, row] of this.#db.iterator({ gt: PREFIX, lt: `${PREFIX}\xff` })) {
+      const [name, writer = ''] = key.slice(PREFIX.length).split('/');
+      const quota = name === 'reserved' ? name : 'total';
+      try {
+        this.#sums.set(key, { quota, writer, ...decode('charge', rowSchema, row, ROW_BYTES) });
+      } catch (thrown) {
+        if (!isBadMessage(thrown)) throw thrown;
+        this.#log.warn({ writer }, 'resetting a damaged quota counter of the record store');
+      }
+    }
+    return [...this.#sums.values()];
+  }
+
+  /** Adds a charge. It is not synced, so a crash may forget the last few. @throws DISK_FAILED. */
+  async add(charge: LedgerEntry): Promise<void> {
+    const key = `${PREFIX}${charge.quota}/${charge.writer}`;
+    const before = this.#sums.get(key);
+    const bytes = Math.max(0, (before?.bytes ?? 0) + charge.bytes);
+    const records = (before?.records ?? 0) + charge.records;
+    this.#sums.set(key, { ...charge, bytes, records });
+    try {
+      await this.#db.put(key, encode({ bytes, records }));
+    } catch (cause) {
+      throw new BzzzError('DISK_FAILED', 'a record could not be stored', { cause });
+    }
+  }
+}
