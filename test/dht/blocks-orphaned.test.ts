@@ -107,7 +107,7 @@ describe('an orphaned content', () => {
   });
 });
 
-it('orphaned contents together get the share of one member, then count for the sender', async () => {
+it('orphaned contents together get the share of one member, then count as of unknown origin', async () => {
   await open(4, { store: { shareBytes: 1.5 * SIZE } });
   const joins = remove(3);
   for (const i of [0, 1]) {

@@ -43,7 +43,7 @@ class MemoryBlocks implements BlockStorage {
     }
     const list = encodeBlockList({ size, chunks });
     const root = contentCid(list).toString();
-    accept?.(root);
+    await accept?.(root);
     this.roots.add(root);
     return { root, list, size };
   }

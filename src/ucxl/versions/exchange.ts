@@ -49,6 +49,8 @@ export interface ExchangeDeps extends Omit<TakingDeps, 'holds' | 'isBehind'> {
   readonly wentBack: (peer: PeerId) => void;
   /** Whether this host was restored, and must say nothing as a voter. */
   readonly isSilent: () => boolean;
+  /** Memory for each peer's versions that cannot be stored yet; see receive-buffers.ts. */
+  readonly bufferBytes?: number | undefined;
 }
 
 /** How another host has a version. */
@@ -96,7 +98,7 @@ export class Exchange {
       direct,
       clock,
       log,
-      buffers: new ReceiveBuffers(),
+      buffers: new ReceiveBuffers(deps.bufferBytes),
       open: (envelopes: readonly Uint8Array[]) => taking.open(envelopes),
       add: (versions: readonly Version[], from: PeerId) => taking.add(versions, from),
     };

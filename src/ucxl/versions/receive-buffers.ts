@@ -7,7 +7,7 @@ import type { PeerId, VersionId } from '../../base/brands.ts';
 import type { Version } from './version.ts';
 
 /** Budget for each peer, in bytes of signed records: some 40,000 typical versions. */
-export const PEER_BUFFER_BYTES = 16 * 1_048_576;
+const PEER_BYTES = 16 * 1_048_576;
 
 /** Verified versions, each at most once. */
 export interface ReceiveBuffer {
@@ -19,6 +19,11 @@ export interface ReceiveBuffer {
 /** The buffers of all transfers on one host. */
 export class ReceiveBuffers {
   readonly #used = new Map<PeerId, number>();
+  readonly #peerBytes: number;
+
+  constructor(peerBytes = PEER_BYTES) {
+    this.#peerBytes = peerBytes;
+  }
 
   /** Runs a transfer from `peer` with a new buffer, and releases the buffer afterwards. */
   async use<T>(peer: PeerId, transfer: (buffer: ReceiveBuffer) => Promise<T>): Promise<T> {
@@ -27,7 +32,7 @@ export class ReceiveBuffers {
     const add = (version: Version): boolean => {
       if (kept.has(version.id)) return true;
       const used = (this.#used.get(peer) ?? 0) + version.envelope.length;
-      if (used > PEER_BUFFER_BYTES) return false;
+      if (used > this.#peerBytes) return false;
       this.#used.set(peer, used);
       bytes += version.envelope.length;
       kept.set(version.id, version);

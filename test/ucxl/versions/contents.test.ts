@@ -137,7 +137,7 @@ describe('a large content', () => {
         const bytes = await readAll(source as AsyncIterable<Uint8Array>, 40 * KIB);
         const list = encodeBlockList({ size: bytes.length, chunks: [contentPin(bytes)] });
         const root = contentPin(list);
-        accept?.(root);
+        await accept?.(root);
         pins.add(root);
         return { root, list, size: bytes.length };
       },

@@ -7,7 +7,7 @@ import { pause } from '../../../src/base/pause.ts';
 import type { Signer } from '../../../src/base/ports.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { Resolver } from '../../../src/ucxl/resolver.ts';
-import { PEER_BUFFER_BYTES, ReceiveBuffers } from '../../../src/ucxl/versions/receive-buffers.ts';
+import { ReceiveBuffers } from '../../../src/ucxl/versions/receive-buffers.ts';
 import { Retention } from '../../../src/ucxl/versions/retention.ts';
 import { sealVersion, type Version, type VersionBody } from '../../../src/ucxl/versions/version.ts';
 import * as wire from '../../../src/ucxl/versions/wire.ts';
@@ -83,31 +83,51 @@ describe('P3: responses during replication', () => {
     expect(ann.store.end).toBe(0);
   });
 
-  it('stop being requested when a history without a first version has filled the buffer', async () => {
-    const { lan, ann, mallory, respond } = await cluster();
-    const parents = Array.from({ length: 64 }, (_, n) => inventedId(n));
-    let sentBytes = 0;
-    let timeMs = 0;
-    // Each response covers one id, and pads the history with large valid versions.
-    respond(TOPICS.ids, listOf([inventedId(99)]));
-    lan.lie(mallory, TOPICS.get, () => async (_, body) => {
-      const length = wire.decodeWants(body).past ? 300 : 1;
-      const at = `${PAGE}/${'x'.repeat(100)}`;
-      const versions = Array.from({ length }, () =>
-        signed(mallory.signer, { at, seq: 2, parents, timeMs: timeMs++ }),
+  it.each(['one address', 'a comparison of ids'])(
+    'for %s stop when the buffer is full',
+    async (kind) => {
+      const bufferBytes = 8_192;
+      const { lan, ann, mallory, respond } = await cluster({ bufferBytes });
+      const orphans = Array.from({ length: 100 }, (_, n) =>
+        signed(mallory.signer, { seq: 2, parents: [inventedId(n)] }),
       );
-      for (const { envelope } of versions) sentBytes += envelope.length;
-      return givenOf(versions, 1);
+      const byId = new Map(orphans.map((orphan) => [orphan.id, orphan]));
+      const sums = new Map([['00', { count: 1, total: 1n }]]);
+      respond(TOPICS.follow, feedOf([]));
+      respond(TOPICS.ids, wire.encodeListed({ sums, ids: [...byId.keys()].sort() }));
+      let sentBytes = 0;
+      lan.lie(mallory, TOPICS.get, () => async (_, body) => {
+        // An invented parent is answered with yet another orphan.
+        const [id = inventedId(0)] = wire.decodeWants(body).ids;
+        const version =
+          byId.get(id) ?? signed(mallory.signer, { seq: 2, parents: [inventedId(sentBytes)] });
+        sentBytes += version.envelope.length;
+        if (sentBytes > 4 * bufferBytes) throw new Error('enough');
+        return givenOf([version]);
+      });
+      await (kind === 'one address' ? ann.exchange.caughtUp(PAGE) : sync(ann, mallory));
+      expect(sentBytes).toBeGreaterThan(bufferBytes);
+      expect(sentBytes).toBeLessThan(bufferBytes + 1_024);
+    },
+  );
+
+  it('of an honest member all arrive through its feed if the buffer is too small', async () => {
+    const { ann, ben, offline } = await cluster({ bufferBytes: 1_024 });
+    await offline(async () => {
+      for (let n = 0; n < 20; n++) await putText(ben, `${n}`);
     });
-    await ann.exchange.caughtUp(PAGE);
-    expect(sentBytes).toBeGreaterThan(PEER_BUFFER_BYTES);
-    expect(sentBytes).toBeLessThan(PEER_BUFFER_BYTES + 1_048_576);
+    // As after a loss of rows: the cursor is at the end, and the versions are missing.
+    await ann.store.follow(ben.signer.peerId, { life: ben.store.life, n: ben.store.end });
+    await sync(ann, ben);
+    expect(ann.store.end).toBeLessThan(20);
+    await sync(ann, ben);
+    expect(ann.store.hash).toEqual(ben.store.hash);
   });
 
   it('share one budget per peer, which is released when a transfer fails', async () => {
     const [one, other] = [await testSigner('one'), await testSigner('other')];
-    const large = { ...signed(one, {}), envelope: new Uint8Array(0.75 * PEER_BUFFER_BYTES) };
-    const buffers = new ReceiveBuffers();
+    const large = { ...signed(one, {}), envelope: new Uint8Array(750) };
+    const buffers = new ReceiveBuffers(1_000);
     const fits = ({ peerId }: Signer) => buffers.use(peerId, async (buffer) => buffer.add(large));
     const failing = buffers.use(one.peerId, async (buffer) => {
       expect([buffer.add(large), buffer.add(large)]).toEqual([true, true]);

@@ -73,6 +73,8 @@ interface HostOptions {
   readonly room?: number;
   /** As `ExchangeDeps.isOpen`. */
   readonly isOpen?: (at?: string) => boolean;
+  /** As `ExchangeDeps.bufferBytes`. */
+  readonly bufferBytes?: number;
   /** Of its own writes. */
   readonly rate?: Rate;
   /** Whether it was restored. */
@@ -108,6 +110,7 @@ export class TestLan {
       isOpen = () => true,
       isSilent = () => false,
       rate,
+      bufferBytes,
     }: HostOptions = {},
   ): Promise<TestHost> {
     const signer = await testSigner(name);
@@ -136,6 +139,7 @@ export class TestLan {
       ...{ clusterId: CLUSTER, store, contents, owed, clock: this.clock },
       tags: { supports: (peer) => !this.old.has(peer) },
       ...{ signer, log: quietLogger, isOpen, roundTrip: () => null },
+      bufferBytes,
       voters: () => this.voters(self),
       members: () => [...this.#members],
       forked: (one, other) => forks.push([one.id, other.id]),
