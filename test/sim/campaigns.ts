@@ -23,14 +23,20 @@ export function electionHolds({ from, seeds }: Seeds): void {
   expect(campaign.stats.fenced).toBeGreaterThan(seeds / 2);
 }
 
+type Simulated = 'keys' | 'sessions' | 'versions';
+
 export interface Ended {
   readonly code: number | null;
   readonly output: string;
 }
 
 /** Runs a simulator in a process of its own: its stand-ins come when modules are loaded. */
-export function simulate(what: 'sessions' | 'versions', flags: readonly string[]): Promise<Ended> {
-  const child = spawn(process.execPath, [`test/sim/${what}/run.ts`, ...flags], {
+export function simulate(
+  what: Simulated,
+  flags: readonly string[],
+  script = 'run.ts',
+): Promise<Ended> {
+  const child = spawn(process.execPath, [`test/sim/${what}/${script}`, ...flags], {
     cwd: root,
     env: { ...process.env, ...COMPILE_CACHE },
   });
@@ -47,7 +53,7 @@ const count = (output: string, what: string): number =>
   Number(new RegExp(`(\\d+) ${what}`).exec(output)?.[1]);
 
 /** Runs the seeds on two cores. @returns what each half printed in its first line. */
-async function noneFails(what: 'sessions' | 'versions', { from, seeds }: Seeds): Promise<string[]> {
+async function noneFails(what: Simulated, { from, seeds }: Seeds): Promise<string[]> {
   const half = seeds / 2;
   const runs = await Promise.all(
     [from, from + half].map((first) =>
@@ -84,4 +90,17 @@ export async function versionsHold(seeds: Seeds): Promise<void> {
     expect(count(summary, 'disks lost')).toBeGreaterThan(half);
     expect(count(summary, 'crashes')).toBeGreaterThan(half);
   }
+}
+
+/** The properties in keys/judge.ts hold for the key ring and the share store. */
+export async function keysHold(seeds: Seeds): Promise<void> {
+  const summaries = await noneFails('keys', seeds);
+  const share = (what: string): number =>
+    summaries.reduce((sum, summary) => sum + count(summary, `with ${what}`), 0) / seeds.seeds;
+  // A run in which nothing happens finds nothing.
+  expect(share('reshares')).toBeGreaterThan(0.3);
+  expect(share('resolved forks')).toBeGreaterThan(0.03);
+  expect(share('switches to a rival link')).toBeGreaterThan(0.03);
+  expect(share('failed writes')).toBeGreaterThan(0.1);
+  expect(share('full recoveries')).toBeGreaterThan(0.2);
 }

@@ -25,6 +25,20 @@ export type Invariant =
   | 'A5'
   | 'A8'
   | 'A9'
+  /** The history of a key; keys/judge.ts explains these. */
+  | 'ROLLBACK'
+  | 'ROLLBACK_IN_RESHARE'
+  | 'ROLLBACK_WHEN_FULL'
+  | 'ROLLBACK_BY_REWRITE'
+  | 'EPOCH'
+  | 'FORGED'
+  | 'EXPIRY'
+  | 'GROWTH'
+  | 'DURABLE'
+  | 'ERASURE'
+  | 'SPLIT'
+  | 'DEALING'
+  | 'LIVENESS'
   /** Every wish is answered once; nothing is thrown. */
   | 'ANSWER'
   | 'LOOP';

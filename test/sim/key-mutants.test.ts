@@ -1,0 +1,32 @@
+/** The key simulator finds the flaws of release 7c34aee0, and every weakening of the rule. */
+import { describe, expect, it } from 'vitest';
+import { oldReleaseMissing } from '../support/old-release.ts';
+import { KEY_MUTANTS } from './keys/mutants.ts';
+import { runMutant, type Search } from './mutate.ts';
+import type { Invariant } from './violation.ts';
+
+function expectFound(expected: Invariant, search: Omit<Search, 'flags'>): void {
+  const { violation, output } = runMutant({ ...search, flags: ['--only', expected] });
+  expect(violation?.split(':')[0], output.slice(0, 2_000)).toBe(expected);
+}
+
+const missing = oldReleaseMissing('7c34aee0');
+if (missing !== undefined) console.warn(`skipping the flaws of release 7c34aee0: ${missing}`);
+
+describe.skipIf(missing !== undefined)('in release 7c34aee0, the simulator finds that', () => {
+  it.each<[string, Invariant, number]>([
+    ['the link of a reshare alone drops agreed changes', 'ROLLBACK_IN_RESHARE', 166],
+    ['links that fill the record drop agreed changes', 'ROLLBACK_WHEN_FULL', 242],
+    ['holders under earlier terms can rewrite the history', 'ROLLBACK_BY_REWRITE', 360],
+    ['refreshes can fill the certificate', 'GROWTH', 302],
+    ['rival links leave honest holders with shares that do not fit', 'SPLIT', 175],
+  ])('%s', (name, expected, from) => {
+    expectFound(expected, { name, edits: [], from, script: 'test/sim/keys/run-release.ts' });
+  });
+});
+
+describe('the simulator notices if', () => {
+  it.each(KEY_MUTANTS)('$name', ({ name, expects, seed, script = 'run.ts', ...edit }) => {
+    expectFound(expects, { name, edits: [edit], from: seed, script: `test/sim/keys/${script}` });
+  });
+});

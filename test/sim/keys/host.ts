@@ -1,0 +1,183 @@
+/** One simulated host: a disk whose writes can fail, a clock, and the process that runs on them. */
+import * as dagCbor from '@ipld/dag-cbor';
+import type { SessionId } from '../../../src/base/brands.ts';
+import { BzzzError } from '../../../src/base/errors.ts';
+import type { KeyValue } from '../../../src/base/ports.ts';
+import type { AgreedChange } from '../../../src/mpc/certificate/consents.ts';
+import type { StoredShare } from '../../../src/mpc/keys/keystore.ts';
+import { encodeAttestation } from '../../../src/mpc/party/running/attestation.ts';
+import { memoryKeyValue, testClock } from '../../support/world.ts';
+import { Violation } from '../violation.ts';
+import { type Config, configOf, type Ledger, type Link, peerOf, shortTerms } from './ledger.ts';
+import type { Entry, Program, Version } from './program.ts';
+
+/** The encoded parts of a certificate. */
+export interface Parts {
+  readonly links: readonly Uint8Array[];
+  readonly changes: readonly AgreedChange[];
+}
+
+/** Splits a certificate of any version without verifying it. */
+export function partsOf(certificate: Uint8Array): Parts {
+  const { links = [certificate], changes = [] } = dagCbor.decode<Partial<Parts>>(certificate);
+  return { links, changes };
+}
+
+/** A host's entry for the key, in the terms of the ledger. */
+export interface View extends Parts {
+  readonly entry: Entry;
+  readonly config: Config;
+  readonly link: Link;
+}
+
+interface Backup {
+  readonly disk: ReadonlyMap<string, Uint8Array>;
+  readonly owed: ReadonlySet<Link>;
+}
+
+/** The prefixes of the keystore's rows. */
+const ACTIVE = 'shares!a/';
+const PENDING = 'shares!p/';
+
+/** The links of decrypted shares, by their stored bytes, because decrypting is slow. */
+const linksOfRows = new WeakMap<Uint8Array, Link | undefined>();
+
+export class Host {
+  readonly name: string;
+  readonly clock = testClock();
+  /** The state that the judge saw last; undefined while the host does not know the key. */
+  view: View | undefined;
+  /** The links whose shares the host has stored, unless a backup has replaced them since. */
+  owed = new Set<Link>();
+  /** The ids of all configurations that the host has had, or passed through. */
+  readonly had = new Set<string>();
+  /** Whether a threshold of faulty former holders has led the host onto a forged branch. */
+  isMisled = false;
+  isRestored = false;
+  /** Whether a write has failed since the process started. */
+  hasFailed = false;
+  backup: Backup | undefined;
+  readonly #version: Version;
+  readonly #ledger: Ledger;
+  #disk = new Map<string, Uint8Array>();
+  #program: Program | undefined;
+  /** The coming disk fault: after how many more writes, and whether that write still lands. */
+  #fault: { after: number; readonly lands: boolean } | undefined;
+
+  constructor(name: string, version: Version, ledger: Ledger) {
+    this.name = name;
+    this.#version = version;
+    this.#ledger = ledger;
+    this.had.add(ledger.firstConfig.id);
+  }
+
+  get program(): Program {
+    if (this.#program === undefined) throw new Error(`${this.name} has not started`);
+    return this.#program;
+  }
+
+  /** Starts a new process on the disk. The caller updates the shares afterwards. */
+  async start(): Promise<void> {
+    this.#fault = undefined;
+    this.hasFailed = false;
+    this.#program = await this.#version.start({
+      self: peerOf(this.name),
+      keyId: this.#ledger.keyId,
+      kv: this.#failing(memoryKeyValue(this.#disk)),
+      clock: this.clock,
+      // Only the encryption of shares draws from it, and nothing here is secret.
+      random: { bytes: (length) => new Uint8Array(length) },
+    });
+  }
+
+  failWrite(after: number, lands: boolean): void {
+    this.#fault = { after, lands };
+  }
+
+  cancelFault(): void {
+    this.#fault = undefined;
+  }
+
+  takeBackup(): void {
+    this.backup = { disk: new Map(this.#disk), owed: new Set(this.owed) };
+  }
+
+  /** Puts the backup in place of the disk. The caller starts the host afterwards. */
+  restore({ disk, owed }: Backup): void {
+    this.#disk = new Map(disk);
+    this.owed = new Set(owed);
+    this.backup = undefined;
+    this.isRestored = true;
+  }
+
+  /** The current state of the process. It is {@link view} itself if the entry is the same. */
+  look(): View | undefined {
+    const entry = this.program.entry();
+    if (entry === undefined) return undefined;
+    if (entry === this.view?.entry) return this.view;
+    const link = this.#ledger.linkOf(entry.key.sid);
+    if (link === undefined) throw new Violation('FORGED', `${this.name} has another key's link`);
+    const terms = entry.retirement === undefined ? shortTerms(entry.key) : null;
+    return { entry, config: configOf(entry.changes, terms), link, ...partsOf(entry.certificate) };
+  }
+
+  /** Stores this host's share of a link as pending, as a session does before it attests. */
+  async storeShare(link: Link): Promise<void> {
+    const { keyId, transcript, ...outcome } = link.statement;
+    const index = link.holders.indexOf(this.name) + 1;
+    const signingShare = (outcome.verifyingShares[index - 1] as Uint8Array).slice();
+    const attached = encodeAttestation({ keyId, transcript, public: outcome });
+    const stored = { share: { index, signingShare }, epoch: link.epoch, attached };
+    await this.program.keystore.putPending(link.sid, stored, () => true);
+    this.owed.add(link);
+  }
+
+  /** The link of the share that the host would sign with. */
+  activeShare(): Promise<Link | undefined> {
+    const { keyId } = this.#ledger;
+    return this.#linkOfRow(`${ACTIVE}${keyId}`, () => this.program.keystore.share(keyId));
+  }
+
+  /** Whether the disk has a share of this link, active or pending. */
+  async hasShare(link: Link): Promise<boolean> {
+    if ((await this.activeShare()) === link) return true;
+    for (const row of this.#disk.keys()) {
+      if (!row.startsWith(PENDING)) continue;
+      const read = () => this.program.keystore.pending(row.slice(PENDING.length) as SessionId);
+      if ((await this.#linkOfRow(row, read)) === link) return true;
+    }
+    return false;
+  }
+
+  async #linkOfRow(
+    row: string,
+    read: () => Promise<StoredShare | undefined>,
+  ): Promise<Link | undefined> {
+    const bytes = this.#disk.get(row);
+    if (bytes === undefined) return undefined;
+    if (!linksOfRows.has(bytes)) {
+      const stored = await read();
+      linksOfRows.set(bytes, stored && this.#ledger.linkOfShare(stored.share.signingShare));
+    }
+    return linksOfRows.get(bytes);
+  }
+
+  #failing(inner: KeyValue): KeyValue {
+    const write = async (operation: () => Promise<void>): Promise<void> => {
+      const fault = this.#fault;
+      if (fault === undefined || fault.after-- > 0) return operation();
+      this.#fault = undefined;
+      this.hasFailed = true;
+      if (fault.lands) await operation();
+      throw new BzzzError('DISK_FAILED', 'simulated write failure');
+    };
+    return {
+      get: inner.get,
+      entries: inner.entries,
+      put: (key, value) => write(() => inner.put(key, value)),
+      del: (key) => write(() => inner.del(key)),
+      batch: (operations) => write(() => inner.batch(operations)),
+      sub: (name) => this.#failing(inner.sub(name)),
+    };
+  }
+}

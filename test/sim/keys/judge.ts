@@ -1,0 +1,252 @@
+/**
+ * The properties of a key's history, checked against the ledger of what was really signed.
+ *
+ * | violation | meaning                                                                        |
+ * | --------- | ------------------------------------------------------------------------------ |
+ * | ROLLBACK  | a configuration was replaced without a threshold of consents under it          |
+ * | EPOCH     | the link in force went back to an earlier epoch                                |
+ * | FORGED    | a host accepted a link that lacks a statement or has other holders than agreed |
+ * | EXPIRY    | expired consents took effect on the word of fewer than a threshold of holders  |
+ * | GROWTH    | a certificate grew without consents                                            |
+ * | DURABLE   | a restart changed the state                                                    |
+ * | ERASURE   | a share was erased too early, or outlived its epoch                            |
+ * | SPLIT     | honest holders are left with shares that do not fit together                   |
+ * | DEALING   | a holder uses a share that was dealt under a configuration that it never had   |
+ * | LIVENESS  | honest hosts cannot converge, or cannot change the key; see recovery.ts        |
+ *
+ * Three known kinds of ROLLBACK have names of their own; see {@link Judge.#rollback}.
+ */
+import { CLOCK_TOLERANCE_MS } from '../../../src/mpc/certificate/consents.ts';
+import { type Invariant, Violation } from '../violation.ts';
+import { type Host, partsOf, type View } from './host.ts';
+import { type Change, type Config, describeLink, type Link, sameHolders } from './ledger.ts';
+import type { World } from './world.ts';
+
+/** What was handed to a key ring. */
+export interface Evidence {
+  /** The name of a host, or a description of a local source. */
+  readonly from: string;
+  readonly certificate?: Uint8Array;
+}
+
+interface State {
+  readonly config: Config;
+  readonly link: Link;
+}
+
+/** A certificate with less room than this cannot take another change. */
+const CHANGE_BYTES = 1_500;
+
+const sizeOf = (parts: readonly Uint8Array[]): number =>
+  parts.reduce((sum, { length }) => sum + length, 0);
+
+function fail(invariant: Invariant, message: string): never {
+  throw new Violation(invariant, message);
+}
+
+export class Judge {
+  readonly #world: World;
+  /** The certificates that each host has received, with their senders. */
+  readonly #received = new Map<Host, Evidence[]>();
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  /** Checks what a host made of some evidence. @returns whether its entry has changed. */
+  checkEvidence(host: Host, evidence: Evidence): boolean {
+    const received = this.#received.get(host) ?? [];
+    received.push(evidence);
+    this.#received.set(host, received);
+    const [before, after] = [host.view, host.look()];
+    if (after === before) return false;
+    this.#checkStep(host, after, evidence);
+    if (before !== undefined && after !== undefined) this.#checkExpiry(host, before, after);
+    return true;
+  }
+
+  /** @param hasFailed whether a write failed before. It may have reached the disk all the same. */
+  checkRestart(host: Host, hasFailed: boolean): void {
+    const [before, after] = [host.view, host.look()];
+    const isSame = after?.config.id === before?.config.id && after?.link === before?.link;
+    if (!isSame && !hasFailed) fail('DURABLE', `a restart changed the state of ${host.name}`);
+    if (after !== before) this.#checkStep(host, after, { from: 'its disk' });
+  }
+
+  /** Checks the shares of one host. @param isUpdated whether their last update succeeded. */
+  async checkShares(host: Host, isUpdated: boolean): Promise<void> {
+    const { name, view } = host;
+    if (view === undefined || this.#world.version.isRelease) return;
+    for (const link of host.owed) {
+      const isKept = await host.hasShare(link);
+      const isPast = link.epoch < view.link.epoch;
+      if (!isKept && !isPast) fail('ERASURE', `${name} erased its share of ${describeLink(link)}`);
+      // A holder without the new share keeps its stale one until `key repair` replaces it.
+      const isStale =
+        view.link.holders.includes(name) &&
+        !host.owed.has(view.link) &&
+        (await host.activeShare()) === link;
+      if (isKept && isPast && isUpdated && !isStale) {
+        fail('ERASURE', `${name} still has a share of ${describeLink(link)}`);
+      }
+      if (!isKept) host.owed.delete(link);
+    }
+    if (!isUpdated || view.config.terms === null) return;
+    const signs = host.program.shares.standing(view.entry.key.keyId) === 'active';
+    if (signs && (await host.activeShare()) !== view.link) {
+      fail('SPLIT', `${name} would sign with a share that is not of ${describeLink(view.link)}`);
+    }
+    if (!signs && host.owed.has(view.link)) {
+      fail('SPLIT', `${name} does not use its share of ${describeLink(view.link)}`);
+    }
+    const unknown = [...view.link.attested.values()].find((id) => !host.had.has(id));
+    if (signs && unknown !== undefined) {
+      fail('DEALING', `${name} uses a share dealt under ${unknown}, which it never had`);
+    }
+  }
+
+  /** Some link of the newest epoch must still have the shares of all its honest holders. */
+  async checkCluster(): Promise<void> {
+    const world = this.#world;
+    const views = world.sound().map(({ view }) => view);
+    if (views.length === 0 || views.some(({ config }) => config.terms === null)) return;
+    const epoch = Math.max(...views.map(({ link }) => link.epoch));
+    const newest = new Set(views.map(({ link }) => link).filter((link) => link.epoch === epoch));
+    if (newest.size > 1) world.reached.add('rival links');
+    for (const link of newest) if (await this.#isWhole(link)) return;
+    fail('SPLIT', `no link of epoch ${epoch} has the shares of all its honest holders`);
+  }
+
+  /** The changes in a host's certificate. */
+  changesOf({ changes }: View): readonly Change[] {
+    return changes.map(
+      ({ body }) =>
+        this.#world.ledger.changeOf(body) ?? fail('FORGED', "another key's change was stored"),
+    );
+  }
+
+  async #isWhole(link: Link): Promise<boolean> {
+    for (const host of this.#world.sound(link.holders)) {
+      if (!host.isRestored && !(await host.hasShare(link))) return false;
+    }
+    return true;
+  }
+
+  /** Checks the move from the state that the judge saw last to `after`, and records it. */
+  #checkStep(host: Host, after: View | undefined, evidence: Evidence): void {
+    const world = this.#world;
+    const { ledger, version } = world;
+    const { name, view: known } = host;
+    if (after === undefined) fail('ROLLBACK', `${name} has forgotten the key`);
+    const before: State = known ?? { config: ledger.firstConfig, link: ledger.firstLink };
+    const { config, link } = after;
+    host.view = after;
+    world.log(`${name} learns from ${evidence.from}: ${config.id}, ${describeLink(link)}`);
+    const changes = this.changesOf(after);
+    for (const { to } of changes) host.had.add(to.id);
+
+    const reachable = ledger.reachable(before.config);
+    const isStep = reachable.has(config.id);
+    // Signatures cannot protect a host once a configuration ahead of it has fallen.
+    const isExposed = [...reachable.values()].some(({ terms }) => world.isCaptured(terms));
+    const isForged =
+      link.attested.size === 0 || changes.some(({ consents }) => consents.size === 0);
+    if (version.isRelease && (known === undefined || isExposed || host.isMisled)) {
+      host.isMisled ||= isForged || !isStep;
+      return;
+    }
+    if (!isStep) {
+      const kind = this.#rollback(known, after, evidence, isForged);
+      fail(kind, `${name} went from ${before.config.id} to ${config.id} without consents`);
+    }
+    if (link.epoch < before.link.epoch) fail('EPOCH', `${name} went back to ${describeLink(link)}`);
+    if (!ledger.isComplete(link)) fail('FORGED', `${name} accepted a link that lacks a statement`);
+    if (config.terms !== null && !sameHolders(config.terms, link)) {
+      fail('FORGED', `${name} accepted a link with other holders than ${config.id}`);
+    }
+    if (!changes.every((change) => ledger.isAgreed(change))) {
+      fail('FORGED', `${name} stored a change that was not agreed`);
+    }
+    if (isForged && !host.isMisled) {
+      if (!isExposed) fail('FORGED', `${name} accepted a step that no honest host signed`);
+      host.isMisled = true;
+      world.reached.add('misled hosts');
+    }
+    this.#checkGrowth(name, after, changes);
+    if (config.terms === null) world.reached.add('retirements');
+    if (!sameHolders(link, before.link)) world.reached.add('reshares');
+    if (link !== before.link && link.epoch === before.link.epoch) {
+      world.reached.add('switches to a rival link');
+    }
+  }
+
+  /** Tells the ways apart in which release 7c34aee0 lost agreed changes. */
+  #rollback(before: View | undefined, after: View, { certificate }: Evidence, isForged: boolean) {
+    if (before === undefined || certificate === undefined) return 'ROLLBACK';
+    const keepsHolders = sameHolders(after.link, before.link);
+    // Holders under earlier terms signed another history, which ends with the present holders.
+    if (isForged && keepsHolders && after.changes.length >= before.changes.length) {
+      return 'ROLLBACK_BY_REWRITE';
+    }
+    const known = this.changesOf(before);
+    const kept = this.changesOf(after);
+    const isCut = kept.length < known.length && kept.every((change, i) => change === known[i]);
+    if (isForged || !isCut || after.link.epoch <= before.link.epoch) return 'ROLLBACK';
+    // The true link of a wanted reshare arrived without the changes.
+    if (after.link.change?.from.id === before.config.id) return 'ROLLBACK_IN_RESHARE';
+    // True refresh links arrived, so many that the changes had no room beside them.
+    const knownBytes = sizeOf(before.changes.flatMap(({ body, consents }) => [body, ...consents]));
+    const isFull = sizeOf(partsOf(certificate).links) + knownBytes > this.#world.version.maxBytes;
+    const isRefreshed = known.every(({ to }) => to.terms && sameHolders(to.terms, after.link));
+    return isFull && keepsHolders && isRefreshed ? 'ROLLBACK_WHEN_FULL' : 'ROLLBACK';
+  }
+
+  /** A host stores two links per set of holders at most, and no spare consents. */
+  #checkGrowth(name: string, view: View, changes: readonly Change[]): void {
+    const { isRelease, maxBytes } = this.#world.version;
+    const { length } = view.entry.certificate;
+    const reshares = changes.filter(
+      ({ from, to }) => to.terms && !sameHolders(from.terms, to.terms),
+    );
+    const hasSpareLinks = view.links.length > 2 * (reshares.length + 1);
+    if (hasSpareLinks && (!isRelease || length + CHANGE_BYTES > maxBytes)) {
+      fail('GROWTH', `${name} stores ${view.links.length} links in ${length} bytes`);
+    }
+    if (isRelease) return;
+    if (length > maxBytes) fail('GROWTH', `${name} stores ${length} bytes, more than a record`);
+    for (const [i, { from }] of changes.entries()) {
+      const count = view.changes[i]?.consents.length;
+      if (count !== from.terms.threshold) fail('GROWTH', `${name} stores ${count} consents`);
+    }
+  }
+
+  /**
+   * A final change that keeps the holders needs a threshold of holders who stand by it: each with a
+   * consent that has not expired, or by delivering it. Faulty holders can sign afresh at any time.
+   */
+  #checkExpiry(host: Host, before: View, after: View): void {
+    const world = this.#world;
+    const { ledger } = world;
+    const change = this.changesOf(after).at(-1);
+    if (world.version.isRelease || after.config.id === before.config.id || !change) return;
+    const { terms } = change.from;
+    if (change.to.terms !== null && !sameHolders(change.to.terms, terms)) return;
+    // A change that holders have built on is not final.
+    if (ledger.changesFrom(change.to).some((next) => ledger.isAgreed(next))) return;
+    const oldestMs = host.clock.wallMs() - CLOCK_TOLERANCE_MS;
+    const isFresh = (name: string): boolean =>
+      world.faulty.has(name) || (change.consents.get(name)?.untilMs ?? 0) >= oldestMs;
+    if (terms.holders.filter(isFresh).length >= terms.threshold) return;
+    world.reached.add('expired consents');
+    const hasDelivered = (name: string): boolean =>
+      (this.#received.get(host) ?? []).some(
+        ({ from, certificate }) =>
+          from === name &&
+          certificate !== undefined &&
+          partsOf(certificate).changes.some(({ body }) => ledger.changeOf(body) === change),
+      );
+    const standing = terms.holders.filter((name) => isFresh(name) || hasDelivered(name));
+    if (standing.length >= terms.threshold) return;
+    fail('EXPIRY', `${host.name} moved to ${after.config.id} on expired consents`);
+  }
+}

@@ -1,0 +1,110 @@
+/** Ways to weaken the key history rule on purpose, one at a time; see ../mutants.ts. */
+import type { Edit } from '../mutants.ts';
+import type { Invariant } from '../violation.ts';
+
+export interface KeyMutant extends Edit {
+  readonly name: string;
+  readonly expects: Invariant;
+  /** The first seed that finds it; see ../mutate.ts. */
+  readonly seed: number;
+  /** The simulator that finds it. @default run.ts */
+  readonly script?: string;
+}
+
+const HISTORY = 'src/mpc/certificate/history.ts';
+
+export const KEY_MUTANTS: readonly KeyMutant[] = [
+  {
+    name: 'consents are judged by the terms that the offered history names',
+    file: HISTORY,
+    snippet: 'const steps = walk(known, evidence, deps);',
+    replacement: `const first = { ...known, terms: initialHistory(known).terms, changes: [] };
+      const rewritten = walk(first, evidence, deps);
+      const isLonger = rewritten.length > known.changes.length;
+      if (isLonger && sameHolders(termsAfter(rewritten.at(-1)), known.terms)) known = first;
+      const steps = walk(known, evidence, deps);`,
+    expects: 'ROLLBACK',
+    seed: 52,
+  },
+  {
+    name: 'a link of an earlier epoch can come into force',
+    file: HISTORY,
+    snippet: '[current, ...offered].filter((link) => epochOf(link) >= epochOf(current))',
+    replacement: '[current, ...evidence.links]',
+    expects: 'EPOCH',
+    seed: 136,
+  },
+  {
+    name: 'rival links of one epoch have no order',
+    file: HISTORY,
+    snippet: ' || compareText(a.sealed.sid, b.sealed.sid)',
+    replacement: '',
+    expects: 'LIVENESS',
+    seed: 6,
+  },
+  {
+    name: 'all offered links are stored',
+    file: HISTORY,
+    snippet: 'linksToKeep(known, steps, usable, link),',
+    replacement: '[...known.links, ...offered, link],',
+    expects: 'GROWTH',
+    seed: 1,
+  },
+  {
+    name: 'the shares of rival links are erased',
+    file: 'src/mpc/keys/pending-shares.ts',
+    snippet: 'pending.epoch < epoch',
+    replacement: 'pending.epoch <= epoch',
+    expects: 'ERASURE',
+    seed: 1,
+  },
+  {
+    name: 'participants do not compare configurations',
+    file: 'src/mpc/party/running/agreement.ts',
+    snippet: 'await states.requireAgreement(',
+    replacement: 'void (',
+    expects: 'DEALING',
+    seed: 1,
+    script: 'run-cluster.ts',
+  },
+  {
+    name: 'the configuration hash ignores the number of changes and the rules',
+    file: HISTORY,
+    snippet: 'termsHash(changes.length + 1, terms)',
+    replacement: 'termsHash(1, { ...terms, limits: {} })',
+    expects: 'DEALING',
+    seed: 6,
+  },
+  {
+    name: 'consents never expire',
+    file: HISTORY,
+    snippet: '!isCurrent(last)',
+    replacement: 'false',
+    expects: 'EXPIRY',
+    seed: 26,
+  },
+  {
+    name: 'two consents of one holder both count',
+    file: 'src/mpc/certificate/consents.ts',
+    snippet: '[consent.by, consent]',
+    replacement: '[consent, consent]',
+    expects: 'ROLLBACK',
+    seed: 14,
+  },
+  {
+    name: 'the authors of statements are not checked',
+    file: 'src/mpc/certificate/link.ts',
+    snippet: 'author !== seats[i]',
+    replacement: 'false',
+    expects: 'FORGED',
+    seed: 3,
+  },
+  {
+    name: 'a link of another key is accepted',
+    file: HISTORY,
+    snippet: 'if (!isSameKey)',
+    replacement: 'if (false)',
+    expects: 'FORGED',
+    seed: 21,
+  },
+];

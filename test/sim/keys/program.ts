@@ -1,0 +1,94 @@
+/** The code under test, as the simulator sees it: one version's key ring and share store. */
+import type { KeyId, PeerId } from '../../../src/base/brands.ts';
+import type { Clock, KeyValue, Random } from '../../../src/base/ports.ts';
+import type { AgreedChange } from '../../../src/mpc/certificate/consents.ts';
+import type { CertificateDeps } from '../../../src/mpc/certificate/link.ts';
+import type { Keystore } from '../../../src/mpc/keys/keystore.ts';
+import type { ShareBook } from '../../../src/mpc/keys/share-book.ts';
+import type { StoppedKeys } from '../../../src/mpc/keys/stopped-keys.ts';
+import type { KeyInfo } from '../../../src/mpc/types.ts';
+import { toyDkg } from '../../support/toy-dkg.ts';
+import { quietLogger } from '../../support/world.ts';
+import { openEnvelope } from '../sessions/envelope.ts';
+import { clusterId } from './ledger.ts';
+
+/** Toy envelopes and the toy suite. Real signatures would take nearly all of the time. */
+export const TOYS = {
+  open: openEnvelope,
+  suites: new Map([['ed25519', toyDkg()]] as const),
+} satisfies CertificateDeps;
+
+/** The fields of a key ring's entry that all versions have. */
+export interface Entry {
+  readonly key: KeyInfo;
+  readonly certificate: Uint8Array;
+  readonly changes: number;
+  readonly retirement: object | undefined;
+}
+
+/** What a process gets from its host. */
+export interface Machine {
+  readonly self: PeerId;
+  readonly keyId: KeyId;
+  readonly kv: KeyValue;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+/** One process, from its start to its end. */
+export interface Program {
+  readonly keystore: Keystore;
+  readonly shares: ShareBook;
+  entry(): Entry | undefined;
+  /** What the participants of a session compare before they attest. */
+  configHash(): string | undefined;
+  add(certificate: Uint8Array, from: PeerId): Promise<unknown>;
+  addEpoch(link: Uint8Array, agreed: AgreedChange | undefined): Promise<unknown>;
+  addChange(agreed: AgreedChange): Promise<unknown>;
+  /** What the daemon does with its shares at its start, and when the entry has changed. */
+  updateShares(): Promise<void>;
+}
+
+export interface Version {
+  /**
+   * Whether it is release 7c34aee0. That release allows one open session per epoch, and is judged
+   * only by the properties that it promised.
+   */
+  readonly isRelease: boolean;
+  /** The record limit, scaled down so that a run can reach it. */
+  readonly maxBytes: number;
+  start(machine: Machine): Promise<Program>;
+}
+
+export interface ShareModules {
+  readonly Keystore: typeof Keystore;
+  readonly StoppedKeys: typeof StoppedKeys;
+  readonly ShareBook: typeof ShareBook;
+}
+
+/** Opens the share store with the classes of one version. */
+export async function openShares(
+  modules: ShareModules,
+  { self, kv, clock, random }: Machine,
+  keyring: ConstructorParameters<typeof ShareBook>[0]['keyring'],
+): Promise<Pick<Program, 'keystore' | 'shares'>> {
+  const keystore = await modules.Keystore.open({
+    kv: kv.sub('shares'),
+    clusterId,
+    self,
+    random,
+    source: { kind: 'file', path: 'memory', read: async () => [new Uint8Array(32).fill(7)] },
+  });
+  const deps = {
+    self,
+    keyring,
+    keystore,
+    stops: await modules.StoppedKeys.open(kv.sub('stopped'), keystore),
+    suites: TOYS.suites,
+    clock,
+    delegateMs: undefined,
+    logger: quietLogger,
+    emit: () => {},
+  };
+  return { keystore, shares: new modules.ShareBook(deps) };
+}

@@ -1,0 +1,77 @@
+/**
+ * The key ring and share store of release 7c34aee0, loaded from the git history. That release
+ * ranked certificates and adopted the winner. The simulator must keep finding its flaws.
+ */
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { quietLogger } from '../../support/world.ts';
+import { clusterId } from './ledger.ts';
+import { type Machine, openShares, type Program, TOYS, type Version } from './program.ts';
+
+const MAX_BYTES = 20_000;
+const projectRoot = resolve(import.meta.dirname, '../../..');
+
+/** Imports the modules from a temporary copy of the release's sources. They have no types here. */
+async function importRelease() {
+  const root = mkdtempSync(join(tmpdir(), 'bzzz-keys-'));
+  const load = (path: string) => import(pathToFileURL(join(root, 'src', path)).href);
+  try {
+    const archive = execFileSync('git', ['archive', '7c34aee0', 'src', 'package.json'], {
+      cwd: projectRoot,
+      maxBuffer: 64 * 1_048_576,
+    });
+    execFileSync('tar', ['-x', '-C', root], { input: archive });
+    symlinkSync(join(projectRoot, 'node_modules'), join(root, 'node_modules'));
+    // Schemas read the limit when their module is loaded, so it has to be set first.
+    (await load('base/limits.ts')).LIMITS.recordBytes = MAX_BYTES;
+    return {
+      ...(await load('mpc/certificate/certificate.ts')),
+      ...(await load('mpc/keys/keyring.ts')),
+      ...(await load('mpc/keys/keystore.ts')),
+      ...(await load('mpc/keys/stopped-keys.ts')),
+      ...(await load('mpc/keys/share-book.ts')),
+    };
+  } finally {
+    rmSync(root, { recursive: true, force: true });
+  }
+}
+
+const modules = await importRelease();
+
+async function start(machine: Machine): Promise<Program> {
+  const { self, keyId, kv, clock } = machine;
+  const keyring = await modules.Keyring.open({
+    ...modules.certificateRules(clusterId, TOYS),
+    kv: kv.sub('keys'),
+    self,
+    wallMs: clock.wallMs,
+    logger: quietLogger,
+  });
+  const { keystore, shares } = await openShares(modules, machine, keyring);
+  return {
+    keystore,
+    shares,
+    entry: () => keyring.byId(keyId),
+    configHash: () => undefined,
+    add: (certificate) => keyring.add(certificate),
+    addEpoch: (link, agreed) => keyring.addEpoch(keyId, link, agreed),
+    addChange: (agreed) => keyring.addChange(keyId, agreed),
+    async updateShares() {
+      const entry = keyring.byId(keyId);
+      if (entry === undefined) return;
+      await shares.update(entry);
+      // In this release a session erases its share once any link of its epoch is certified: see
+      // `passedBy` in reshare-session.ts and `passed` in recover.ts.
+      for (const sid of await keystore.pendingSessions()) {
+        const pending = await keystore.pending(sid);
+        if (pending !== undefined && pending.epoch <= entry.key.epoch)
+          await shares.dropPending(sid);
+      }
+    },
+  };
+}
+
+export const RELEASE: Version = { isRelease: true, maxBytes: MAX_BYTES, start };

@@ -1,0 +1,15 @@
+/** The command line of the campaign in cluster.ts. `runCommand` in ../seeds.ts has the options. */
+import { runCommand } from '../seeds.ts';
+import { NO_CLUSTER_STATS, runClusterSeed } from './cluster.ts';
+
+// The timers of a test cluster do not keep the process alive.
+const keepAlive = setInterval(() => {}, 1_000);
+await runCommand({
+  script: 'sim:keys:cluster',
+  none: NO_CLUSTER_STATS,
+  runSeed: runClusterSeed,
+  tell: ({ stats: { offers, forks, signatures, refusals } }) =>
+    `${offers} certificates offered, ${forks} forks resolved, ${signatures} signatures verified, ` +
+    `${refusals} requests refused`,
+});
+clearInterval(keepAlive);

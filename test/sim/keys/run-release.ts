@@ -1,0 +1,8 @@
+/** The key simulator against release 7c34aee0. `runCommand` in ../seeds.ts has the options. */
+import './hooks.ts';
+import { runCommand } from '../seeds.ts';
+
+const { RELEASE } = await import('./release.ts');
+const { keySimulator } = await import('./run-seed.ts');
+
+await runCommand(keySimulator('sim:keys:release', RELEASE));

@@ -1,0 +1,96 @@
+/** One run: a random sequence of honest and hostile actions, judged after each of them. */
+import { pickWeighted } from '../random.ts';
+import type { SeedResult, Simulator } from '../seeds.ts';
+import { Violation } from '../violation.ts';
+import { Adversary } from './adversary.ts';
+import type { Version } from './program.ts';
+import { type Informed, MILESTONES, type Milestone, World } from './world.ts';
+
+/** The possible numbers of actions in a run. */
+const STEPS = [25, 40, 70];
+const HOUR_MS = 3_600_000;
+/** Operators ask for no more changes than this, so that a recovery still fits the small record. */
+const MOST_CHANGES = 6;
+
+type Action = () => Promise<void> | void;
+type Stats = Record<Milestone, number>;
+
+/** The actions with their weights. Each run has its own, so that long streaks of one kind occur. */
+function chooseActions(world: World): (readonly [Action, number])[] {
+  const { rng, ledger } = world;
+  const adversary = new Adversary(world);
+  if (rng.chance(0.6)) adversary.corrupt();
+  const p = rng.pick([0.6, 0.8, 0.95, 1]);
+  const anyHost = () => rng.pick(world.honest());
+  const recentSession = () => rng.pick(ledger.sessions.slice(-3));
+  const onLiveHost = (action: (host: Informed) => Promise<void>) => async () => {
+    const live = world.informed().filter(({ view }) => view.config.terms !== null);
+    if (live.length > 0) await action(rng.pick(live));
+  };
+  const ask = onLiveHost(async (host) => {
+    const { terms, number } = host.view.config;
+    const wish = terms && world.wish(terms);
+    if (number < MOST_CHANGES && world.isViable(wish)) await world.ask(host, wish, p);
+  });
+  const common: Action[] = [
+    onLiveHost((host) => world.deal(host, undefined, p)),
+    () => world.gossip(anyHost(), anyHost()),
+    () => world.attest(anyHost(), recentSession()),
+    () => world.finish(anyHost(), recentSession()),
+    () => world.refuse(recentSession()),
+    () => adversary.corrupt(),
+    () => adversary.offer(),
+    () => adversary.offer(),
+  ];
+  const accidents: Action[] = [
+    () => world.toggleOffline(anyHost()),
+    () => world.restart(anyHost()),
+    () => anyHost().failWrite(rng.below(3), rng.chance(0.5)),
+    () => world.passTime(rng.pick([1, 12, 30]) * HOUR_MS),
+    () => world.setClock(anyHost(), rng.pick([-30, -2, 0, 0, 2, 30]) * HOUR_MS),
+    () => world.backUpOrRestore(anyHost()),
+  ];
+  return [
+    [ask, rng.pick([2, 3, 6])],
+    ...common.map((action) => [action, rng.pick([1, 1, 2, 6])] as const),
+    // The flaws of the release need no accidents, and it made no promise about restored hosts.
+    ...(world.version.isRelease ? [] : accidents).map(
+      (action) => [action, rng.pick([0, 0.3, 1])] as const,
+    ),
+  ];
+}
+
+const statsOf = (reached: ReadonlySet<Milestone>): Stats =>
+  Object.fromEntries(MILESTONES.map((name) => [name, Number(reached.has(name))])) as Stats;
+
+/** @param ending runs after the last action. */
+export function keySimulator(
+  script: string,
+  version: Version,
+  ending?: (world: World) => Promise<void>,
+): Simulator<Stats> {
+  async function runSeed(seed: number): Promise<SeedResult<Stats>> {
+    const world = new World(seed, version);
+    let violation: Violation | undefined;
+    try {
+      await world.begin();
+      const actions = chooseActions(world);
+      for (let left = world.rng.pick(STEPS); left > 0; left--) {
+        await pickWeighted(world.rng, actions)();
+        await world.judge.checkCluster();
+      }
+      await ending?.(world);
+    } catch (error) {
+      if (!(error instanceof Violation)) throw new Error(`seed ${seed}`, { cause: error });
+      violation = error;
+    }
+    const { events, elapsedMs, reached, lines } = world;
+    return { seed, violation, events, ms: elapsedMs, stats: statsOf(reached), lines };
+  }
+  return {
+    script,
+    none: statsOf(new Set()),
+    runSeed,
+    tell: ({ stats }) => MILESTONES.map((name) => `${stats[name]} with ${name}`).join(', '),
+  };
+}

@@ -1,0 +1,360 @@
+/**
+ * Six hosts and one key. This file has the actions of honest hosts and their operators. Every step
+ * of an action can be lost, as it would be in a crash or a partition.
+ */
+import type { AgreedChange } from '../../../src/mpc/certificate/consents.ts';
+import { createRng, type Rng } from '../random.ts';
+import { Violation } from '../violation.ts';
+import { Host, type View } from './host.ts';
+import { type Evidence, Judge } from './judge.ts';
+import {
+  type Change,
+  describeLink,
+  type Holders,
+  Ledger,
+  type Link,
+  NAMES,
+  peerOf,
+  type ShortTerms,
+  sameHolders,
+} from './ledger.ts';
+import type { Version } from './program.ts';
+
+/** What a run can reach. The summary counts the runs that reached each of these. */
+export const MILESTONES = [
+  'reshares',
+  'retirements',
+  'forks',
+  'resolved forks',
+  'rival links',
+  'switches to a rival link',
+  'misled hosts',
+  'expired consents',
+  'failed writes',
+  'restores',
+  'full recoveries',
+] as const;
+export type Milestone = (typeof MILESTONES)[number];
+
+/** A host that knows the key. */
+export type Informed = Host & { view: View };
+
+/** Thresholds and numbers of holders of new keys. */
+const SIZES = [
+  [2, 3],
+  [2, 3],
+  [2, 4],
+  [2, 5],
+  [3, 4],
+  [3, 5],
+] as const;
+
+/** The errors with which a key ring may refuse evidence. */
+const REFUSALS = ['BAD_MESSAGE', 'TOO_LARGE', 'CONFLICT', 'REFUSED_BY_POLICY', 'NOT_FOUND'];
+
+export class World {
+  readonly rng: Rng;
+  readonly version: Version;
+  readonly ledger: Ledger;
+  readonly judge = new Judge(this);
+  readonly hosts: readonly Host[];
+  readonly faulty = new Set<string>();
+  /** Hosts that only the adversary can reach. */
+  readonly offline = new Set<Host>();
+  readonly reached = new Set<Milestone>();
+  readonly lines: string[] = [];
+  /** Hosts that take no part in anything. */
+  readonly #isolated = new Set<string>();
+  /** The probability that a faulty participant withholds its statement. */
+  readonly #withholding: number;
+  readonly startMs: number;
+  elapsedMs = 0;
+  /** The number of calls to key rings. */
+  events = 0;
+
+  constructor(seed: number, version: Version) {
+    this.rng = createRng(seed);
+    this.version = version;
+    this.#withholding = this.rng.pick([0, 0.5, 0.9]);
+    const [threshold, count] = this.rng.pick(SIZES);
+    const terms = { threshold, holders: NAMES.slice(0, count), rules: 0 };
+    this.ledger = new Ledger('release', terms, this.faulty);
+    this.hosts = NAMES.map((name) => new Host(name, version, this.ledger));
+    this.startMs = this.host('a').clock.wallMs();
+  }
+
+  /** The true time. The wall clocks of the hosts can differ from it. */
+  get nowMs(): number {
+    return this.startMs + this.elapsedMs;
+  }
+
+  /** Starts the hosts. The holders and some of the other members get the key. */
+  async begin(): Promise<void> {
+    const { firstLink, firstConfig } = this.ledger;
+    this.log(`the key begins as ${firstConfig.id}`);
+    for (const host of this.hosts) {
+      await host.start();
+      const isHolder = firstLink.holders.includes(host.name);
+      if (isHolder) await host.storeShare(firstLink);
+      if (isHolder || this.rng.chance(0.5))
+        await this.send(host, this.ledger.encode(firstLink), 'a');
+    }
+  }
+
+  log(line: string): void {
+    this.lines.push(line);
+  }
+
+  host(name: string): Host {
+    return this.hosts[NAMES.indexOf(name)] as Host;
+  }
+
+  honest(names = NAMES): Host[] {
+    return names
+      .filter((name) => !this.faulty.has(name) && !this.#isolated.has(name))
+      .map((name) => this.host(name));
+  }
+
+  /** From now on the other hosts, honest or not, neither consent nor take part in sessions. */
+  isolateAllBut(hosts: readonly Host[]): void {
+    for (const host of this.hosts) if (!hosts.includes(host)) this.#isolated.add(host.name);
+  }
+
+  /** The honest hosts that know the key. */
+  informed(names = NAMES): Informed[] {
+    return this.honest(names).filter((host): host is Informed => host.view !== undefined);
+  }
+
+  /** The honest hosts that know the key and were not misled. */
+  sound(names = NAMES): Informed[] {
+    return this.informed(names).filter(({ isMisled }) => !isMisled);
+  }
+
+  /** Whether the faulty holders alone reach the threshold. */
+  isCaptured(terms: Holders | null): boolean {
+    if (terms === null) return false;
+    return terms.holders.filter((name) => this.faulty.has(name)).length >= terms.threshold;
+  }
+
+  /** Whether the honest holders reach the threshold, and the faulty ones do not. */
+  isViable(terms: Holders | null): boolean {
+    if (terms === null) return true;
+    return !this.isCaptured(terms) && this.honest(terms.holders).length >= terms.threshold;
+  }
+
+  /** Keeps each item with probability `p`. */
+  sample<T>(items: readonly T[], p: number): T[] {
+    return items.filter(() => this.rng.chance(p));
+  }
+
+  /** The hosts that a message reaches, if each copy arrives with probability `p`. */
+  #reach<T extends Host>(hosts: readonly T[], p: number): T[] {
+    return this.sample(hosts, p).filter((host) => !this.offline.has(host));
+  }
+
+  /** Delivers a certificate, as the exchange between hosts does. */
+  send(host: Host, certificate: Uint8Array, from: string): Promise<void> {
+    const evidence = { certificate, from };
+    return this.#apply(host, evidence, () => host.program.add(certificate, peerOf(from)));
+  }
+
+  async gossip(to: Host, from: Host): Promise<void> {
+    if (to === from || this.offline.has(to) || this.offline.has(from)) return;
+    if (from.view !== undefined) await this.send(to, from.view.entry.certificate, from.name);
+  }
+
+  /** Delivers an agreed change that needs no new shares. */
+  announce(host: Host, agreed: AgreedChange): Promise<void> {
+    return this.#apply(host, { from: 'the consents' }, () => host.program.addChange(agreed));
+  }
+
+  /** Delivers a link as the result of a session. */
+  conclude(host: Host, link: Uint8Array, agreed: AgreedChange | undefined): Promise<void> {
+    return this.#apply(host, { from: 'a session' }, () => host.program.addEpoch(link, agreed));
+  }
+
+  async restart(host: Host): Promise<void> {
+    this.log(`${host.name} restarts`);
+    const { hasFailed } = host;
+    await host.start();
+    this.judge.checkRestart(host, hasFailed);
+    await this.#updateShares(host);
+  }
+
+  /** Takes a backup of a host, or restores the one that it has. */
+  async backUpOrRestore(host: Host): Promise<void> {
+    if (host.backup === undefined) return host.takeBackup();
+    this.log(`${host.name} is restored from a backup`);
+    this.reached.add('restores');
+    host.restore(host.backup);
+    await host.start();
+    host.view = host.look();
+    await this.#updateShares(host);
+  }
+
+  /** New terms that an operator might ask for; null retires the key. */
+  wish(terms: ShortTerms): ShortTerms | null {
+    const { rng } = this;
+    if (rng.chance(0.03)) return null;
+    if (rng.chance(0.35)) return { ...terms, rules: rng.below(3) };
+    // Back to earlier holders, whose old links still exist.
+    const others = this.ledger.sessions.filter((link) => !sameHolders(link, terms));
+    if (others.length > 0 && rng.chance(0.5)) {
+      const { threshold, holders } = rng.pick(others);
+      return { ...terms, threshold, holders };
+    }
+    const holders = NAMES.filter((name) => rng.chance(terms.holders.includes(name) ? 0.85 : 0.45));
+    return holders.length < 3 ? terms : { ...terms, threshold: rng.pick([2, 3]), holders };
+  }
+
+  /**
+   * Asks the operators for a change. If enough consent, it is applied or a reshare begins.
+   * @param p the probability that each step happens.
+   */
+  async ask(asker: Informed, terms: ShortTerms | null, p: number): Promise<void> {
+    const change = this.ledger.change(asker.view.config, terms);
+    const voters = this.#reach(this.informed(change.from.terms.holders), p).filter(
+      ({ view }) => view.config.id === change.from.id,
+    );
+    this.consent(change, voters);
+    if (!this.ledger.isAgreed(change)) return;
+    if (terms !== null && !sameHolders(terms, change.from.terms))
+      return this.deal(asker, change, p);
+    const agreed = this.ledger.withConsents(change, this.nowMs);
+    for (const host of this.#reach(this.informed(), p)) await this.announce(host, agreed);
+  }
+
+  consent(change: Change, voters: readonly Host[]): void {
+    for (const { name, clock } of voters) this.ledger.consent(change, name, clock.wallMs());
+    const names = voters.map(({ name }) => name).join('') || 'nobody';
+    this.log(`${names} consent to ${change.from.id} -> ${change.to.id}`);
+  }
+
+  /** Runs the reshare of an agreed change, or else a refresh. */
+  async deal(proposer: Informed, change: Change | undefined, p: number): Promise<void> {
+    const { link: previous, entry } = proposer.view;
+    const { threshold, holders } = change?.to.terms ?? previous;
+    const isThere = (name: string): boolean =>
+      !this.#isolated.has(name) && !this.offline.has(this.host(name));
+    const present = previous.holders.filter(
+      (name) => holders.includes(name) || (isThere(name) && this.rng.chance(p)),
+    );
+    const able: string[] = [];
+    for (const name of present) {
+      if (this.faulty.has(name) || (await this.host(name).hasShare(previous))) able.push(name);
+    }
+    if (able.length < previous.threshold || 2 * present.length <= previous.holders.length) return;
+    const link = this.ledger.deal({
+      threshold,
+      holders,
+      seats: NAMES.filter((name) => holders.includes(name) || present.includes(name)),
+      dealers: able.slice(0, previous.threshold),
+      previous,
+      proposer: proposer.name,
+      change,
+    });
+    this.ledger.sessions.push(link);
+    this.log(`${proposer.name} proposes ${describeLink(link)}`);
+    const participants = this.honest(link.seats);
+    for (const host of this.#reach(participants, p)) {
+      const isLevel =
+        host.view?.link === previous && host.view.config.id === proposer.view.config.id;
+      if (!isLevel) await this.send(host, entry.certificate, proposer.name);
+    }
+    for (const host of this.#reach(participants, Math.sqrt(p))) await this.attest(host, link);
+    // A faulty participant can withhold its statement. Then only the adversary has the link.
+    const isWithheld =
+      link.seats.some((name) => this.faulty.has(name)) && this.rng.chance(this.#withholding);
+    if (isWithheld || !this.rng.chance(p)) return;
+    for (const host of this.#reach(participants, p)) await this.finish(host, link);
+  }
+
+  /** A participant stores its new share and signs its statement, if the protocol lets it. */
+  async attest(host: Host, link: Link): Promise<void> {
+    const { name, view } = host;
+    const { ledger } = this;
+    if (view === undefined || view.link !== link.previous || view.config.terms === null) return;
+    if (link.isRefused || link.attested.has(name) || !link.seats.includes(name)) return;
+    const { change } = link;
+    if (change !== undefined && change.from.id !== view.config.id) return;
+    // Faulty participants report whichever hash this host wants to hear.
+    const hash = host.program.configHash();
+    if (this.honest(link.seats).some(({ program }) => program.configHash() !== hash)) return;
+    // The current rule has to be safe without this lock.
+    const isOpenRival = ({ epoch, attested, isRefused }: Link): boolean =>
+      epoch === link.epoch && attested.has(name) && !isRefused;
+    if (this.version.isRelease && ledger.sessions.some(isOpenRival)) return;
+    if (link.holders.includes(name)) {
+      if (!(await this.#attempt(host, () => host.storeShare(link), ['CONFLICT']))) return;
+    }
+    ledger.attest(link, name, view.config);
+    this.log(`${name} attests ${describeLink(link)}`);
+  }
+
+  /** A participant receives the last statement of its session. */
+  async finish(host: Host, link: Link): Promise<void> {
+    const { ledger } = this;
+    if (link.epoch === 0 || !link.attested.has(host.name) || !ledger.isComplete(link)) return;
+    const { change } = link;
+    const isNext = change !== undefined && change.from.id === host.view?.config.id;
+    const agreed = isNext ? ledger.withConsents(change, this.nowMs) : undefined;
+    await this.conclude(host, ledger.encode(link), agreed);
+  }
+
+  /** A faulty participant, or one that has not attested, ends a session. */
+  refuse(link: Link): void {
+    const isBound = (name: string): boolean => link.attested.has(name) && !this.faulty.has(name);
+    if (link.isRefused || link.seats.every(isBound)) return;
+    link.isRefused = true;
+    this.log(`a participant refuses ${describeLink(link)}`);
+  }
+
+  /** Takes a host offline, or brings it back. Only one host is offline at a time. */
+  toggleOffline(host: Host): void {
+    const wasOffline = this.offline.has(host);
+    this.offline.clear();
+    if (!wasOffline) this.offline.add(host);
+    this.log(wasOffline ? 'all hosts are online' : `only ${host.name} is offline`);
+  }
+
+  passTime(ms: number): void {
+    this.elapsedMs += ms;
+    for (const { clock } of this.hosts) clock.advance(ms);
+    this.log(`${ms / 3_600_000} hours pass`);
+  }
+
+  /** Sets the wall clock of a host to the true time plus `offsetMs`. */
+  setClock({ name, clock }: Host, offsetMs: number): void {
+    const jumpMs = this.nowMs + offsetMs - clock.wallMs();
+    if (jumpMs === 0) return;
+    clock.skew(jumpMs);
+    this.log(`the clock of ${name} is off by ${offsetMs / 3_600_000} hours`);
+  }
+
+  /** The only way in which evidence reaches a key ring. The judge sees every outcome. */
+  async #apply(host: Host, evidence: Evidence, call: () => Promise<unknown>): Promise<void> {
+    this.events++;
+    await this.#attempt(host, call, REFUSALS);
+    if (this.judge.checkEvidence(host, evidence)) await this.#updateShares(host);
+  }
+
+  async #updateShares(host: Host): Promise<void> {
+    const isDone = await this.#attempt(host, () => host.program.updateShares(), []);
+    await this.judge.checkShares(host, isDone);
+  }
+
+  /** @returns whether the call succeeded. It may fail with one of `codes`, or with the disk. */
+  async #attempt(host: Host, call: () => Promise<unknown>, codes: string[]): Promise<boolean> {
+    try {
+      await call();
+      return true;
+    } catch (error) {
+      // The release has its own error class, so `instanceof` would not work.
+      const { code = '', message } = error as { code?: string; message: string };
+      if (code === 'DISK_FAILED' && host.hasFailed) this.reached.add('failed writes');
+      else if (!codes.includes(code)) throw new Violation('ANSWER', `${host.name} threw ${error}`);
+      this.log(`${host.name}: ${code}: ${message}`);
+      return false;
+    }
+  }
+}
