@@ -111,7 +111,7 @@ const ANSWER = opaque(LIMITS.controlAnswerBytes);
 
 const READ = row(NONE, ANSWER, BULK);
 /** Reads the whole audit log, or asks every member. */
-const SCAN = row(NONE, ANSWER, RARE);
+const SCAN = row(NONE, ANSWER, rate(256, 4));
 /** What programs call in a loop: signing, writing, approving. */
 const WORK = row(BODY, ANSWER, BULK);
 const ADMIN = row(BODY, ANSWER, RARE);

@@ -1,7 +1,9 @@
 /** SECURITY.md names every request that one member can make of another, and a test for each. */
-import { existsSync, globSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { TOPIC_BUDGETS } from '../../src/base/budgets.ts';
+import { currentPage, generatedPage } from '../budget/page.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');
@@ -12,26 +14,16 @@ const rows = read('SECURITY.md')
   .flatMap((section) => section.split('\n'))
   .filter((line) => line.startsWith('| ') && !/^\| (?:---|protocol|topic) \|/.test(line));
 
-/** Topics are constants called so, alone or in a table. */
-function topics(): readonly string[] {
-  const found = new Set<string>();
-  for (const file of globSync('src/**/*.ts', { cwd: root })) {
-    const text = read(file);
-    for (const [, topic = ''] of text.matchAll(/const (?:\w+_)?(?:TOPIC|SYNC) = '([^']+)'/g)) {
-      found.add(topic);
-    }
-    for (const [, table = ''] of text.matchAll(/const (?:\w+_)?TOPICS = \{([^}]*)\}/g)) {
-      for (const [, topic = ''] of table.matchAll(/: '([^']+)'/g)) found.add(topic);
-    }
-  }
-  return [...found].sort();
-}
+it('SECURITY.md lists the current budgets; `npm run budgets` updates it', () => {
+  expect(currentPage()).toBe(generatedPage());
+});
 
 describe('what one member can ask of another', () => {
   it('has a row for every topic', () => {
     const named = rows.map((row) => row.split('|')[1]).join();
-    expect(topics().length).toBeGreaterThanOrEqual(30);
-    expect(topics().filter((topic) => !named.includes(`\`${topic}\``))).toEqual([]);
+    expect(Object.keys(TOPIC_BUDGETS).filter((topic) => !named.includes(`\`${topic}\``))).toEqual(
+      [],
+    );
   });
 
   it('has a test for every row, which is there under that title', () => {

@@ -56,7 +56,10 @@ const isAgreed = ({ action, outcome, details }: Act): boolean =>
   outcome === 'ok' &&
   (AGREED.has(action) || (action === 'key.change' && details?.state === 'done'));
 
-const isClient = (actor: string): boolean => actor === 'group' || actor.startsWith('token ');
+const isClient = (sender: string): boolean => sender === 'group' || sender.startsWith('token ');
+
+/** Each follows a control call, though the session may report it in another context. */
+const ANSWERS: readonly string[] = ['session.approved', 'session.denied'];
 
 /** Refusals for which the requester is to blame, and not the state of this host. */
 const FORBIDDEN: readonly unknown[] = ['REFUSED_BY_POLICY', 'BAD_MESSAGE', 'UNAUTHORISED'];
@@ -121,7 +124,8 @@ export class Recorder {
   record(act: Act): void {
     const { actor, action, outcome } = act;
     const sender = currentSender() ?? (actor === 'self' ? (act.peer ?? actor) : actor);
-    const allowance = outcome === 'ok' && isClient(actor) ? this.#calls : this.#other;
+    const isCall = outcome === 'ok' && (isClient(sender) || ANSWERS.includes(action));
+    const allowance = isCall ? this.#calls : this.#other;
     const report = (count: number): void =>
       this.#write(count === 1 ? act : { ...act, details: { ...act.details, omitted: count - 1 } });
     const isExempt = sender === OWNER || isAgreed(act);

@@ -199,6 +199,15 @@ describe('the recorder', () => {
     expect(acts).toHaveLength(500);
   });
 
+  it('gives the successful calls of a token a larger allowance, which also ends', () => {
+    const { events, acts, attach } = world();
+    attach();
+    runAs('token ci', () => {
+      for (let i = 0; i < AUDIT_ROWS.calls + 50; i++) events.emit('key.stopped', {});
+    });
+    expect(acts).toHaveLength(AUDIT_ROWS.calls);
+  });
+
   it('reports suppressed rows before the log closes', () => {
     const { events, recorder, acts, attach } = world();
     attach();

@@ -13,6 +13,7 @@ import {
   PeerDispatcher,
 } from '../../../src/node/limits/peer-dispatcher.ts';
 import { currentSender } from '../../../src/node/limits/sender.ts';
+import { RECORDED } from '../../compat/wire/samples.ts';
 import { quietLogger, testClock } from '../../support/world.ts';
 
 const [MALLORY, BEN] = ['mallory', 'ben'] as [PeerId, PeerId];
@@ -91,6 +92,20 @@ describe('the dispatcher', () => {
     expect(handled).toHaveLength(2 * REQUESTS_PER_TURN + 1);
     await Promise.all(all);
     expect(handled.filter((one) => one !== 'ben 0')).toEqual(numbers.map((n) => `mallory ${n}`));
+  });
+
+  it('admits every recorded message of earlier releases', () => {
+    const { dispatcher } = world();
+    const messages = RECORDED.flatMap(({ name, hex }) => {
+      const [, topic, kind] = /^topic (\S+): (\w+)/.exec(name) ?? [];
+      return topic === undefined ? [] : [{ topic, kind, body: Buffer.from(hex, 'hex') }];
+    });
+    expect(messages.length).toBeGreaterThan(80);
+    for (const { topic, kind, body } of messages) {
+      // The reply to a pulse is a note of its own.
+      if (kind === 'response' && topic !== 'pulse') checkResponse(topic, body);
+      else expect(dispatcher.admit(BEN, topic, body), topic).toBe(true);
+    }
   });
 
   it('registers no topic without a budget', () => {

@@ -1,0 +1,169 @@
+/** For each control route and ssh-agent request, valid requests that differ for every `n`. */
+import type { AgentRequestType, RouteName } from '../../src/base/budgets.ts';
+import { SshWriter } from '../../src/mpc/forms/ssh-wire.ts';
+import { type Costs, hash, hex, page } from './row.ts';
+
+interface Call {
+  readonly query?: Readonly<Record<string, string>>;
+  readonly body?: object;
+  /** Fills the parameter of the path. @default a name or id that does not exist */
+  readonly param?: string;
+}
+
+export interface RouteRow extends Costs {
+  readonly request: (n: number) => Call;
+  /**
+   * Sends with a token that may only read, because the route would change the cluster, as it
+   * should. Otherwise the token has every permission that a token can have.
+   */
+  readonly isReader?: true;
+}
+
+/** Only the path and the request id differ. */
+const plain: RouteRow = { request: () => ({}) };
+const ofKey: RouteRow = { request: () => ({ param: 'release' }) };
+const query = (make: (n: number) => Record<string, string>): RouteRow => ({
+  request: (n) => ({ query: make(n) }),
+});
+const body = (make: (n: number) => object, costs: Costs = {}): RouteRow => ({
+  request: (n) => ({ body: make(n) }),
+  ...costs,
+});
+const asReader = (row: RouteRow): RouteRow => ({ ...row, isReader: true });
+
+const time = (n: number): string => new Date(n * 1_000).toISOString();
+const atPage = query((n) => ({ address: page(n) }));
+const withPeer = body((n) => ({ peer: `host-${n}` }));
+const withTimeout = body((n) => ({ timeoutMs: 1_000 + n }));
+const write = body((n) => ({ address: page(n), bytes: hex(n) }), {
+  storedBytes: 4_096,
+  auditRows: 1,
+});
+
+export const ROUTE_ROWS: Readonly<Record<RouteName, RouteRow>> = {
+  'GET /': plain,
+  'GET /livez': plain,
+  'GET /metrics': plain,
+  'GET /openapi.json': plain,
+  'GET /page.js': plain,
+  'GET /readyz': plain,
+  'GET /style.css': plain,
+  'GET /v1/audit': query((n) => ({ after: `${n % 50}`, limit: '5' })),
+  'POST /v1/audit/archived': body((n) => ({ seq: n, hash: hex(n) })),
+  'GET /v1/audit/part': query((n) => ({ before: time(n) })),
+  'GET /v1/audit/score': plain,
+  'GET /v1/audit/verify': query((n) => ({ since: new Date(Date.now() + n).toISOString() })),
+  'GET /v1/backends': plain,
+  'POST /v1/backends/:component': body((n) => ({ backend: 'hybrid', percent: n % 100 })),
+  'POST /v1/backends/:component/isolate': plain,
+  'POST /v1/backends/rollback': body((n) => ({ component: `component-${n}` })),
+  'POST /v1/backup': body((n) => ({ passphrase: hex(n) })),
+  'POST /v1/backup/kept': body((n) => ({ createdAt: time(n) })),
+  'GET /v1/certificate': plain,
+  'GET /v1/config': plain,
+  'POST /v1/config': body((n) => ({ key: 'node.name', value: `host-${n}` })),
+  'GET /v1/config/diff': plain,
+  'GET /v1/doctor': plain,
+  'GET /v1/events': query(() => ({ follow: '1' })),
+  'GET /v1/health': plain,
+  'GET /v1/invitations': plain,
+  'POST /v1/invitations': body((n) => ({ ttlMs: 60_000 + n }), { auditRows: 1 }),
+  'DELETE /v1/invitations/:id': { request: (n) => ({ param: hex(n).slice(0, 32) }) },
+  'GET /v1/jobs': plain,
+  'POST /v1/jobs': body((n) => ({ kind: 'refresh', subject: `key-${n}` })),
+  'GET /v1/keys': plain,
+  'POST /v1/keys': body((n) => ({
+    name: `key-${n}`,
+    suite: 'ed25519',
+    threshold: 2,
+    participants: [`host-${n}`, 'honest'],
+  })),
+  'GET /v1/keys/:name': ofKey,
+  'GET /v1/keys/:name/export': ofKey,
+  'POST /v1/keys/:name/refresh': withTimeout,
+  'POST /v1/keys/:name/repair': withPeer,
+  'POST /v1/keys/:name/reshare': body((n) => ({
+    threshold: 2,
+    participants: [`host-${n}`, 'honest'],
+  })),
+  'POST /v1/keys/:name/resolve': body((n) => ({ with: `host-${n}` })),
+  'POST /v1/keys/:name/retire': body(() => ({ wipe: true })),
+  'POST /v1/keys/:name/rules': body(() => ({ policy: 'auto' })),
+  'POST /v1/keys/:name/share': plain,
+  'POST /v1/keys/:name/share-export': plain,
+  'POST /v1/keys/:name/share/lend': plain,
+  'POST /v1/keys/:name/share/settle': body((n) => ({
+    receipt: hex(n).slice(0, 32),
+    written: true,
+  })),
+  'POST /v1/keys/:name/start': plain,
+  'POST /v1/keys/:name/stop': plain,
+  'POST /v1/keys/:name/trust': body((n) => ({ configHash: hex(n) })),
+  'POST /v1/keys/:name/verify': {
+    request: (n) => ({ param: 'release', body: { message: hex(n), signature: hex(n) + hex(-n) } }),
+  },
+  'POST /v1/keys/forget': body((n) => ({ key: `key-${n}` })),
+  'POST /v1/keys/import': body((n) => ({
+    name: `key-${n}`,
+    keyPackage: hex(n),
+    publicKeyPackage: hex(n),
+    participants: ['target', 'honest'],
+  })),
+  'GET /v1/leader': plain,
+  'GET /v1/leader/history': plain,
+  'POST /v1/leader/step-down': asReader(plain),
+  'POST /v1/leader/transfer': body((n) => ({ to: `host-${n}` })),
+  'POST /v1/leave': plain,
+  'GET /v1/metrics': plain,
+  'GET /v1/overview': query((n) => ({ find: `text ${n}` })),
+  'GET /v1/peers': plain,
+  'DELETE /v1/records': atPage,
+  'POST /v1/records/announce': body((n) => ({ address: page(n) })),
+  'GET /v1/records/announcers': atPage,
+  'GET /v1/records/content': atPage,
+  'GET /v1/records/contents': plain,
+  'GET /v1/records/discover': atPage,
+  'GET /v1/records/get': atPage,
+  'GET /v1/records/history': atPage,
+  'GET /v1/records/navigate': atPage,
+  'POST /v1/records/post': write,
+  'POST /v1/records/put': write,
+  'GET /v1/records/query': atPage,
+  'GET /v1/records/resolve': atPage,
+  'POST /v1/records/rm': body((n) => ({ content: page(n) })),
+  'POST /v1/records/unseal': body((n) => ({ address: page(n), preamble: hex(n) })),
+  'GET /v1/records/watch': atPage,
+  'GET /v1/roster': plain,
+  'POST /v1/roster/demote': withPeer,
+  'POST /v1/roster/promote': withPeer,
+  'POST /v1/roster/recover': body((n) => ({ voters: [`host-${n}`], confirm: 'lab' })),
+  'POST /v1/roster/remove': withPeer,
+  'GET /v1/sessions': plain,
+  'GET /v1/sessions/:id': plain,
+  'POST /v1/sessions/:id/approve': plain,
+  'POST /v1/sessions/:id/cancel': plain,
+  'POST /v1/sessions/:id/deny': body((n) => ({ reason: `reason ${n}` })),
+  'GET /v1/sessions/:id/message': plain,
+  'GET /v1/sessions/:id/review': plain,
+  'GET /v1/sessions/gatherings': plain,
+  'POST /v1/sessions/join': body((n) => ({ token: hex(n) })),
+  'POST /v1/setup/init': body((n) => ({ cluster: `lab-${n}` })),
+  'POST /v1/setup/join': body((n) => ({ invitation: hex(n) })),
+  'POST /v1/shutdown': plain,
+  // One in twenty is signed. The others name keys that do not exist.
+  'POST /v1/sign': body((n) => ({ key: n % 20 === 0 ? 'release' : `key-${n}`, message: hex(n) })),
+  'GET /v1/status': plain,
+  'GET /v1/tokens': plain,
+  'POST /v1/tokens': body((n) => ({ may: ['operate'], name: `token-${n}` })),
+  'DELETE /v1/tokens/:id': plain,
+};
+
+/** Frames without their length. The numbers are those of RFC 9987, section 6.1. */
+export const AGENT_ROWS: Readonly<Record<AgentRequestType, (n: number) => Uint8Array>> = {
+  list: () => Uint8Array.of(11),
+  sign: (n) => new SshWriter().u8(13).string(hash(n)).string(hash(-n)).u32(0).bytes(),
+  extension: (n) =>
+    new SshWriter().u8(27).string('session-bind@openssh.com').string(hash(n)).bytes(),
+  // Adds a key.
+  other: (n) => new SshWriter().u8(17).string('ssh-ed25519').string(hash(n)).bytes(),
+};

@@ -1,0 +1,379 @@
+/**
+ * For each topic, valid requests that differ for every `n`, and hostile responses: well-formed,
+ * within the size limit, and false. Mallory sends both.
+ */
+import type { Epoch, KeyId, SessionId, Term, VersionId } from '../../src/base/brands.ts';
+import type { Topic } from '../../src/base/budgets.ts';
+import { sha256 } from '../../src/base/bytes.ts';
+import { contentPin, encode } from '../../src/base/codec.ts';
+import { encodeBlockList } from '../../src/dht/blocks/list.ts';
+import { sealSnapshot } from '../../src/election/jobs/snapshot.ts';
+import { wire as jobs } from '../../src/election/jobs/wire.ts';
+import { leaderWire } from '../../src/election/leader-wire.ts';
+import { encodeMessage } from '../../src/election/wire.ts';
+import { encodeChanges } from '../../src/mpc/changes/wire.ts';
+import { sealToken } from '../../src/mpc/join-token.ts';
+import { encodeNonceRequest, sealBatch } from '../../src/mpc/nonces/batch.ts';
+import { keyStateWire } from '../../src/mpc/party/exchange/key-state-wire.ts';
+import { wire as mpc } from '../../src/mpc/party/ports/wire.ts';
+import { sealEvent } from '../../src/mpc/sessions/events.ts';
+import { sealProposal } from '../../src/mpc/sessions/proposal.ts';
+import { requestIdOf } from '../../src/mpc/sessions/result.ts';
+import { sealHead } from '../../src/node/audit/seal.ts';
+import { systemRandom as random } from '../../src/node/host/system.ts';
+import { type Announcement, sealAnnouncement } from '../../src/node/net/announcement.ts';
+import { encodeQuery, encodeReply } from '../../src/roster/invitation-wire.ts';
+import { encodeLeave } from '../../src/roster/join-wire.ts';
+import { encodeAsk, encodeSignatures } from '../../src/roster/recovery-wire.ts';
+import { sealVersion } from '../../src/ucxl/versions/version.ts';
+import * as versions from '../../src/ucxl/versions/wire.ts';
+import { type Costs, hash, hex, many, page } from './row.ts';
+import type { World } from './world.ts';
+
+type Generator = (n: number, world: World) => Uint8Array;
+
+export type TopicRow = Costs & { readonly request: Generator } & (
+    | { readonly via: 'request'; readonly response: Generator }
+    /** Messages without a response. `send` waits for the handler all the same. */
+    | { readonly via: 'send' | 'note' | 'gossip' }
+  );
+
+const ask = (request: Generator, response: Generator, costs: Costs = {}): TopicRow => ({
+  via: 'request',
+  request,
+  response,
+  ...costs,
+});
+
+const clusterOf = ({ target }: World) => target.node.roster.view.clusterId;
+const termOf = ({ target }: World) => target.node.leadership.election.term as Term;
+const epochOf = ({ target }: World) => target.node.roster.view.epoch;
+const junk = (count: number, bytes: number) => many(count, () => random.bytes(bytes));
+const id16 = (n: number) => hash(n).slice(0, 16);
+
+function keyOf({ target }: World) {
+  const [key] = target.node.party.keys();
+  if (key === undefined) throw new Error('there is no key');
+  return { keyId: key.keyId as KeyId, parties: key.parties as never };
+}
+
+function announcement(n: number, world: World): Uint8Array {
+  const { node, peerId, signer } = world.mallory;
+  const own = node.network.announcer.entry(peerId)?.announcement as Announcement;
+  return sealAnnouncement(clusterOf(world), signer, { ...own, seq: 1_000_000 + n });
+}
+
+function proposal(n: number, world: World, purpose: string) {
+  const fields = {
+    v: 1,
+    kind: 'sign',
+    clusterId: clusterOf(world),
+    proposer: world.mallory.peerId,
+    rosterEpoch: epochOf(world),
+    ttlMs: 2_000,
+    nonce: id16(n),
+    keyId: keyOf(world).keyId,
+    keyEpoch: 0,
+    suite: 'ed25519',
+    threshold: 2,
+    purpose,
+    messageHash: sha256(hash(n)),
+    fresh: false,
+  } as const;
+  return sealProposal({ ...fields, requestId: requestIdOf(fields) }, world.mallory.signer);
+}
+
+/** One in twenty is accepted and then abandoned. The rules of the key refuse the others. */
+function proposeFrame(n: number, world: World): Uint8Array {
+  const { sid, envelope } = proposal(n, world, n % 20 === 0 ? '' : `purpose ${n}`);
+  const { signer } = world.mallory;
+  const token = sealToken(clusterOf(world), sid, keyOf(world).parties, 2_000, { signer, random });
+  return mpc.propose({ proposal: envelope, token, message: hash(n) });
+}
+
+/** A change of a key that nobody knows, which makes the receiver ask for certificates. */
+function unknownChange(n: number): Uint8Array {
+  const body = encode({ v: 1, keyId: hex(n), number: 1, before: hash(n), terms: null });
+  return encodeChanges([{ body, consents: [], denials: [] }]);
+}
+
+/** Two versions with the same number at one address: a fork, which is an audit event. */
+function fork(n: number, world: World): Uint8Array {
+  const content = hash(n);
+  const body = { at: page(n), seq: 1, parents: [], pin: contentPin(content), size: 32, type: '' };
+  const sealed = [1, 2].map(
+    (timeMs) => sealVersion(world.mallory.signer, clusterOf(world), { ...body, timeMs }).envelope,
+  );
+  return versions.encodeNews({ versions: sealed, contents: [content] });
+}
+
+const termed = (world: World) => ({ v: 1, term: termOf(world) }) as const;
+const job = (n: number) => ({ id: `job-${n}`, kind: 'index', subject: page(n) }) as const;
+const attempts = (n: number) => many(64, (i) => ({ id: `job-${n}-${i}`, attempt: 1 }));
+const jobIds = (n: number) => attempts(n).map(({ id }) => id);
+const versionIds = (n: number) => many(64, (i) => hex<VersionId>(n * 64 + i));
+const refusal = (n: number) => ({ code: 'BUSY' as const, message: `${n} `.repeat(100) });
+const lostReport = ({ id }: { id: string }) =>
+  ({ id, attempt: 1, outcome: 'failed', text: 'x'.repeat(200) }) as const;
+
+export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
+  announce: { via: 'gossip', request: announcement },
+  'announce/sync': {
+    via: 'send',
+    request: (n, world) => encode([{ age: 0, sealed: announcement(n, world) }]),
+  },
+  'announce/heard': { via: 'send', request: (seq) => encode({ seq }) },
+  'announce/ask': ask(
+    (n, { honest }) => encode({ v: 1, peer: honest.peerId, n }),
+    (n, world) => encode({ v: 1, heard: { age: 0, sealed: announcement(n, world) } }),
+  ),
+  'audit/seal': {
+    via: 'send',
+    request: (n, world) =>
+      sealHead(clusterOf(world), world.mallory.signer, { seq: n, hash: hex(n), timeMs: n }),
+  },
+  'audit/seals': ask(
+    (n) => encode({ n }),
+    () => encode({ seals: junk(4, 512) }),
+  ),
+  pulse: { via: 'note', request: (n) => Uint8Array.of(0, ...hash(n).slice(0, 4)) },
+  clock: { via: 'note', request: (n) => new Uint8Array(Float64Array.of(n).buffer).reverse() },
+  'dial/back': ask(
+    (n) => encode({ v: 1, n }),
+    () => encode({ dialled: null }),
+  ),
+  'roster/petition': ask(
+    // A request to leave that names an admission which never happened.
+    (n, world) =>
+      encodeLeave(clusterOf(world), world.mallory.signer, {
+        since: (1_000 + n) as Epoch,
+        have: 0 as Epoch,
+      }),
+    (epoch) => encode({ v: 1, ok: true, epoch, entries: junk(64, 1_024) }),
+  ),
+  'roster/invitation': ask(
+    (n) => encodeQuery(id16(n)),
+    () => encodeReply('issued'),
+  ),
+  'roster/recover': ask(
+    (n, { mallory }) => encodeAsk({ voters: [mallory.peerId], prev: hash(n), signatures: [] }),
+    () => encodeSignatures(junk(16, 512)),
+  ),
+  election: {
+    via: 'note',
+    request: (n, world) =>
+      encodeMessage({
+        type: 'vote',
+        term: (termOf(world) + n) as Term,
+        transfer: true,
+        rosterTerm: termOf(world),
+        epoch: epochOf(world),
+      }),
+  },
+  'election/propose': ask(
+    (n, { honest }) =>
+      leaderWire.propose.encode({
+        change: { kind: 'remove', peer: honest.peerId, reason: 'removed' },
+        invitationId: null,
+        have: n as Epoch,
+        waitMs: 100,
+      }),
+    (n) => leaderWire.proposed.encode({ epoch: n as Epoch, entries: junk(64, 1_024) }),
+  ),
+  'election/transfer': ask(
+    (n, { mallory }) => encode({ to: mallory.peerId, force: true, n }),
+    (n) => leaderWire.term.encode({ term: n as Term }),
+  ),
+  'election/step-down': ask(
+    (n) => encode({ n }),
+    (n) => leaderWire.term.encode({ term: n as Term }),
+  ),
+  'election/certificate': ask(
+    (n) => leaderWire.term.encode({ term: n as Term }),
+    () => leaderWire.certificate.encode({ certificate: random.bytes(3_000) }),
+  ),
+  'jobs/submit': ask(
+    (n, world) => jobs.submit.encode({ ...termed(world), ...job(n) }),
+    (n) =>
+      jobs.submitted.encode({
+        v: 1,
+        job: {
+          ...job(n),
+          state: 'done',
+          owner: null,
+          term: n,
+          attempt: n,
+          createdAt: '',
+          endedAt: null,
+          result: null,
+        },
+      }),
+    // Each write of the job table stores a new snapshot; the table has a fixed number of places.
+    { storedBytes: 32_768 },
+  ),
+  'jobs/begin': ask(
+    (n, world) => jobs.begin.encode({ ...termed(world), jobs: attempts(n) }),
+    (n) => jobs.granted.encode({ v: 1, granted: jobIds(n) }),
+  ),
+  'jobs/ended': ask(
+    (n, world) => jobs.ended.encode({ ...termed(world), reports: attempts(n).map(lostReport) }),
+    (n) => jobs.settled.encode({ v: 1, settled: jobIds(n) }),
+  ),
+  'jobs/owner': ask(
+    (n, world) => jobs.owner.encode({ ...termed(world), ...job(n), owner: world.honest.peerId }),
+    () => jobs.owned.encode({ v: 1, owned: true }),
+  ),
+  'jobs/assign': ask(
+    (n, world) => jobs.assign.encode({ ...termed(world), jobs: [{ ...job(n), attempt: 1 }] }),
+    (n) => jobs.unfit.encode({ v: 1, unfit: jobIds(n) }),
+  ),
+  'jobs/ask': ask(
+    (n, world) => jobs.ask.encode({ ...termed(world), jobs: attempts(n) }),
+    (n) =>
+      jobs.held.encode({
+        v: 1,
+        jobs: attempts(n).map((one) => ({ id: one.id, state: 'ended', report: lostReport(one) })),
+      }),
+  ),
+  'jobs/state': ask(
+    (n, world) => encode({ ...termed(world), n }),
+    () => jobs.manifest.encode({ v: 1, manifest: random.bytes(100_000) }),
+  ),
+  'jobs/chunk': ask(
+    (n, world) => jobs.chunk.encode({ ...termed(world), hashes: [hash(n)] }),
+    () => jobs.chunks.encode({ v: 1, chunks: junk(16, 32_768) }),
+  ),
+  'jobs/store': ask(
+    (n, world) => {
+      const { signed, chunks } = sealSnapshot(
+        { version: n, jobs: new Map() },
+        termOf(world),
+        world.mallory.signer,
+        clusterOf(world),
+      );
+      return jobs.store.encode({
+        ...termed(world),
+        manifest: signed.bytes,
+        chunks: [...chunks.values(), ...junk(1, 32_768)],
+      });
+    },
+    () => jobs.missing.encode({ v: 1, missing: junk(4_096, 32) }),
+  ),
+  'records/repair': ask(
+    (n, { honest }) => encode({ v: 1, changed: [honest.peerId], n }),
+    (n) => encode({ v: 1, checked: n, whole: 0 }),
+  ),
+  'mpc/propose': ask(proposeFrame, (n) => mpc.answer(refusal(n)), {
+    // The session history has a fixed number of places.
+    storedBytes: 4_096,
+  }),
+  'mpc/pieces': ask(
+    (n, world) => {
+      const chunks = many(8, (i) => contentPin(hash(n * 8 + i)));
+      return mpc.pieces(keyOf(world).keyId, encodeBlockList({ size: 8 * 262_144, chunks }));
+    },
+    (have) => mpc.progress({ have, isHere: true }),
+  ),
+  'mpc/fetch': ask((n) => mpc.fetch(hex<SessionId>(n)), proposeFrame),
+  'mpc/msg': {
+    via: 'send',
+    request: (n) => mpc.message(hex<SessionId>(n), random.bytes(32_768)),
+  },
+  'mpc/cancel': { via: 'send', request: (n) => mpc.cancel(hex<SessionId>(n), 'x'.repeat(256)) },
+  'mpc/certs': ask(
+    (n) => mpc.certsRequest([{ keyId: hex<KeyId>(n), epoch: n, retired: false }]),
+    () => mpc.certsAnswer({ certificates: junk(32, 8), retirements: junk(32, 8), more: false }),
+  ),
+  'mpc/key-state': ask(
+    (n, world) =>
+      keyStateWire.request({
+        keyId: keyOf(world).keyId,
+        state: { config: hex(n), link: hex<SessionId>(n) },
+      }),
+    (n) =>
+      keyStateWire.response({
+        state: { config: hex(n), link: hex<SessionId>(n) },
+        consents: junk(16, 512),
+      }),
+  ),
+  'mpc/nonces': ask(
+    (n, world) =>
+      encodeNonceRequest({ keyId: keyOf(world).keyId, epoch: 0, driverBoot: n, count: 4 }),
+    (n, world) => {
+      const pairs = many(16, (i) => ({ hiding: hash(n + i), binding: hash(-n - i) }));
+      const { keyId } = keyOf(world);
+      const batch = {
+        keyId,
+        epoch: 0,
+        driver: world.target.peerId,
+        holderBoot: n,
+        first: 1,
+        pairs,
+      };
+      return sealBatch(batch, clusterOf(world), world.mallory.signer);
+    },
+  ),
+  'mpc/import': ask(
+    (n) => mpc.importAsk(hash(n)),
+    () => mpc.importAnswer(true),
+  ),
+  'mpc/join': ask(
+    (n) => mpc.join(id16(n)),
+    (n) => mpc.joinAnswer({ need: n, have: 0 }),
+  ),
+  'mpc/change': ask(unknownChange, unknownChange),
+  'mpc/retire': {
+    via: 'send',
+    request: (n, world) =>
+      world.mallory.signer.seal(
+        `bzzz/${clusterOf(world)}/key/retire/1`,
+        encode({ v: 1, keyId: hex(n), keyEpoch: 0, previous: hash(n), timeMs: n }),
+      ),
+  },
+  'mpc/session': {
+    via: 'gossip',
+    request(n, world) {
+      const { sid, envelope } = proposal(n, world, '');
+      const data = { ...refusal(n), message: 'x'.repeat(500), culprits: [world.honest.peerId] };
+      const content = { kind: 'failed', timeMs: n, data } as const;
+      const event = sealEvent(clusterOf(world), world.mallory.signer, sid, undefined, content);
+      return mpc.news({ proposals: [envelope], events: [event.envelope] });
+    },
+    storedBytes: 4_096,
+  },
+  'versions/new': ask(fork, () => versions.encodeTaken(many(1_024, () => 'early')), {
+    storedBytes: 4_096,
+  }),
+  'versions/follow': ask(
+    (n) => versions.encodeFollow({ life: null, from: n, hash: hash(n) }),
+    (n) =>
+      versions.encodeFeed({
+        life: hex(n).slice(0, 32),
+        from: 0,
+        end: 64,
+        hash: hash(n),
+        ids: versionIds(n),
+      }),
+  ),
+  'versions/ids': ask(
+    (n) => versions.encodeListWish({ bytes: [hex(n).slice(0, 2)], after: hash(n) }),
+    (n) => versions.encodeListed({ sums: new Map(), ids: versionIds(n) }),
+  ),
+  'versions/get': ask(
+    (n) => versions.encodeWants({ ids: versionIds(n).slice(0, 8), pins: [contentPin(hash(n))] }),
+    () => versions.encodeGiven({ done: 1, versions: junk(1, 4_000), contents: [] }),
+  ),
+  'versions/claim': ask(
+    (n) =>
+      versions.encodeClaim({
+        at: page(n),
+        seq: 1,
+        id: hex(n),
+        old: null,
+        voters: hex(n),
+        ends: false,
+      }),
+    (_, { honest }) =>
+      versions.encodeClaimed({ answer: 'claimed', by: honest.peerId, versions: junk(16, 4_000) }),
+  ),
+};

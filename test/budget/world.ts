@@ -1,0 +1,237 @@
+/**
+ * Three real nodes in this process, on loopback and on one virtual clock. `target` is the leader and
+ * receives the floods, `honest` is a bystander, and `mallory` is a member that holds a share.
+ */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { Agent, type RequestOptions, request } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { PeerId } from '../../src/base/brands.ts';
+import type { Topic } from '../../src/base/budgets.ts';
+import { createSigner } from '../../src/base/envelope.ts';
+import type { Signer } from '../../src/base/ports.ts';
+import { openNetworkAccess } from '../../src/node/access/network-access.ts';
+import { createAgent } from '../../src/node/agent/agent.ts';
+import { Recorder } from '../../src/node/audit/recorder.ts';
+import type { Act } from '../../src/node/audit/row.ts';
+import { loadConfig } from '../../src/node/config/load.ts';
+import { ConfigReloader } from '../../src/node/config-reload.ts';
+import { createControlServer } from '../../src/node/control/server.ts';
+import { initNode, joinNode } from '../../src/node/data/setup.ts';
+import { systemRandom } from '../../src/node/host/system.ts';
+import { EventLog } from '../../src/node/log/events.ts';
+import { createLogger } from '../../src/node/log/log.ts';
+import { rateLimitedLog } from '../../src/node/log/rate-limited-log.ts';
+import { DirectService } from '../../src/node/net/direct/direct.ts';
+import { Node } from '../../src/node/node.ts';
+import { nodeServices } from '../../src/node/node-services.ts';
+import { loadStartFiles } from '../../src/node/start-files.ts';
+import { openerOf } from '../../src/ucxl/sealed/keys.ts';
+import { until } from '../node/net/support.ts';
+import { type TestClock, testClock } from '../support/world.ts';
+
+/** The clock advances this much in each tick, however long the machine took to get there. */
+const TICK_MS = 5;
+const MANY = { burst: 1e6, perSecond: 1e6, allBurst: 1e6, allPerSecond: 1e6, knownMs: 60_000 };
+
+export interface Host {
+  readonly node: Node;
+  readonly peerId: PeerId;
+  readonly signer: Signer;
+  readonly dir: string;
+  /** Of its HTTP listener. */
+  readonly port: number;
+  /** What was written to its log and its audit log. */
+  readonly lines: string[];
+  readonly acts: Act[];
+  /** Starts new windows of the log and audit allowances. */
+  readonly resetAllowances: () => void;
+  /** Calls the control API as the owner. @throws for an error. */
+  readonly call: <T>(method: string, path: string, body?: unknown) => Promise<T>;
+  readonly stop: () => Promise<void>;
+}
+
+export interface Reply {
+  readonly status: number;
+  readonly text: string;
+}
+
+/** One HTTP call. A stream of events is closed as soon as it has begun. */
+export const http = (options: RequestOptions, body?: unknown): Promise<Reply> =>
+  new Promise((resolve, reject) => {
+    const headers = { ...options.headers, 'content-type': 'application/json' };
+    const sent = request({ ...options, headers }, async (response) => {
+      const status = response.statusCode ?? 0;
+      if (response.headers['content-type'] === 'text/event-stream') response.destroy();
+      const parts = response.destroyed ? [] : await response.toArray();
+      resolve({ status, text: Buffer.concat(parts).toString() });
+    });
+    sent.on('error', reject).end(body === undefined ? undefined : JSON.stringify(body));
+  });
+
+async function startHost(dir: string, name: string, clock: TestClock): Promise<Host> {
+  const env = {
+    HOME: dir,
+    BZZZ_DATA_DIR: dir,
+    BZZZ_NODE_NAME: name,
+    BZZZ_LISTEN: '/ip4/127.0.0.1/tcp/0',
+    BZZZ_HTTP_LISTEN: '127.0.0.1:0',
+    BZZZ_MDNS_ENABLED: 'false',
+  };
+  const load = () => loadConfig({ env });
+  const effective = await load();
+  const { config } = effective;
+  const files = await loadStartFiles(effective, () => {
+    throw new Error(`${dir} is not set up`);
+  });
+  const lines: string[] = [];
+  const sink = { write: (line: string) => void lines.push(line) };
+  const root = createLogger({ level: 'info', format: 'json', sink });
+  const { log, flush } = rateLimitedLog(root, clock, (level) => level !== 'debug');
+  const events = new EventLog(clock);
+  const acts: Act[] = [];
+  const recorder = new Recorder(events, clock, log);
+  const attach = recorder.attach.bind(recorder);
+  let reattach = (): void => {};
+  recorder.attach = (target) => {
+    const append = (act: Act, wallMs?: number): void => {
+      acts.push(act);
+      target?.log.append(act, wallMs);
+    };
+    reattach = () => attach(target && { ...target, log: { append } });
+    reattach();
+  };
+  const access = await openNetworkAccess(config, {
+    clock,
+    log,
+    limits: MANY,
+    check: async (bearer) => node.tokens.check(bearer),
+  });
+  const version = '0.0.0';
+  const deps = { effective, version, clock, random: systemRandom, log, events, recorder, access };
+  const node: Node = await Node.open(files, deps);
+  const reloader = new ConfigReloader(effective, { load, node, setLogLevel: () => {} });
+  const refuseToStop = (): void => {
+    throw new Error('a client stopped the daemon');
+  };
+  const all = nodeServices(node, reloader, refuseToStop, () => ({ lines: 0 }), openerOf(files.key));
+  const serving = { services: async () => all, clock, log, record: recorder.record.bind(recorder) };
+  const socketPath = config.controlSocket;
+  const control = createControlServer({ socketPath, version }, { ...serving, network: access });
+  const agent = createAgent([{ path: socketPath, access: 'owner' }], serving);
+  await control.start();
+  await agent.start();
+  await node.start();
+  const signer = createSigner(files.key);
+  return {
+    node,
+    peerId: signer.peerId,
+    signer,
+    dir,
+    port: Number(access?.listener.endpoints[0]?.split(':').at(-1)),
+    lines,
+    acts,
+    resetAllowances() {
+      flush();
+      reattach();
+    },
+    async call(method, path, body) {
+      const { status, text } = await http({ socketPath, method, path }, body);
+      if (status >= 400) throw new Error(`${method} ${path}: ${text}`);
+      return JSON.parse(text);
+    },
+    async stop() {
+      await Promise.all([agent.stop(), control.stop()]);
+      await node.stop(() => true);
+    },
+  };
+}
+
+export class World {
+  readonly clock = testClock(Date.now());
+  readonly keepAlive = new Agent({ keepAlive: true });
+  /** Replaces mallory's responses, where it returns one. */
+  respond: (topic: Topic, request: Uint8Array) => Uint8Array | undefined = () => undefined;
+  /** The most processor time between two turns of the event loop. Independent of other load. */
+  longestTurnMs = 0;
+  target!: Host;
+  honest!: Host;
+  mallory!: Host;
+  #root = '';
+  #cpu = process.threadCpuUsage();
+  readonly #ticks = setInterval(() => {
+    const { user, system } = process.threadCpuUsage(this.#cpu);
+    this.longestTurnMs = Math.max(this.longestTurnMs, (user + system) / 1_000);
+    this.#cpu = process.threadCpuUsage();
+    this.clock.advance(TICK_MS);
+  }, TICK_MS);
+
+  /** Starts the hosts, and creates the 2-of-3 key `release`, which signs anything. */
+  async start(): Promise<void> {
+    this.#root = await mkdtemp(join(tmpdir(), 'bzzz-budget-'));
+    await initNode(join(this.#root, 'target'), 'lab', 'target');
+    this.target = await startHost(join(this.#root, 'target'), 'target', this.clock);
+    await until('a leader', () => this.target.node.leadership.election.isLeader);
+    this.honest = await this.#join('honest');
+    this.mallory = await this.#intercepted(() => this.#join('mallory'));
+    const hosts = [this.target, this.honest, this.mallory];
+    await until('all hosts know each other', () =>
+      hosts.every(
+        ({ node }) =>
+          node.network.direct
+            .connected()
+            .filter((peer) => node.network.announcer.latest(peer)?.announcement.partyReady)
+            .length === 2,
+      ),
+    );
+    const participants = hosts.map(({ peerId }) => peerId);
+    const key = { name: 'release', suite: 'ed25519', threshold: 2, participants };
+    await this.target.call('POST', '/v1/keys', key);
+    await until('the key', () => hosts.every(({ node }) => node.party.keys().length === 1));
+    // Until then, mallory's responses could hold up writes.
+    await until('the target has caught up', () => !this.target.node.records.versions.isStale);
+  }
+
+  /** Forgets the work of the test itself since the last tick. */
+  resetLongestTurn(): void {
+    this.longestTurnMs = 0;
+    this.#cpu = process.threadCpuUsage();
+  }
+
+  async stop(): Promise<void> {
+    this.keepAlive.destroy();
+    for (const host of [this.mallory, this.honest, this.target]) await host?.stop();
+    clearInterval(this.#ticks);
+    await rm(this.#root, { recursive: true, force: true, maxRetries: 5 });
+  }
+
+  async #join(name: string): Promise<Host> {
+    const { invitation } = await this.target.call<{ invitation: string }>(
+      'POST',
+      '/v1/invitations',
+      { noVoter: true },
+    );
+    await joinNode(join(this.#root, name), invitation);
+    const host = await startHost(join(this.#root, name), name, this.clock);
+    await until(`${name} is ready`, () => host.node.unready().length === 0);
+    return host;
+  }
+
+  /** Puts `respond` in front of every handler that is registered while `start` runs. */
+  async #intercepted(start: () => Promise<Host>): Promise<Host> {
+    const { handle } = DirectService.prototype;
+    const world = this;
+    DirectService.prototype.handle = function (topic, handler) {
+      handle.call(
+        this,
+        topic,
+        async (from, body) => world.respond(topic, body) ?? handler(from, body),
+      );
+    };
+    try {
+      return await start();
+    } finally {
+      DirectService.prototype.handle = handle;
+    }
+  }
+}

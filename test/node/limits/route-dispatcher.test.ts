@@ -1,0 +1,59 @@
+/** The control API enforces every row of the route table. */
+import { EventEmitter } from 'node:events';
+import { describe, expect, it } from 'vitest';
+import { BYTES_PER_TOKEN, ROUTE_BUDGETS, type RouteName } from '../../../src/base/budgets.ts';
+import { ROUTES } from '../../../src/node/control/app.ts';
+import { budgetOf, RouteDispatcher } from '../../../src/node/limits/route-dispatcher.ts';
+import { currentSender } from '../../../src/node/limits/sender.ts';
+import { testClock } from '../../support/world.ts';
+import { NetworkHarness } from '../access/harness.ts';
+
+describe('the dispatcher of routes', () => {
+  /** One call whose response has this many bytes. @returns the sender that the handler saw. */
+  async function call(dispatcher: RouteDispatcher, sender: string, name: RouteName, bytes = 0) {
+    const socket = { bytesRead: 0, bytesWritten: 0 };
+    const outgoing = new EventEmitter();
+    const exchange = { incoming: { socket }, outgoing } as never;
+    const account = { sender, name, budget: budgetOf(name) };
+    const seen = await dispatcher.dispatch(account, exchange, async () => currentSender());
+    socket.bytesWritten += bytes;
+    outgoing.emit('close');
+    return seen;
+  }
+
+  it.each(Object.keys(ROUTE_BUDGETS) as RouteName[])('limits the rate of %s', async (name) => {
+    const clock = testClock();
+    const dispatcher = new RouteDispatcher(clock);
+    const { burst, everyMs } = ROUTE_BUDGETS[name].rate;
+    const almostAll = (burst - 2) * BYTES_PER_TOKEN;
+    for (const sender of ['token ci', 'owner']) {
+      await call(dispatcher, sender, name, almostAll);
+      expect(await call(dispatcher, sender, name)).toBe(sender);
+    }
+    await expect(call(dispatcher, 'token ci', name)).rejects.toMatchObject({ code: 'BUSY' });
+    expect(await call(dispatcher, 'token other', name)).toBe('token other');
+    expect(await call(dispatcher, 'owner', name)).toBe('owner');
+    clock.advance(Math.ceil(everyMs));
+    expect(await call(dispatcher, 'token ci', name)).toBe('token ci');
+  });
+
+  it('registers no route without a budget, and gives a body to those that read one', () => {
+    expect(() => budgetOf('GET /v1/unheard-of' as RouteName)).toThrow('has no budget');
+    const starved = ROUTES.filter(({ name, body }) => body && budgetOf(name).request.bytes === 0);
+    expect(starved).toEqual([]);
+  });
+});
+
+it('the control API refuses a body with too many items before it parses it', async () => {
+  const harness = await NetworkHarness.start();
+  try {
+    const bearer = await harness.token('ci', [{ scope: 'operate' }]);
+    const { items } = ROUTE_BUDGETS['POST /v1/keys'].request;
+    const body = { participants: Array(items).fill([]) };
+    const { code, text } = await harness.call(['POST', '/v1/keys'], bearer, { body });
+    expect(code).toBe('BAD_REQUEST');
+    expect(text).toContain(`items, at most ${items}`);
+  } finally {
+    await harness.stop();
+  }
+});
