@@ -101,6 +101,7 @@ export const LIMITS = {
   sessionHistory: 1_024,
   /** Stored refusals of one member's proposals. Its further proposals are not answered. */
   refusalsPerProposer: 256,
+  /** Keys of one creator, and keys in one `mpc/certs` message. A host stores twice as many. */
   keys: 4_096,
   sessionTtlMs: 600_000,
   /** How long a client may wait for a signature, in as many sessions as that takes. */

@@ -175,9 +175,9 @@ export function orderOf(history: KeyHistory): HeadOrder {
 }
 
 /**
- * Certificates as a record kind: a head record, because the newest epoch replaces older ones. Two
- * valid certificates of one epoch can differ in bytes (other signatures of the same statements, or
- * links that one of them leaves out), but they prove the same.
+ * Certificates as a record kind: a head record, whose replicas are ordered by {@link orderOf}. That
+ * order does not show which certificate is current, because rival links and forks are valid too.
+ * Clients therefore get the result of `Keyring.accepted`.
  */
 export function certificateKind(
   clusterId: ClusterId,

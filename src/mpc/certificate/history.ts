@@ -1,7 +1,7 @@
 /**
  * The key history rule: a host advances its own state of a key, and a certificate that it receives
  * is only evidence. Every certificate, agreed change and session result goes through
- * {@link advance}. docs/keys.md explains what the rule guarantees.
+ * {@link advance}. docs/key-history.md explains what the rule guarantees.
  *
  * The state has two parts:
  *

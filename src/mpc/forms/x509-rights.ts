@@ -24,7 +24,10 @@ export const EXTENSION = {
   netscapeComment: '2.16.840.1.113730.1.13',
 } as const;
 
-/** Extensions that every rule allows. Rules check the content of the first four; the rest grant nothing. */
+/**
+ * Extensions that every rule allows. Rules check the content of the first four; the rest grant
+ * nothing.
+ */
 export const DEFAULT_EXTENSIONS: readonly string[] = [
   EXTENSION.keyUsage,
   EXTENSION.subjectAltName,

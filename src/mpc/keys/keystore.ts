@@ -4,7 +4,8 @@
  * A share is `pending` under its session's id until the certificate of its epoch is complete. Then
  * it becomes `active` under the key's id, and replaces the share of the epoch before in the same
  * atomic write. A party states that it has a share only after the pending one was written, read
- * back, decrypted and checked (K1). Deleted shares are also removed from the files of the database
+ * back, decrypted and checked (K1). An active share becomes pending again if a rival link displaces
+ * its own (pending-shares.ts). Deleted shares are also removed from the files of the database
  * (erasure.ts).
  * @module
  */

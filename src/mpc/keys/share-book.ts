@@ -3,7 +3,7 @@
  * link in force. A share is erased only after a later epoch is on disk (K2). The share of a rival
  * link of the same epoch is kept as a pending share (pending-shares.ts).
  *
- * | newest epoch lists this node | on disk                    | state   | action                 |
+ * | link in force lists the node | on disk                    | state   | action                 |
  * | ---------------------------- | -------------------------- | ------- | ---------------------- |
  * | as a party                   | a pending share of it      | active  | replaces the old share |
  * | as a party                   | an active share of it      | active  | signs                  |
@@ -119,8 +119,7 @@ export class ShareBook {
   }
 
   /**
-   * Updates the share on disk to the newest epoch of its key, as in the table above. Can be
-   * repeated.
+   * Switches the share on disk to the link in force, as in the table above. Can be repeated.
    * @throws DISK_FAILED.
    */
   update(entry: KeyEntry): Promise<ShareStanding> {

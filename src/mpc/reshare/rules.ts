@@ -7,9 +7,10 @@
  *   any member may start one without consent.
  * - Majority: all old holders take part, except those that the proposal lists as removed. The ones
  *   that take part must be more than half of the old holders that are still members. Two reshares
- *   of one epoch then have a holder in common, which agrees to only one of them: so an epoch has
- *   one certificate, even through a partition. The threshold would not be enough, as it may be half
- *   of the holders or less.
+ *   of one epoch then have a holder in common, which normally joins only one of them, even during a
+ *   partition. The threshold would not be enough, as it may be half of the holders or less. Rival
+ *   links can still arise, from a faulty holder or from the exceptions in `requireUnlocked`
+ *   (party/running/reshare-session.ts); certificate/history.ts chooses between them.
  * - Unchanged: key, suite, purpose and policy. The requesters change only if they were the old
  *   holders.
  * @module

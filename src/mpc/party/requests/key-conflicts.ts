@@ -45,7 +45,7 @@ async function compareWithAll(
 /**
  * Consents to the changes that lead every branch of a fork to one host's configuration, and applies
  * those that have enough consents. The target comes from the host that the operator named, so no
- * other host can influence what is signed.
+ * other host can influence the resulting terms.
  * @throws NOT_FOUND, PEER_UNREACHABLE; CONFLICT if the named host's branch cannot be the target;
  * REFUSED_BY_POLICY on a restored host.
  */

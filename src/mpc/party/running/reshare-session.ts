@@ -123,8 +123,9 @@ export const dropPassedRefusals = ({
  * - A participant of the first session has left the roster, so its statement may never come. Every
  *   other participant must take part again; one that has the first link refuses.
  * - Operators agreed to a reshare, and the first session has timed out, or its proposer tries
- *   again with fewer participants. Otherwise a holder could block its own removal by withholding a statement. All participants
- *   need the tag `keys/3`, because older hosts erase the shares of a rival link.
+ *   again with fewer participants. Otherwise a holder could block its own removal by withholding a
+ *   statement. All participants need the tag `keys/3`, because older hosts erase the shares of a
+ *   rival link.
  * @param live every session with a machine here.
  * @throws CONFLICT while another session of the same epoch is open.
  */
