@@ -5,6 +5,7 @@
  * sessions end.
  * @module
  */
+
 import { BzzzError, textOf } from '../base/errors.ts';
 import type { Cancel } from '../base/ports.ts';
 import type { Party } from '../mpc/party/party.ts';
@@ -22,6 +23,7 @@ import { openNodeStore } from './data/creation.ts';
 import type { Store } from './data/store.ts';
 import { DialBack } from './doctor/dial-back.ts';
 import type { Leadership } from './duties/leadership.ts';
+import { refreshRivalShares } from './duties/rival-shares.ts';
 import { Fitness } from './fitness/fitness.ts';
 import { isBearable } from './fitness/troubles.ts';
 import type { Network } from './net/network.ts';
@@ -177,6 +179,17 @@ export class Node {
         last: () => this.backups.last,
         tell: (backupOutdated) => network.announcer.update({ backupOutdated }),
       }),
+    );
+    const stopped = new AbortController();
+    this.#ends.push(() => stopped.abort());
+    void refreshRivalShares(
+      {
+        keys: () => party.keysWithRivalShares(),
+        refresh: (key, signal) => party.changeKey({ key }, signal),
+        clock: deps.clock,
+        logger: deps.log.child({ component: 'mpc' }),
+      },
+      stopped.signal,
     );
     this.fitness.start();
     this.#announce();

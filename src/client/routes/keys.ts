@@ -271,7 +271,7 @@ export interface KeysRoutes {
   };
   'POST /v1/keys/{name}/resolve': {
     path: { name: string };
-    body: { with: string; configHash?: string };
+    body: { with: string; from?: string; configHash?: string };
     result: {
       state: 'done' | 'waiting';
       waitingFor: string[];

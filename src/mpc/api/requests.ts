@@ -106,6 +106,10 @@ const configHash = z
 
 export const resolveRequest = z.strictObject({
   with: reference.meta({ description: 'the host whose holders and rules all hosts shall have' }),
+  from: reference.optional().meta({
+    description:
+      'a host of the other branch; needed only if this host has the chosen configuration and several others differ',
+  }),
   configHash: configHash.optional().meta({
     description: 'refuses the request unless that host still has this configuration',
   }),

@@ -21,6 +21,7 @@ import { openChain } from './chain.ts';
 import { type OpenChange, openChange } from './consents.ts';
 import {
   certificateFull,
+  encodeParts,
   MAX_CHANGES,
   MAX_LINKS,
   needsVersion3,
@@ -146,6 +147,21 @@ export function checkRulesFit(
   const whole = certificate.length + body.length + key.threshold * CONSENT_BYTES;
   if (changes + 1 >= MAX_CHANGES || whole > LIMITS.recordBytes - RETIREMENT_RESERVE_BYTES) {
     throw certificateFull(key);
+  }
+}
+
+/**
+ * The same check for the changes that repair a fork. They must also leave space for a reshare.
+ * @throws TOO_LARGE.
+ */
+export function checkResolutionFits(branch: KeyHistory, changes: readonly OpenChange[]): void {
+  if (changes.every(({ terms }) => terms === null)) return;
+  const sizes = changes.map(({ body }) => body.length + branch.terms.threshold * CONSENT_BYTES);
+  const reshare = 2 * linkInForce(branch).bytes.length + Math.max(...sizes);
+  const whole = sizes.reduce((sum, size) => sum + size, encodeParts(branch).length + reshare);
+  const count = branch.changes.length + changes.length + 2;
+  if (count >= MAX_CHANGES || whole > LIMITS.recordBytes - RETIREMENT_RESERVE_BYTES) {
+    throw certificateFull(keyOf(branch));
   }
 }
 

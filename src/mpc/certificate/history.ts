@@ -67,7 +67,7 @@ export interface Step {
   readonly consents: readonly Consent[];
 }
 
-/** Decides whether the last change of a walk may take effect although its consents may be old. */
+/** Decides whether a walk may stop at a change, whose consents may have expired. */
 export type ExpiryFilter = (step: Step) => boolean;
 
 function linkAt({ links }: OpenedParts, index: 0 | -1): OpenedLink {
@@ -87,6 +87,9 @@ export const keyOf = (history: KeyHistory): KeyInfo =>
     linkInForce(history),
     history.terms,
   );
+
+/** Links of later epochs are ignored. Holders can sign any number, and it must fit in messages. */
+export const MAX_EPOCH = 2 ** 32;
 
 /** All retired states have one hash: nothing follows them, so they never conflict. */
 const RETIRED_HASH = toHex(taggedHash('bzzz/key/retired/1'));
@@ -143,15 +146,11 @@ export function advance(
 ): KeyHistory {
   if (known.retired !== undefined) return known;
   const current = linkInForce(known);
-  const offered = evidence.links.filter((link) => isResharing(link, current));
+  const offered = evidence.links.filter(
+    (link) => isResharing(link, current) && epochOf(link) <= MAX_EPOCH,
+  );
   const usable = [current, ...offered].filter((link) => epochOf(link) >= epochOf(current));
   const steps = walk(known, evidence, deps);
-  // Only the last change needs the filter: an honest holder built on each of the earlier ones. New
-  // holders need none either, because they checked the consents before they signed their link.
-  const last = steps.at(-1);
-  if (last !== undefined && sameHolders(termsAfter(last), last.before) && !isCurrent(last)) {
-    steps.pop();
-  }
   // Stop at the furthest configuration whose holders have shares. The one in force always has.
   for (; ; steps.pop()) {
     const step = steps.at(-1);
@@ -161,6 +160,9 @@ export function advance(
       assert(step !== undefined, 'the link in force has the holders in force');
       continue;
     }
+    // Consents must be current for the change at which the walk stops; the earlier ones then no
+    // longer matter. New holders checked the consents before they signed their link.
+    if (step !== undefined && sameHolders(terms, step.before) && !isCurrent(step)) continue;
     if (step === undefined && link === current) return known;
     const applied = steps.map(({ change, consents }) => ({
       body: change.body,

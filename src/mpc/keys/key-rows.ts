@@ -22,8 +22,14 @@ import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, Logger } from '../../base/ports.ts';
 import { isPortable } from '../certificate/certificate.ts';
 import { openChain } from '../certificate/chain.ts';
-import { advance, type HistoryDeps, openEvidence, reopenHistory } from '../certificate/history.ts';
-import { compactLinks } from '../certificate/link.ts';
+import {
+  advance,
+  type HistoryDeps,
+  MAX_EPOCH,
+  openEvidence,
+  reopenHistory,
+} from '../certificate/history.ts';
+import { compactLinks, epochOf, refuseCertificate } from '../certificate/link.ts';
 import { openRetirement, RETIREMENT_BYTES } from '../certificate/retirement.ts';
 import { termsSchema } from '../terms.ts';
 import { entryOf, isHolder, type KeyEntry } from './key-entry.ts';
@@ -82,8 +88,15 @@ export function putEntry(entry: KeyEntry): Writes {
   });
   const value = encode({ body, sha256: sha256(body) });
   const put = { type: 'put', key: STATE + key.keyId, value } as const;
-  if (!isPortable) return [put];
   const { first, version3 } = CERTIFICATE;
+  // An outdated certificate must not stay either: it would bring back earlier rules.
+  if (!isPortable) {
+    return [
+      put,
+      { type: 'del', key: first + key.keyId },
+      { type: 'del', key: version3 + key.keyId },
+    ];
+  }
   const [row, other] = entry.isVersion3 ? [version3, first] : [first, version3];
   return [
     put,
@@ -106,15 +119,19 @@ export interface StoredKeys {
   readonly entries: readonly KeyEntry[];
   /** Key ids and peer ids. */
   readonly forgotten: Set<string>;
+  /** Key ids that have a state row, which is damaged. */
+  readonly damaged: ReadonlySet<string>;
 }
 
 /** Reads all rows and migrates those of earlier releases. Damaged rows are logged and left out. */
 export async function loadKeys(deps: RowDeps): Promise<StoredKeys> {
   const { kv, self, logger } = deps;
   const stored = new Map<string, KeyEntry>();
+  const damaged = new Set<string>();
   for await (const [row, bytes] of kv.entries(STATE)) {
     const entry = unlessDamaged(row, logger, () => readState(bytes, deps));
-    if (entry !== undefined) stored.set(entry.key.keyId, entry);
+    if (entry === undefined) damaged.add(row.slice(STATE.length));
+    else stored.set(entry.key.keyId, entry);
   }
   const entries = new Map(stored);
   // Version 3 first: if both rows exist, the other one was written later, by a release that
@@ -127,9 +144,11 @@ export async function loadKeys(deps: RowDeps): Promise<StoredKeys> {
     }
   }
   const isRestored = (await kv.get(RESTORED)) !== undefined;
-  const all = [...entries.values()].map((entry) =>
-    isRestored && isHolder(entry.key, self) ? { ...entry, isRestored } : entry,
-  );
+  const all = [...entries.values()].map((entry) => {
+    // A state that was rebuilt from a certificate row may be as outdated as a backup.
+    const isDoubtful = isRestored || damaged.has(entry.key.keyId);
+    return isDoubtful && isHolder(entry.key, self) ? { ...entry, isRestored: true } : entry;
+  });
   const writes = all.filter((entry) => entry !== stored.get(entry.key.keyId)).flatMap(putEntry);
   if (isRestored) writes.push({ type: 'del', key: RESTORED });
   if (writes.length > 0) {
@@ -140,7 +159,7 @@ export async function loadKeys(deps: RowDeps): Promise<StoredKeys> {
   }
   const forgotten = new Set<string>();
   for await (const [row] of kv.entries(FORGOTTEN)) forgotten.add(row.slice(FORGOTTEN.length));
-  return { entries: all, forgotten };
+  return { entries: all, forgotten, damaged };
 }
 
 function unlessDamaged(row: string, logger: Logger, read: () => KeyEntry): KeyEntry | undefined {
@@ -192,6 +211,8 @@ function readCertificate(
     return entry.retirement === undefined ? withStatement(entry, row.retirement, deps) : entry;
   }
   const evidence = openEvidence(certificate, deps);
+  if (evidence.links.some((link) => epochOf(link) > MAX_EPOCH))
+    refuseCertificate('its epoch is too high');
   const state = { ...openChain(evidence, deps), links: compactLinks(evidence.links) };
   const entry = entryOf(state, {
     createdAtMs,

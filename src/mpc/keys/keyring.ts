@@ -6,13 +6,14 @@
  * @module
  */
 import type { ChangeId, ClusterId, KeyId, PeerId, SessionId } from '../../base/brands.ts';
+import { equalBytes } from '../../base/bytes.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import type { Cancel, KeyValue, Logger } from '../../base/ports.ts';
 import { claimedHistory, isPortable } from '../certificate/certificate.ts';
 import { type AgreedChange, CLOCK_TOLERANCE_MS, electorate } from '../certificate/consents.ts';
-import type { OpenedParts } from '../certificate/encoding.ts';
+import { type CertificateParts, decodeParts, type OpenedParts } from '../certificate/encoding.ts';
 import {
   advance,
   configHash,
@@ -25,12 +26,18 @@ import {
   openEvidence,
   type Step,
 } from '../certificate/history.ts';
-import { type CertificateDeps, refuseCertificate } from '../certificate/link.ts';
+import {
+  type CertificateDeps,
+  compactLinks,
+  type OpenedLink,
+  openLink,
+  refuseCertificate,
+} from '../certificate/link.ts';
 import { openRetirement } from '../certificate/retirement.ts';
 import type { KeyInfo } from '../types.ts';
 import { KeyAdmission, type Membership } from './key-admission.ts';
 import { entryOf, isHolder, type KeyEntry, type LocalFacts } from './key-entry.ts';
-import { deleteEntry, loadKeys, putEntry, setForgotten } from './key-rows.ts';
+import { deleteEntry, loadKeys, putEntry, type StoredKeys, setForgotten } from './key-rows.ts';
 
 export type { KeyEntry } from './key-entry.ts';
 
@@ -75,24 +82,27 @@ export class Keyring {
   readonly #entries = new Map<KeyId, KeyEntry>();
   readonly #bySession = new Map<SessionId, KeyId>();
   readonly #byName = new Map<string, readonly KeyId[]>();
-  /** The change with expired consents that each holder of a key has sent as its own state. */
-  readonly #deliveries = new Map<KeyId, Map<PeerId, ChangeId>>();
+  /** The changes that each holder of a key sent in its latest certificate, while they wait. */
+  readonly #deliveries = new Map<KeyId, Map<PeerId, Set<ChangeId>>>();
+  /** Keys whose rows were damaged at the start. */
+  readonly #damaged: ReadonlySet<string>;
   /** Cached result of {@link list}, because sorting thousands of keys takes long. */
   #sorted: readonly KeyEntry[] | undefined;
   readonly #listeners = new Set<(entry: KeyEntry) => void>();
   /** Serializes the updates of each key. */
   readonly #queue = new KeyQueue();
 
-  private constructor(deps: KeyringDeps, forgotten: Set<string>) {
+  private constructor(deps: KeyringDeps, { forgotten, damaged }: StoredKeys) {
     this.#deps = deps;
+    this.#damaged = damaged;
     this.#rules = { ...deps.certificates, clusterId: deps.clusterId };
     this.#admission = new KeyAdmission(deps.roster, forgotten);
   }
 
   static async open(deps: KeyringDeps): Promise<Keyring> {
-    const { entries, forgotten } = await loadKeys({ ...deps.certificates, ...deps });
-    const ring = new Keyring(deps, forgotten);
-    for (const entry of entries) ring.#index(entry);
+    const stored = await loadKeys({ ...deps.certificates, ...deps });
+    const ring = new Keyring(deps, stored);
+    for (const entry of stored.entries) ring.#index(entry);
     return ring;
   }
 
@@ -107,10 +117,12 @@ export class Keyring {
    * TOO_LARGE; DISK_FAILED.
    */
   async add(certificate: Uint8Array, source: Source = {}): Promise<Added> {
-    const evidence = openEvidence(certificate, this.#rules);
-    const keyId = keyIdIn(evidence);
+    const parts = decodeParts(certificate);
+    const [first = certificate] = parts.links;
+    const origin = openLink(first, this.#deps.clusterId, this.#rules);
+    const { keyId } = origin.statement;
     if (keyId !== (source.keyId ?? keyId)) refuseCertificate('it is of another key');
-    return this.#apply(keyId, evidence, source);
+    return this.#apply(keyId, origin, parts, source);
   }
 
   /**
@@ -133,19 +145,45 @@ export class Keyring {
    * @throws as {@link add}.
    */
   async addEpoch(keyId: KeyId, link: Uint8Array, agreed?: AgreedChange): Promise<Added> {
-    const { links } = openEvidence(link, this.#rules);
-    return this.#apply(keyId, { links, changes: agreed === undefined ? [] : [agreed] }, {});
+    const { links } = decodeParts(link);
+    return this.#apply(
+      keyId,
+      undefined,
+      { links, changes: agreed === undefined ? [] : [agreed] },
+      {},
+    );
   }
 
   /** Takes an agreed change that needs no new shares as evidence. @throws as {@link add}. */
   addChange(keyId: KeyId, agreed: AgreedChange): Promise<Added> {
-    return this.#apply(keyId, { links: [], changes: [agreed] }, {});
+    return this.#apply(keyId, undefined, { links: [], changes: [agreed] }, {});
   }
 
-  #apply(keyId: KeyId, evidence: OpenedParts, source: Source): Promise<Added> {
+  /** Verifies each link once, and none that is known: signatures are most of the cost. */
+  #open({ links, changes }: CertificateParts, known: readonly OpenedLink[]): OpenedParts {
+    const opened = [...known];
+    for (const bytes of links) {
+      if (opened.some((link) => equalBytes(link.bytes, bytes))) continue;
+      opened.push(openLink(bytes, this.#deps.clusterId, this.#rules));
+    }
+    return { links: opened, changes };
+  }
+
+  /** @param first the first link, from which an unknown key begins. */
+  #apply(
+    keyId: KeyId,
+    first: OpenedLink | undefined,
+    parts: CertificateParts,
+    source: Source,
+  ): Promise<Added> {
     return this.#queue.run(keyId, async () => {
       const known = this.#entries.get(keyId);
-      if (known === undefined) return this.#addKey(keyId, evidence, source);
+      if (known === undefined) {
+        if (first?.sealed.proposal.kind !== 'keygen') throw unknownKey(keyId);
+        return this.#addKey(first, parts, source);
+      }
+      const evidence = this.#open(parts, known.state.links);
+      if (source.from !== undefined) this.#deliveries.get(keyId)?.delete(source.from);
       const state = advance(known.state, evidence, this.#rules, (step) =>
         this.#isCurrent(step, source.from),
       );
@@ -159,20 +197,20 @@ export class Keyring {
     });
   }
 
-  async #addKey(keyId: KeyId, evidence: OpenedParts, source: Source): Promise<Added> {
+  async #addKey(first: OpenedLink, parts: CertificateParts, source: Source): Promise<Added> {
     const { self, wallMs } = this.#deps;
-    if (evidence.links[0]?.sealed.proposal.kind !== 'keygen') throw unknownKey(keyId);
-    const initial = initialHistory(evidence);
-    const { sealed } = linkInForce(initial);
+    const { sealed, statement } = first;
+    const { keyId } = statement;
     const createdAtMs = source.createdAtMs ?? null;
     // A participant made these checks before the session, and its share waits for this certificate.
     if (createdAtMs === null) {
       this.#admission.check(keyId, sealed.proposal, this.#bySession.has(sealed.sid));
     }
+    const evidence = this.#open(parts, [first]);
     // A new member can only judge old consents where it is a holder, and it has nothing to lose
     // elsewhere. Without this, it would never see the end of a key whose holders have left.
     const state = advance(
-      initial,
+      initialHistory(evidence),
       evidence,
       this.#rules,
       (step) => !isHolder(step.before, self) || this.#isCurrent(step, source.from),
@@ -185,7 +223,8 @@ export class Keyring {
       sinceMs: nowMs,
       createdAtMs,
       isShadowed: this.byName(keyOf(state).name).some(isSettled),
-      isRestored: false,
+      // A holder that lost its state knows as little as one that comes from a backup.
+      isRestored: this.#damaged.has(keyId) && isHolder(state.terms, self),
       isPortable: isPortable(state, this.#rules),
       retirement: undefined,
     });
@@ -208,14 +247,15 @@ export class Keyring {
   #isCurrent({ change, before, consents }: Step, from: PeerId | undefined): boolean {
     const nowMs = this.#deps.wallMs();
     const holders = electorate(before);
-    const delivered = this.#deliveries.get(change.keyId) ?? new Map<PeerId, ChangeId>();
-    if (from !== undefined && holders.includes(from)) delivered.set(from, change.id);
+    const delivered = this.#deliveries.get(change.keyId) ?? new Map<PeerId, Set<ChangeId>>();
+    if (from !== undefined && holders.includes(from)) {
+      delivered.set(from, (delivered.get(from) ?? new Set<ChangeId>()).add(change.id));
+    }
     const vouches = (peer: PeerId): boolean =>
-      delivered.get(peer) === change.id ||
+      delivered.get(peer)?.has(change.id) === true ||
       consents.some(({ by, untilMs }) => by === peer && untilMs + CLOCK_TOLERANCE_MS >= nowMs);
     const isCurrent = holders.filter(vouches).length >= before.threshold;
-    if (isCurrent) this.#deliveries.delete(change.keyId);
-    else this.#deliveries.set(change.keyId, delivered);
+    if (!isCurrent) this.#deliveries.set(change.keyId, delivered);
     return isCurrent;
   }
 
@@ -226,7 +266,10 @@ export class Keyring {
   trust(state: KeyHistory): Promise<KeyEntry> {
     const keyId = keyIdIn(state);
     return this.#queue.run(keyId, () =>
-      this.#replace(state, { ...this.#known(keyId), retirement: undefined, isRestored: false }),
+      this.#replace(
+        { ...state, links: compactLinks(state.links) },
+        { ...this.#known(keyId), retirement: undefined, isRestored: false },
+      ),
     );
   }
 
@@ -303,7 +346,8 @@ export class Keyring {
   byName(name: string): readonly KeyEntry[] {
     const all = (this.#byName.get(name) ?? []).flatMap((keyId) => this.#entries.get(keyId) ?? []);
     const owners = all.filter(({ isShadowed }) => !isShadowed);
-    return owners.length > 0 ? owners : all;
+    const own = owners.filter(({ createdAtMs }) => createdAtMs !== null);
+    return [own, owners].find((some) => some.length > 0) ?? all;
   }
 
   /** Number of known keys. */
@@ -378,7 +422,9 @@ export class Keyring {
 
   #index(entry: KeyEntry): void {
     const { keyId, name } = entry.key;
-    if (!this.#entries.has(keyId)) {
+    const before = this.#entries.get(keyId);
+    for (const { sealed } of before?.state.links ?? []) this.#bySession.delete(sealed.sid);
+    if (before === undefined) {
       this.#byName.set(name, [...(this.#byName.get(name) ?? []), keyId].sort());
       this.#admission.charge(entry.creator, 1);
     }

@@ -63,13 +63,15 @@ export class PendingShares {
     return [...found.values()];
   }
 
-  /** Erases the pending shares of a key from the epochs before `epoch`. */
-  async eraseBefore(keyId: KeyId, epoch: number): Promise<void> {
-    if (epoch === 0) return;
-    for (const pending of await this.list()) {
-      if (pending.keyId === keyId && pending.epoch < epoch)
-        await this.#keystore.dropPending(pending.id);
-    }
+  /**
+   * Erases the pending shares of a key from the epochs before `epoch`.
+   * @returns its other pending shares; none for epoch 0, at which nothing is looked at.
+   */
+  async eraseBefore(keyId: KeyId, epoch: number): Promise<readonly PendingShare[]> {
+    const all = epoch === 0 ? [] : (await this.list()).filter((pending) => pending.keyId === keyId);
+    const erased = all.filter((pending) => pending.epoch < epoch);
+    for (const { id } of erased) await this.#keystore.dropPending(id);
+    return all.filter((pending) => !erased.includes(pending));
   }
 
   /** Makes the share in use a pending one if it has the key's epoch but belongs to a rival link. */

@@ -70,6 +70,8 @@ export class ShareBook {
   readonly #standing = new CountingMap<KeyId, ShareStanding>();
   /** The link that the last successful update of each key was for. */
   readonly #linkOnDisk = new Map<KeyId, SessionId>();
+  /** Keys with a pending share of the epoch in force. */
+  readonly #rivals = new Set<KeyId>();
   readonly #open = new Map<KeyId, OpenShare>();
   /** Runs the changes of one key one after the other. */
   readonly #changes = new KeyQueue();
@@ -111,6 +113,11 @@ export class ShareBook {
 
   standing(keyId: KeyId): ShareStanding {
     return this.#standing.get(keyId) ?? 'none';
+  }
+
+  /** The keys of which this node still has the share of a rival link. A refresh erases it. */
+  get withRivalShares(): ReadonlySet<KeyId> {
+    return this.#rivals;
   }
 
   /** Grows whenever a {@link standing} changes. */
@@ -249,7 +256,7 @@ export class ShareBook {
     await keystore.erasure.swept();
   }
 
-  /** The keys among these of which this node has a share, or should have one. */
+  /** The keys among these of which this node has a share, or should have one and has not wiped it. */
   async heldAmong(entries: readonly KeyEntry[]): Promise<ReadonlySet<KeyId>> {
     const { self, keystore } = this.#deps;
     const onDisk = new Set([
@@ -258,7 +265,8 @@ export class ShareBook {
       ...(await keystore.disabledKeys()),
     ]);
     const isHeld = ({ key, retirement }: KeyEntry): boolean =>
-      onDisk.has(key.keyId) || (retirement === undefined && isHolder(key, self));
+      onDisk.has(key.keyId) ||
+      (retirement === undefined && isHolder(key, self) && !this.isStopped(key.keyId));
     return new Set(entries.filter(isHeld).map(({ key }) => key.keyId));
   }
 
@@ -296,7 +304,9 @@ export class ShareBook {
     }
     this.#linkOnDisk.set(keyId, sid);
     this.#note(key, now);
-    await this.pending.eraseBefore(keyId, epoch);
+    const left = await this.pending.eraseBefore(keyId, epoch);
+    if (left.some((pending) => pending.epoch === epoch)) this.#rivals.add(keyId);
+    else this.#rivals.delete(keyId);
     return now;
   }
 

@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { PeerId } from '../../base/brands.ts';
+import type { KeyId, PeerId } from '../../base/brands.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
@@ -46,10 +46,11 @@ import { changeRules } from './requests/change-rules.ts';
 import { createKey } from './requests/create-key.ts';
 import { importKey } from './requests/import-key.ts';
 import { joinGathering } from './requests/join-gathering.ts';
-import { forgetKeys, resolveKey, trustKey } from './requests/key-conflicts.ts';
+import { forgetKeys, trustKey } from './requests/key-conflicts.ts';
 import { type CheckedRequest, checkSignRequest, withNewEpoch } from './requests/plan-signature.ts';
 import { repairKey } from './requests/repair-key.ts';
 import { changeKey, dealTerms } from './requests/reshare-key.ts';
+import { resolveKey } from './requests/resolve-key.ts';
 import { type RequireOwner, retireKey, startKey, stopKey } from './requests/retire-key.ts';
 import { Signatures, type Signed } from './requests/sign.ts';
 import { atHolders, type SignCall, withMessage } from './requests/sign-large.ts';
@@ -135,7 +136,8 @@ export class Party {
 
   /** Call it whenever a stream to a member has opened: keys are learned from it. */
   peerConnected(peer: PeerId): void {
-    const { background, certificates } = this.#services;
+    const { background, certificates, states } = this.#services;
+    states.recheck(peer);
     background('learn keys', certificates.pull(peer));
   }
 
@@ -354,6 +356,13 @@ export class Party {
       .list()
       .filter(({ key }) => key.parties.some(({ peerId }) => peerId === peer))
       .map(({ key }) => key.name);
+  }
+
+  /** The keys in use here that should be refreshed, because the share of a rival link is left. */
+  keysWithRivalShares(): readonly KeyAge[] {
+    const { withRivalShares } = this.#services.shares;
+    if (withRivalShares.size === 0) return [];
+    return this.keyAges().filter(({ keyId }) => withRivalShares.has(keyId as KeyId));
   }
 
   /** The keys in use on this host, as their upkeep sees them. */

@@ -34,6 +34,11 @@ export class RateBook {
   takeRefresh(keyId: KeyId, now: Millis): number {
     return this.#buckets.take(keyId, REFRESHES, now);
   }
+
+  /** Takes one attempt of a proposer at a reshare in one epoch. @returns as {@link take}. */
+  takeReshare({ keyId, epoch }: KeyInfo, proposer: PeerId, now: Millis): number {
+    return this.#buckets.take(`${keyId}@${epoch}/${proposer}`, REFRESHES, now);
+  }
 }
 
 /**
@@ -62,4 +67,18 @@ export function checkRefreshes({ keyId, name }: KeyInfo, rates: RateBook, now: M
     hint: `ask again in ${Math.ceil(waitMs / 1_000)} s`,
     details: { waitMs },
   });
+}
+
+/** Counts an attempt at an agreed reshare; each can leave a pending share on disk. @throws BUSY. */
+export function checkReshares(key: KeyInfo, proposer: PeerId, rates: RateBook, now: Millis): void {
+  const waitMs = rates.takeReshare(key, proposer, now);
+  if (waitMs === 0) return;
+  throw new BzzzError(
+    'BUSY',
+    `${proposer} tried ${REFRESHES.burst} times to reshare key ${key.name}`,
+    {
+      hint: `it can try again in ${Math.ceil(waitMs / 1_000)} s`,
+      details: { waitMs },
+    },
+  );
 }

@@ -86,9 +86,12 @@ export const keyLifeRoutes: readonly Route[] = [
     body: s.resolveRequest,
     response: resolution,
     handle: ({ services, params, body }) =>
-      services
-        .asMember()
-        .resolveKey({ ...body, key: params.name ?? '', with: peerOf(services, body.with) }),
+      services.asMember().resolveKey({
+        ...body,
+        key: params.name ?? '',
+        with: peerOf(services, body.with),
+        from: body.from && peerOf(services, body.from),
+      }),
   }),
   route('POST /v1/keys/:name/trust', {
     scope: 'owner',

@@ -122,6 +122,7 @@ describe('the key ring', () => {
       );
     damage(`h/${keyId}`);
     expect(await names()).toEqual(['a', 'b']);
+    expect((await open(memoryKeyValue(map))).get(keyId).isRestored).toBe(true);
     for (const prefix of ['h/', 'c/']) damage(prefix + keyId);
     expect(await names()).toEqual(['b']);
   });
@@ -184,6 +185,13 @@ describe('a change whose consents have expired', () => {
     expect(ring.get('release').key.policy).toBe('auto');
     await ring.add(newer, { from: b.peerId });
     expect(ring.get('release').key.policy).toBe('approve');
+  });
+
+  it('is not carried into force by a later change with expired consents', async () => {
+    const { ring, newer } = await changed();
+    const { entry } = await (await open(memoryKeyValue())).add(newer);
+    await ring.add(amendCertificate(newer, agreed(entry, {}), clusterId), { from: a.peerId });
+    expect(ring.get('release').changes).toBe(0);
   });
 
   it('counts at first sight, except on a holder', async () => {

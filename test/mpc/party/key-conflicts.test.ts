@@ -81,6 +81,40 @@ describe('two rival changes', () => {
     );
   });
 
+  it('are no longer reported about a host that was corrected while it was offline', async () => {
+    const [a, b] = await fork([rate(50)], [rate(60)]);
+    await scene.cluster.kill(a);
+    await a.deps.keyring.trust(entryAt(b).state);
+    await scene.cluster.boot(a);
+    b.party.peerConnected(a.peerId);
+    await until('the conflict is gone', () => conflictsAt(b).length === 0);
+  });
+
+  it('keep a repair from giving a share to the host on the other branch', async () => {
+    const [a, b] = await fork([rate(50)], [rate(60)]);
+    await a.deps.keystore.dropActive(entryAt(a).key.keyId);
+    const repair = b.party.repairKey({ key, peer: a.peerId }, forever());
+    await expect(repair).rejects.toThrow(/another configuration/);
+    expect(await a.deps.keystore.activeKeys()).toEqual([]);
+  });
+
+  it('cannot fill the certificate of the chosen branch', async () => {
+    const [a, b, c] = await fork([50, 51, 52, 53, 54].map(rate), [rate(60)]);
+    for (const node of [a, b, c])
+      await expect(resolve(node, b)).rejects.toMatchObject({ code: 'CONFLICT' });
+    expect(entryAt(b).changes).toBe(1);
+  });
+
+  it('get no consent for a configuration that this host could still reach', async () => {
+    const [a, b] = await fork([rate(50), rate(51)], [rate(60)]);
+    // Only b's padding is signed; with a's own consent that must not move a to the target.
+    await resolve(b, b);
+    await resolve(a, b);
+    expect(entryAt(b).changes).toBe(3);
+    expect(entryAt(a).key).toMatchObject(rate(51));
+    expect((await resolve(b, b)).state).toBe('done');
+  });
+
   it('are not resolved towards another configuration than the operator saw', async () => {
     const [a, b] = await fork([rate(50)], [rate(60)]);
     const request = { key, with: b.peerId, configHash: 'ab'.repeat(32) };
@@ -135,6 +169,14 @@ describe('key forget', () => {
       d.party.peerConnected(a.peerId);
       return d.party.keyCount === 1;
     });
+  });
+
+  it('deletes a key that its other holders do not retire, once the share is wiped', async () => {
+    scene = await Scene.start(3, {}, { consents: () => false });
+    const [a] = scene.nodes;
+    await a.party.retireKey({ key, wipe: true });
+    expect((await a.party.forgetKeys({ key })).forgotten).toHaveLength(1);
+    expect(a.party.sessions.waiting()).toEqual([]);
   });
 
   it('by creator leaves the keys that are held here', async () => {

@@ -105,6 +105,7 @@ describe('a holder that withholds its statement', () => {
 
     // The share of the losing link stays until the next epoch.
     expect(await Promise.all([a, b].map(pendingAt))).toMatchObject([{ length: 1 }, { length: 1 }]);
+    expect(a.party.keysWithRivalShares()).toMatchObject([{ name: key }]);
     await a.party.changeKey({ key, participants: idsOf([a, b, messenger]) }, forever());
     await converged([a, b], 2);
     await scene.restart(a, b);
@@ -169,6 +170,26 @@ describe('a host that was restored from a backup', () => {
     await until('it is confirmed', () => c.party.key(key).status === 'active');
     await scene.cluster.kill(a);
     await sign(c, 'short');
+  });
+
+  it('is not confirmed by holders that have another configuration', async () => {
+    scene = await Scene.start(3);
+    const [a, b, c] = scene.nodes;
+    await scene.cluster.kill(c);
+    const first = entryAt(c);
+    await tighten();
+    // A longer history, which makes the others look as if they were merely behind.
+    for (const [number, perMinute] of [50, 51].entries()) {
+      const terms = { ...termsOf(first.key), limits: { perMinute } };
+      await c.deps.keyring.addChange(
+        first.key.keyId,
+        consented(entryAt(c).key, number, terms, [a, b]),
+      );
+    }
+    await markKeysRestored(memoryKeyValue(c.disk).sub('keys'));
+    await scene.cluster.boot(c);
+    await until('both have answered', () => c.party.key(key).conflicts?.length === 2);
+    expect(c.party.key(key)).toMatchObject({ status: 'stopped', restored: true });
   });
 
   it('signs after `key start`', async () => {

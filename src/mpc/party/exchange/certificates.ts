@@ -13,13 +13,13 @@ import type { PartyDeps } from '../ports/ports.ts';
 import { CERTS_ANSWER_BYTES, type KnownKey, TOPICS, wire } from '../ports/wire.ts';
 import type { KeyStates } from './key-states.ts';
 
-/** Maximum number of pages in one pull. */
-const PAGES = 128;
+/** Maximum number of pages in one pull: enough for a full key ring of the largest certificates. */
+const PAGES = (4 * LIMITS.keys * LIMITS.recordBytes) / CERTS_ANSWER_BYTES;
 
 type ExchangeDeps = Pick<PartyDeps, 'direct' | 'keyring' | 'tags' | 'logger' | 'emit'>;
 
 export interface ExchangeHooks {
-  readonly states: Pick<KeyStates, 'differs' | 'caughtUpWith'>;
+  readonly states: Pick<KeyStates, 'received'>;
   /** Handles the statement of a single host that a key is retired. */
   readonly retired: (envelope: Uint8Array) => Promise<void>;
 }
@@ -29,8 +29,6 @@ interface Pull {
   readonly peer: PeerId;
   /** The keys for which the peer has sent a certificate. */
   readonly seen: Set<KeyId>;
-  /** Those of them whose certificate is still not this host's own. */
-  readonly differing: Set<KeyId>;
   /** The first refusal, and the number of refusals; they are logged once per pull. */
   refused?: { readonly first: string; readonly count: number };
 }
@@ -68,16 +66,11 @@ export class CertificateExchange {
     if (running !== undefined) return running;
     const { logger } = this.#deps;
     this.#pulledWith.set(peer, this.#versionOf(peer));
-    const pull: Pull = { peer, seen: new Set(), differing: new Set() };
+    const pull: Pull = { peer, seen: new Set() };
     const work = this.#pull(pull)
       .catch((error: unknown) => {
         const { code, message } = toBzzzError(error);
-        if (code !== 'BAD_MESSAGE') logger.debug({ peer, code }, `no certificates: ${message}`);
-        else
-          logger.warn(
-            { peer, code, hint: FAULTY },
-            `a member sent an invalid certificate: ${message}`,
-          );
+        logger.debug({ peer, code }, `no certificates: ${message}`);
       })
       .finally(() => {
         this.#running.delete(peer);
@@ -107,9 +100,8 @@ export class CertificateExchange {
 
   async #pull(pull: Pull): Promise<void> {
     const { direct } = this.#deps;
-    const { peer, seen, differing } = pull;
-    const version = this.#versionOf(peer);
-    const isPaged = version === 3;
+    const { peer, seen } = pull;
+    const isPaged = this.#versionOf(peer) === 3;
     let after: KeyId | undefined;
     for (let page = 0; page < PAGES; page++) {
       const request = isPaged ? this.#pageRequest(after) : this.#olderRequest(pull);
@@ -119,11 +111,7 @@ export class CertificateExchange {
       for (const envelope of answer.retirements) {
         await this.#hooks.retired(envelope).catch((thrown: unknown) => refuse(thrown, pull));
       }
-      if (!answer.more) {
-        // Version 1 carries no changes, so it cannot show that this host has missed none.
-        if (version > 1) await this.#hooks.states.caughtUpWith(peer, differing);
-        return;
-      }
+      if (!answer.more) return;
       // A peer that promises more without making progress would keep this going.
       const isStuck = isPaged ? (answer.next ?? '') <= (after ?? '') : seen.size === before;
       if (isStuck) return;
@@ -136,7 +124,7 @@ export class CertificateExchange {
     const rest = byId(this.#deps.keyring.list()).filter(({ key }) => key.keyId > (after ?? ''));
     const page = rest.slice(0, LIMITS.keys);
     const upTo = rest.length > page.length ? page.at(-1)?.key.keyId : undefined;
-    const known = page.map((entry) => ({
+    const known = page.filter(isListed).map((entry) => ({
       ...knownKey(entry),
       changes: entry.changes,
       digest: digestOf(entry),
@@ -151,6 +139,7 @@ export class CertificateExchange {
     const known = new Map<KeyId, KnownKey>(
       keyring
         .list()
+        .filter(isListed)
         .map((entry) => [entry.key.keyId, { ...knownKey(entry), ...seq(entry.order[1]) }]),
     );
     for (const keyId of seen) {
@@ -168,7 +157,7 @@ export class CertificateExchange {
   /** @throws BAD_MESSAGE, which ends the pull: no honest host sends a malformed certificate. */
   async #learn(certificate: Uint8Array, pull: Pull): Promise<void> {
     const { keyring, logger, emit } = this.#deps;
-    const { peer: from, seen, differing } = pull;
+    const { peer: from, seen } = pull;
     try {
       const { entry, added } = await keyring.add(certificate, { from });
       const { keyId, name, epoch } = entry.key;
@@ -177,16 +166,19 @@ export class CertificateExchange {
         emit('key.learned', { keyId, name, epoch, from });
       }
       seen.add(keyId);
-      if (equalBytes(entry.certificate, certificate)) return;
-      differing.add(keyId);
-      await this.#hooks.states.differs(keyId, from, certificate);
+      if (equalBytes(entry.certificate, certificate) && !entry.isRestored) return;
+      await this.#hooks.states.received(keyId, from, certificate);
     } catch (thrown) {
-      const { code, details } = toBzzzError(thrown);
-      if (code === 'BAD_MESSAGE') throw thrown;
+      const { code, message, details } = toBzzzError(thrown);
+      if (code === 'BAD_MESSAGE') {
+        logger.warn(
+          { peer: from, code, hint: FAULTY },
+          `a member sent an invalid certificate: ${message}`,
+        );
+        throw thrown;
+      }
       refuse(thrown, pull);
-      if (typeof details.keyId !== 'string') return;
-      seen.add(details.keyId as KeyId);
-      differing.add(details.keyId as KeyId);
+      if (typeof details.keyId === 'string') seen.add(details.keyId as KeyId);
     }
   }
 
@@ -222,6 +214,9 @@ export class CertificateExchange {
 }
 
 const FAULTY = 'if it happens again, remove that member: `bzzz roster remove PEER`';
+
+/** A restored key is requested like an unknown one, so that each peer shows its state. */
+const isListed = ({ isRestored }: KeyEntry): boolean => !isRestored;
 
 const knownKey = ({ key: { keyId, epoch }, retirement }: KeyEntry): KnownKey => ({
   keyId,

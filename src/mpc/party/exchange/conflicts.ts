@@ -37,6 +37,11 @@ export class Conflicts {
     return reports.filter((report) => members.has(report.peer) && isConflict(entry, report));
   }
 
+  /** The keys about which a peer has a report here. */
+  keysOf(peer: PeerId): readonly KeyId[] {
+    return [...this.#reports].flatMap(([keyId, reports]) => (reports.has(peer) ? [keyId] : []));
+  }
+
   /** Replaces the peer's earlier report. Emits `key.conflict` once per key and configuration. */
   record(entry: KeyEntry, report: Report): void {
     const { keyId, name, epoch } = entry.key;

@@ -11,7 +11,7 @@ import { ANSWER_BYTES } from '../../certificate/consents.ts';
 import { MAX_CHANGES } from '../../certificate/encoding.ts';
 
 /** Most consents that one host gives to the repair of one fork. */
-export const RESOLUTION_CONSENTS = MAX_CHANGES + 2 * LIMITS.parties;
+const RESOLUTION_CONSENTS = MAX_CHANGES + 1;
 
 /** A host's configuration hash, and the session of its link in force. */
 const stateSchema = wireObject({ config: field.hash<string>(), link: field.hash<SessionId>() });

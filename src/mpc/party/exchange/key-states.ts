@@ -38,6 +38,12 @@ export interface Comparison extends Report {
   readonly consents: readonly Uint8Array[];
 }
 
+/** This host's consents to the repair of a fork, and the holders who may collect them. */
+interface ResolutionConsents {
+  readonly consents: readonly Consent[];
+  readonly voters: readonly PeerId[];
+}
+
 const stateOf = ({ configHash: config, key }: KeyEntry): KeyState => ({ config, link: key.sid });
 
 const isSame = (entry: KeyEntry, { config, link }: KeyState): boolean =>
@@ -46,14 +52,14 @@ const isSame = (entry: KeyEntry, { config, link }: KeyState): boolean =>
 export class KeyStates {
   readonly conflicts: Conflicts;
   /** This host's consents to the repair of a fork, for peers to collect. */
-  readonly resolutionConsents = new Map<KeyId, readonly Consent[]>();
+  readonly resolutionConsents = new Map<KeyId, ResolutionConsents>();
   readonly #deps: KeyStateDeps;
   /** The keys to compare with each peer when the timer fires. */
   readonly #due = new Map<PeerId, Set<KeyId>>();
   /** Peers with a scheduled comparison under way. */
   readonly #busy = new Set<PeerId>();
-  /** For each restored key, the holders that have shown the same configuration. */
-  readonly #confirmations = new Map<KeyId, Set<PeerId>>();
+  /** For each restored key, the configuration hash that each member has reported. */
+  readonly #confirmations = new Map<KeyId, Map<PeerId, string>>();
   #timer: Cancel | undefined;
   #unsubscribe: Cancel | undefined;
 
@@ -96,7 +102,7 @@ export class KeyStates {
     const { keyring } = this.#deps;
     const extra = wantsConsents ? { wantsConsents } : {};
     let response = await this.#request(keyId, peer, extra);
-    if (response.state !== null && !isSame(keyring.get(keyId), response.state)) {
+    if (response.state === null || !isSame(keyring.get(keyId), response.state)) {
       const { certificate } = keyring.get(keyId);
       response = await this.#request(keyId, peer, { ...extra, certificate });
     }
@@ -111,7 +117,7 @@ export class KeyStates {
   }
 
   /**
-   * Checks that every participant of a refresh or reshare has this host's configuration. A host
+   * Checks that every participant of a refresh, reshare or repair has this host's configuration. A host
    * that was led onto a forged branch therefore gets no share, and a completed refresh proves that
    * all holders have the current rules. Each pair compares directly, so no third host can interfere.
    * @throws CONFLICT; as {@link compare}.
@@ -138,20 +144,25 @@ export class KeyStates {
     return peer !== signer.peerId && tags.supports(peer, 'keys/3');
   }
 
-  /** A peer sent a certificate that is not this host's own, even after it was applied. */
-  async differs(keyId: KeyId, peer: PeerId, certificate: Uint8Array): Promise<void> {
-    if (this.canCompare(peer)) this.#schedule(keyId, peer);
-    else await this.#note(keyId, peer, undefined, certificate);
+  /** Checks a peer's earlier reports again. A pull does not: equal states send no certificate. */
+  recheck(peer: PeerId): void {
+    for (const keyId of this.conflicts.keysOf(peer)) {
+      // An older host sends its certificate again in the pull, if it still ranks it higher.
+      if (this.canCompare(peer)) this.#schedule(keyId, peer);
+      else this.conflicts.clear(keyId, peer);
+    }
   }
 
-  /**
-   * A peer has sent all that it knows beyond this host's state.
-   * @param differing the keys for which its certificate is not this host's own.
-   */
-  async caughtUpWith(peer: PeerId, differing: ReadonlySet<KeyId>): Promise<void> {
-    for (const entry of this.#deps.keyring.list()) {
-      if (entry.isRestored && !differing.has(entry.key.keyId)) await this.#confirm(entry, peer);
+  /** Follows up a certificate from a pull that differs from this host's, or may confirm it. */
+  async received(keyId: KeyId, peer: PeerId, certificate: Uint8Array): Promise<void> {
+    if (this.canCompare(peer)) {
+      this.#schedule(keyId, peer);
+      return;
     }
+    // An older host reports no hash; its certificate is all there is.
+    const history = this.#deps.keyring.claimed(certificate, undefined);
+    if (history !== undefined)
+      await this.#record(keyId, { peer, configHash: configHash(history), history });
   }
 
   async #request(
@@ -170,14 +181,15 @@ export class KeyStates {
   async #respond(from: PeerId, request: KeyStateRequest): Promise<Omit<KeyStateResponse, 'v'>> {
     const { keyring, clock } = this.#deps;
     const { keyId, state, certificate, wantsConsents } = request;
-    if (keyring.byId(keyId) === undefined) return { state: null };
     if (certificate !== undefined) await this.#apply(keyId, from, certificate);
+    if (keyring.byId(keyId) === undefined) return { state: null };
     // A first request has no certificate. If the hashes differ, a second one brings it.
     if (certificate !== undefined || state.config === keyring.get(keyId).configHash) {
       await this.#note(keyId, from, state.config, certificate);
     }
     const entry = keyring.get(keyId);
-    const consents = (this.resolutionConsents.get(keyId) ?? [])
+    const given = this.resolutionConsents.get(keyId);
+    const consents = (given?.voters.includes(from) ? given.consents : [])
       .filter(({ untilMs }) => untilMs > clock.wallMs())
       .map(({ envelope }) => envelope);
     return {
@@ -191,38 +203,39 @@ export class KeyStates {
     return this.#deps.keyring.add(certificate, { from, keyId });
   }
 
-  /** Records the state of a peer. @param hash undefined for a peer without the tag `keys/3`. */
+  /** Records the hash that a peer reported, with the state that its certificate shows. */
   async #note(
     keyId: KeyId,
     peer: PeerId,
-    hash: string | undefined,
+    hash: string,
     certificate: Uint8Array | undefined,
   ): Promise<Report> {
     const { keyring } = this.#deps;
     const entry = keyring.get(keyId);
-    const claimed =
-      certificate && hash !== entry.configHash ? keyring.claimed(certificate, hash) : undefined;
-    const report = {
-      peer,
-      configHash: hash ?? configHash(claimed ?? entry.state),
-      history: hash === entry.configHash ? entry.state : claimed,
-    };
-    this.conflicts.record(entry, report);
-    if (entry.isRestored && report.configHash === entry.configHash)
-      await this.#confirm(entry, peer);
+    const history =
+      hash === entry.configHash ? entry.state : certificate && keyring.claimed(certificate, hash);
+    const report = { peer, configHash: hash, history };
+    await this.#record(keyId, report);
     return report;
+  }
+
+  async #record(keyId: KeyId, report: Report): Promise<void> {
+    const entry = this.#deps.keyring.get(keyId);
+    this.conflicts.record(entry, report);
+    if (entry.isRestored) await this.#confirm(entry, report);
   }
 
   /**
    * A restored host would enforce the rules of its backup. It takes part again once a threshold of
    * other holders have the same configuration, because at least one of them is honest.
    */
-  async #confirm({ key }: KeyEntry, peer: PeerId): Promise<void> {
+  async #confirm({ key, configHash: own }: KeyEntry, report: Report): Promise<void> {
     const { keyring, logger } = this.#deps;
     const { keyId, name } = key;
-    const peers = (this.#confirmations.get(keyId) ?? new Set<PeerId>()).add(peer);
-    this.#confirmations.set(keyId, peers);
-    if (electorate(key).filter((holder) => peers.has(holder)).length < key.threshold) return;
+    const hashes = this.#confirmations.get(keyId) ?? new Map<PeerId, string>();
+    this.#confirmations.set(keyId, hashes.set(report.peer, report.configHash));
+    if (electorate(key).filter((holder) => hashes.get(holder) === own).length < key.threshold)
+      return;
     this.#confirmations.delete(keyId);
     await keyring.confirm(keyId);
     logger.info({ keyId, name }, 'the other holders confirmed a restored key');
@@ -230,8 +243,8 @@ export class KeyStates {
 
   #changed(entry: KeyEntry): void {
     const { key, changes } = entry;
-    if (key.epoch === 0 && changes === 0) return;
-    const holds = isHolder(key, this.#deps.signer.peerId);
+    // A new key has nothing to compare.
+    const holds = isHolder(key, this.#deps.signer.peerId) && (key.epoch > 0 || changes > 0);
     const holders = holds ? key.parties.map(({ peerId }) => peerId) : [];
     for (const peer of [...holders, ...this.conflicts.of(entry).map((report) => report.peer)]) {
       if (this.canCompare(peer)) this.#schedule(key.keyId, peer);

@@ -17,7 +17,10 @@ import type { Sessions } from '../running/sessions.ts';
 import { proposeToAll, untilClientGoes } from './create-key.ts';
 import { planRepair } from './plan-change.ts';
 
-type RepairServices = Pick<Services, 'deps' | 'options' | 'self' | 'shares' | 'background'>;
+type RepairServices = Pick<
+  Services,
+  'deps' | 'options' | 'self' | 'shares' | 'states' | 'background'
+>;
 
 /**
  * Rebuilds the share of one party by the others, as the proposer. A helper whose death nobody

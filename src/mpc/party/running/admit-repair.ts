@@ -86,10 +86,16 @@ async function intact(entry: KeyEntry, shares: ShareBook): ReturnType<ShareBook[
 export async function startOfRepair(
   sealed: SealedProposal<RepairProposal>,
   key: KeyInfo,
-  { shares, self }: Pick<Services, 'shares' | 'self'>,
+  { shares, states, self }: Pick<Services, 'shares' | 'states' | 'self'>,
 ): Promise<RepairStart> {
   const index = key.parties.find(({ peerId }) => peerId === self)?.index ?? 0;
   if (!sealed.proposal.helpers.includes(index)) return { sealed, key };
+  // A host with other rules must not get a share, or it would sign by them.
+  const receiver = key.parties.filter((party) => party.index === sealed.proposal.lost);
+  await states.requireAgreement(
+    key.keyId,
+    receiver.map(({ peerId }) => peerId),
+  );
   return { sealed, key, share: await ownShare(key, { shares, self }) };
 }
 

@@ -21,7 +21,7 @@ import {
   type PolicyContext,
 } from '../../policy/policy.ts';
 import { checkProgram } from '../../policy/policy-program.ts';
-import { checkRate, checkRefreshes } from '../../policy/rate.ts';
+import { checkRate, checkRefreshes, checkReshares } from '../../policy/rate.ts';
 import { checkEpoch, checkReshare, isRefresh } from '../../reshare/rules.ts';
 import { seatParties } from '../../sessions/proposal.ts';
 import type { SigningRequest } from '../../signing/request.ts';
@@ -46,6 +46,7 @@ type Parts =
   | 'clusterId'
   | 'self'
   | 'certificates'
+  | 'states'
   | 'shares'
   | 'rates'
   | 'changes'
@@ -263,9 +264,9 @@ export async function admitReshare(
     // After the last await: two proposals for one epoch cannot both pass.
     context.registry.checkUnlocked(proposal);
     redeem(sealed, body, seat, context);
-    if (isRefresh(proposal, entry.key)) {
-      checkRefreshes(entry.key, context.rates, context.deps.clock.now());
-    }
+    const now = context.deps.clock.now();
+    if (isRefresh(proposal, entry.key)) checkRefreshes(entry.key, context.rates, now);
+    else checkReshares(entry.key, proposal.proposer, context.rates, now);
   } catch (error) {
     if (share !== undefined) wipe(share.signingShare);
     throw error;

@@ -4,6 +4,7 @@
  */
 
 import { BzzzError } from '../../../base/errors.ts';
+import { isHolder } from '../../keys/key-entry.ts';
 import type { KeyEntry } from '../../keys/keyring.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import { type OldEpoch, reshareDealing } from '../../reshare/dealing.ts';
@@ -122,10 +123,10 @@ export const dropPassedRefusals = ({
  *
  * - A participant of the first session has left the roster, so its statement may never come. Every
  *   other participant must take part again; one that has the first link refuses.
- * - Operators agreed to a reshare, and the first session has timed out, or its proposer tries
- *   again with fewer participants. Otherwise a holder could block its own removal by withholding a
- *   statement. All participants need the tag `keys/3`, because older hosts erase the shares of a
- *   rival link.
+ * - Operators agreed to a reshare, and the first session has timed out, or its proposer tries again
+ *   with fewer participants, or a future holder takes over from a proposer that is none. Otherwise
+ *   a holder could block its own removal. All participants need the tag `keys/3`, because older
+ *   hosts erase the shares of a rival link.
  * @param live every session with a machine here.
  * @throws CONFLICT while another session of the same epoch is open.
  */
@@ -147,7 +148,8 @@ export function requireUnlocked(
     const isStuck = one.ended && left.length < one.parties.length;
     if (isStuck && left.every((peer) => asked.includes(peer))) continue;
     const isRetry = proposal.proposer === wanted.proposer && asked.length < one.parties.length;
-    if (overrides && (one.ended || isRetry)) continue;
+    const isByOutsider = !isHolder(wanted, proposal.proposer) && isHolder(wanted, wanted.proposer);
+    if (overrides && (one.ended || isRetry || isByOutsider)) continue;
     throw new BzzzError('CONFLICT', `the key is being changed in session ${one.sid}`, {
       hint: `wait for its end: \`bzzz session show ${one.sid}\` names who is missing`,
       details: { sessionId: one.sid },

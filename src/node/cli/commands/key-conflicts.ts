@@ -35,6 +35,7 @@ async function show<T>(
 
 interface ResolveOptions {
   readonly with: string;
+  readonly from?: string;
   readonly yes?: string;
 }
 
@@ -54,7 +55,11 @@ async function resolve(context: Context, name: string, options: ResolveOptions):
     return { text, of: 'key', names: [key.name, key.keyId] };
   });
   // The daemon signs only the configuration that `key show` has for that host.
-  const json = { with: peerId, configHash: conflict?.configHash ?? key.configHash };
+  const json = {
+    with: peerId,
+    from: options.from,
+    configHash: conflict?.configHash ?? key.configHash,
+  };
   const result = await client.call<ResolutionDocument>('POST', path(name, '/resolve'), { json });
   if (result.state === 'waiting' && !context.json) {
     const hosts = result.waitingFor.map(called).sort().join(', ');
@@ -129,6 +134,7 @@ export function addKeyConflicts(key: Command, act: Act): void {
     .description('repair a fork: give all holders the configuration of one host')
     .argument('<name>')
     .requiredOption('--with <peer>', 'the host whose holders and rules to keep')
+    .option('--from <peer>', 'a host of the other branch, if there are several')
     .option(...YES)
     .addHelpText('after', '\nRun the same command on a threshold of the holders.')
     .action(
