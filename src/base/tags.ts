@@ -31,7 +31,7 @@
  */
 import type { PeerId } from './brands.ts';
 
-/** All tags of this version. */
+/** All tags of this version, oldest first. */
 export const TAGS = [
   'wire/2',
   'keys/2',

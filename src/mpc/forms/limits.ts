@@ -2,10 +2,11 @@
  * The limits that rules can set for each form: which values they take, and how they are checked.
  * @module
  */
+import { TAGS, type Tag } from '../../base/tags.ts';
 import type { FormRule } from '../types.ts';
 import { FORMS, type Form, type Reading } from './types.ts';
 import { list } from './words.ts';
-import { DEFAULT_EXTENSIONS, DEFAULT_PURPOSES, PURPOSES } from './x509-rights.ts';
+import { DEFAULT_EXTENSIONS, DEFAULT_PURPOSES, PURPOSES } from './x509-ids.ts';
 
 /** A message, the values of one limit, which are alternatives, and the holder's clock. */
 interface Case {
@@ -14,6 +15,8 @@ interface Case {
   /** ms since 1970. */
   readonly now: number;
 }
+
+type FormsTag = Extract<Tag, `forms/${string}`>;
 
 /** One limit of a form. */
 export interface Limit {
@@ -24,7 +27,7 @@ export interface Limit {
   /** Whether `why` is also called, without values, for rules that do not name the limit. */
   readonly hasDefault?: true;
   /** The tag of the hosts that know the limit, if `forms/1` is not enough. */
-  readonly tag?: 'forms/2';
+  readonly tag?: FormsTag;
   /** Why the message is outside the limit, such as `for root; the key signs for deploy only`. */
   readonly why: (one: Case) => string | undefined;
 }
@@ -243,14 +246,14 @@ export const LIMITS_OF: Readonly<Record<Form, ReadonlyMap<string, Limit>>> = {
   raw: limits({}),
 };
 
-/** The tag that a holder needs to apply these rules. */
-export function tagForRules(rules: readonly FormRule[]): 'forms/1' | 'forms/2' {
+/** The newest tag that a holder needs to apply these rules. It implies the earlier ones. */
+export function tagForRules(rules: readonly FormRule[]): FormsTag {
   const tags = FORMS.flatMap((form) =>
     rules
       .filter((rule) => rule.form === form)
       .flatMap((rule) => rule.limits.map(([name]) => LIMITS_OF[form].get(name)?.tag)),
   );
-  return tags.includes('forms/2') ? 'forms/2' : 'forms/1';
+  return TAGS.findLast((tag): tag is FormsTag => tags.some((one) => one === tag)) ?? 'forms/1';
 }
 
 /**

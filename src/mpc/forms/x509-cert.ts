@@ -6,6 +6,7 @@ import { equalBytes, sha256, toHex } from '../../base/bytes.ts';
 import { context, contextConstructed, DerReader, der, derInteger, TAG } from './der.ts';
 import type { Question, Reading } from './types.ts';
 import { listOrCount, name, quote, timeField, validity } from './words.ts';
+import { EXTENSION } from './x509-ids.ts';
 import {
   type Attribute,
   ED25519,
@@ -18,7 +19,7 @@ import {
   readTime,
   serialText,
 } from './x509-parts.ts';
-import { EXTENSION, isAuthority, readPurposes, readUsages } from './x509-rights.ts';
+import { isAuthority, readPurposes, readUsages } from './x509-rights.ts';
 
 export { EXTENSION };
 

@@ -7,7 +7,7 @@ import { counted } from '../../base/counted.ts';
 import { quoteIfOdd } from '../../base/escape.ts';
 import type { ChangeDocument } from '../api/documents.ts';
 import { ruleText } from '../forms/rule-text.ts';
-import type { FormRule } from '../types.ts';
+import type { FormRule, Terms as KeyTerms } from '../types.ts';
 import { type Detail, listRow, row } from './detail.ts';
 
 type Terms = ChangeDocument['before'];
@@ -86,10 +86,10 @@ const amount =
   (count: number | undefined): string =>
     count === undefined ? 'no limit' : `${counted(count, unit)}${rest}`;
 
+type LimitName = keyof NonNullable<Terms['limits']> | keyof NonNullable<KeyTerms['limits']>;
+
 /** The type requires a row for each limit, so a new one cannot be approved unseen. */
-const LIMIT_ROWS: Readonly<
-  Record<keyof NonNullable<Terms['limits']>, readonly [string, ReturnType<typeof amount>]>
-> = {
+const LIMIT_ROWS: Readonly<Record<LimitName, readonly [string, ReturnType<typeof amount>]>> = {
   messageBytes: ['longest message', amount('byte')],
   perMinute: ['rate', amount('request', ' a minute, each requester')],
 };
@@ -140,7 +140,7 @@ const rules: Comparison = ({ allow: before = [] }, { allow: after = [] }) => {
 };
 
 /** The type requires each part of a configuration, so a new one cannot be approved unseen. */
-const COMPARISONS: Readonly<Record<keyof Terms, Comparison>> = {
+const COMPARISONS: Readonly<Record<keyof Terms | keyof KeyTerms, Comparison>> = {
   threshold: holders,
   parties: holders,
   requesters,

@@ -15,8 +15,8 @@ import { parseRule, parseRules } from '../../../src/mpc/forms/rule-text.ts';
 import { whyNotAllowed } from '../../../src/mpc/forms/rules.ts';
 import { SshWriter } from '../../../src/mpc/forms/ssh-wire.ts';
 import { ed25519PublicKey, encodeCertificate } from '../../../src/mpc/forms/x509-cert.ts';
+import { EXTENSION } from '../../../src/mpc/forms/x509-ids.ts';
 import type { Extension } from '../../../src/mpc/forms/x509-parts.ts';
-import { EXTENSION } from '../../../src/mpc/forms/x509-rights.ts';
 import { encodeName } from '../../support/x509-bytes.ts';
 import { signed } from './vectors/vectors.ts';
 
