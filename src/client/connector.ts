@@ -73,8 +73,9 @@ export class PlatformConnector implements Connector {
     this.#options = { backend, timeoutMs };
     this.#platform = platform;
     const { hosts, clock, idleClock, random, store } = platform;
-    const reach = new Map(hosts.map(({ id, tokens }) => [id, tokens?.length || 1]));
-    this.#daemons = [...reach.values()].reduce((sum, count) => sum + count, 0);
+    // A token's pin admits one daemon, by however many endpoints.
+    const reach = new Map(hosts.map(({ id, tokens }) => [id, tokens?.length ? tokens : [id]]));
+    this.#daemons = new Set([...reach.values()].flat()).size;
     this.#standing = new Standing(backend, {
       ...{ clock: idleClock, probe: () => this.#probe() },
       onBack: () => this.#records.outbox.hurry(),

@@ -42,14 +42,17 @@ describe('with two endpoints', () => {
   });
 });
 
-it('a share goes to the only daemon of a connector', async () => {
+it.each([0, 2])('a share goes to the host of the only token (%i endpoints)', async (count) => {
   const daemon = await NetworkHarness.start();
   onTestFinished(() => daemon.stop());
   const may = [{ scope: 'sign', key: null, name: '' }] as const;
   const made = await daemon.book.create({ name: 'delegate', may, ttlMs: 3_600_000 });
   const { identity, listener } = daemon.access;
   const token = formatToken({ ...made, pin: identity().pin, endpoints: listener.endpoints });
-  const bzzz = connect({ tokens: [token], outbox: `${daemon.dir}/outbox` });
+  const endpoints = ['http', 'https']
+    .slice(0, count)
+    .map((scheme) => `${scheme}://${listener.endpoints[0]}`);
+  const bzzz = connect({ tokens: [token], endpoints, outbox: `${daemon.dir}/outbox` });
   await bzzz.sign('release', 'hello', { share: 'the share' });
   await bzzz.close();
   expect(daemon.node.calls.at(-1)).toMatchObject(['sign', { share: 'the share' }]);
