@@ -134,6 +134,12 @@ describe('the one-time code', () => {
     expect(existsSync(dirname(args))).toBe(false);
   });
 
+  it('is printed with instructions, for a browser that cannot read the file', async () => {
+    const { printed, stop } = await startOnDesktop();
+    await stop();
+    expect(printed.err).toContain('paste this link into your browser');
+  });
+
   it('works once, and the terminal warns once when it is presented again', async () => {
     const { link, args, printed, stop } = await startOnDesktop();
     expect((await redeem(new URL('#wrong', link))).status).toBe(403);

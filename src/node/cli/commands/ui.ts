@@ -44,6 +44,8 @@ async function ui(context: Context, { port, open }: UiOptions): Promise<void> {
     ({ url }) => `${url}\n`,
     ({ url }) => [url],
   );
+  // Snap and Flatpak browsers have a private /tmp, and do not find the redirect file.
+  context.chatter('if the page does not open, paste this link into your browser');
   context.chatter('the link is good once; Ctrl-C closes the page');
   const { DISPLAY, WAYLAND_DISPLAY } = context.io.env;
   const hasScreen = DISPLAY !== undefined || WAYLAND_DISPLAY !== undefined;
