@@ -26,6 +26,11 @@ export interface Budget {
   readonly request: Size;
   readonly response: Size;
   readonly rate: Rate;
+  /**
+   * A second bucket, which all routes that name it share. It bounds the calls whose audit rows are
+   * never suppressed. Each call costs one token.
+   */
+  readonly shared?: { readonly name: string; readonly rate: Rate };
 }
 
 export const BYTES_PER_TOKEN = 16_384;
@@ -112,9 +117,14 @@ const ANSWER = opaque(LIMITS.controlAnswerBytes);
 const READ = row(NONE, ANSWER, BULK);
 /** Reads the whole audit log, or asks every member. */
 const SCAN = row(NONE, ANSWER, rate(256, 4));
-/** What programs call in a loop: signing, writing, approving. */
+/** What programs call in a loop: signing and writing. */
 const WORK = row(BODY, ANSWER, BULK);
-const ADMIN = row(BODY, ANSWER, RARE);
+/** Up to a few calls for each signature: approvals, and the loan of a delegate's share. */
+const SESSION: Budget = { ...WORK, shared: { name: 'session calls', rate: rate(16_384, 256) } };
+const ADMIN: Budget = {
+  ...row(BODY, ANSWER, RARE),
+  shared: { name: 'administrative calls', rate: rate(8_192, 16) },
+};
 
 /** The control API. The owner of the daemon is subject to the sizes, but not to the rates. */
 export const ROUTE_BUDGETS = {
@@ -160,8 +170,8 @@ export const ROUTE_BUDGETS = {
   'POST /v1/keys/:name/rules': ADMIN,
   'POST /v1/keys/:name/share': ADMIN,
   'POST /v1/keys/:name/share-export': ADMIN,
-  'POST /v1/keys/:name/share/lend': WORK,
-  'POST /v1/keys/:name/share/settle': WORK,
+  'POST /v1/keys/:name/share/lend': SESSION,
+  'POST /v1/keys/:name/share/settle': SESSION,
   'POST /v1/keys/:name/start': ADMIN,
   'POST /v1/keys/:name/stop': ADMIN,
   'POST /v1/keys/:name/trust': ADMIN,
@@ -199,9 +209,9 @@ export const ROUTE_BUDGETS = {
   'POST /v1/roster/remove': ADMIN,
   'GET /v1/sessions': READ,
   'GET /v1/sessions/:id': READ,
-  'POST /v1/sessions/:id/approve': WORK,
-  'POST /v1/sessions/:id/cancel': WORK,
-  'POST /v1/sessions/:id/deny': WORK,
+  'POST /v1/sessions/:id/approve': SESSION,
+  'POST /v1/sessions/:id/cancel': SESSION,
+  'POST /v1/sessions/:id/deny': SESSION,
   'GET /v1/sessions/:id/message': READ,
   'GET /v1/sessions/:id/review': READ,
   'GET /v1/sessions/gatherings': READ,

@@ -35,7 +35,7 @@ type PlainScope = (typeof PLAIN)[number];
 function lowered(entry: 'owner' | 'group', scopes: readonly PlainScope[] | undefined): Grant {
   if (scopes === undefined) return entry;
   const may = scopes.map((scope) => ({ scope }));
-  return { token: 'of this page', actor: entry, may, ended: NEVER };
+  return { token: 'of this page', actor: entry, sender: `page of ${entry}`, may, ended: NEVER };
 }
 const NEVER = new AbortController().signal;
 

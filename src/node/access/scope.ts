@@ -33,6 +33,8 @@ export interface TokenGrant {
   readonly token: string;
   /** For the audit log. */
   readonly actor: string;
+  /** Whose rate limits and allowances apply. @default the actor */
+  readonly sender?: string;
   readonly may: readonly Permission[];
   /** For a write from a shared outbox: the token that queued it, which must allow it too. */
   readonly queuedBy?: Pick<TokenGrant, 'token' | 'may'> | undefined;

@@ -76,12 +76,12 @@ export class Answers {
     try {
       const services = await this.#deps.services();
       const request = { key: key.keyId, message, fresh: false, timeoutMs };
-      const { signature } = await services.asMember().sign(request, gone);
-      this.#record(actor, asked, 'ok');
+      const { signature, cached } = await services.asMember().sign(request, gone);
+      this.#record(actor, asked, 'ok', cached ? { cached } : {});
       return signAnswer(Buffer.from(signature, 'hex'));
     } catch (thrown) {
       const error = toBzzzError(thrown);
-      this.#record(actor, asked, outcomeOf(error), error);
+      this.#record(actor, asked, outcomeOf(error), { code: error.code });
       if (!gone.aborted) this.#tell(textOf(error), asked, error);
       return FAILURE;
     }
@@ -91,7 +91,7 @@ export class Answers {
     actor: Actor,
     { key, message, reading }: Asked,
     outcome: Act['outcome'],
-    error?: BzzzError,
+    more: Act['details'] = {},
   ): void {
     this.#deps.record({
       ...{ actor, action: 'key.sign', outcome },
@@ -99,7 +99,7 @@ export class Answers {
       details: {
         messageHash: toHex(sha256(message)),
         ...(reading === undefined ? {} : { form: reading.form }),
-        ...(error === undefined ? {} : { code: error.code }),
+        ...more,
       },
     });
   }

@@ -2,10 +2,11 @@
  * Where acts come from: control calls, events of the node, changes of the roster, and violations by
  * peers. Each is written to the audit log first and published afterwards, so that the two agree.
  *
- * Every row counts against the allowance of the sender that caused it, so that nobody can push the
- * history out of the log. Only the owner's acts and the results in `AGREED` are exempt. When a
- * window ends, the last suppressed row of each kind is written, and its detail `omitted` counts the
- * others.
+ * Always written: the owner's acts, successful control calls other than `BULK_ACTIONS`, new
+ * signatures, agreed changes, and `LOCAL` events. The shared rates in base/budgets.ts bound those
+ * calls by refusing them before they run. Every other row counts against an allowance of its sender,
+ * so that a cheap flood cannot push the history out of the log. When a window ends, the last
+ * suppressed row of each kind is written, and its detail `omitted` counts the others.
  *
  * A daemon takes control calls before it belongs to a cluster and has a store. These acts wait here
  * until there is a log.
@@ -32,8 +33,12 @@ const WAITING = 1_024;
 
 /** Rows in ten minutes that one sender can cause. */
 export const AUDIT_ROWS = {
-  /** Successful control calls of a token or of the group. */
-  calls: 10_000,
+  /** Successful `BULK_ACTIONS`. A host writes at most 130,000 versions in that time. */
+  bulk: 200_000,
+  /** Cached signatures, which repeat an earlier result. */
+  cached: 1_000,
+  /** Operators' answers that a session reports after the control call, which has its own row. */
+  answers: 10_000,
   other: 100,
   /** For each action and outcome, even when the sender has used up the rest. */
   reserved: 5,
@@ -56,10 +61,43 @@ const isAgreed = ({ action, outcome, details }: Act): boolean =>
   outcome === 'ok' &&
   (AGREED.has(action) || (action === 'key.change' && details?.state === 'done'));
 
-const isClient = (sender: string): boolean => sender === 'group' || sender.startsWith('token ');
+/** The only successful calls that may be summarised, apart from cached signatures. */
+export const BULK_ACTIONS: ReadonlySet<string> = new Set([
+  'record.put',
+  'record.post',
+  'record.delete',
+  'record.announce',
+  'record.unseal',
+  'job.submit',
+]);
+
+/** Events that no peer can repeat at will: changes of a share's state, and local operations. */
+const LOCAL: ReadonlySet<string> = new Set([
+  'key.stale',
+  'key.lost',
+  'key.share-expired',
+  'config.reloaded',
+  'config.refused',
+  'node.backup',
+]);
+
+const isClient = (sender: string): boolean => /^(?:group$|token |page of )/.test(sender);
 
 /** Each follows a control call, though the session may report it in another context. */
 const ANSWERS: readonly string[] = ['session.approved', 'session.denied'];
+
+type Limit = Exclude<keyof typeof AUDIT_ROWS, 'reserved'>;
+
+/** The allowance that a row counts against; undefined if the row is always written. */
+function limitOf(act: Act, sender: string): Limit | undefined {
+  const { action, outcome, details } = act;
+  if (sender === OWNER || LOCAL.has(action)) return undefined;
+  if (outcome !== 'ok') return 'other';
+  if (details?.cached === true) return 'cached';
+  if (BULK_ACTIONS.has(action)) return 'bulk';
+  if (isAgreed(act) || isClient(sender)) return undefined;
+  return ANSWERS.includes(action) ? 'answers' : 'other';
+}
 
 /** Refusals for which the requester is to blame, and not the state of this host. */
 const FORBIDDEN: readonly unknown[] = ['REFUSED_BY_POLICY', 'BAD_MESSAGE', 'UNAUTHORISED'];
@@ -85,8 +123,7 @@ const ROSTER_ACTIONS = {
 /** One for each run of the daemon, before there is a node. */
 export class Recorder {
   readonly violations = new Violations();
-  readonly #calls: Allowance;
-  readonly #other: Allowance;
+  readonly #allowances: Readonly<Record<Limit, Allowance>>;
   readonly #clock: Clock;
   readonly #log: Logger;
   #target: RecorderTarget | undefined;
@@ -101,15 +138,19 @@ export class Recorder {
       reserved: AUDIT_ROWS.reserved,
       senders: LIMITS.rosterMembers + LIMITS.tokens,
     };
-    this.#calls = new Allowance({ ...limits, entries: AUDIT_ROWS.calls }, clock);
-    this.#other = new Allowance({ ...limits, entries: AUDIT_ROWS.other }, clock);
+    const allowance = (entries: number) => new Allowance({ ...limits, entries }, clock);
+    this.#allowances = {
+      bulk: allowance(AUDIT_ROWS.bulk),
+      cached: allowance(AUDIT_ROWS.cached),
+      answers: allowance(AUDIT_ROWS.answers),
+      other: allowance(AUDIT_ROWS.other),
+    };
     events.beforeEach((kind, data) => this.#event(kind, data));
   }
 
   /** Writes to this log from now on, beginning with what waits. undefined: acts wait again. */
   attach(target: RecorderTarget | undefined): void {
-    this.#calls.flush();
-    this.#other.flush();
+    for (const allowance of Object.values(this.#allowances)) allowance.flush();
     this.#target = target;
     if (target === undefined) return;
     for (const { act, wallMs } of this.#waiting) target.log.append(act, wallMs);
@@ -124,12 +165,11 @@ export class Recorder {
   record(act: Act): void {
     const { actor, action, outcome } = act;
     const sender = currentSender() ?? (actor === 'self' ? (act.peer ?? actor) : actor);
-    const isCall = outcome === 'ok' && (isClient(sender) || ANSWERS.includes(action));
-    const allowance = isCall ? this.#calls : this.#other;
+    const limit = limitOf(act, sender);
     const report = (count: number): void =>
       this.#write(count === 1 ? act : { ...act, details: { ...act.details, omitted: count - 1 } });
-    const isExempt = sender === OWNER || isAgreed(act);
-    if (isExempt || allowance.take(sender, `${action} ${outcome}`, report)) this.#write(act);
+    const kind = `${action} ${outcome}`;
+    if (limit === undefined || this.#allowances[limit].take(sender, kind, report)) this.#write(act);
   }
 
   #write(act: Act): void {

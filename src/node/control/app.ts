@@ -13,7 +13,7 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import { wantedBy } from '../../base/schema-words.ts';
 import type { Callers } from '../access/callers.ts';
-import { actorOf, checkScope, checkTarget, type Grant, type Scope } from '../access/scope.ts';
+import { checkScope, checkTarget, type Grant, type Scope } from '../access/scope.ts';
 import type { Act } from '../audit/row.ts';
 import { excessOf, measureJson } from '../limits/measure.ts';
 import { budgetOf, RouteDispatcher } from '../limits/route-dispatcher.ts';
@@ -155,7 +155,8 @@ export function createApp(deps: AppDependencies): Hono<Env> {
 /** Strangers are told apart by their address, so that none can use up the budget of a probe. */
 function senderOf(c: Ctx): string {
   const granted = c.get('granted') ?? 'anyone';
-  return granted === 'anyone' ? `client ${c.env.incoming.socket.remoteAddress}` : actorOf(granted);
+  if (granted === 'anyone') return `client ${c.env.incoming.socket.remoteAddress}`;
+  return typeof granted === 'string' ? granted : (granted.sender ?? granted.actor);
 }
 
 /** Finds out who asks. Strangers get to nothing but what is open, not even to `no route`. */

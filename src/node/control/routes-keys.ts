@@ -53,7 +53,7 @@ function messageTold(
   // A refused message above 1 MiB has perhaps not been read.
   if (result === undefined && call.parts !== undefined) return {};
   const messageHash = result?.messageHash ?? toHex(sha256(messageOf(call, call.body)));
-  return { details: { messageHash } };
+  return { details: { messageHash, ...(result?.cached ? { cached: true } : {}) } };
 }
 
 /** Looks up members. Unknown names stay as they are, and the party service refuses them. */

@@ -9,7 +9,7 @@ import { BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
 import { measureBytes } from './measure.ts';
 import { type Account, Meter, overRate } from './meter.ts';
-import { OWNER, runAs, runAsOwner } from './sender.ts';
+import { OWNER, runAs } from './sender.ts';
 
 interface Exchange {
   readonly incoming: IncomingMessage;
@@ -35,10 +35,13 @@ export class RouteDispatcher {
    * @throws BUSY above the rate; what `handle` throws.
    */
   async dispatch<T>(account: Account, exchange: Exchange, handle: () => Promise<T>): Promise<T> {
-    const { sender } = account;
-    if (sender === OWNER) return runAsOwner(handle);
-    const waitMs = this.#meter.charge(account, measureBytes(0));
-    if (waitMs > 0) throw overRate(account, waitMs);
+    const { sender, budget } = account;
+    if (sender === OWNER) return runAs(OWNER, handle);
+    this.#charge(account);
+    if (budget.shared !== undefined) {
+      const { name, rate } = budget.shared;
+      this.#charge({ sender, name, budget: { ...budget, rate } });
+    }
     const { socket } = exchange.incoming;
     const transferred = (): number => socket.bytesRead + socket.bytesWritten;
     const before = transferred();
@@ -47,5 +50,10 @@ export class RouteDispatcher {
     });
     await this.#meter.turn(sender);
     return runAs(sender, handle);
+  }
+
+  #charge(account: Account): void {
+    const waitMs = this.#meter.charge(account, measureBytes(0));
+    if (waitMs > 0) throw overRate(account, waitMs);
   }
 }

@@ -13,18 +13,21 @@ const context = new AsyncLocalStorage<{ sender: string | undefined }>();
 /** A peer id, `owner`, `group`, `token NAME` and so on. Undefined for the daemon's own work. */
 export const currentSender = (): string | undefined => context.getStore()?.sender;
 
-/** Runs `work`, and everything that it starts, on behalf of `sender`. */
-export const runAs = <T>(sender: string, work: () => T): T => context.run({ sender }, work);
-
 /**
- * Runs a request of the owner, who is exempt from allowances. The exemption ends with the request,
- * so that a background loop which the request happened to start does not inherit it.
+ * Runs `work` on behalf of `sender`, until it returns or its promise settles. Timers and loops that
+ * it happened to start are the daemon's own work after that: they neither inherit the owner's
+ * exemption, nor share an allowance that a peer can use up.
  */
-export async function runAsOwner<T>(work: () => Promise<T>): Promise<T> {
-  const store: { sender: string | undefined } = { sender: OWNER };
-  try {
-    return await context.run(store, work);
-  } finally {
+export function runAs<T>(sender: string, work: () => T): T {
+  const store: { sender: string | undefined } = { sender };
+  const end = (): void => {
     store.sender = undefined;
+  };
+  let result: T | undefined;
+  try {
+    result = context.run(store, work);
+    return result instanceof Promise ? (result.finally(end) as T) : result;
+  } finally {
+    if (!(result instanceof Promise)) end();
   }
 }

@@ -121,6 +121,16 @@ describe('the agent', () => {
     other.socket.destroy();
   });
 
+  it('marks a cached signature in the audit log', async () => {
+    const client = new Client();
+    for (const cached of [false, true]) {
+      sign = async () => ({ ...SIGNED, signature: '11'.repeat(64), cached });
+      await client.ask(signing(fileHash()));
+    }
+    expect(acts.map(({ details }) => details?.cached)).toEqual([undefined, true]);
+    client.socket.destroy();
+  });
+
   it('yields to the event loop between the requests that a client sends ahead', async () => {
     const client = new Client();
     const flood = Array.from({ length: 200 }, () => framed(signing(utf8Bytes('not for ssh'))));

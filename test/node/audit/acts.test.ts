@@ -5,11 +5,12 @@ import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { actOfEvent, isDecided, type SessionFacts } from '../../../src/node/audit/event-acts.ts';
-import { AUDIT_ROWS, Recorder } from '../../../src/node/audit/recorder.ts';
+import { AUDIT_ROWS, BULK_ACTIONS, Recorder } from '../../../src/node/audit/recorder.ts';
 import type { Act } from '../../../src/node/audit/row.ts';
 import { PAUSE_MS } from '../../../src/node/audit/violations.ts';
 import { ROUTES } from '../../../src/node/control/app.ts';
-import { runAs, runAsOwner } from '../../../src/node/limits/sender.ts';
+import { budgetOf } from '../../../src/node/limits/route-dispatcher.ts';
+import { OWNER, runAs } from '../../../src/node/limits/sender.ts';
 import { EventLog } from '../../../src/node/log/events.ts';
 import { quietLogger, testClock } from '../../support/world.ts';
 
@@ -182,11 +183,11 @@ describe('the recorder', () => {
     const { events, recorder, acts, attach } = world();
     attach();
     const flood = () => {
-      for (let i = 0; i < 300; i++) events.emit('key.stopped', {});
+      for (let i = 0; i < 300; i++) events.emit('party.faulty', {});
     };
     const later = Promise.withResolvers<void>();
     let background: Promise<void> | undefined;
-    await runAsOwner(async () => {
+    await runAs(OWNER, async () => {
       flood();
       background = later.promise.then(flood);
     });
@@ -199,13 +200,71 @@ describe('the recorder', () => {
     expect(acts).toHaveLength(500);
   });
 
-  it('gives the successful calls of a token a larger allowance, which also ends', () => {
+  it.each([
+    ['token ci', 'token ci'],
+    ['group', 'group'],
+    ['page of owner', 'owner'],
+  ])('records every administrative act of %s, whatever came before', (sender, actor) => {
+    const { events, recorder, acts, attach } = world();
+    attach();
+    runAs(sender, () => {
+      for (let i = 0; i < 11_000; i++) {
+        recorder.record({ actor, action: 'roster.promote', outcome: 'ok' });
+        events.emit('backend.switched', {});
+      }
+    });
+    expect(acts.length).toBe(22_000);
+  });
+
+  it('records more writes than a host accepts in ten minutes, then summarises only those', () => {
+    const { recorder, acts, attach } = world();
+    attach();
+    const act = { actor: 'token ci', outcome: 'ok' } as const;
+    for (let i = 0; i < 250_000; i++) recorder.record({ ...act, action: 'record.put' });
+    expect(acts.length).toBe(200_000);
+    for (let i = 0; i < 50; i++) recorder.record({ ...act, action: 'record.remove' });
+    expect(acts.length).toBe(200_050);
+  });
+
+  it('limits cached signatures, and records every new one', () => {
+    const { recorder, acts, attach } = world();
+    attach();
+    const act = { actor: 'owner', action: 'key.sign', outcome: 'ok' } as const;
+    runAs('ssh-agent of owner', () => {
+      for (let i = 0; i < 2_000; i++) recorder.record({ ...act, details: { cached: true } });
+      expect(acts.length).toBe(1_000);
+      for (let i = 0; i < 2_000; i++) recorder.record(act);
+    });
+    expect(acts.length).toBe(3_000);
+  });
+
+  it.each(['key.stale', 'key.lost', 'key.share-expired'])('records %s for every key', (kind) => {
     const { events, acts, attach } = world();
     attach();
-    runAs('token ci', () => {
-      for (let i = 0; i < AUDIT_ROWS.calls + 50; i++) events.emit('key.stopped', {});
-    });
-    expect(acts).toHaveLength(AUDIT_ROWS.calls);
+    for (let i = 0; i < 300; i++) events.emit(kind, { name: `key-${i}` });
+    expect(acts.length).toBe(300);
+  });
+
+  it.each([
+    ['returned', (start: () => void) => start()],
+    ['resolved', async (start: () => void) => start()],
+    ['rejected', (start: () => void) => Promise.reject(start())],
+  ])('does not let a peer mute a loop that began in a handler that %s', async (_how, handler) => {
+    const { events, acts, attach } = world();
+    attach();
+    const flood = () => {
+      for (let i = 0; i < 300; i++) events.emit('leader.deposed', {});
+    };
+    const later = Promise.withResolvers<void>();
+    let loop: Promise<void> | undefined;
+    const start = () => {
+      flood();
+      loop = later.promise.then(flood);
+    };
+    await Promise.allSettled([runAs('mallory', () => handler(start))]);
+    later.resolve();
+    await loop;
+    expect(acts.length).toBe(2 * AUDIT_ROWS.other);
   });
 
   it('reports suppressed rows before the log closes', () => {
@@ -218,6 +277,14 @@ describe('the recorder', () => {
 });
 
 describe('routes', () => {
+  it('whose every success is recorded have a shared rate limit', () => {
+    const unbounded = ROUTES.filter(
+      ({ name, act }) => act && !BULK_ACTIONS.has(act.action) && !budgetOf(name).shared,
+    );
+    // A new signature needs a quorum, and only failed verifications are recorded.
+    expect(unbounded.map(({ act }) => act?.action)).toEqual(['key.verify', 'key.sign']);
+  });
+
   it('that change something declare their act, and those that read have none', () => {
     const undeclared = ROUTES.filter(
       ({ method, act }) => (method === 'GET') !== (act === undefined),

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { runAs, runAsOwner } from '../../../src/node/limits/sender.ts';
+import { OWNER, runAs } from '../../../src/node/limits/sender.ts';
 import { LOG_LINES, rateLimitedLog } from '../../../src/node/log/rate-limited-log.ts';
 import { testClock } from '../../support/world.ts';
 import { recordingLog } from '../net/support.ts';
@@ -41,7 +41,7 @@ describe('the root logger', () => {
 
   it("does not limit the owner's requests", async () => {
     const { lines, log } = world();
-    await runAsOwner(async () => {
+    await runAs(OWNER, async () => {
       for (let i = 0; i < 1_000; i++) log.warn({}, 'failed');
     });
     expect(lines).toHaveLength(1_000);
