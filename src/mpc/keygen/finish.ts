@@ -76,7 +76,14 @@ export function finish(draft: Draft): void {
   if (state.phase !== 'round2') return;
   state.phase = 'storing';
   event(draft, 'phase', { phase: 'storing' });
-  const { share, attestation } = state;
+  if (deps.needsClearance === true) draft.effects.push({ type: 'clearance' });
+  else storeShare(draft);
+}
+
+/** Has the share stored, unless the session ended while the shell made its last check. */
+export function storeShare(draft: Draft): void {
+  const { share, attestation, phase } = draft.state;
+  if (phase !== 'storing' || attestation === undefined) return;
   draft.effects.push(
     share === undefined
       ? { type: 'store', name: 'consent', attestation }

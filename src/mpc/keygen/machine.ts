@@ -38,6 +38,7 @@ import {
   onShareFailed,
   onShareStored,
   onStatement,
+  storeShare,
 } from './finish.ts';
 import { importDealing } from './import-dealing.ts';
 import { inquire, onConnected, onInquiry } from './inquiry.ts';
@@ -177,6 +178,9 @@ function handle(draft: Draft, input: KeygenInput): void {
       return;
     case 'storeFailed':
       onStoreFailed(draft, input.name, input.error);
+      return;
+    case 'cleared':
+      storeShare(draft);
       return;
     case 'withdraw':
       onShareFailed(draft, input.error, 'withdrawn');

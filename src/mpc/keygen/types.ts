@@ -7,7 +7,7 @@
  * | accepting  | `stored accepted`             | send Round1 -> round1                       |
  * | round1     | n valid Round1                | send Echo -> echo                           |
  * | echo       | n equal Echoes                | send each receiver its Round2 -> round2     |
- * | round2     | n - 1 valid subshares         | store the share -> storing                  |
+ * | round2     | n - 1 valid subshares         | store the share, if cleared -> storing      |
  * | storing    | `stored share` or `consent`   | send Statement -> attested                  |
  * | attested   | n equal Statements            | store the certificate -> certifying         |
  * | certifying | `stored certificate`          | send Certificate, done completed -> over    |
@@ -60,6 +60,8 @@ type KeygenPhase = (typeof KEYGEN_PHASES)[number];
 
 /** Dependencies of the machine. `suite` is the one that the proposal names. */
 export interface KeygenDeps extends MachineDeps {
+  /** Whether the shell has a check to make before this party attests. */
+  readonly needsClearance?: boolean;
   readonly suite: Suite;
   /** What is dealt. Optional for a new key, whose dealing follows from the proposal. */
   readonly dealing?: Dealing;
@@ -77,7 +79,8 @@ export type KeygenInput =
   | SessionInput
   /** A certificate from another source: the exchange on connect, or the record store. */
   | { readonly type: 'certificate'; readonly certificate: Uint8Array }
-  /** In place of `stored` for a share or consent: the shell found a reason not to attest. */
+  /** The responses to `clearance`: this party may attest, or the reason why it must not. */
+  | { readonly type: 'cleared' }
   | { readonly type: 'withdraw'; readonly error: ErrorShape }
   /** A stream to a peer opened. A party that waits for the outcome asks it at once. */
   | { readonly type: 'connected'; readonly peer: PeerId };
@@ -92,6 +95,8 @@ export type KeygenOutcome =
 
 export type KeygenEffect =
   | CommonEffect
+  /** Asks the shell whether this party may attest. The machine runs on meanwhile. */
+  | { readonly type: 'clearance' }
   /** Write and sync that this party takes part, so that it never starts this session again. */
   | {
       readonly type: 'store';

@@ -10,6 +10,7 @@ import { keyAtLink } from '../../../src/mpc/certificate/link.ts';
 import { openMessage, unpack } from '../../../src/mpc/keygen/messages.ts';
 import { claimedEpoch } from '../../../src/mpc/keys/sharefile.ts';
 import { TOPICS, wire } from '../../../src/mpc/party/ports/wire.ts';
+import { sameHolders } from '../../../src/mpc/terms.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import { type Invariant, Violation } from '../violation.ts';
 import { openEnvelope } from './envelope.ts';
@@ -47,7 +48,9 @@ export class Checker {
   /** The one key of each session. */
   readonly #keys = new Map<SessionId, KeyInfo>();
   /** What each change of a key was to make of it. */
-  readonly #changes = new Map<SessionId, Pick<KeyInfo, 'keyId' | 'epoch'>>();
+  readonly #changes = new Map<SessionId, Pick<KeyInfo, 'keyId' | 'epoch' | 'parties'>>();
+  /** Sessions that give a key other holders. They need not wait for another session's end. */
+  readonly #reshares = new Set<SessionId>();
   readonly #seen = new WeakSet<Uint8Array>();
 
   constructor(world: World) {
@@ -98,8 +101,10 @@ export class Checker {
     const sealed = process.deps?.sessions.get(sid)?.sealed;
     if (sealed?.proposal.kind === 'repair') return;
     if (sealed?.proposal.kind === 'reshare') {
-      const { keyId, keyEpoch } = sealed.proposal;
-      this.#changes.set(sid, { keyId, epoch: keyEpoch + 1 });
+      const { keyId, keyEpoch, parties } = sealed.proposal;
+      this.#changes.set(sid, { keyId, epoch: keyEpoch + 1, parties });
+      const key = process.deps?.keyring.byId(keyId)?.key;
+      if (key?.epoch === keyEpoch && !sameHolders(key, sealed.proposal)) this.#reshares.add(sid);
     }
     const packet = attempt(() => unpack(envelope));
     if (packet?.kind === 'statement') this.#states(process, sid, packet.body);
@@ -164,11 +169,15 @@ export class Checker {
     return [...this.#keys.values()].some((key) => key.keyId === keyId && key.epoch > epoch);
   }
 
-  /** Whether this change was refused, so that it is never certified, and another took its place. */
-  #isReplaced(sid: SessionId): boolean {
+  /**
+   * Whether another session took the place of this one, and the host owes it nothing: it was refused,
+   * so that it is never certified, or it gave the host no share.
+   */
+  #isReplaced({ id }: Host, sid: SessionId): boolean {
     const change = this.#changes.get(sid);
     const isRefused = [...this.refusals].some((refusal) => refusal.startsWith(sid));
-    if (change === undefined || !isRefused) return false;
+    if (change === undefined) return false;
+    if (!isRefused && change.parties.some(({ peerId }) => peerId === id)) return false;
     return [...this.#keys.values()].some(
       (key) => key.keyId === change.keyId && key.epoch >= change.epoch && key.sid !== sid,
     );
@@ -207,6 +216,7 @@ export class Checker {
     for (const { keyId, epoch, sid } of this.#keys.values()) {
       if (keyId !== key.keyId || epoch !== key.epoch || sid === key.sid) continue;
       if (this.#isForgotten(sid, key.sid)) continue;
+      if (this.#reshares.has(sid) || this.#reshares.has(key.sid)) continue;
       this.fail('K4', `two epochs ${epoch} of key ${key.name} are certified`);
     }
     if (known === undefined) this.stats.keys++;
@@ -227,7 +237,7 @@ export class Checker {
 
   /** K2, K4: what was attested is kept, whatever others refuse. */
   #keeps(host: Host, sid: SessionId): void {
-    if (this.suspects.has(host.id) || this.#holds(host, sid) || this.#isReplaced(sid)) return;
+    if (this.suspects.has(host.id) || this.#holds(host, sid) || this.#isReplaced(host, sid)) return;
     const key = this.#keys.get(sid);
     if (key !== undefined && (this.#isPast(key) || this.losses.has(host, key))) return;
     this.fail('K2', `${host.name} has lost the share that it attested`);

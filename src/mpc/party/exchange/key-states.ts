@@ -97,14 +97,14 @@ export class KeyStates {
   async compare(
     keyId: KeyId,
     peer: PeerId,
-    wantsConsents = false,
+    { wantsConsents = false, timeoutMs = REQUEST_MS } = {},
   ): Promise<Comparison | undefined> {
     const { keyring } = this.#deps;
     const extra = wantsConsents ? { wantsConsents } : {};
-    let response = await this.#request(keyId, peer, extra);
+    let response = await this.#request(keyId, peer, extra, timeoutMs);
     if (response.state === null || !isSame(keyring.get(keyId), response.state)) {
       const { certificate } = keyring.get(keyId);
-      response = await this.#request(keyId, peer, { ...extra, certificate });
+      response = await this.#request(keyId, peer, { ...extra, certificate }, timeoutMs);
     }
     if (response.state === null) return undefined;
     const report = await this.#note(keyId, peer, response.state.config, response.certificate);
@@ -120,15 +120,22 @@ export class KeyStates {
    * Checks that every participant of a refresh, reshare or repair has this host's configuration. A host
    * that was led onto a forged branch therefore gets no share, and a completed refresh proves that
    * all holders have the current rules. Each pair compares directly, so no third host can interfere.
+   * @param ttlMs the lifetime of the session.
    * @throws CONFLICT; as {@link compare}.
    */
-  async requireAgreement(keyId: KeyId, participants: readonly PeerId[]): Promise<void> {
+  async requireAgreement(
+    keyId: KeyId,
+    participants: readonly PeerId[],
+    ttlMs: number,
+  ): Promise<void> {
     const { keyring } = this.#deps;
+    // A comparison takes two requests at most.
+    const timeoutMs = Math.min(REQUEST_MS, ttlMs / 2);
     await Promise.all(
       participants
         .filter((peer) => this.canCompare(peer))
         .map(async (peer) => {
-          const theirs = await this.compare(keyId, peer);
+          const theirs = await this.compare(keyId, peer, { timeoutMs });
           const { key, configHash: own } = keyring.get(keyId);
           if (theirs?.configHash === own) return;
           throw new BzzzError('CONFLICT', `${peer} has another configuration of key ${key.name}`, {
@@ -169,10 +176,11 @@ export class KeyStates {
     keyId: KeyId,
     peer: PeerId,
     extra: Pick<KeyStateRequest, 'certificate' | 'wantsConsents'>,
+    timeoutMs = REQUEST_MS,
   ): Promise<KeyStateResponse> {
     const { direct, keyring } = this.#deps;
     const request = keyStateWire.request({ keyId, state: stateOf(keyring.get(keyId)), ...extra });
-    const bytes = await direct.request(peer, TOPICS.keyState, request, REQUEST_MS);
+    const bytes = await direct.request(peer, TOPICS.keyState, request, timeoutMs);
     const response = keyStateWire.readResponse(bytes);
     if (response.certificate !== undefined) await this.#apply(keyId, peer, response.certificate);
     return response;

@@ -26,7 +26,7 @@ export async function compareWithAll(
   const peers = deps.direct.connected().filter((peer) => states.canCompare(peer));
   const all = await Promise.all(
     peers.map((peer) =>
-      states.compare(keyId, peer, true).catch((thrown: unknown) => {
+      states.compare(keyId, peer, { wantsConsents: true }).catch((thrown: unknown) => {
         const { code, message } = toBzzzError(thrown);
         deps.logger.info({ peer, keyId, code }, `could not compare the state of a key: ${message}`);
         return undefined;

@@ -95,6 +95,7 @@ export async function startOfRepair(
   await states.requireAgreement(
     key.keyId,
     receiver.map(({ peerId }) => peerId),
+    sealed.proposal.ttlMs,
   );
   return { sealed, key, share: await ownShare(key, { shares, self }) };
 }

@@ -49,7 +49,7 @@ export class Agreement {
     const { deps, states } = this.#host;
     const { keyId } = this.#proposal;
     const { configHash } = deps.keyring.get(keyId);
-    await states.requireAgreement(keyId, seatPeers(this.#proposal));
+    await states.requireAgreement(keyId, seatPeers(this.#proposal), this.#proposal.ttlMs);
     return configHash;
   }
 }

@@ -126,6 +126,10 @@ export abstract class DealtSession<P extends DealtProposal> extends Session<Deal
     switch (effect.type) {
       case 'store':
         return this.#store(effect);
+      case 'clearance':
+        // Not awaited: the deadline and cancellations must not wait for a silent peer.
+        void this.#clear();
+        return undefined;
       case 'wipe':
         this.#attestation = undefined;
         return this.#wipePending();
@@ -138,6 +142,20 @@ export abstract class DealtSession<P extends DealtProposal> extends Session<Deal
     }
   }
 
+  async #clear(): Promise<void> {
+    try {
+      await this.#kind.beforeAttesting?.();
+      this.feed({ type: 'cleared' });
+    } catch (thrown) {
+      const error = toBzzzError(thrown);
+      this.host.deps.logger.info(
+        { sessionId: this.sid, code: error.code },
+        `not attesting: ${error.message}`,
+      );
+      this.feed({ type: 'withdraw', error: error.toShape() });
+    }
+  }
+
   async #wipePending(): Promise<undefined> {
     await this.host.shares.dropPending(this.sid);
     await this.host.deps.sessions.dropConsent(this.sid);
@@ -146,16 +164,6 @@ export abstract class DealtSession<P extends DealtProposal> extends Session<Deal
   async #store(effect: Store): Promise<KeygenInput> {
     const { name } = effect;
     const isAttesting = name === 'share' || name === 'consent';
-    try {
-      if (isAttesting) await this.#kind.beforeAttesting?.();
-    } catch (thrown) {
-      const error = toBzzzError(thrown);
-      this.host.deps.logger.info(
-        { sessionId: this.sid, code: error.code },
-        `not attesting: ${error.message}`,
-      );
-      return { type: 'withdraw', error: error.toShape() };
-    }
     try {
       await this.#write(effect);
       // Abandoned during the write: no statement will leave, so no link can need this share.
@@ -233,5 +241,6 @@ function machineDeps(host: Host, { suite: name }: DealtProposal, kind: DealtKind
   return {
     ...{ self, clusterId, random, signer, open: openEnvelope, suite },
     ...(dealing === undefined ? {} : { dealing }),
+    needsClearance: kind.beforeAttesting !== undefined,
   };
 }
