@@ -16,6 +16,7 @@ import type { ClusterId, KeyId } from '../../base/brands.ts';
 import { compareText, equalBytes, taggedHash, toHex } from '../../base/bytes.ts';
 import { assert } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { seatPeers } from '../sessions/proposal.ts';
 import { sameHolders, termsHash, termsOf, withTerms } from '../terms.ts';
 import type { KeyInfo, Terms } from '../types.ts';
 import {
@@ -151,6 +152,12 @@ export function advance(
   );
   const usable = [current, ...offered].filter((link) => epochOf(link) >= epochOf(current));
   const steps = walk(known, evidence, deps);
+  // New holders can sign a link and further changes by themselves. So a handover counts only with
+  // current consents, or if old holders dealt the shares: they checked the consents at that time.
+  const expired = steps.findIndex(
+    (step) => isHandover(step) && !wasDealt(step, usable) && !isCurrent(step),
+  );
+  if (expired >= 0) steps.length = expired;
   // Stop at the furthest configuration whose holders have shares. The one in force always has.
   for (; ; steps.pop()) {
     const step = steps.at(-1);
@@ -160,9 +167,8 @@ export function advance(
       assert(step !== undefined, 'the link in force has the holders in force');
       continue;
     }
-    // Consents must be current for the change at which the walk stops; the earlier ones then no
-    // longer matter. New holders checked the consents before they signed their link.
-    if (step !== undefined && sameHolders(terms, step.before) && !isCurrent(step)) continue;
+    // Of other changes, only the last needs current consents: an honest holder built on the rest.
+    if (step !== undefined && !isHandover(step) && !isCurrent(step)) continue;
     if (step === undefined && link === current) return known;
     const applied = steps.map(({ change, consents }) => ({
       body: change.body,
@@ -179,6 +185,18 @@ export function advance(
 }
 
 const termsAfter = ({ change, before }: Step): Terms => termsOf(change.terms ?? before);
+
+const isHandover = (step: Step): boolean => !sameHolders(termsAfter(step), step.before);
+
+/** Whether a threshold of the old holders signed one of these links for the new holders. */
+const wasDealt = (step: Step, links: readonly OpenedLink[]): boolean =>
+  linksOf(termsAfter(step), links).some(({ sealed }) => {
+    const signers = seatPeers(sealed.proposal);
+    return (
+      step.before.parties.filter(({ peerId }) => signers.includes(peerId)).length >=
+      step.before.threshold
+    );
+  });
 
 /** Whether a link is a refresh or reshare. @throws BAD_MESSAGE if it belongs to another key. */
 function isResharing({ sealed, statement }: OpenedLink, current: OpenedLink): boolean {
@@ -229,7 +247,7 @@ function linksToKeep(
   usable: readonly OpenedLink[],
   inForce: OpenedLink,
 ): readonly OpenedLink[] {
-  const reshares = steps.filter((step) => !sameHolders(termsAfter(step), step.before));
+  const reshares = steps.filter(isHandover);
   const sets = [known.terms, ...reshares.map(termsAfter)];
   const kept = [inForce];
   const earlier = (terms: Terms | undefined): readonly OpenedLink[] =>

@@ -217,7 +217,7 @@ export class Keyring {
     );
     const nowMs = wallMs();
     const isSettled = (rival: KeyEntry): boolean =>
-      rival.createdAtMs !== null || nowMs - rival.knownSinceMs >= NAME_SETTLES_MS;
+      rival.creator === self || nowMs - rival.knownSinceMs >= NAME_SETTLES_MS;
     const entry = entryOf(state, {
       knownSinceMs: nowMs,
       sinceMs: nowMs,
@@ -346,7 +346,7 @@ export class Keyring {
   byName(name: string): readonly KeyEntry[] {
     const all = (this.#byName.get(name) ?? []).flatMap((keyId) => this.#entries.get(keyId) ?? []);
     const owners = all.filter(({ isShadowed }) => !isShadowed);
-    const own = owners.filter(({ createdAtMs }) => createdAtMs !== null);
+    const own = owners.filter(({ creator }) => creator === this.#deps.self);
     return [own, owners].find((some) => some.length > 0) ?? all;
   }
 

@@ -160,6 +160,26 @@ it('a consent that is older than a day retires no key', async () => {
   expect([a, b].map(standing)).toEqual(['active 0', 'active 0']);
 });
 
+it('an expired consent to other holders does not let them take the key', async () => {
+  const [a, b, faulty, outsider] = (await world(4, 3)) as [TestNode, TestNode, TestNode, TestNode];
+  const { certificate, hash, key } = a.deps.keyring.get('release');
+  const evil = inOrder([faulty, outsider]);
+  const { id, body } = planChangeOf(key, 0, {
+    ...termsOf(key),
+    parties: partiesOf(evil),
+    requesters: idsOf(evil),
+  });
+  const consents = [a, faulty].map(
+    ({ signer }) => sealConsent(id, Date.now() - 300 * DAY_MS, clusterId, signer).envelope,
+  );
+  const { link } = forgedLink(evil, key, { keyEpoch: 0, previous: hash, removed: idsOf([a, b]) });
+  const forged = encode({ v: 3, links: [certificate, link], changes: [{ body, consents }] });
+  for (const { deps } of [a, b]) {
+    expect((await deps.keyring.add(forged, { from: faulty.peerId })).added).toBe(false);
+  }
+  expect([a, b].map(standing)).toEqual(['active 0', 'active 0']);
+});
+
 it('an operator who starts a key again withdraws the consent to its end', async () => {
   const [a, b] = (await world(3, 3)) as [TestNode, TestNode];
   await a.party.retireKey({ key: 'release' });

@@ -124,6 +124,27 @@ describe('a holder that withholds its statement', () => {
     expect(new Set(holders)).toEqual(new Set(idsOf([a, b, d])));
   });
 
+  it('cannot leave more and more shares of keys that never come to exist', async () => {
+    scene = await Scene.start(3);
+    const [a, , faulty] = scene.nodes;
+    scene.withhold(faulty);
+    faulty.deps.keyring.add = () => new Promise(() => {});
+    const create = (i: number) => {
+      const request = {
+        name: `k${i}`,
+        suite: 'ed25519',
+        threshold: 2,
+        participants: idsOf([a, faulty]),
+      };
+      return faulty.party.createKey({ ...request, timeoutMs: 10_000 }, forever());
+    };
+    // These never return, because the faulty host never stores the key.
+    for (let i = 0; i < 64; i++) void create(i);
+    await until('all are attested', () => a.party.keyCount === 65);
+    await until('all have timed out', () => a.party.liveSessions === 0);
+    await expect(create(64)).rejects.toMatchObject({ code: 'BUSY' });
+  });
+
   it('leaves no pending share behind after `key retire --wipe`', async () => {
     scene = await Scene.start(3);
     const [a, b, faulty] = scene.nodes;

@@ -78,7 +78,7 @@ export const KEY_MUTANTS: readonly KeyMutant[] = [
   {
     name: 'consents never expire',
     file: HISTORY,
-    snippet: '!isCurrent(step)',
+    snippet: '!isHandover(step) && !isCurrent(step)',
     replacement: 'false',
     expects: 'EXPIRY',
     seed: 26,

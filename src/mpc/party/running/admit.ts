@@ -6,6 +6,7 @@
  */
 import type { KeyId, PeerId, SessionId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
+import { pause } from '../../../base/pause.ts';
 import { checkReshareFits } from '../../certificate/certificate.ts';
 import { checkInUse } from '../../certificate/retirement.ts';
 import { openToken, type TokenLedger } from '../../join-token.ts';
@@ -41,6 +42,9 @@ import type { ProposeBody } from '../ports/wire.ts';
 import { deniedText } from './denied-text.ts';
 import type { Services } from './services.ts';
 
+/** Longest wait for the certificate that a proposal needs, in ms. */
+const LEARN_MS = 10_000;
+
 type Parts =
   | 'deps'
   | 'clusterId'
@@ -64,6 +68,8 @@ export interface AdmissionContext extends Pick<Services, Parts> {
     nameTaken(name: string): boolean;
     /** @throws CONFLICT while another change of this epoch is open here. */
     checkUnlocked(proposal: ReshareProposal): void;
+    /** @throws BUSY if too many attested sessions of this proposer wait for their outcome. */
+    checkUnfinished(proposer: PeerId): void;
   };
 }
 
@@ -81,6 +87,7 @@ export function admitKeygen(
   checkSender(from, sealed.proposal.proposer, parties);
   const { policy } = context.registry;
   checkKeygen(sealed.proposal, policy, (name) => context.registry.nameTaken(name));
+  context.registry.checkUnfinished(sealed.proposal.proposer);
   context.imports.check(sealed.proposal);
   redeem(sealed, body, seatOf(context.self, parties), context);
 }
@@ -263,6 +270,7 @@ export async function admitReshare(
   try {
     // After the last await: two proposals for one epoch cannot both pass.
     context.registry.checkUnlocked(proposal);
+    if (isRefresh(proposal, entry.key)) context.registry.checkUnfinished(proposal.proposer);
     redeem(sealed, body, seat, context);
     const now = context.deps.clock.now();
     if (isRefresh(proposal, entry.key)) checkRefreshes(entry.key, context.rates, now);
@@ -310,7 +318,10 @@ export async function learnedKey(
   if (known !== undefined && known.key.epoch > keyEpoch) return known;
   if (known?.key.epoch === keyEpoch && (link ?? known.key.sid) === known.key.sid) return known;
   // Its certificate may still be on its way here; the sender of the proposal has it.
-  await certificates.pull(from);
+  // The sender decides how long a pull takes, and other copies of the proposal wait behind this one.
+  const done = new AbortController();
+  await Promise.race([certificates.pull(from), pause(deps.clock, LEARN_MS, done.signal)]);
+  done.abort();
   const learned = deps.keyring.byId(keyId);
   if (learned !== undefined) return learned;
   throw new BzzzError('NOT_FOUND', `key ${keyId} is not known on this node`);

@@ -5,7 +5,7 @@
  * @module
  */
 import type { KeyId, PeerId, RequestId, SessionId } from '../../../base/brands.ts';
-import { toBzzzError } from '../../../base/errors.ts';
+import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import type { Cancel } from '../../../base/ports.ts';
 import { TokenLedger } from '../../join-token.ts';
 import type { KeyEntry } from '../../keys/keyring.ts';
@@ -49,6 +49,8 @@ import { type SigningHost, SigningSession } from './signing-session.ts';
  * that got another address is connected again after 15 s.
  */
 const DEALT_TTL_MS = 60_000;
+
+const UNFINISHED_PER_PROPOSER = 64;
 
 /** Every session with a machine here. */
 export class SessionRegistry implements Sessions {
@@ -232,6 +234,20 @@ export class SessionRegistry implements Sessions {
    */
   checkUnlocked(proposal: ReshareProposal): void {
     requireUnlocked(this.live(), proposal, this.#services.deps);
+  }
+
+  /**
+   * A session that this node attested waits for its outcome without a deadline, with a share on
+   * disk. @throws BUSY if too many sessions of this proposer do.
+   */
+  checkUnfinished(proposer: PeerId): void {
+    const count = this.live().filter(
+      (live) => live.pending && live.sealed.proposal.proposer === proposer,
+    ).length;
+    if (count < UNFINISHED_PER_PROPOSER) return;
+    throw new BzzzError('BUSY', `${count} key sessions of ${proposer} have not finished`, {
+      hint: 'start their participants, or ask on another host',
+    });
   }
 
   /**

@@ -110,12 +110,15 @@ async function keep(
   host.publish(entry, proposal.proposer === host.self ? 'author' : 'witness');
 }
 
-/** Drops refusals for epochs that their keys have passed: nobody can attest those any more. */
+/**
+ * Drops refusals of sessions whose shares are erased. They stay until then because their number is
+ * limited for each proposer, and that also limits the shares that its failed sessions leave.
+ */
 export const dropPassedRefusals = ({
   keyring,
   sessions,
 }: Pick<PartyDeps, 'keyring' | 'sessions'>): Promise<void> =>
-  sessions.refusals.dropPassed((keyId) => keyring.byId(keyId)?.key.epoch);
+  sessions.refusals.dropPassed((keyId) => (keyring.byId(keyId)?.key.epoch ?? 0) - 1);
 
 /**
  * One session per epoch at a time. A participant that has attested joins no other session, because
@@ -123,10 +126,10 @@ export const dropPassedRefusals = ({
  *
  * - A participant of the first session has left the roster, so its statement may never come. Every
  *   other participant must take part again; one that has the first link refuses.
- * - Operators agreed to a reshare, and the first session has timed out, or its proposer tries again
- *   with fewer participants, or a future holder takes over from a proposer that is none. Otherwise
- *   a holder could block its own removal. All participants need the tag `keys/3`, because older
- *   hosts erase the shares of a rival link.
+ * - Operators agreed to a reshare, and the first session is a refresh, has timed out, is retried
+ *   with fewer participants, or has a proposer that will be no holder while this one's will.
+ *   Otherwise a holder could block its own removal. All participants need the tag `keys/3`, because
+ *   older hosts erase the shares of a rival link.
  * @param live every session with a machine here.
  * @throws CONFLICT while another session of the same epoch is open.
  */
@@ -136,10 +139,9 @@ export function requireUnlocked(
   { roster, tags, keyring }: Pick<PartyDeps, 'roster' | 'tags' | 'keyring'>,
 ): void {
   const { members } = roster();
+  const { key } = keyring.get(wanted.keyId);
   const asked = seatPeers(wanted);
-  const overrides =
-    !isRefresh(wanted, keyring.get(wanted.keyId).key) &&
-    asked.every((peer) => tags.supports(peer, 'keys/3'));
+  const overrides = !isRefresh(wanted, key) && asked.every((peer) => tags.supports(peer, 'keys/3'));
   for (const one of live) {
     if (!(one instanceof ReshareSession) || (one.ended && !one.pending)) continue;
     const { proposal } = one.sealed;
@@ -149,7 +151,7 @@ export function requireUnlocked(
     if (isStuck && left.every((peer) => asked.includes(peer))) continue;
     const isRetry = proposal.proposer === wanted.proposer && asked.length < one.parties.length;
     const isByOutsider = !isHolder(wanted, proposal.proposer) && isHolder(wanted, wanted.proposer);
-    if (overrides && (one.ended || isRetry || isByOutsider)) continue;
+    if (overrides && (one.ended || isRetry || isByOutsider || isRefresh(proposal, key))) continue;
     throw new BzzzError('CONFLICT', `the key is being changed in session ${one.sid}`, {
       hint: `wait for its end: \`bzzz session show ${one.sid}\` names who is missing`,
       details: { sessionId: one.sid },
