@@ -37,6 +37,7 @@ export function otherWarnings(
     ...(process.env.NODE_ENV === 'production' ? localWarnings(node.backends.list()) : []),
     ...(leadership.isEnabled ? leadership.election.warnings() : []),
     ...keyReminders(keys, keyRefresh, nameOf(roster.self)),
+    ...node.party.historyWarnings(),
     ...roomWarnings(records.space),
     ...records.olderDisks.warnings(nameOf),
     ...versionWarnings(records.versions.figures.room, nameOf),

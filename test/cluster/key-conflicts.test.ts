@@ -58,13 +58,14 @@ it('`key resolve` gives both sides of a fork the rules of the chosen host', asyn
   expect(stdout).toContain(`${c.name} has another configuration:`);
   expect(stdout).toContain((await show(c)).configHash);
   expect(stdout).toMatch(/rate +60 requests a minute/);
+  expect((await a.cli(['status'])).stdout).toContain('holders disagree about key release');
   await a.json(['sign', 'release', '--message', 'during the fork']);
 
   const resolve = argumentsOf(steps('history:resolve', 'docs/key-history.md', { cellar: c.name }));
   const first = await a.cli(resolve);
   expect([first.code, first.stderr]).toEqual([
-    0,
-    expect.stringContaining('more consents are needed'),
+    6,
+    expect.stringContaining('waits for more consents'),
   ]);
   expect(await b.json(resolve)).toMatchObject({ state: 'done' });
   const all = await Promise.all(cluster.nodes.map((node) => show(node)));

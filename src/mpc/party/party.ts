@@ -358,6 +358,28 @@ export class Party {
       .map(({ key }) => key.name);
   }
 
+  /** Warnings about keys on which holders disagree, and about restored keys that wait. */
+  historyWarnings(): readonly string[] {
+    const { keyring } = this.#deps;
+    const { conflicts } = this.#services.states;
+    const disputed = conflicts.keyIds
+      .flatMap((keyId) => keyring.byId(keyId) ?? [])
+      .filter((entry) => conflicts.of(entry).length > 0);
+    const restored = keyring
+      .list()
+      .filter(({ isRestored, retirement }) => isRestored && !retirement);
+    const warning = (what: string, [first, ...more]: readonly KeyEntry[]): readonly string[] => {
+      if (first === undefined) return [];
+      const { name } = first.key;
+      const others = more.length === 0 ? '' : ` and ${more.length} more`;
+      return [`${what} key ${name}${others}: \`bzzz key show ${name}\``];
+    };
+    return [
+      ...warning('holders disagree about', disputed),
+      ...warning('too few holders have confirmed the restored', restored),
+    ];
+  }
+
   /** The keys in use here that should be refreshed, because the share of a rival link is left. */
   keysWithRivalShares(): readonly KeyAge[] {
     const { withRivalShares } = this.#services.shares;

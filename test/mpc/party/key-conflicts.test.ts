@@ -42,6 +42,7 @@ describe('two rival changes', () => {
     expect(conflictsAt(b)).toMatchObject([
       { peerId: a.peerId, configHash: entryAt(a).configHash, configNumber: 1, terms: rate(50) },
     ]);
+    expect(a.party.historyWarnings()).toEqual([expect.stringContaining('holders disagree')]);
     await sign(a, 'during the fork');
     await expect(b.party.changeKey({ key }, forever())).rejects.toThrow(
       /another configuration|withdrawn/,

@@ -37,6 +37,11 @@ export class Conflicts {
     return reports.filter((report) => members.has(report.peer) && isConflict(entry, report));
   }
 
+  /** The keys about which any peer has a report here. */
+  get keyIds(): readonly KeyId[] {
+    return [...this.#reports.keys()];
+  }
+
   /** The keys about which a peer has a report here. */
   keysOf(peer: PeerId): readonly KeyId[] {
     return [...this.#reports].flatMap(([keyId, reports]) => (reports.has(peer) ? [keyId] : []));

@@ -57,6 +57,7 @@ export async function trustKey(
       'NOT_FOUND',
       `no connected member has the configuration ${hash} of key ${name}`,
       {
+        why: 'the hash may be mistyped, or its hosts may be offline',
         hint: `copy the hash from \`bzzz key show ${name}\` on a holder that you trust`,
       },
     );
@@ -101,7 +102,7 @@ export async function forgetKeys(
   const [single] = key === undefined ? [] : all;
   if (single !== undefined && held.has(single.key.keyId)) {
     throw new BzzzError('REFUSED_BY_POLICY', `this host holds a share of key ${single.key.name}`, {
-      hint: `retire the key and erase the share first: bzzz key retire ${single.key.keyId} --wipe`,
+      hint: `if nobody needs the key, ask its holders to end it and erase the share here: bzzz key retire ${single.key.keyId} --wipe`,
     });
   }
   const forgotten = all.map((entry) => entry.key.keyId).filter((keyId) => !held.has(keyId));
@@ -119,7 +120,8 @@ export async function forgetKeys(
 
 async function unblock(blocked: string, { deps, certificates }: Parts): Promise<ForgetDocument> {
   if (!(await deps.keyring.unblock(blocked))) {
-    throw new BzzzError('NOT_FOUND', `${blocked} was not forgotten on this host`, {
+    throw new BzzzError('NOT_FOUND', `${blocked} is not the id of a forgotten key or creator`, {
+      why: 'a forgotten key has no name on this host, so it needs its full id',
       hint: 'give the key id or the creator that `bzzz key forget` printed',
     });
   }

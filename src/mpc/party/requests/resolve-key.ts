@@ -95,7 +95,16 @@ async function findFork(
       hint: 'resolve one at a time: name a host that has it with --from',
     });
   }
-  if (other === undefined) return undefined;
+  if (other === undefined) {
+    const silent = parts.states.conflicts
+      .of(entry)
+      .filter(({ peer }) => !reports.some((report) => report.peer === peer));
+    if (silent.length === 0) return undefined;
+    throw new BzzzError('PEER_UNREACHABLE', `the other branch of key ${name} did not respond`, {
+      why: `it was last seen on ${silent.map(({ peer }) => peer).join(', ')}`,
+      hint: 'start or upgrade those hosts, then run the command again',
+    });
+  }
   checkTarget(other, target, name);
   return { entry, reports, target, other };
 }

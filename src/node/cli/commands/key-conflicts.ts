@@ -49,7 +49,7 @@ async function resolve(context: Context, name: string, options: ResolveOptions):
   await confirm(context, options.yes, async () => {
     const difference =
       conflict === undefined
-        ? 'That is the configuration of this host.\n'
+        ? `That is the configuration of this host.\n${(key.conflicts ?? []).map((other) => conflictText(context, key, other, called)).join('')}`
         : conflictText(context, key, conflict, called);
     const text = `You consent to give every holder of key ${visible(key.name)} the configuration of ${called(peerId)}.\n${difference}`;
     return { text, of: 'key', names: [key.name, key.keyId] };
@@ -61,14 +61,13 @@ async function resolve(context: Context, name: string, options: ResolveOptions):
     configHash: conflict?.configHash ?? key.configHash,
   };
   const result = await client.call<ResolutionDocument>('POST', path(name, '/resolve'), { json });
-  if (result.state === 'waiting' && !context.json) {
-    const hosts = result.waitingFor.map(called).sort().join(', ');
-    context.io.err.write(
-      `more consents are needed; run this on ${hosts} until it succeeds:\n` +
-        `  bzzz key resolve ${visible(key.name)} --with ${peerId}\n`,
-    );
-  }
-  await show(context, client, result, result.key);
+  if (result.state === 'done') return show(context, client, result, result.key);
+  const hosts = result.waitingFor.map(called).sort().join(', ');
+  throw new BzzzError('SESSION_EXPIRED', `the fork of key ${key.name} waits for more consents`, {
+    why: `this host has consented; a threshold of the holders must, and these have not: ${hosts}`,
+    hint: `run this on them, one by one, until it succeeds: bzzz key resolve ${key.name} --with ${peerId}`,
+    details: { waitingFor: result.waitingFor },
+  });
 }
 
 async function trust(
@@ -78,6 +77,12 @@ async function trust(
   yes: string | undefined,
 ): Promise<void> {
   const configHash = typed.trim().toLowerCase();
+  if (!/^[0-9a-f]{64}$/.test(configHash)) {
+    throw new BzzzError('BAD_USAGE', `"${typed}" is not a configuration hash`, {
+      why: 'it must have 64 hexadecimal digits',
+      hint: `copy the whole \`config hash\` from \`bzzz key show ${name}\` on a holder that you trust`,
+    });
+  }
   const client = await context.client({ patient: true });
   await confirm(context, yes, async () => {
     const key = await client.call<KeyDocument>('GET', path(name));
@@ -115,14 +120,14 @@ async function forget(
   const json = { key, creator, undo };
   const result = await client.call<ForgetDocument>('POST', '/v1/keys/forget', { json });
   context.result(result, ({ forgotten, kept }) => {
-    if (undo === true) return 'This host accepts these keys again.';
+    if (undo === true) return 'This host accepts these keys again.\n';
     const target = creator === undefined ? forgotten.join('') : `--creator ${visible(creator)}`;
     return [
       `Forgot ${counted(forgotten.length, 'key')}.`,
       ...(kept.length === 0
         ? []
         : [`Kept ${counted(kept.length, 'key')} of which this host holds a share.`]),
-      `To undo: bzzz key forget --undo ${target}`,
+      `To undo: bzzz key forget --undo ${target}\n`,
     ].join('\n');
   });
 }
