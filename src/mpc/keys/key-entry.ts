@@ -30,6 +30,8 @@ export interface LocalFacts {
   readonly isShadowed: boolean;
   /** The state comes from a backup, and too few holders have confirmed it since. */
   readonly isRestored: boolean;
+  /** The epoch of the first reshare that this host attested under this configuration, if any. */
+  readonly reshareEpoch: number | null;
   /** Whether hosts without the tag `keys/3` read this state from the certificate. */
   readonly isPortable: boolean;
   /** Undefined for a key in use. The first release retired keys by a statement, without a change. */
@@ -88,3 +90,7 @@ export function entryOf(state: KeyHistory, facts: LocalFacts): KeyEntry {
 
 export const isHolder = ({ parties }: Pick<KeyInfo, 'parties'>, peer: PeerId): boolean =>
   parties.some(({ peerId }) => peerId === peer);
+
+/** The local facts that carry over to the next state of a key. */
+export const factsFor = (state: KeyHistory, known: KeyEntry): LocalFacts =>
+  configHash(state) === known.configHash ? known : { ...known, reshareEpoch: null };

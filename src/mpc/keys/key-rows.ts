@@ -32,7 +32,7 @@ import {
 import { compactLinks, epochOf, refuseCertificate } from '../certificate/link.ts';
 import { openRetirement, RETIREMENT_BYTES } from '../certificate/retirement.ts';
 import { termsSchema } from '../terms.ts';
-import { entryOf, isHolder, type KeyEntry } from './key-entry.ts';
+import { entryOf, factsFor, isHolder, type KeyEntry } from './key-entry.ts';
 
 const STATE = 'h/';
 /** Version 3 has its own prefix, because the first release would treat it as damaged. */
@@ -51,6 +51,7 @@ const certificateSchema = z.strictObject({
 const stateSchema = certificateSchema.extend({
   terms: termsSchema,
   knownSinceMs: field.uint,
+  reshareEpoch: field.uint.nullable(),
   isShadowed: z.boolean(),
   isRestored: z.boolean(),
   isPortable: z.boolean(),
@@ -81,6 +82,7 @@ export function putEntry(entry: KeyEntry): Writes {
   const body = encode({
     ...common,
     terms: state.terms,
+    reshareEpoch: entry.reshareEpoch,
     knownSinceMs,
     isShadowed,
     isRestored,
@@ -207,7 +209,11 @@ function readCertificate(
     const entry =
       state === known.state
         ? known
-        : entryOf(state, { ...known, sinceMs, isPortable: isPortable(state, deps) });
+        : entryOf(state, {
+            ...factsFor(state, known),
+            sinceMs,
+            isPortable: isPortable(state, deps),
+          });
     return entry.retirement === undefined ? withStatement(entry, row.retirement, deps) : entry;
   }
   const evidence = openEvidence(certificate, deps);
@@ -218,6 +224,7 @@ function readCertificate(
     createdAtMs,
     sinceMs,
     knownSinceMs: createdAtMs ?? sinceMs,
+    reshareEpoch: null,
     isShadowed: false,
     isRestored: false,
     isPortable: isPortable(state, deps),

@@ -36,7 +36,7 @@ import {
 import { openRetirement } from '../certificate/retirement.ts';
 import type { KeyInfo } from '../types.ts';
 import { KeyAdmission, type Membership } from './key-admission.ts';
-import { entryOf, isHolder, type KeyEntry, type LocalFacts } from './key-entry.ts';
+import { entryOf, factsFor, isHolder, type KeyEntry, type LocalFacts } from './key-entry.ts';
 import { deleteEntry, loadKeys, putEntry, type StoredKeys, setForgotten } from './key-rows.ts';
 
 export type { KeyEntry } from './key-entry.ts';
@@ -222,6 +222,7 @@ export class Keyring {
       knownSinceMs: nowMs,
       sinceMs: nowMs,
       createdAtMs,
+      reshareEpoch: null,
       isShadowed: this.byName(keyOf(state).name).some(isSettled),
       // A holder that lost its state knows as little as one that comes from a backup.
       isRestored: this.#damaged.has(keyId) && isHolder(state.terms, self),
@@ -271,6 +272,15 @@ export class Keyring {
         { ...this.#known(keyId), retirement: undefined, isRestored: false },
       ),
     );
+  }
+
+  /** Notes durably that this host is about to attest a reshare. @throws NOT_FOUND; DISK_FAILED. */
+  noteReshare({ key: { keyId, epoch }, configHash: hash }: KeyEntry): Promise<void> {
+    return this.#queue.run(keyId, async () => {
+      const known = this.#known(keyId);
+      if (known.configHash !== hash || known.reshareEpoch !== null) return;
+      await this.#store({ ...known, reshareEpoch: epoch + 1 });
+    });
   }
 
   /** Ends the hold on a key that was restored from a backup. @throws NOT_FOUND; DISK_FAILED. */
@@ -401,7 +411,7 @@ export class Keyring {
   async #replace(state: KeyHistory, known: KeyEntry): Promise<KeyEntry> {
     const isNewLink = linkInForce(state).sealed.sid !== known.key.sid;
     const facts: LocalFacts = {
-      ...known,
+      ...factsFor(state, known),
       sinceMs: isNewLink ? this.#deps.wallMs() : known.sinceMs,
       isPortable: isPortable(state, this.#rules),
     };

@@ -112,6 +112,30 @@ export function checkReshare(
   for (const party of parties) checkParty(party, roster);
 }
 
+/**
+ * A refresh must not pass the epoch of a reshare that this host attested. A faulty participant may
+ * hold that link back, and could then give it to some hosts after the others erased their shares of
+ * it. Any change of the configuration ends the risk, because the reshare no longer follows it.
+ * @throws CONFLICT.
+ */
+export function checkNotOvertaking({
+  key,
+  reshareEpoch,
+}: {
+  readonly key: KeyInfo;
+  readonly reshareEpoch: number | null;
+}): void {
+  if (reshareEpoch === null || key.epoch < reshareEpoch) return;
+  throw new BzzzError(
+    'CONFLICT',
+    `key ${key.name} has an unfinished reshare, so it cannot be refreshed again`,
+    {
+      why: 'a participant could still complete that reshare',
+      hint: 'complete a reshare, or cancel it with any change by `bzzz key rules`',
+    },
+  );
+}
+
 /** @throws REFUSED_BY_POLICY unless more than half of the holders that are members take part. */
 function checkQuorum(
   { name, parties }: KeyInfo,

@@ -1,6 +1,7 @@
 /** The key history rule between party services: what fewer than a threshold of holders cannot do. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { encode } from '../../../src/base/codec.ts';
+import { openLink } from '../../../src/mpc/certificate/link.ts';
 import { markKeysRestored } from '../../../src/mpc/keys/key-rows.ts';
 import { termsOf, withTerms } from '../../../src/mpc/terms.ts';
 import { manyCertificates } from '../../support/many-keys.ts';
@@ -110,6 +111,40 @@ describe('a holder that withholds its statement', () => {
     await converged([a, b], 2);
     await scene.restart(a, b);
     expect(await Promise.all([a, b].map(pendingAt))).toEqual([[], []]);
+  });
+
+  it('K7: cannot have refreshes overtake the reshare that it holds back', async () => {
+    scene = await Scene.start(5);
+    const [a, b, faulty, d, messenger] = scene.nodes;
+    const first = entryAt(a);
+    await scene.cluster.kill(faulty);
+    const backup = new Map(faulty.disk);
+    await scene.cluster.boot(faulty);
+    const participants = idsOf([a, b, faulty, d]);
+    const link = await scene.withheldLink(faulty, () =>
+      a.party.changeKey({ key, participants }, forever()),
+    );
+    // The new holder goes offline, so the reshare is not retried; the faulty host refuses it.
+    await scene.cluster.kill(d);
+    putBack(faulty, backup);
+    await scene.cluster.boot(faulty);
+    await until('the session has failed', () =>
+      [a, b].every(({ party }) => party.liveSessions === 0),
+    );
+    await refresh(faulty);
+    await converged([a, b, faulty], 1);
+    await scene.restart(a, b);
+    await expect(refresh(faulty)).rejects.toThrow(/unfinished reshare/);
+
+    const { threshold, parties, requesters } = openLink(link, clusterId).sealed.proposal;
+    const changes = [
+      consented(first.key, 0, { ...termsOf(first.key), threshold, parties, requesters }, [a, b]),
+    ];
+    await scene.cluster.kill(faulty);
+    await send(messenger, a, encode({ v: 3, links: [first.newest, link], changes }));
+    await converged([a, b], 1);
+    expect(entryAt(b)).toMatchObject({ changes: 1, reshareEpoch: null });
+    await sign(a, 'with the shares of the reshare');
   });
 
   it('cannot block its own removal', async () => {

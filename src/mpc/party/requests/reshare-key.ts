@@ -13,7 +13,7 @@ import type { KeyEntry } from '../../keys/keyring.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import { checkCommon } from '../../policy/policy.ts';
 import { checkRefreshes } from '../../policy/rate.ts';
-import { checkReshare, isRefresh } from '../../reshare/rules.ts';
+import { checkNotOvertaking, checkReshare, isRefresh } from '../../reshare/rules.ts';
 import { seatPeers } from '../../sessions/proposal.ts';
 import { samePeers, termsOf } from '../../terms.ts';
 import type { Failure, Party, ReshareProposal, Terms } from '../../types.ts';
@@ -207,5 +207,6 @@ async function plan(
   // Holders check the consents themselves; here the operators may only just have been asked.
   checkReshare(proposal, entry, deps.roster(), true);
   checkReshareFits(entry, planned.sealed);
+  if (isRefresh(proposal, entry.key)) checkNotOvertaking(entry);
   return { ...planned, entry };
 }

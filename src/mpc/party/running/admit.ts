@@ -23,7 +23,7 @@ import {
 } from '../../policy/policy.ts';
 import { checkProgram } from '../../policy/policy-program.ts';
 import { checkRate, checkRefreshes, checkReshares } from '../../policy/rate.ts';
-import { checkEpoch, checkReshare, isRefresh } from '../../reshare/rules.ts';
+import { checkEpoch, checkNotOvertaking, checkReshare, isRefresh } from '../../reshare/rules.ts';
 import { seatParties } from '../../sessions/proposal.ts';
 import type { SigningRequest } from '../../signing/request.ts';
 import type { SigningStart } from '../../signing/types.ts';
@@ -265,6 +265,7 @@ export async function admitReshare(
   checkCommon(proposal, policy);
   checkReshare(proposal, entry, policy.roster, await isAgreed(from, proposal, entry, context));
   checkReshareFits(entry, sealed);
+  if (isRefresh(proposal, entry.key)) checkNotOvertaking(entry);
   const seat = seatOf(context.self, seats);
   const share = await dealersShare(proposal, entry.key, context);
   try {

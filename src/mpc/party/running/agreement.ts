@@ -5,7 +5,7 @@
  */
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { checkInUse } from '../../certificate/retirement.ts';
-import { isRefresh } from '../../reshare/rules.ts';
+import { checkNotOvertaking, isRefresh } from '../../reshare/rules.ts';
 import { seatPeers } from '../../sessions/proposal.ts';
 import type { ReshareProposal } from '../../types.ts';
 import type { Host } from './host.ts';
@@ -39,7 +39,8 @@ export class Agreement {
     if (agreed !== deps.keyring.get(proposal.keyId).configHash) await this.#compare();
     const entry = deps.keyring.get(proposal.keyId);
     checkInUse(entry, { isStopped: () => false });
-    if (isRefresh(proposal, entry.key) || changes.agreed(entry, proposal, true)) return;
+    if (isRefresh(proposal, entry.key)) return checkNotOvertaking(entry);
+    if (changes.agreed(entry, proposal, true)) return deps.keyring.noteReshare(entry);
     throw new BzzzError('CONFLICT', `key ${entry.key.name} was changed during the reshare`, {
       hint: 'ask for the reshare again',
     });
