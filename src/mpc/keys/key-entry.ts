@@ -16,6 +16,7 @@ import {
 } from '../certificate/history.ts';
 import { keyAtLink } from '../certificate/link.ts';
 import type { Retirement } from '../certificate/retirement.ts';
+import { sameHolders } from '../terms.ts';
 import type { KeyInfo } from '../types.ts';
 
 /** What this host stores beside the state of a key. Times are by its own wall clock. */
@@ -30,7 +31,7 @@ export interface LocalFacts {
   readonly isShadowed: boolean;
   /** The state comes from a backup, and too few holders have confirmed it since. */
   readonly isRestored: boolean;
-  /** The epoch of the first reshare that this host attested under this configuration, if any. */
+  /** The epoch of the first reshare that this host attested under these holders, if any. */
   readonly reshareEpoch: number | null;
   /** Whether hosts without the tag `keys/3` read this state from the certificate. */
   readonly isPortable: boolean;
@@ -93,4 +94,4 @@ export const isHolder = ({ parties }: Pick<KeyInfo, 'parties'>, peer: PeerId): b
 
 /** The local facts that carry over to the next state of a key. */
 export const factsFor = (state: KeyHistory, known: KeyEntry): LocalFacts =>
-  configHash(state) === known.configHash ? known : { ...known, reshareEpoch: null };
+  sameHolders(state.terms, known.key) ? known : { ...known, reshareEpoch: null };

@@ -34,6 +34,7 @@ import {
   refuseCertificate,
 } from '../certificate/link.ts';
 import { openRetirement } from '../certificate/retirement.ts';
+import { sameHolders } from '../terms.ts';
 import type { KeyInfo } from '../types.ts';
 import { KeyAdmission, type Membership } from './key-admission.ts';
 import { entryOf, factsFor, isHolder, type KeyEntry, type LocalFacts } from './key-entry.ts';
@@ -275,10 +276,11 @@ export class Keyring {
   }
 
   /** Notes durably that this host is about to attest a reshare. @throws NOT_FOUND; DISK_FAILED. */
-  noteReshare({ key: { keyId, epoch }, configHash: hash }: KeyEntry): Promise<void> {
+  noteReshare({ key }: KeyEntry): Promise<void> {
+    const { keyId, epoch } = key;
     return this.#queue.run(keyId, async () => {
       const known = this.#known(keyId);
-      if (known.configHash !== hash || known.reshareEpoch !== null) return;
+      if (!sameHolders(known.key, key) || known.reshareEpoch !== null) return;
       await this.#store({ ...known, reshareEpoch: epoch + 1 });
     });
   }

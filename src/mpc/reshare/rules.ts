@@ -115,7 +115,7 @@ export function checkReshare(
 /**
  * A refresh must not pass the epoch of a reshare that this host attested. A faulty participant may
  * hold that link back, and could then give it to some hosts after the others erased their shares of
- * it. Any change of the configuration ends the risk, because the reshare no longer follows it.
+ * it. New rules do not end the risk, because the link fits any later change to the same holders.
  * @throws CONFLICT.
  */
 export function checkNotOvertaking({
@@ -131,7 +131,7 @@ export function checkNotOvertaking({
     `key ${key.name} has an unfinished reshare, so it cannot be refreshed again`,
     {
       why: 'a participant could still complete that reshare',
-      hint: 'complete a reshare, or cancel it with any change by `bzzz key rules`',
+      hint: 'complete that or any other reshare: `bzzz key reshare NAME`',
     },
   );
 }

@@ -11,7 +11,7 @@ import { pause } from '../../base/pause.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import { dueKeys, type KeyAge } from '../../mpc/keys/key-age.ts';
 
-/** Time for the holders to agree on one link, and between two attempts, in ms. */
+/** Time for the holders to agree on one link, and before the first retry, in ms. */
 const INTERVAL_MS = 600_000;
 
 export interface RivalShareDeps {
@@ -21,21 +21,22 @@ export interface RivalShareDeps {
   readonly logger: Logger;
 }
 
-/** Runs until the signal aborts. */
+/** Runs until the signal aborts. Retries with exponential backoff: a failure also leaves rows. */
 export async function refreshRivalShares(deps: RivalShareDeps, signal: AbortSignal): Promise<void> {
+  /** For each due key, the number of rounds in which it has been due. */
+  let rounds = new Map<string, number>();
   for (;;) {
     await pause(deps.clock, INTERVAL_MS, signal);
     if (signal.aborted) return;
-    for (const { keyId, name } of dueKeys(deps.keys(), INTERVAL_MS)) {
+    const due = dueKeys(deps.keys(), INTERVAL_MS);
+    const before = rounds;
+    rounds = new Map(due.map(({ keyId }) => [keyId, (before.get(keyId) ?? 0) + 1]));
+    for (const { keyId, name } of due) {
+      if (!Number.isInteger(Math.log2(rounds.get(keyId) ?? 1))) continue;
       await deps.refresh(keyId, signal).catch((thrown: unknown) => {
-        const { code, message } = toBzzzError(thrown);
+        const { code, message, hint } = toBzzzError(thrown);
         deps.logger.warn(
-          {
-            keyId,
-            name,
-            code,
-            hint: `start all its holders, then run \`bzzz key refresh ${name}\``,
-          },
+          { keyId, name, code, hint },
           `could not refresh a key to erase the share of an unfinished session: ${message}`,
         );
       });

@@ -135,15 +135,20 @@ describe('a holder that withholds its statement', () => {
     await converged([a, b, faulty], 1);
     await scene.restart(a, b);
     await expect(refresh(faulty)).rejects.toThrow(/unfinished reshare/);
+    await tighten();
+    await expect(refresh(faulty)).rejects.toThrow(/unfinished reshare/);
 
     const { threshold, parties, requesters } = openLink(link, clusterId).sealed.proposal;
     const changes = [
-      consented(first.key, 0, { ...termsOf(first.key), threshold, parties, requesters }, [a, b]),
+      consented(entryAt(a).key, 1, { ...termsOf(first.key), threshold, parties, requesters }, [
+        a,
+        b,
+      ]),
     ];
     await scene.cluster.kill(faulty);
     await send(messenger, a, encode({ v: 3, links: [first.newest, link], changes }));
     await converged([a, b], 1);
-    expect(entryAt(b)).toMatchObject({ changes: 1, reshareEpoch: null });
+    expect(entryAt(b)).toMatchObject({ changes: 2, reshareEpoch: null });
     await sign(a, 'with the shares of the reshare');
   });
 

@@ -14,25 +14,25 @@ const keyAged = (keyId: string, minutes: number) =>
     durable: true,
   }) as unknown as KeyAge;
 
-it('a key with the share of a rival link is refreshed after ten minutes, until that succeeds', async () => {
+it('a key with the share of a rival link is refreshed after ten minutes, with backoff until that succeeds', async () => {
   const clock = testClock();
   const stopped = new AbortController();
   const attempts: string[] = [];
   const running = refreshRivalShares(
     {
-      keys: () => [keyAged('young', 1), ...(attempts.length < 2 ? [keyAged('old', 10)] : [])],
+      keys: () => [keyAged('young', 1), ...(attempts.length < 3 ? [keyAged('old', 10)] : [])],
       refresh: async (keyId) => {
-        if (attempts.push(keyId) === 1) throw new BzzzError('INSUFFICIENT_PARTIES', 'one is down');
+        if (attempts.push(keyId) < 3) throw new BzzzError('INSUFFICIENT_PARTIES', 'one is down');
       },
       clock,
       logger: quietLogger,
     },
     stopped.signal,
   );
-  for (const expected of [['old'], ['old', 'old'], ['old', 'old']]) {
+  for (const expected of [1, 2, 2, 3, 3]) {
     clock.advance(10 * MINUTE_MS);
     await new Promise(setImmediate);
-    expect(attempts).toEqual(expected);
+    expect(attempts).toEqual(Array(expected).fill('old'));
   }
   stopped.abort();
   await running;

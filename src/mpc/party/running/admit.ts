@@ -69,7 +69,7 @@ export interface AdmissionContext extends Pick<Services, Parts> {
     /** @throws CONFLICT while another change of this epoch is open here. */
     checkUnlocked(proposal: ReshareProposal): void;
     /** @throws BUSY if too many attested sessions of this proposer wait for their outcome. */
-    checkUnfinished(proposer: PeerId): void;
+    checkUnfinished(proposer: PeerId, isHandover?: boolean): void;
   };
 }
 
@@ -271,7 +271,7 @@ export async function admitReshare(
   try {
     // After the last await: two proposals for one epoch cannot both pass.
     context.registry.checkUnlocked(proposal);
-    if (isRefresh(proposal, entry.key)) context.registry.checkUnfinished(proposal.proposer);
+    context.registry.checkUnfinished(proposal.proposer, !isRefresh(proposal, entry.key));
     redeem(sealed, body, seat, context);
     const now = context.deps.clock.now();
     if (isRefresh(proposal, entry.key)) checkRefreshes(entry.key, context.rates, now);

@@ -240,11 +240,12 @@ export class SessionRegistry implements Sessions {
    * A session that this node attested waits for its outcome without a deadline, with a share on
    * disk. @throws BUSY if too many sessions of this proposer do.
    */
-  checkUnfinished(proposer: PeerId): void {
+  checkUnfinished(proposer: PeerId, isHandover = false): void {
     const count = this.live().filter(
       (live) => live.pending && live.sealed.proposal.proposer === proposer,
     ).length;
-    if (count < UNFINISHED_PER_PROPOSER) return;
+    // Handovers get more, so that the refreshes that a holder stalls cannot block its removal.
+    if (count < UNFINISHED_PER_PROPOSER * (isHandover ? 2 : 1)) return;
     throw new BzzzError('BUSY', `${count} key sessions of ${proposer} have not finished`, {
       hint: 'start their participants, or ask on another host',
     });

@@ -78,7 +78,7 @@ export interface Sessions {
     request: SigningRequest,
   ): void;
   /** @throws BUSY if too many attested sessions of this proposer wait for their outcome. */
-  checkUnfinished(proposer: PeerId): void;
+  checkUnfinished(proposer: PeerId, isHandover?: boolean): void;
   /** Cancels this node's part in the signatures of a key. */
   endSigning(keyId: KeyId, reason: string): void;
   /** Ends the unfinished refreshes and reshares of a key, so that none stores another share. */
