@@ -65,6 +65,8 @@ describe('backup and restore', () => {
     expect(restored.peerId).toBe(lost.peerId);
     await lost.start();
     await cluster.meshed();
+    // Both other holders must confirm a restored key first.
+    await active('main');
     await cluster.node(1).kill();
     // Two of three: the restored share is needed.
     const signed = await cluster.founder.json<{ signers: string[] }>([
@@ -125,7 +127,7 @@ describe('backup and restore', () => {
     await cluster.meshed();
     const key = await until('it learns of the epoch', async () => {
       const known = await lost.get<{ status: string; epoch: number }>('/v1/keys/main');
-      return known.epoch === 1 ? known : undefined;
+      return known.epoch === 1 && !['active', 'stopped'].includes(known.status) ? known : undefined;
     });
     expect(key.status).toBe('stale');
     const { events } = { events: readFileSync(lost.logFile, 'utf8') };

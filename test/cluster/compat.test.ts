@@ -64,6 +64,9 @@ function restores(what: () => Kept): void {
     const backup = join(kept.home, 'n1.backup');
     await lost.json(['restore', backup, '--passphrase-file', kept.passphraseFile]);
     await lost.start();
+    await until('the other holders confirm the key', async () => {
+      return (await lost.get<{ status: string }>('/v1/keys/release')).status === 'active';
+    });
     await kept.node(0).kill();
     // Two of three: the restored share is needed.
     const request = ['sign', 'release', '--message', 'after the restore'];

@@ -164,6 +164,8 @@ export class KeyStates {
   async received(keyId: KeyId, peer: PeerId, certificate: Uint8Array): Promise<void> {
     if (this.canCompare(peer)) {
       this.#schedule(keyId, peer);
+      // A restored key cannot sign until then, so it does not wait for the timer.
+      if (this.#deps.keyring.get(keyId).isRestored) void this.#compareDue(peer);
       return;
     }
     // An older host reports no hash; its certificate is all there is.
