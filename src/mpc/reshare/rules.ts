@@ -131,7 +131,7 @@ export function checkNotOvertaking({
     `key ${key.name} has an unfinished reshare, so it cannot be refreshed again`,
     {
       why: 'a participant could still complete that reshare',
-      hint: 'complete that or any other reshare: `bzzz key reshare NAME`',
+      hint: 'complete that or any other reshare: `bzzz key reshare NAME --threshold T --participants PEER,...`',
     },
   );
 }
