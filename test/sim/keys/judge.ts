@@ -132,6 +132,20 @@ export class Judge {
     return true;
   }
 
+  /** A backup can contain a write that was reported as failed, and that the judge has not seen. */
+  checkRestored(host: Host): void {
+    const world = this.#world;
+    const { view, name } = host;
+    if (view === undefined) return;
+    world.log(`${name} is back at ${view.config.id}, ${describeLink(view.link)}`);
+    const forged = this.changesOf(view).find(({ consents }) => consents.size === 0);
+    if (forged === undefined || host.isMisled) return;
+    if (!world.isCaptured(forged.from.terms)) {
+      fail('FORGED', `${name} had stored a step that no honest host signed`);
+    }
+    host.isMisled = true;
+  }
+
   /** Checks the move from the state that the judge saw last to `after`, and records it. */
   #checkStep(host: Host, after: View | undefined, evidence: Evidence): void {
     const world = this.#world;

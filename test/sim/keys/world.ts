@@ -189,6 +189,7 @@ export class World {
     host.restore(host.backup);
     await host.start();
     host.view = host.look();
+    this.judge.checkRestored(host);
     await this.#updateShares(host);
   }
 
