@@ -112,6 +112,12 @@ export function checkReshare(
   for (const party of parties) checkParty(party, roster);
 }
 
+/** The error for a reshare whose change no longer follows the configuration in force. */
+export const changedDuringReshare = ({ name }: KeyInfo): BzzzError =>
+  new BzzzError('CONFLICT', `key ${name} was changed during the reshare`, {
+    hint: 'ask for the reshare again',
+  });
+
 /**
  * A refresh must not pass the epoch of a reshare that this host attested. A faulty participant may
  * hold that link back, and could then give it to some hosts after the others erased their shares of

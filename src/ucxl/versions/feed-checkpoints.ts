@@ -48,7 +48,7 @@ export class FeedCheckpoints {
   }
 
   /**
-   * Whether a checkpoint proves a rollback. A checkpoint stays valid for ever, so each peer can
+   * Whether a checkpoint proves a rollback. A checkpoint never expires, so each peer can
    * report each lost run only once.
    * @throws BAD_MESSAGE if this host did not sign it; DISK_FAILED.
    */

@@ -1,7 +1,7 @@
 /**
  * The quota for version records and for small contents. Pure.
  *
- * Bytes are charged to the author who signed the version, whoever relayed it. An author's share is
+ * Bytes are charged to the author who signed the version, not to the relay. An author's share is
  * half of the capacity. Totals count each author up to its share, so what one author has beyond that
  * never causes a refusal or an eviction for another.
  *

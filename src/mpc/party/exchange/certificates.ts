@@ -1,7 +1,7 @@
 /**
  * Anti-entropy for the whole key ring, so that every host lists all keys. A host pulls the
  * certificates that it lacks when a peer connects, and when a session names a key or epoch that it
- * does not know. The key ring treats each certificate as evidence, whoever sent it.
+ * does not know. The key ring treats each certificate as evidence, regardless of its sender.
  * @module
  */
 import type { KeyId, PeerId } from '../../../base/brands.ts';

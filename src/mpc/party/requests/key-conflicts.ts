@@ -15,7 +15,7 @@ import type { Services } from '../running/services.ts';
 
 export type Parts = Pick<
   Services,
-  'deps' | 'self' | 'clusterId' | 'states' | 'shares' | 'changes' | 'certificates' | 'background'
+  'deps' | 'self' | 'clusterId' | 'states' | 'shares' | 'changes' | 'certificates'
 >;
 
 /** Compares a key with every connected member that can. Members that fail are left out. */

@@ -5,7 +5,7 @@
  */
 import type { KeyId, PeerId } from '../../../base/brands.ts';
 import { compareText } from '../../../base/bytes.ts';
-import { BzzzError } from '../../../base/errors.ts';
+import type { BzzzError } from '../../../base/errors.ts';
 import type { ChangeKeyRequest } from '../../api/requests.ts';
 import { checkReshareFits } from '../../certificate/certificate.ts';
 import { checkInUse } from '../../certificate/retirement.ts';
@@ -13,7 +13,12 @@ import type { KeyEntry } from '../../keys/keyring.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import { checkCommon } from '../../policy/policy.ts';
 import { checkRefreshes } from '../../policy/rate.ts';
-import { checkNotOvertaking, checkReshare, isRefresh } from '../../reshare/rules.ts';
+import {
+  changedDuringReshare,
+  checkNotOvertaking,
+  checkReshare,
+  isRefresh,
+} from '../../reshare/rules.ts';
 import { seatPeers } from '../../sessions/proposal.ts';
 import { samePeers, termsOf } from '../../terms.ts';
 import type { Failure, Party, ReshareProposal, Terms } from '../../types.ts';
@@ -182,9 +187,7 @@ async function attemptChange(
   }
   const now = deps.keyring.get(key.keyId);
   if (now.key.epoch > key.epoch) return { entry: now };
-  throw new BzzzError('CONFLICT', `key ${key.name} was changed during the reshare`, {
-    hint: 'ask for the reshare again',
-  });
+  throw changedDuringReshare(key);
 }
 
 /** Plans a change and checks it completely, before anything is sent. */

@@ -3,9 +3,9 @@
  * host's configuration of the key, and the change that new holders need still follows it.
  * @module
  */
-import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import { toBzzzError } from '../../../base/errors.ts';
 import { checkInUse } from '../../certificate/retirement.ts';
-import { checkNotOvertaking, isRefresh } from '../../reshare/rules.ts';
+import { changedDuringReshare, checkNotOvertaking, isRefresh } from '../../reshare/rules.ts';
 import { seatPeers } from '../../sessions/proposal.ts';
 import type { ReshareProposal } from '../../types.ts';
 import type { Host } from './host.ts';
@@ -41,9 +41,7 @@ export class Agreement {
     checkInUse(entry, { isStopped: () => false });
     if (isRefresh(proposal, entry.key)) return checkNotOvertaking(entry);
     if (changes.agreed(entry, proposal, true)) return deps.keyring.noteReshare(entry);
-    throw new BzzzError('CONFLICT', `key ${entry.key.name} was changed during the reshare`, {
-      hint: 'ask for the reshare again',
-    });
+    throw changedDuringReshare(entry.key);
   }
 
   async #compare(): Promise<string> {
