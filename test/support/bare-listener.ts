@@ -2,7 +2,7 @@
  * A libp2p host in a process of its own that has nothing to do, as a measure for a daemon:
  * `bare-listener.ts PORT PROTOCOL`. It takes as many streams of PROTOCOL as a daemon does.
  */
-import { noise } from '@libp2p/noise';
+import { noise } from '@chainsafe/libp2p-noise';
 import { tcp } from '@libp2p/tcp';
 import { yamux } from '@libp2p/yamux';
 import { createLibp2p } from 'libp2p';

@@ -37,7 +37,7 @@ export function openOldRelease(release: Release = 'd395cbd'): OldRelease {
   const root = mkdtempSync(join(tmpdir(), 'bzzz-old-'));
   const archive = git('archive', '--format=tar', release);
   execFileSync('tar', ['-x', '-C', root], { input: archive });
-  if (dependenciesOf(root) === dependenciesOf(projectRoot)) {
+  if (hasPackagesOf(root)) {
     symlinkSync(join(projectRoot, 'node_modules'), join(root, 'node_modules'));
     // Bundling once costs less than loading the sources at every start.
     execFileSync(process.execPath, [join(root, 'bin/build.mjs')], { stdio: 'pipe' });
@@ -52,9 +52,13 @@ export function openOldRelease(release: Release = 'd395cbd'): OldRelease {
   };
 }
 
-/** Every package that the lock file pins, but not the project itself. */
-function dependenciesOf(root: string): string {
-  const { packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8'));
-  const { '': _project, ...pinned } = packages;
-  return JSON.stringify(pinned);
+/** Whether this checkout has every package that the release at `root` needs to run, unchanged. */
+function hasPackagesOf(root: string): boolean {
+  const ours = lockedPackages(projectRoot);
+  return Object.entries(lockedPackages(root)).every(
+    ([path, { dev, version }]) => path === '' || dev === true || ours[path]?.version === version,
+  );
 }
+
+const lockedPackages = (root: string): Record<string, { version: string; dev?: boolean }> =>
+  JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8')).packages;

@@ -6,6 +6,8 @@
  * may take 10 s, and five connections a second from one host are an attack.
  * @module
  */
+
+import { noise } from '@chainsafe/libp2p-noise';
 import { type GossipSub, gossipsub, StrictSign } from '@libp2p/gossipsub';
 import { type Identify, identify } from '@libp2p/identify';
 import type {
@@ -19,7 +21,6 @@ import type {
   TypedEventTarget,
 } from '@libp2p/interface';
 import { type KadDHT, type KadDHTInit, kadDHT } from '@libp2p/kad-dht';
-import { noise } from '@libp2p/noise';
 import { tcp } from '@libp2p/tcp';
 import { yamux } from '@libp2p/yamux';
 import { CODE_P2P, type Multiaddr } from '@multiformats/multiaddr';

@@ -2,8 +2,9 @@
  * Two bare libp2p hosts, and how many window updates the receiver of a stream sends. As a program it
  * prints that for small messages, in a process where nobody has changed the muxer.
  */
+
+import { noise } from '@chainsafe/libp2p-noise';
 import type { Libp2p, Stream } from '@libp2p/interface';
-import { noise } from '@libp2p/noise';
 import { tcp } from '@libp2p/tcp';
 import { yamux } from '@libp2p/yamux';
 import { YamuxStream } from '@libp2p/yamux/stream';
