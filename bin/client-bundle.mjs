@@ -20,7 +20,9 @@ const plainErrors = {
 export async function clientBundle(platform) {
   const { rolldown } = await import('rolldown');
   const plugins = platform === 'browser' ? [plainErrors] : [];
-  return rolldown({ input: { [platform]: path(ENTRIES[platform]) }, platform, plugins });
+  // The library runs on the Node of the program that imports it, not on the pinned one.
+  const transform = platform === 'node' ? { target: 'node20' } : {};
+  return rolldown({ input: { [platform]: path(ENTRIES[platform]) }, platform, plugins, transform });
 }
 
 /** How it is written. */

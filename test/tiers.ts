@@ -21,6 +21,7 @@ export const QUICK: readonly string[] = ['daemons/main-job'];
 /** Files without daemons that are too slow for `npm test`: about eight seconds or more. */
 export const CI: readonly string[] = [
   'client/browser',
+  'client/service-account',
   'dht/attack',
   'dht/blocks',
   'dht/blocks-hostile',

@@ -34,8 +34,21 @@ export interface CallsOptions {
   readonly retryAttempts: number;
 }
 
+/** A race to connect to one of several hosts, which are named by their index. */
+export interface HostRace {
+  readonly candidates: ReadonlySet<number>;
+  /** The host that the call prefers among these. */
+  readonly takeBest: (among: ReadonlySet<number>) => number | undefined;
+  readonly limitMs: number;
+  readonly signals: readonly (AbortSignal | undefined)[];
+  /** Counts a connection attempt in the load of its host. */
+  readonly track: (place: number, connecting: Promise<unknown>) => Promise<void>;
+}
+
 export interface CallsDeps {
   readonly hosts: readonly Host[];
+  /** Returns the first host to connect. Needed if any host can be `isConnected: false`. */
+  readonly race?: ((race: HostRace) => Promise<number>) | undefined;
   readonly clock: Clock;
   /** Ends all calls. */
   readonly ended: AbortSignal;
@@ -127,22 +140,26 @@ export class Calls {
     end: number,
   ): Promise<Attempt<T> & { readonly areAllShut: boolean }> {
     const { hosts, clock } = this.#deps;
-    const { mayAsk = () => true, kind, first } = call;
+    const { mayAsk = () => true, kind } = call;
     const left = new Set(hosts.flatMap((host, place) => (mayAsk(host) ? [place] : [])));
     let error = nobody(hosts);
     let areAllShut = left.size === hosts.length;
     while (left.size > 0) {
-      const now = clock.now();
-      const isFirst = (one: number): boolean =>
-        hosts[one]?.id === first && !isResting(this.#loads[one] ?? UNKNOWN_LOAD, now);
-      const place =
-        pickHost(this.#loads, now, (one) => left.has(one) && isFirst(one)) ??
-        pickHost(this.#loads, now, (one) => left.has(one));
-      if (place === undefined || now >= end) break;
-      // A signature may take hours; all others leave time for the next host.
-      const share = kind === 'sign' ? end - now : Math.max(SHARE_MS, (end - now) / left.size);
-      left.delete(place);
-      const tried = await this.#attempt(call, place, Math.min(end - now, share));
+      const best = this.#pick(call, left);
+      if (best === undefined || clock.now() >= end) break;
+      const isRaced = left.size > 1 && hosts[best]?.isConnected === false;
+      const won = (isRaced && (await this.#race(call, left, end))) || { value: best };
+      let tried: Attempt<T>;
+      if ('value' in won) {
+        const leftMs = end - clock.now();
+        // A signature may take hours; all others leave time for the next host.
+        const share = kind === 'sign' ? leftMs : Math.max(SHARE_MS, leftMs / left.size);
+        left.delete(won.value);
+        tried = await this.#attempt(call, won.value, Math.min(leftMs, share));
+      } else {
+        left.clear();
+        tried = won;
+      }
       if ('value' in tried) return { ...tried, areAllShut: false };
       const { error: last } = tried;
       // What a host answered says more than that another one did not.
@@ -151,6 +168,45 @@ export class Calls {
       if (!goesOn(kind, last)) return { error: last, areAllShut };
     }
     return { error, areAllShut };
+  }
+
+  #pick({ first }: Pick<Call<unknown>, 'first'>, among: ReadonlySet<number>): number | undefined {
+    const { hosts, clock } = this.#deps;
+    const now = clock.now();
+    const isFirst = (one: number): boolean =>
+      hosts[one]?.id === first && !isResting(this.#loads[one] ?? UNKNOWN_LOAD, now);
+    return (
+      pickHost(this.#loads, now, (one) => among.has(one) && isFirst(one)) ??
+      pickHost(this.#loads, now, (one) => among.has(one))
+    );
+  }
+
+  async #race<T>(
+    call: Call<T>,
+    candidates: ReadonlySet<number>,
+    end: number,
+  ): Promise<Attempt<number> | undefined> {
+    const { race, clock, ended } = this.#deps;
+    const track = async (place: number, connecting: Promise<unknown>): Promise<void> => {
+      let how: 'failed' | 'left' = 'failed';
+      this.#set(place, begun);
+      try {
+        await connecting;
+        how = 'left';
+      } finally {
+        this.#set(place, (load) => finished(load, how, 0, clock.now()));
+      }
+    };
+    return race?.({
+      candidates,
+      takeBest: (among) => this.#pick(call, among),
+      limitMs: end - clock.now(),
+      signals: [call.signal, ended],
+      track,
+    }).then(
+      (value) => ({ value }),
+      (thrown) => ({ error: toBzzzError(thrown) }),
+    );
   }
 
   async #attempt<T>(call: Call<T>, place: number, limitMs: number): Promise<Attempt<T>> {
@@ -250,13 +306,13 @@ const interrupted = (): BzzzError => new BzzzError('INTERRUPTED', 'interrupted')
 const tooLate = (who: string, ms: number): BzzzError =>
   new BzzzError('TIMEOUT', `${who} gave no answer within ${Math.round(ms)} ms`, {
     why: 'it may still do what was asked',
-    hint: 'try again, or allow more time',
+    hint: 'try again, or raise the option `timeoutMs`',
     details: { silent: true, sent: true },
   });
 
 const nobody = (hosts: readonly Host[]): BzzzError =>
   new BzzzError('DAEMON_UNREACHABLE', 'no daemon can be asked', {
     why: `of ${hosts.map(({ name }) => name).join(', ') || 'no endpoints'} none can serve this`,
-    hint: 'name the host that can among the endpoints',
+    hint: 'add a host that can to the option `endpoints`',
     details: { sent: false },
   });

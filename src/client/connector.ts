@@ -7,7 +7,7 @@ import type { Backend } from '../base/backend-names.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Clock } from '../base/ports.ts';
 import { type QueryValues, queryText, readDocument } from './answers.ts';
-import { type Call, Calls } from './calls.ts';
+import { type Call, Calls, type CallsDeps } from './calls.ts';
 import type { Host } from './host.ts';
 import type { QueuedWrite } from './outbox.ts';
 import { type Ask, Records } from './records.ts';
@@ -37,13 +37,15 @@ import type {
 import type { WriteStore } from './write-store.ts';
 
 /** The world around the connector. */
-export interface Platform {
+export interface Platform extends Pick<CallsDeps, 'race'> {
   readonly hosts: readonly Host[];
   readonly clock: Clock;
   /** For what goes on while the program waits for nothing. */
   readonly idleClock: Clock;
   readonly random: (length: number) => Uint8Array;
   readonly store: WriteStore;
+  /** Aborted by `close`. Every running call listens to it. */
+  readonly ended?: AbortController;
 }
 
 const TIMEOUT_MS = 5_000;
@@ -66,13 +68,14 @@ export class PlatformConnector implements Connector {
   readonly #signatures: Signatures;
   /** How many different daemons a call may reach. */
   readonly #daemons: number;
-  readonly #ended = new AbortController();
+  readonly #ended: AbortController;
 
   constructor(options: ConnectorOptions, platform: Platform) {
     const { backend = 'hybrid', timeoutMs = TIMEOUT_MS, retryAttempts = RETRIES } = options;
     this.#options = { backend, timeoutMs };
     this.#platform = platform;
-    const { hosts, clock, idleClock, random, store } = platform;
+    this.#ended = platform.ended ?? new AbortController();
+    const { hosts, race, clock, idleClock, random, store } = platform;
     // A token's pin admits one daemon, by however many endpoints.
     const reach = new Map(hosts.map(({ id, tokens }) => [id, tokens?.length ? tokens : [id]]));
     this.#daemons = new Set([...reach.values()].flat()).size;
@@ -84,9 +87,7 @@ export class PlatformConnector implements Connector {
     const notice = this.#standing.notice.bind(this.#standing);
     this.#calls = new Calls(
       { retryAttempts },
-      {
-        ...{ hosts, clock, chance, notice, ended: this.#ended.signal },
-      },
+      { hosts, race, clock, chance, notice, ended: this.#ended.signal },
     );
     const ask: Ask = (call, instead) => this.#ask(call, instead);
     const isHybrid = backend === 'hybrid';
@@ -243,7 +244,7 @@ const JSON_TYPE = { 'content-type': 'application/json' };
 const nobody = (): BzzzError =>
   new BzzzError('DAEMON_UNREACHABLE', 'no daemon answers', {
     why: 'all endpoints were tried, and are tried again every 2 s',
-    hint: 'start a daemon, or name another endpoint',
+    hint: 'start a daemon, or add one to the option `endpoints`',
     details: { sent: false },
   });
 

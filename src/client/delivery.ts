@@ -56,6 +56,8 @@ export class Delivery {
   /** Ends the present pause. */
   #wake = new AbortController();
   #last = '';
+  /** Why the store failed the last attempt to deliver. */
+  #failure: unknown;
 
   constructor(deps: DeliveryDeps) {
     this.#deps = deps;
@@ -156,11 +158,14 @@ export class Delivery {
   /**
    * Resolves when nothing waits any more. @returns false if the signal aborted before.
    * @param place looks only at what is written there.
+   * @throws DISK_FAILED if the store prevents delivery, as on a read-only file system.
    */
   async settled(signal?: AbortSignal, place?: string): Promise<boolean> {
     await this.#look();
+    this.#failure = undefined;
     while (place === undefined ? this.#hasWaiting() : this.waitingAt(place) !== undefined) {
       if (signal?.aborted === true || this.#ended.signal.aborted) return false;
+      if (this.#failure !== undefined) throw this.#failure;
       this.#running ?? this.deliver();
       await pause(this.#deps.clock, SETTLED_MS, signal);
     }
@@ -265,8 +270,9 @@ export class Delivery {
         isAlone = await store.exclusively(() => this.#send());
         const step = this.#next();
         if (isAlone) ms = step.do === 'wait' ? step.ms : 0;
-      } catch {
-        // The disk: who asks for the outbox gets the same error. Here it may only be passing.
+      } catch (thrown) {
+        // `settled` reports it. The failure may be temporary, so delivery is retried.
+        this.#failure = thrown;
         isAlone = false;
       }
       if (ms > 0) await pause(idleClock, ms, this.#wake.signal);

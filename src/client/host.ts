@@ -44,6 +44,8 @@ export interface Host {
    * endpoint may be that of any of them.
    */
   readonly tokens?: readonly string[];
+  /** False until a connection has succeeded, and again after one failed or timed out. */
+  readonly isConnected?: boolean;
   /**
    * Resolves when status and headers are there.
    * @throws DAEMON_UNREACHABLE; `details.sent` is false if the daemon cannot have got anything.

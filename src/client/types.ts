@@ -143,7 +143,10 @@ export interface Connector {
   retry(id: string): Promise<void>;
   /** Takes a write out of the outbox. */
   drop(id: string): Promise<void>;
-  /** Resolves when nothing waits in the outbox; with false if the signal aborted before. */
+  /**
+   * Resolves when nothing waits in the outbox; with false if the signal aborted before.
+   * @throws DISK_FAILED if writes wait in an outbox that cannot be changed.
+   */
   settled(signal?: AbortSignal): Promise<boolean>;
   health(): Health;
   metrics(): Metrics;

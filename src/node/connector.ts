@@ -6,10 +6,12 @@
 import type { Backend } from '../base/backend-names.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { ConnectOptions } from '../client/node/connect.ts';
+import { readTokens } from '../client/node/token-file.ts';
 import type { Config } from './config/config.ts';
 
 export { BzzzError } from '../base/errors.ts';
 export * from '../client/node/connect.ts';
+export { readTokens };
 
 type Settings = Pick<
   Config,
@@ -21,8 +23,6 @@ type Settings = Pick<
   | 'connectorTimeout'
   | 'connectorRetryAttempts'
 >;
-
-const FILE_BYTES = 65_536;
 
 /**
  * The options that the settings stand for: `connect(await fromSettings())`.
@@ -50,19 +50,4 @@ function backendOf(config: Settings): Backend {
   if (config.connectorBackend !== undefined) return config.connectorBackend;
   if (!config.useRealConnector) return 'mock';
   return config.connectorFallback ? 'hybrid' : 'real';
-}
-
-/** The tokens of a file; lines that begin with `#` are comments. @throws as `fromSettings`. */
-export async function readTokens(file: string | undefined): Promise<readonly string[]> {
-  if (file === undefined) return [];
-  const { readPrivateFile } = await import('./data/datadir.ts');
-  const bytes = await readPrivateFile(file, FILE_BYTES);
-  if (bytes === undefined) {
-    throw new BzzzError('BAD_CONFIG', `there is no file of tokens ${file}`, {
-      why: 'nothing has that name',
-      hint: 'write there what `bzzz token create` printed; nobody else may read the file',
-    });
-  }
-  const lines = new TextDecoder().decode(bytes).split('\n');
-  return lines.map((line) => line.trim()).filter((line) => line !== '' && !line.startsWith('#'));
 }

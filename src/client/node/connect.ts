@@ -2,17 +2,19 @@
  * The connector for Node: over unix sockets, HTTP and TLS, with an outbox in files.
  * @module
  */
+import { setMaxListeners } from 'node:events';
 import { existsSync } from 'node:fs';
-import { homedir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
 import { PlatformConnector } from '../connector.ts';
 import { hostClock, hostRandom, idleClock } from '../host-clock.ts';
 import { MockHost } from '../mock.ts';
 import type { Connector, ConnectorOptions } from '../types.ts';
-import { memoryWrites } from '../write-store.ts';
+import { memoryWrites, type WriteStore } from '../write-store.ts';
 import { readEndpoints } from './endpoints.ts';
+import { firstConnected } from './first-connected.ts';
+import { homeDirectory } from './home.ts';
 import { HttpHost } from './http-host.ts';
-import { WriteFiles } from './write-files.ts';
+import { noOutbox, WriteFiles } from './write-files.ts';
 
 export type * from '../types.ts';
 
@@ -25,11 +27,23 @@ export interface ConnectOptions extends ConnectorOptions {
   readonly outbox?: string | undefined;
 }
 
-/** An absolute path in a variable, as the XDG specification wants it. */
-const folderOf = (variable: string, usual: string): string => {
+/**
+ * Our folder in an XDG base directory. The specification requires that a relative path is ignored.
+ * @returns undefined if the variable is not set and the user has no home directory.
+ */
+function xdgFolder(variable: string, belowHome: string): string | undefined {
   const given = process.env[variable] ?? '';
-  return isAbsolute(given) ? given : join(homedir(), usual);
-};
+  if (isAbsolute(given)) return join(given, 'bzzz');
+  const home = homeDirectory();
+  return home === undefined ? undefined : join(home, belowHome, 'bzzz');
+}
+
+function outboxStore(named: string | undefined): WriteStore {
+  if (named !== undefined) return new WriteFiles(named);
+  const state = xdgFolder('XDG_STATE_HOME', '.local/state');
+  if (state === undefined) return noOutbox();
+  return new WriteFiles(join(state, 'outbox'), { isDefault: true });
+}
 
 /**
  * Where a daemon of this host may have its socket. Who names one, or has a node of their own, gets
@@ -38,8 +52,9 @@ const folderOf = (variable: string, usual: string): string => {
 function localSockets(): readonly string[] {
   const { BZZZ_CONTROL_SOCKET: socket = '', BZZZ_DATA_DIR: dir = '' } = process.env;
   if (socket !== '' || dir !== '') return [socket === '' ? join(dir, 'control.sock') : socket];
-  const own = join(folderOf('XDG_DATA_HOME', '.local/share'), 'bzzz');
-  if (existsSync(join(own, 'identity.key'))) return [join(own, 'control.sock')];
+  const own = xdgFolder('XDG_DATA_HOME', '.local/share');
+  if (own !== undefined && existsSync(join(own, 'identity.key')))
+    return [join(own, 'control.sock')];
   return ['/var/lib/bzzz/control.sock', '/run/bzzz/control.sock'];
 }
 
@@ -49,13 +64,20 @@ function localSockets(): readonly string[] {
  */
 export function connect(options: ConnectOptions = {}): Connector {
   const { endpoints = [], tokens = [], backend, outbox } = options;
-  const world = { clock: hostClock, idleClock, random: hostRandom };
+  const ended = new AbortController();
+  // Node 20 warns of a leak when more than ten calls listen.
+  setMaxListeners(0, ended.signal);
+  const world = { clock: hostClock, idleClock, random: hostRandom, ended };
   if (backend === 'mock') {
     return new PlatformConnector(options, {
       ...{ ...world, hosts: [new MockHost(idleClock)], store: memoryWrites() },
     });
   }
   const hosts = readEndpoints(endpoints, tokens, localSockets()).map((one) => new HttpHost(one));
-  const dir = outbox ?? join(folderOf('XDG_STATE_HOME', '.local/state'), 'bzzz/outbox');
-  return new PlatformConnector(options, { ...world, hosts, store: new WriteFiles(dir) });
+  return new PlatformConnector(options, {
+    ...world,
+    hosts,
+    race: (race) => firstConnected(hosts, race),
+    store: outboxStore(outbox),
+  });
 }

@@ -1,13 +1,18 @@
 /**
- * Opens connections to daemons. Over TLS the host's key is compared with the pins of the tokens
- * before anything else is sent: an impostor gets no token and no request.
+ * Opens connections to daemons, for the client library and the command line. The addresses of a
+ * host are raced, and the one that worked last goes first. Over TLS, the host's key is compared
+ * with the pins of the tokens before anything is sent, so another host gets no token and no request.
  * @module
  */
 import { createHash } from 'node:crypto';
+import { lookup } from 'node:dns/promises';
 import { connect, isIP, type Socket } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
-import { BzzzError, textOf } from '../../base/errors.ts';
+import { BzzzError, systemCode, textOf } from '../../base/errors.ts';
+import { hostClock } from '../host-clock.ts';
+import { onAbort } from '../signals.ts';
 import type { Endpoint, Way } from './endpoints.ts';
+import { attemptDelayMs, raceAttempts } from './happy-eyeballs.ts';
 
 /** A connection, and what its requests have to carry. */
 export interface Line {
@@ -17,61 +22,165 @@ export interface Line {
   readonly bearer: string | undefined;
 }
 
-const IGNORED = (): void => undefined;
-/** For one way, connection and handshake. */
+export interface DialOptions {
+  readonly signal?: AbortSignal | undefined;
+  /** Returns the IP addresses of a host name. @default the system's resolver */
+  readonly resolve?: (name: string) => Promise<readonly string[]>;
+}
+
+type TcpWay = Extract<Way, { readonly kind: 'tcp' }>;
+
+/** The last successful connection to an endpoint. */
+interface Success {
+  readonly way: TcpWay;
+  readonly address: string;
+  readonly tookMs: number;
+}
+
+/** Time limit of a name lookup, and of one connection with its handshake. */
 const DIAL_MS = 2_000;
+/** On a slow network the last good address gets a longer head start, up to this. */
+const MAX_HEAD_START_MS = 750;
 
-const ELSEWHERE =
-  'see `bzzz status` on that host: does it run, and listen for programs? A busy one: try again';
+const lastSuccess = new WeakMap<Endpoint, Success>();
 
-/** The first way that leads there. @throws DAEMON_UNREACHABLE; nothing was sent then. */
-export async function dial(endpoint: Endpoint): Promise<Line> {
-  const { name, ways } = endpoint;
-  let failure: unknown;
-  for (const way of ways) {
-    try {
-      return await dialBy(way, endpoint);
-    } catch (thrown) {
-      failure = thrown;
-    }
+/** How to name other addresses, in a program and on the command line. */
+export const SET_ENDPOINTS =
+  'set the option `endpoints`, RUSTLE_BZZZ_ENDPOINTS, or --endpoint on the command line';
+
+/** @throws DAEMON_UNREACHABLE, and nothing was sent; the reason of the signal. */
+export async function dial(endpoint: Endpoint, options: DialOptions = {}): Promise<Line> {
+  const paths = endpoint.ways.flatMap((way) => (way.kind === 'socket' ? [way.path] : []));
+  if (paths.length > 0) return dialSockets(paths, endpoint.name, options.signal);
+
+  const { signal, resolve = systemResolve } = options;
+  const last = lastSuccess.get(endpoint);
+  const headStartMs = Math.min(MAX_HEAD_START_MS, 2 * (last?.tookMs ?? 0));
+  const ways = endpoint.ways.filter((way) => way.kind === 'tcp');
+  const dialWay = async (way: TcpWay, lost: AbortSignal): Promise<Line & Success> => {
+    const { host } = way;
+    const addresses = isIP(host) === 0 ? await limited(resolve(host), lost) : [host];
+    return race(addresses, last?.address, headStartMs, lost, (address, stop) =>
+      dialAddress(way, address, endpoint, stop),
+    );
+  };
+  try {
+    const { way, address, tookMs, ...line } = await race(
+      ways,
+      last?.way,
+      headStartMs,
+      signal,
+      dialWay,
+    );
+    lastSuccess.set(endpoint, { way, address, tookMs });
+    return line;
+  } catch (thrown) {
+    signal?.throwIfAborted();
+    throw unreachable(endpoint.name, causesOf(thrown));
   }
-  // An impostor at one address does not matter while the host answers at another.
-  if (failure instanceof BzzzError) throw failure;
-  const isElsewhere = ways.some(({ kind }) => kind !== 'socket');
-  throw new BzzzError('DAEMON_UNREACHABLE', `no daemon answers at ${name}`, {
-    why: textOf(failure),
-    ...(isElsewhere ? { hint: ELSEWHERE } : {}),
-    cause: failure,
+}
+
+/** Races connections to the targets. `preferred` goes first, with at least `headStartMs`. */
+function race<T, L extends Line>(
+  targets: readonly T[],
+  preferred: T | undefined,
+  headStartMs: number,
+  signal: AbortSignal | undefined,
+  open: (target: T, lost: AbortSignal) => Promise<L>,
+): Promise<L> {
+  const delayMs = attemptDelayMs(targets.length);
+  const attempts = targets
+    .toSorted((a, b) => Number(b === preferred) - Number(a === preferred))
+    .map((target) => ({
+      start: (lost: AbortSignal) => open(target, lost),
+      headStartMs: target === preferred ? Math.max(delayMs, headStartMs) : delayMs,
+    }));
+  return raceAttempts(attempts, {
+    clock: hostClock,
+    signal,
+    discard: ({ socket }) => socket.destroy(),
+  });
+}
+
+const systemResolve = async (name: string): Promise<readonly string[]> =>
+  (await lookup(name, { all: true })).map(({ address }) => address);
+
+const causesOf = (thrown: unknown): readonly unknown[] =>
+  thrown instanceof AggregateError ? thrown.errors.flatMap(causesOf) : [thrown];
+
+function unreachable(name: string, causes: readonly unknown[]): BzzzError {
+  const [first] = causes;
+  if (first instanceof BzzzError && causes.every((one) => one instanceof BzzzError)) return first;
+  return new BzzzError('DAEMON_UNREACHABLE', `no daemon answers at ${name}`, {
+    why: causes.map(textOf).join('; '),
+    hint: `check \`bzzz status\` on that host, or try again; for another address, ${SET_ENDPOINTS}`,
+    cause: causes.at(-1),
     details: { sent: false, endpoint: name },
   });
 }
 
-async function dialBy(way: Way, { name, bearers }: Endpoint): Promise<Line> {
-  if (way.kind === 'socket') {
-    const socket = await opened(connect(way.path), 'connect');
-    return { socket, called: 'bzzz', bearer: undefined };
+/** Unix sockets are not raced: they answer at once, and earlier ones grant more rights. */
+async function dialSockets(
+  paths: readonly string[],
+  name: string,
+  signal: AbortSignal | undefined,
+): Promise<Line> {
+  const causes: unknown[] = [];
+  for (const path of paths) {
+    try {
+      const socket = await opened(connect(path), 'connect', path, signal);
+      return { socket, called: 'bzzz', bearer: undefined };
+    } catch (thrown) {
+      signal?.throwIfAborted();
+      causes.push(thrown);
+    }
   }
+  const isDenied = causes.some((cause) => systemCode(cause) === 'EACCES');
+  throw new BzzzError('DAEMON_UNREACHABLE', `no daemon answers at ${name}`, {
+    why: causes.map(textOf).join('; '),
+    hint: isDenied
+      ? 'add this user to the group of the socket, or set the option `tokens` or RUSTLE_TOKEN_FILE'
+      : 'start the daemon, or name its socket in the option `endpoints` or BZZZ_CONTROL_SOCKET',
+    cause: causes.at(-1),
+    details: { sent: false, endpoint: name },
+  });
+}
+
+const withPort = (host: string, port: number): string =>
+  `${host.includes(':') ? `[${host}]` : host}:${port}`;
+
+async function dialAddress(
+  way: TcpWay,
+  address: string,
+  { bearers }: Endpoint,
+  signal: AbortSignal,
+): Promise<Line & Success> {
   const { host, port, tls } = way;
   const isPinned = bearers.size > 0;
-  const called = `${host.includes(':') ? `[${host}]` : host}:${port}`;
+  const target = withPort(address, port);
+  const since = hostClock.now();
+  const success = (socket: Socket, called: string, bearer?: string): Line & Success => {
+    socket.setNoDelay(true);
+    return { socket, called, bearer, way, address, tookMs: hostClock.now() - since };
+  };
+  const called = withPort(host, port);
   if (!isPinned && !tls) {
-    const socket = await opened(connect({ host, port, noDelay: true }), 'connect');
-    return { socket, called, bearer: undefined };
+    const socket = await opened(connect({ host: address, port }), 'connect', target, signal);
+    return success(socket, called);
   }
   // With tokens, the pin is the proof. Without, the certificate has to be.
   const servername = isIP(host) === 0 ? { servername: host } : {};
-  const options = { host, port, ...servername, rejectUnauthorized: !isPinned };
-  const socket = await opened(connectTls(options), 'secureConnect');
-  socket.setNoDelay(true);
-  if (!isPinned) return { socket, called, bearer: undefined };
+  const options = { host: address, port, ...servername, rejectUnauthorized: !isPinned };
+  const socket = await opened(connectTls(options), 'secureConnect', target, signal);
+  if (!isPinned) return success(socket, called);
   const bearer = bearers.get(pinOf(socket));
-  // Its key says that it is meant, whatever name or tunnel led there.
-  if (bearer !== undefined) return { socket, called: 'localhost', bearer };
+  // The key identifies the host, whatever name or tunnel led there.
+  if (bearer !== undefined) return success(socket, 'localhost', bearer);
   socket.destroy();
-  throw new BzzzError('DAEMON_UNREACHABLE', `${name} is not the host that the token is from`, {
+  throw new BzzzError('DAEMON_UNREACHABLE', `${called} is not the host that the token is from`, {
     why: 'it showed another key, so nothing was sent to it',
-    hint: 'see who has that address; a host that was set up anew makes new tokens',
-    details: { sent: false, endpoint: name },
+    hint: `a host that was set up anew needs new tokens; if the host has moved, ${SET_ENDPOINTS}`,
+    details: { sent: false, endpoint: called },
   });
 }
 
@@ -83,24 +192,41 @@ function pinOf(socket: TLSSocket): string {
     .digest('base64');
 }
 
-function opened<S extends Socket>(socket: S, event: string): Promise<S> {
+/** Waits for `event`, and destroys the socket if it does not come. */
+async function opened<S extends Socket>(
+  socket: S,
+  event: string,
+  target: string,
+  signal: AbortSignal | undefined,
+): Promise<S> {
+  // The error listener stays. Between two requests there is no other, and an unhandled error would
+  // end the program.
+  const ready = new Promise((done, fail) => socket.once(event, done).on('error', fail));
+  try {
+    await limited(ready, signal, target);
+    return socket;
+  } catch (thrown) {
+    socket.destroy();
+    throw thrown;
+  }
+}
+
+/** Rejects after `DIAL_MS`, or when the signal aborts. */
+function limited<T>(
+  work: Promise<T>,
+  signal: AbortSignal | undefined,
+  target = 'the name server',
+): Promise<T> {
   return new Promise((done, fail) => {
-    const end = (error?: Error): void => {
-      clearTimeout(timer);
-      socket.off(event, good).off('error', end);
-      if (error === undefined) {
-        done(socket);
-        return;
-      }
-      socket.destroy();
-      fail(error);
-    };
-    const good = (): void => end();
-    const timer = setTimeout(
-      () => end(new Error(`nothing came back within ${DIAL_MS / 1_000} s`)),
-      DIAL_MS,
-    );
-    // Between two requests nobody else listens, and an error would end the program.
-    socket.once(event, good).once('error', end).on('error', IGNORED);
+    const late = (): void => fail(new Error(`${target}: no answer within ${DIAL_MS / 1_000} s`));
+    const cancelTimer = hostClock.after(DIAL_MS, late);
+    const stopListening = onAbort(() => {
+      cancelTimer();
+      fail(signal?.reason);
+    }, signal);
+    work.then(done, fail).finally(() => {
+      cancelTimer();
+      stopListening();
+    });
   });
 }

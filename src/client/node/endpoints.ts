@@ -24,7 +24,7 @@ export type Way =
       readonly tls: boolean;
     };
 
-/** One daemon, by several ways that are tried in this order. */
+/** One daemon and its addresses, which are all sockets or all TCP. */
 export interface Endpoint {
   readonly id: string;
   readonly name: string;
@@ -38,7 +38,7 @@ const HTTP_PORTS = { 'http:': 80, 'https:': 443 } as const;
 const badEndpoint = (text: string): BzzzError =>
   new BzzzError('BAD_REQUEST', `${text} is no endpoint`, {
     why: 'an endpoint is the path of a socket, unix:PATH, or an http or https URL',
-    hint: 'such as /run/bzzz/control.sock or http://192.168.1.7:8750',
+    hint: 'the option `endpoints` and --endpoint take /run/bzzz/control.sock or http://HOST:PORT',
   });
 
 function wayOf(text: string): Way {

@@ -2,6 +2,7 @@
  * A daemon that is reached over HTTP/1.1 from Node. Connections are kept for the next call.
  * @module
  */
+import { setMaxListeners } from 'node:events';
 import { Agent, type ClientRequest, type IncomingMessage, request } from 'node:http';
 import type { Socket } from 'node:net';
 import { BzzzError, textOf } from '../../base/errors.ts';
@@ -13,13 +14,15 @@ import type { Endpoint } from './endpoints.ts';
 /** Of one daemon; the daemon takes 256 of all clients. */
 const MAX_CONNECTIONS = 64;
 const MAX_IDLE = 16;
+/** An idle connection is closed after this time, because its path may go silent unnoticed. */
+const IDLE_MS = 4_000;
 
 /** Lets Node's own pool of connections use what `dial` opens. */
 class LineAgent extends Agent {
   readonly #open: () => Promise<Socket>;
 
   constructor(open: () => Promise<Socket>, keepAlive: boolean) {
-    super({ keepAlive, maxSockets: MAX_CONNECTIONS, maxFreeSockets: MAX_IDLE });
+    super({ keepAlive, maxSockets: MAX_CONNECTIONS, maxFreeSockets: MAX_IDLE, timeout: IDLE_MS });
     this.#open = open;
   }
 
@@ -46,6 +49,7 @@ class Pool {
   readonly #long: LineAgent;
   /** A connection that was opened to identify the host, and has not been used yet. */
   #spare: Socket | undefined;
+  #spareTimer: NodeJS.Timeout | undefined;
 
   /** @param open opens a further connection to the same host. */
   constructor({ called, bearer }: Line, open: () => Promise<Socket>) {
@@ -56,7 +60,8 @@ class Pool {
     const take = async (): Promise<Socket> => {
       const spare = this.#spare;
       this.#spare = undefined;
-      return spare?.readyState === 'open' ? spare : open();
+      clearTimeout(this.#spareTimer);
+      return spare?.readyState === 'open' ? spare.ref() : open();
     };
     this.#kept = new LineAgent(take, true);
     this.#single = new LineAgent(take, false);
@@ -65,7 +70,10 @@ class Pool {
 
   add(socket: Socket): void {
     this.#spare?.destroy();
-    this.#spare = socket;
+    clearTimeout(this.#spareTimer);
+    // It may never be used, if another host won the race.
+    this.#spare = socket.unref();
+    this.#spareTimer = setTimeout(() => socket.destroy(), IDLE_MS).unref();
   }
 
   agentFor({ isRepeatable, isLong = false }: HostRequest): Agent {
@@ -89,6 +97,9 @@ export class HttpHost implements Host {
   /** The pool of the host that answered at the endpoint last. */
   #current: Pool | undefined;
   #opening: Promise<Pool> | undefined;
+  /** Start of the first connection attempt since the last success; -Infinity after a failure. */
+  #unansweredSince: number | undefined;
+  readonly #closed = new AbortController();
 
   constructor(endpoint: Endpoint) {
     this.id = endpoint.id;
@@ -96,6 +107,21 @@ export class HttpHost implements Host {
     const isRemote = endpoint.ways.some(({ kind }) => kind === 'tcp');
     this.tokens = isRemote ? [...endpoint.bearers.values()].map(idOfBearer) : [];
     this.#endpoint = endpoint;
+    setMaxListeners(0, this.#closed.signal);
+  }
+
+  get isConnected(): boolean {
+    return this.#current !== undefined;
+  }
+
+  /** How long the host has left a connection attempt unanswered; infinite after a failure. */
+  get unansweredMs(): number {
+    return this.#unansweredSince === undefined ? 0 : performance.now() - this.#unansweredSince;
+  }
+
+  /** Resolves when the host is known to accept connections. @throws DAEMON_UNREACHABLE. */
+  async connect(): Promise<void> {
+    if (this.#current === undefined) await this.#identify();
   }
 
   async send(asked: HostRequest): Promise<HostAnswer> {
@@ -105,18 +131,21 @@ export class HttpHost implements Host {
   }
 
   close(): void {
+    this.#closed.abort(new BzzzError('INTERRUPTED', 'interrupted'));
     for (const pool of this.#pools.values()) pool.close();
   }
 
   /** Finds out which host answers at the endpoint. Concurrent calls wait for one connection. */
   #identify(): Promise<Pool> {
-    this.#opening ??= dial(this.#endpoint)
+    this.#unansweredSince ??= performance.now();
+    this.#opening ??= this.#dial()
       .then((line) => {
         const { bearer, socket } = line;
         const pool = this.#pools.get(bearer) ?? new Pool(line, () => this.#open(bearer));
         pool.add(socket);
         this.#pools.set(bearer, pool);
         this.#current = pool;
+        this.#unansweredSince = undefined;
         return pool;
       })
       .finally(() => {
@@ -125,8 +154,22 @@ export class HttpHost implements Host {
     return this.#opening;
   }
 
+  async #dial(): Promise<Line> {
+    try {
+      return await dial(this.#endpoint, { signal: this.#closed.signal });
+    } catch (thrown) {
+      this.#noteFailure();
+      throw thrown;
+    }
+  }
+
+  #noteFailure(): void {
+    this.#current = undefined;
+    this.#unansweredSince = Number.NEGATIVE_INFINITY;
+  }
+
   async #open(bearer: string | undefined): Promise<Socket> {
-    const line = await dial(this.#endpoint);
+    const line = await this.#dial();
     if (line.bearer === bearer) return line.socket;
     // Another host has the address now. The next call finds out which token is for that one.
     this.#current = undefined;
@@ -152,6 +195,9 @@ export class HttpHost implements Host {
       });
       outgoing.once('response', done);
       outgoing.on('error', (error) => {
+        if (signal.reason instanceof BzzzError && signal.reason.code === 'TIMEOUT') {
+          this.#noteFailure();
+        }
         // The daemon closed a connection that was kept. Whether it is there, only a new one tells.
         if (outgoing.reusedSocket && !isAgain && !signal.aborted) {
           this.#exchange(asked, pool, true).then(done, fail);

@@ -10,7 +10,6 @@
  */
 import {
   link,
-  mkdir,
   open,
   readdir,
   readFile,
@@ -23,24 +22,55 @@ import {
 import { join } from 'node:path';
 import { BzzzError, type ErrorShape, systemCode } from '../../base/errors.ts';
 import type { QueuedWrite } from '../outbox.ts';
-import type { WriteStore } from '../write-store.ts';
+import { memoryWrites, type WriteStore } from '../write-store.ts';
+import { makeDirs } from './make-dirs.ts';
 
 const TOUCH_MS = 5_000;
 const STALE_MS = 15_000;
 const NEWLINE = 10;
 
-/** @param dir is made when something is written, closed to other users. */
+const SET_OUTBOX =
+  'set the option `outbox`, or XDG_STATE_HOME, to a directory that this user can write';
+/** The errors of a path that this user cannot reach. */
+const UNREACHABLE: readonly string[] = ['EACCES', 'EPERM', 'ENOTDIR', 'ELOOP'];
+
+/**
+ * The outbox of a user without a home directory. It is empty and refuses writes, because a write
+ * that is reported as queued must survive the program.
+ */
+export const noOutbox = (): WriteStore => ({
+  ...memoryWrites(),
+  async add() {
+    throw new BzzzError('DISK_FAILED', 'the write cannot be queued: there is no outbox', {
+      why: 'this user has no home directory',
+      hint: SET_OUTBOX,
+    });
+  },
+});
+
+/** Every method throws DISK_FAILED if the file system fails. */
 export class WriteFiles implements WriteStore {
   readonly #dir: string;
+  readonly #isDefault: boolean;
   /** Headers never change, so each file is read once. */
   readonly #headers = new Map<string, QueuedWrite>();
 
-  constructor(dir: string) {
+  /**
+   * @param dir is created at the first write, with mode 0700.
+   * @param options.isDefault the program did not choose it. If this user cannot reach it, it counts
+   *   as empty, so that a program which queues nothing needs no home directory.
+   */
+  constructor(dir: string, { isDefault = false } = {}) {
     this.#dir = dir;
+    this.#isDefault = isDefault;
   }
 
   async list(): Promise<readonly QueuedWrite[]> {
-    const names = new Set(await whereThere(readdir(this.#dir), []));
+    const listing = readdir(this.#dir).catch((thrown: unknown) => {
+      if (this.#isDefault && UNREACHABLE.includes(systemCode(thrown))) return [];
+      throw thrown;
+    });
+    const names = new Set(await whereThere(listing, []));
     const ids = [...names]
       .filter((name) => name.endsWith('.write'))
       .map((name) => name.slice(0, -6));
@@ -59,7 +89,7 @@ export class WriteFiles implements WriteStore {
   }
 
   async add(write: QueuedWrite, content: Uint8Array): Promise<void> {
-    await mkdir(this.#dir, { recursive: true, mode: 0o700 });
+    await makeDirs(this.#dir, 0o700).catch((cause: unknown) => this.#refuse(cause));
     const header = Buffer.from(`${JSON.stringify(write)}\n`);
     await this.#put(`${write.id}.write`, Buffer.concat([header, content]));
     this.#headers.set(write.id, write);
@@ -78,7 +108,7 @@ export class WriteFiles implements WriteStore {
 
   async exclusively(work: () => Promise<void>): Promise<boolean> {
     const path = join(this.#dir, 'lock');
-    if (!(await this.#lock(path))) return false;
+    if (!(await this.#lock(path).catch((cause: unknown) => this.#refuse(cause)))) return false;
     const touch = async (): Promise<void> => {
       // If it cannot be touched, another program takes over, which does no harm.
       await utimes(path, new Date(), new Date()).catch(() => undefined);
@@ -109,9 +139,15 @@ export class WriteFiles implements WriteStore {
       const dir = await open(this.#dir);
       await dir.sync().finally(() => dir.close());
     } catch (cause) {
-      await whereThere(unlink(part), undefined);
-      throw new BzzzError('DISK_FAILED', `the outbox ${this.#dir} took no write`, { cause });
+      // The first error is the one to report.
+      await unlink(part).catch(() => undefined);
+      this.#refuse(cause);
     }
+  }
+
+  #refuse(cause: unknown): never {
+    const message = `the outbox ${this.#dir} took no write`;
+    throw new BzzzError('DISK_FAILED', message, { hint: SET_OUTBOX, cause });
   }
 
   async #read(id: string): Promise<{ header: QueuedWrite; content: Uint8Array } | undefined> {
@@ -176,6 +212,9 @@ async function whereThere<T>(work: Promise<T>, instead: T): Promise<T> {
     return await work;
   } catch (thrown) {
     if (systemCode(thrown) === 'ENOENT') return instead;
-    throw new BzzzError('DISK_FAILED', 'the outbox cannot be read', { cause: thrown });
+    throw new BzzzError('DISK_FAILED', 'the outbox cannot be used', {
+      hint: SET_OUTBOX,
+      cause: thrown,
+    });
   }
 }

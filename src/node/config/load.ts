@@ -4,11 +4,12 @@
  * @module
  */
 import { lstat, readFile, stat } from 'node:fs/promises';
-import { homedir, hostname } from 'node:os';
+import { hostname } from 'node:os';
 import { isAbsolute, resolve } from 'node:path';
 import { BzzzError, systemCode } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
 import { systemAdvice } from '../../base/system-reason.ts';
+import { homeDirectory } from '../../client/node/home.ts';
 import { closedOnWay } from '../host/permission.ts';
 import type { Effective, SettingKey } from './config.ts';
 import { SETTING_LIST, SETTINGS } from './config.ts';
@@ -20,6 +21,9 @@ import { parseYaml } from './yaml-file.ts';
 
 /** Largest configuration file. */
 const MAX_FILE_BYTES = 262_144;
+
+/** Stands in for the home directory of a user who has none, as in Debian's passwd file. */
+const NO_HOME = '/nonexistent';
 
 /** The sources of settings. By default those of the process. */
 export interface LoadOptions {
@@ -37,7 +41,7 @@ export interface LoadOptions {
  */
 export async function loadConfig(options: LoadOptions = {}): Promise<Effective> {
   const env = options.env ?? process.env;
-  const home = env.HOME === undefined || env.HOME === '' ? homedir() : env.HOME;
+  const home = homeDirectory(env) ?? NO_HOME;
   const flags = new Map(
     [...(options.flags ?? [])].map(([key, raw]) => [key, absolute(key, raw, home)]),
   );
@@ -51,14 +55,27 @@ export async function loadConfig(options: LoadOptions = {}): Promise<Effective> 
     terminal: options.terminal ?? process.stderr.isTTY === true,
   };
   const sources: Omit<ConfigSources, 'file'> = { flags, env: absolutePaths(env, home), world };
-  const dataDir = firstGiven(sources, 'dataDir') ?? usualDataDir(world);
+  const givenDir = firstGiven(sources, 'dataDir');
+  const dataDir = String(givenDir ?? usualDataDir(world));
   const named = firstGiven(sources, 'configFile');
   const path = String(named ?? `${dataDir}/config.yaml`);
   // `resolveConfig` reports a path with a NUL character as a bad value.
   const isPath = !path.includes('\0');
-  const file = isPath ? await configFile(path, named !== undefined, options.fileText) : undefined;
+  const isDefault = named === undefined && givenDir === undefined && options.fileText === undefined;
+  const hasFile = isPath && !(isDefault && (await isUnreachable(dataDir)));
+  const file = hasFile ? await configFile(path, named !== undefined, options.fileText) : undefined;
   return resolveConfig({ ...sources, file });
 }
+
+/**
+ * Whether the directories above `dir` are unusable. A service account may have inherited another
+ * user's `HOME`, or have one such as /dev/null. It then has no default configuration file.
+ */
+const isUnreachable = (dir: string): Promise<boolean> =>
+  lstat(dir).then(
+    () => false,
+    (thrown: unknown) => ['EACCES', 'EPERM', 'ENOTDIR', 'ELOOP'].includes(systemCode(thrown)),
+  );
 
 const PATHS: readonly SettingKey[] = ['dataDir', 'configFile', 'controlSocket', 'groupSocket'];
 
@@ -125,12 +142,13 @@ export async function readConfigFile(path: string, named: boolean): Promise<stri
     if (thrown instanceof BzzzError) throw thrown;
     const closed = closedOnWay(path);
     if (closed !== undefined) {
-      const { path: dir, why, hint } = closed;
+      const { path: dir, why } = closed;
+      const hint = `${closed.hint} with ${named ? 'BZZZ_CONFIG' : 'BZZZ_DATA_DIR'}`;
       const details = { noPermission: dir };
       throw new BzzzError('BAD_CONFIG', `no permission for ${dir}`, { why, hint, details });
     }
     throw new BzzzError('BAD_CONFIG', `cannot read the configuration file ${path}`, {
-      hint: systemAdvice(thrown) ?? 'check the path',
+      hint: `${systemAdvice(thrown) ?? 'check the path'}; BZZZ_CONFIG names another file`,
       cause: thrown,
     });
   }

@@ -254,7 +254,7 @@ export class ControlClient {
       checkRecipient(call.json, endpoint.bearers.size);
       // TLS takes its time to load, and most commands are for this host.
       const { dial } = await import('../../client/node/dialling.ts');
-      return send(await dial(endpoint), method, path, call, headers, signal);
+      return send(await dial(endpoint, { signal }), method, path, call, headers, signal);
     }
     const end = performance.now() + patienceMs;
     for (;;) {

@@ -9,8 +9,8 @@ import { connect, type Server } from 'node:net';
 import { dirname, resolve } from 'node:path';
 import { BzzzError, systemCode, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { makeDirs } from '../../client/node/make-dirs.ts';
 import { checkPrivateDir, exists } from '../data/datadir.ts';
-import { makeDirs } from '../data/make-dirs.ts';
 
 /** If neither a connection nor an error comes within this time, the daemon counts as running. */
 const PROBE_MS = 1_000;

@@ -9,10 +9,10 @@ import { chmod, lstat, open, rename, stat, unlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { BzzzError, systemCode } from '../../base/errors.ts';
 import { shellWord } from '../../base/shell-word.ts';
+import { makeDirs } from '../../client/node/make-dirs.ts';
 import { closedOnWay, type Lack, lackInDir } from '../host/permission.ts';
 import { renameWithoutReplacing } from '../host/rename-without-replacing.ts';
 import { syncDir, writeWhole } from '../host/whole-file.ts';
-import { makeDirs } from './make-dirs.ts';
 
 const NAME_ANOTHER = 'name another path, or move away what is there';
 

@@ -188,7 +188,7 @@ export class Context {
     if (endpoint === undefined && tokenFile === undefined) return undefined;
     const [{ readEndpoints }, { readTokens }] = await Promise.all([
       import('../../../client/node/endpoints.ts'),
-      import('../../connector.ts'),
+      import('../../../client/node/token-file.ts'),
     ]);
     const tokens = await readTokens(tokenFile ?? effective.config.connectorTokenFile);
     const [first] = readEndpoints(endpoint === undefined ? [] : [endpoint], tokens, []);

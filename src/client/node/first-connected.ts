@@ -1,0 +1,55 @@
+/**
+ * Happy Eyeballs across daemons: a call goes to the first of several hosts that has a connection,
+ * so a silent host does not use up the call's time. Only connections are raced, never requests.
+ * @module
+ */
+import { BzzzError } from '../../base/errors.ts';
+import type { HostRace } from '../calls.ts';
+import { hostClock } from '../host-clock.ts';
+import { onAbort } from '../signals.ts';
+import { SET_ENDPOINTS } from './dialling.ts';
+import { type Attempt, attemptDelayMs, raceAttempts } from './happy-eyeballs.ts';
+import type { HttpHost } from './http-host.ts';
+
+/**
+ * Hosts that lose the race go on connecting in the background, so that later calls know whether
+ * they are reachable.
+ * @returns the index of the winner.
+ * @throws DAEMON_UNREACHABLE, TIMEOUT, INTERRUPTED. Nothing was sent then.
+ */
+export async function firstConnected(
+  hosts: readonly HttpHost[],
+  { candidates, takeBest, limitMs, signals, track }: HostRace,
+): Promise<number> {
+  const left = new Set(candidates);
+  const delayMs = attemptDelayMs(left.size);
+  const attempts: Attempt<number>[] = [];
+  for (let place = takeBest(left); place !== undefined; place = takeBest(left)) {
+    const [index, host] = [place, hosts[place]];
+    left.delete(index);
+    if (host === undefined) continue;
+    attempts.push({
+      start: () => track(index, host.connect()).then(() => index),
+      headStartMs: Math.max(0, delayMs - host.unansweredMs),
+    });
+  }
+  const abort = new AbortController();
+  const cancelTimer = hostClock.after(limitMs, () => abort.abort(tooLate(limitMs)));
+  const interrupt = (): void => abort.abort(new BzzzError('INTERRUPTED', 'interrupted'));
+  const stopListening = onAbort(interrupt, ...signals);
+  try {
+    return await raceAttempts(attempts, { clock: hostClock, signal: abort.signal });
+  } catch (thrown) {
+    abort.signal.throwIfAborted();
+    throw thrown instanceof AggregateError ? thrown.errors.at(-1) : thrown;
+  } finally {
+    cancelTimer();
+    stopListening();
+  }
+}
+
+const tooLate = (ms: number): BzzzError =>
+  new BzzzError('TIMEOUT', `no daemon accepted a connection within ${Math.round(ms)} ms`, {
+    hint: `raise the option \`timeoutMs\` or RUSTLE_TIMEOUT_MS; for other addresses, ${SET_ENDPOINTS}`,
+    details: { silent: true, sent: false },
+  });

@@ -1,0 +1,91 @@
+/**
+ * Happy Eyeballs (RFC 8305, section 5): staggered parallel connection attempts. The next attempt
+ * starts when the previous one fails or has used up its head start, and the first success wins.
+ * @module
+ */
+import type { Clock } from '../../base/ports.ts';
+import { onAbort } from '../signals.ts';
+
+/** The recommended and the smallest Connection Attempt Delay of the RFC, in ms. */
+const DELAY_MS = 250;
+const MIN_DELAY_MS = 10;
+/** The delay shrinks for long lists, so that all attempts start within this time. */
+const SPREAD_MS = 750;
+
+/** The head start of each of `count` attempts, in ms. */
+export const attemptDelayMs = (count: number): number =>
+  Math.max(MIN_DELAY_MS, Math.min(DELAY_MS, SPREAD_MS / Math.max(1, count - 1)));
+
+export interface Attempt<T> {
+  /** @param lost aborts when the race ends without this attempt. */
+  readonly start: (lost: AbortSignal) => Promise<T>;
+  /** How long the next attempt waits for this one, in ms. */
+  readonly headStartMs: number;
+}
+
+export interface RaceOptions<T> {
+  readonly clock: Clock;
+  readonly signal?: AbortSignal | undefined;
+  /** Releases the result of an attempt that succeeded after the race had ended. */
+  readonly discard?: (late: T) => void;
+}
+
+/**
+ * @throws AggregateError with the error of each attempt, in their order; the reason of the signal.
+ */
+export function raceAttempts<T>(
+  attempts: readonly Attempt<T>[],
+  { clock, signal, discard }: RaceOptions<T>,
+): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const running = new Set<AbortController>();
+    const errors: unknown[] = [];
+    let started = 0;
+    let isOver = false;
+    let cancelTimer = (): void => undefined;
+    let stopListening = (): void => undefined;
+
+    const end = (): void => {
+      isOver = true;
+      cancelTimer();
+      stopListening();
+      for (const loser of running) loser.abort();
+    };
+    const startNext = (): void => {
+      if (isOver) return;
+      cancelTimer();
+      const index = started;
+      const attempt = attempts[index];
+      if (attempt === undefined) {
+        if (running.size > 0) return;
+        end();
+        reject(new AggregateError(errors, 'every connection attempt failed'));
+        return;
+      }
+      started++;
+      const lost = new AbortController();
+      running.add(lost);
+      cancelTimer = clock.after(attempt.headStartMs, startNext);
+      attempt.start(lost.signal).then(
+        (value) => {
+          running.delete(lost);
+          if (isOver) return discard?.(value);
+          end();
+          resolve(value);
+        },
+        (error: unknown) => {
+          running.delete(lost);
+          errors[index] = error;
+          startNext();
+        },
+      );
+    };
+
+    if (signal?.aborted === true) return reject(signal.reason);
+    stopListening = onAbort(() => {
+      end();
+      reject(signal?.reason);
+    }, signal);
+    startNext();
+  });
+}

@@ -1,0 +1,76 @@
+/**
+ * Reads a file of tokens. It writes nothing, so the file may be on a read-only file system.
+ *
+ * The file must belong to this user with mode 0600 or less, or to root with mode 0640 or less.
+ * Symbolic links are followed. Both are how systemd and Kubernetes give secrets to a service.
+ * @module
+ */
+import { constants, type Stats } from 'node:fs';
+import { open } from 'node:fs/promises';
+import { BzzzError, systemCode } from '../../base/errors.ts';
+
+const MAX_BYTES = 65_536;
+const NAME_ANOTHER = 'name another file in RUSTLE_TOKEN_FILE, or --token-file on the command line';
+
+/**
+ * Returns the tokens, one per line. Lines that begin with `#` are comments.
+ * @throws BAD_CONFIG if the file is missing; LOOSE_PERMISSIONS, TOO_LARGE, DISK_FAILED.
+ */
+export async function readTokens(path: string | undefined): Promise<readonly string[]> {
+  if (path === undefined) return [];
+  const bytes = await readChecked(path).catch((thrown: unknown) => {
+    throw explain(path, thrown);
+  });
+  const lines = new TextDecoder().decode(bytes).split('\n');
+  return lines.map((line) => line.trim()).filter((line) => line !== '' && !line.startsWith('#'));
+}
+
+async function readChecked(path: string): Promise<Uint8Array> {
+  // Without O_NONBLOCK, opening a named pipe would wait for a writer.
+  const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
+  try {
+    check(path, await file.stat());
+    return await file.readFile();
+  } finally {
+    await file.close();
+  }
+}
+
+function check(path: string, info: Stats): void {
+  if (!info.isFile()) {
+    throw new BzzzError('DISK_FAILED', `${path} is not a regular file`, { hint: NAME_ANOTHER });
+  }
+  const uid = process.getuid?.() ?? info.uid;
+  const isOwn = info.uid === uid;
+  if (!isOwn && info.uid !== 0) {
+    throw new BzzzError('LOOSE_PERMISSIONS', `${path} belongs to another user`, {
+      why: `its owner is uid ${info.uid}, this is uid ${uid}`,
+      hint: `make this user or root its owner, or ${NAME_ANOTHER}`,
+    });
+  }
+  if ((info.mode & (isOwn ? 0o077 : 0o037)) !== 0) {
+    throw new BzzzError('LOOSE_PERMISSIONS', `other users have access to ${path}`, {
+      why: `its mode is ${(info.mode & 0o777).toString(8)}`,
+      hint: `if it is for bzzz alone, set its mode to ${isOwn ? 600 : 640}; else ${NAME_ANOTHER}`,
+    });
+  }
+  if (info.size > MAX_BYTES) {
+    throw new BzzzError('TOO_LARGE', `${path} has ${info.size} bytes, at most ${MAX_BYTES}`, {
+      hint: NAME_ANOTHER,
+    });
+  }
+}
+
+function explain(path: string, cause: unknown): BzzzError {
+  if (cause instanceof BzzzError) return cause;
+  if (systemCode(cause) === 'ENOENT') {
+    return new BzzzError('BAD_CONFIG', `there is no file of tokens ${path}`, {
+      why: 'nothing has that name',
+      hint: `save the output of \`bzzz token create\` there with mode 600, or ${NAME_ANOTHER}`,
+    });
+  }
+  return new BzzzError('DISK_FAILED', `cannot read the file of tokens ${path}`, {
+    hint: `let this user read it, or ${NAME_ANOTHER}`,
+    cause,
+  });
+}

@@ -1,0 +1,220 @@
+/** Reaching a daemon when some of its addresses, or some daemons, are silent or refuse. */
+import { generateKeyPairSync, randomBytes } from 'node:crypto';
+import { createServer, type Server, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { createServer as createTlsServer } from 'node:tls';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { formatToken } from '../../src/base/token-text.ts';
+import { type ConnectOptions, connect } from '../../src/client/node/connect.ts';
+import { dial } from '../../src/client/node/dialling.ts';
+import { type Endpoint, readEndpoints } from '../../src/client/node/endpoints.ts';
+import type { Connector } from '../../src/client/types.ts';
+import { hostCertificate } from '../../src/node/access/certificate.ts';
+import { ControlClient } from '../../src/node/control/client.ts';
+import { NetworkHarness } from '../node/access/harness.ts';
+import { SIGNED } from '../node/control/fake-services.ts';
+import { freePort } from '../support/free-port.ts';
+
+/** A listener that is not the daemon. */
+interface Other {
+  readonly place: string;
+  /** Connections so far. */
+  count: number;
+  readonly open: Set<Socket>;
+}
+
+let daemon: NetworkHarness;
+let good: string;
+let bearer: string;
+const cleanups: (() => unknown)[] = [];
+
+beforeAll(async () => {
+  daemon = await NetworkHarness.start();
+  good = `127.0.0.1:${daemon.port}`;
+  bearer = await daemon.token('program', [
+    { scope: 'read' },
+    { scope: 'sign', key: null, name: '' },
+  ]);
+});
+afterAll(async () => {
+  for (const cleanup of cleanups.reverse()) await cleanup();
+  await daemon.stop();
+});
+
+async function listen(server: Server, host = '127.0.0.1', port?: number): Promise<Other> {
+  const chosen = port ?? (await freePort());
+  const other: Other = { place: `${host}:${chosen}`, count: 0, open: new Set() };
+  server.on('connection', (socket: Socket) => {
+    other.count++;
+    other.open.add(socket);
+    socket.on('error', () => undefined).on('close', () => other.open.delete(socket));
+  });
+  await new Promise<void>((done) => server.listen(chosen, host, done));
+  cleanups.push(() => {
+    for (const socket of other.open) socket.destroy();
+    server.close();
+  });
+  return other;
+}
+
+const silentServer = (): Server => createServer((socket) => socket.resume());
+
+async function silent(count: number): Promise<readonly Other[]> {
+  const all: Other[] = [];
+  while (all.length < count) all.push(await listen(silentServer()));
+  return all;
+}
+
+function otherHostServer(): Server {
+  const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+  const names = ['127.0.0.1'];
+  const cert = hostCertificate({
+    key: privateKey,
+    names,
+    nowMs: Date.now(),
+    serial: randomBytes(16),
+  });
+  const key = privateKey.export({ type: 'pkcs8', format: 'pem' });
+  return createTlsServer({ key, cert }, (socket) => socket.on('error', () => undefined).resume());
+}
+
+const refusing = async (): Promise<string> => `127.0.0.1:${await freePort()}`;
+const placesOf = (others: readonly Other[]): string[] => others.map(({ place }) => place);
+const total = (others: readonly Other[]): number => others.reduce((n, { count }) => n + count, 0);
+
+function token(endpoints: readonly string[], pin = daemon.access.identity().pin): string {
+  const [id = '', secret = ''] = bearer.split('.');
+  return formatToken({ id, secret, pin, endpoints });
+}
+
+function endpointOf(places: readonly string[]): Endpoint {
+  const [endpoint] = readEndpoints([], [token(places)], []);
+  if (endpoint === undefined) throw new Error('the token has no endpoint');
+  return endpoint;
+}
+
+function reach(options: ConnectOptions): Connector {
+  const outbox = join(daemon.dir, 'outbox');
+  const bzzz = connect({ backend: 'real', retryAttempts: 0, outbox, ...options });
+  cleanups.push(() => bzzz.close());
+  return bzzz;
+}
+
+describe.concurrent('a host with several addresses', () => {
+  it.each([3, 30])('is reached behind %i silent ones, with default options', async (count) => {
+    const others = await silent(count);
+    const wrong = [await refusing(), (await listen(otherHostServer())).place];
+    const bzzz = reach({ tokens: [token([...placesOf(others), ...wrong, good])] });
+    expect(await bzzz.call('GET /v1/status')).toMatchObject({ cluster: 'lab' });
+    // The attempts that lost are closed.
+    await vi.waitFor(() => expect(others.filter(({ open }) => open.size > 0)).toEqual([]), 5_000);
+  });
+
+  it('is dialled at the last good address first, by the command line too', async () => {
+    const others = await silent(3);
+    const endpoint = endpointOf([...placesOf(others), good]);
+    const client = new ControlClient({ socketPath: '', endpoint, timeoutMs: 5_000 });
+    await client.call('GET', '/v1/status');
+    expect(total(others)).toBe(3);
+    // Each call opens a connection. A stalled machine may start a few second attempts.
+    for (let i = 0; i < 10; i++) await client.call('GET', '/v1/status');
+    expect(total(others)).toBeLessThan(3 + 10);
+  });
+
+  it('is found at another address of its name when the last good one fails', async () => {
+    const port = await freePort();
+    const first = silentServer();
+    await listen(first, '127.0.0.2', port);
+    const second = await listen(silentServer(), '127.0.0.3', port);
+    const [endpoint] = readEndpoints([`http://attic.test:${port}`], [], []);
+    const resolve = async () => ['127.0.0.2', '127.0.0.3'];
+    const peer = async (): Promise<string | undefined> => {
+      const { socket, called } = await dial(endpoint as Endpoint, { resolve });
+      expect(called).toBe(`attic.test:${port}`);
+      const { remoteAddress } = socket;
+      socket.destroy();
+      return remoteAddress;
+    };
+    expect(await peer()).toBe('127.0.0.2');
+    first.close();
+    expect(await peer()).toBe('127.0.0.3');
+    await listen(silentServer(), '127.0.0.2', port);
+    expect(await peer()).toBe('127.0.0.3');
+    expect(second.count).toBeGreaterThan(0);
+  });
+
+  it('is reached by a name that also has a silent address and that of another host', async () => {
+    await listen(silentServer(), '127.0.0.2', daemon.port);
+    await listen(otherHostServer(), '127.0.0.3', daemon.port);
+    const resolve = async () => ['127.0.0.2', '127.0.0.3', '127.0.0.1'];
+    const line = await dial(endpointOf([`attic.test:${daemon.port}`]), { resolve });
+    expect([line.socket.remoteAddress, line.bearer]).toEqual(['127.0.0.1', bearer]);
+    line.socket.destroy();
+  });
+
+  it('is reached although the lookup of its first name hangs', async () => {
+    const resolve = () => new Promise<never>(() => undefined);
+    const line = await dial(endpointOf([`attic.test:${daemon.port}`, good]), { resolve });
+    expect(line.bearer).toBe(bearer);
+    line.socket.destroy();
+  });
+
+  it('that all fail gets an error with each reason and the option to set', async () => {
+    const [mute] = placesOf(await silent(1));
+    const [shut, { place: foreign }] = [await refusing(), await listen(otherHostServer())];
+    const bzzz = reach({ tokens: [token([String(mute), shut, foreign])], timeoutMs: 30_000 });
+    const error = await bzzz.call('GET /v1/status').catch((thrown: unknown) => thrown);
+    expect(error).toMatchObject({
+      code: 'DAEMON_UNREACHABLE',
+      details: { sent: false },
+      why: expect.stringMatching(
+        `^${mute}: no answer.*nothing listens there; ${foreign} is not the host`,
+      ),
+      hint: expect.stringMatching(/`endpoints`, RUSTLE_BZZZ_ENDPOINTS/),
+    });
+  });
+
+  it('is no longer dialled after the caller gives up', async () => {
+    const others = await silent(1);
+    const abort = new AbortController();
+    const dialling = dial(endpointOf(placesOf(others)), { signal: abort.signal });
+    await vi.waitFor(() => expect(total(others)).toBe(1), 5_000);
+    abort.abort(new Error('enough'));
+    await expect(dialling).rejects.toThrow('enough');
+  });
+});
+
+describe.concurrent('several hosts, of which most are silent', () => {
+  const urls = (places: readonly string[]): string[] => places.map((place) => `http://${place}`);
+
+  it('as endpoints: every kind of call reaches the one that answers', async () => {
+    const others = await silent(24);
+    const bzzz = reach({ endpoints: urls([...placesOf(others), good]), tokens: [token([good])] });
+    for (let i = 0; i < 3; i++) {
+      expect(await bzzz.call('GET /v1/status')).toMatchObject({ cluster: 'lab' });
+      expect(await bzzz.sign('release', 'hello', { timeoutMs: 3_000 })).toEqual(SIGNED);
+      expect(await bzzz.sign('release', 'hello', { timeoutMs: 3_000, fresh: true })).toEqual(
+        SIGNED,
+      );
+    }
+    await vi.waitFor(() => expect(bzzz.health().status).toBe('degraded'), 10_000);
+  });
+
+  it('as tokens: the one that answers is reached', async () => {
+    const tokens = placesOf(await silent(24)).map((place) =>
+      token([place], randomBytes(32).toString('base64')),
+    );
+    const bzzz = reach({ tokens: [...tokens, token([good])] });
+    expect(await bzzz.call('GET /v1/status')).toMatchObject({ cluster: 'lab' });
+  });
+
+  it('a call that runs out of time names the option, and says that nothing was sent', async () => {
+    const endpoints = urls(placesOf(await silent(2)));
+    const bzzz = reach({ endpoints, tokens: [token([good])], timeoutMs: 100 });
+    await expect(bzzz.call('GET /v1/status')).rejects.toMatchObject({
+      code: 'TIMEOUT',
+      details: { sent: false },
+      hint: expect.stringContaining('`timeoutMs`'),
+    });
+  });
+});
