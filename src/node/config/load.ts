@@ -148,7 +148,7 @@ export async function readConfigFile(path: string, named: boolean): Promise<stri
       throw new BzzzError('BAD_CONFIG', `no permission for ${dir}`, { why, hint, details });
     }
     throw new BzzzError('BAD_CONFIG', `cannot read the configuration file ${path}`, {
-      hint: `${systemAdvice(thrown) ?? 'check the path'}; BZZZ_CONFIG names another file`,
+      hint: `${systemAdvice(thrown) ?? 'check the path'}${named ? ' in BZZZ_CONFIG' : ''}`,
       cause: thrown,
     });
   }
