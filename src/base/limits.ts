@@ -81,6 +81,8 @@ export const LIMITS = {
   termMessageBytes: TERM_MESSAGE_BYTES,
   /** Messages above `signMessageBytes` that one host keeps while they are signed. */
   spoolBytes: 2 * TERM_MESSAGE_BYTES,
+  /** Such messages that a host fetches for one member at a time. Each takes 1 MiB of memory. */
+  spoolFetchesPerMember: 16,
   /** Free text that the creator of a key attaches to it. */
   keyMetaBytes: 256,
   /** Highest request rate that the terms of a key can allow. */

@@ -37,8 +37,7 @@ const N = Number(process.env.BUDGET_N ?? 12);
 const MIB = 1_048_576;
 /** For all requests of a row together. Heap and processor time are those of all three nodes. */
 const BOUNDS = {
-  /** Between rows, the heap of three nodes varies by more than 16 MiB. */
-  heapBytes: 32 * MIB,
+  heapBytes: 8 * MIB,
   diskBytes: MIB / 2,
   logLines: LOG_LINES.warn + LOG_LINES.info,
   /** Of one action: sessions of an earlier row may expire during this one. */
@@ -102,7 +101,7 @@ function diskBytes(dir = world.target.dir): number {
 /** @param prepare generates the requests with these numbers, and returns what sends them. */
 async function flood(
   prepare: (numbers: readonly number[]) => () => Promise<void>,
-  { storedBytes = 0, auditRows = 0 }: Costs,
+  { storedBytes = 0, auditRows = 0, heapBytes = 0 }: Costs,
 ): Promise<void> {
   const { target, honest } = world;
   target.resetAllowances();
@@ -138,7 +137,7 @@ async function flood(
   };
   await expect
     .poll(growth, { message: 'heap', interval: 500, timeout: 20_000 })
-    .toBeLessThan(BOUNDS.heapBytes);
+    .toBeLessThan(BOUNDS.heapBytes + heapBytes);
   const created = await target.call<{ rows: unknown[] }>(
     'GET',
     '/v1/audit?action=key.created&limit=1&after=0',

@@ -7,6 +7,8 @@ export interface Costs {
   readonly storedBytes?: number;
   /** Audit rows of each request: for signatures, and for successful calls of a client. */
   readonly auditRows?: number;
+  /** Memory that all requests of one sender may hold together, beyond the common bound. */
+  readonly heapBytes?: number;
 }
 
 /** 32 bytes that differ for each `n`. */

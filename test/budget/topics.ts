@@ -6,6 +6,7 @@ import type { Epoch, KeyId, SessionId, Term, VersionId } from '../../src/base/br
 import type { Topic } from '../../src/base/budgets.ts';
 import { sha256 } from '../../src/base/bytes.ts';
 import { contentPin, encode } from '../../src/base/codec.ts';
+import { LIMITS } from '../../src/base/limits.ts';
 import { encodeBlockList } from '../../src/dht/blocks/list.ts';
 import { sealSnapshot } from '../../src/election/jobs/snapshot.ts';
 import { wire as jobs } from '../../src/election/jobs/wire.ts';
@@ -273,6 +274,7 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
       return mpc.pieces(keyOf(world).keyId, encodeBlockList({ size: 8 * 262_144, chunks }));
     },
     (have) => mpc.progress({ have, isHere: true }),
+    { heapBytes: LIMITS.spoolFetchesPerMember * LIMITS.blockWants * LIMITS.chunkBytes },
   ),
   'mpc/fetch': ask((n) => mpc.fetch(hex<SessionId>(n)), proposeFrame),
   'mpc/msg': {

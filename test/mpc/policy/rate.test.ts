@@ -1,7 +1,8 @@
 /** Rate limits for requesters and refreshes. */
 import { describe, expect, it } from 'vitest';
 import type { KeyId, Millis, PeerId } from '../../../src/base/brands.ts';
-import { RateBook } from '../../../src/mpc/policy/rate.ts';
+import { checkReshares, RateBook } from '../../../src/mpc/policy/rate.ts';
+import type { KeyInfo } from '../../../src/mpc/types.ts';
 
 const key = (n: number) => String(n).padStart(64, '0') as KeyId;
 const ann = 'ann' as PeerId;
@@ -50,5 +51,17 @@ describe('rates of requesters', () => {
     expect(book.takeRefresh(key(1), at(600_000))).toBe(0);
     expect(book.takeRefresh(key(1), at(1_199_000))).toBeGreaterThan(0);
     expect(book.takeRefresh(key(1), at(1_200_000))).toBe(0);
+  });
+
+  it('admits 24 attempts at a reshare, for each proposer and epoch', () => {
+    const book = new RateBook();
+    const attempt = (proposer: PeerId, epoch: number, ms: number) => () =>
+      checkReshares({ keyId: key(1), name: 'release', epoch } as KeyInfo, proposer, book, at(ms));
+    for (let i = 0; i < 24; i++) attempt(ann, 0, 0)();
+    expect(attempt(ann, 0, 0)).toThrow('ann tried 24 times to reshare key release');
+    expect(attempt(ben, 0, 0)).not.toThrow();
+    expect(attempt(ann, 1, 0)).not.toThrow();
+    expect(attempt(ann, 0, 600_000)).not.toThrow();
+    expect(book.takeRefresh(key(1), at(0))).toBe(0);
   });
 });

@@ -16,6 +16,7 @@ import type { KeyId, PeerId } from '../../../base/brands.ts';
 import { toHex } from '../../../base/bytes.ts';
 import { contentPin } from '../../../base/codec.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import { LIMITS } from '../../../base/limits.ts';
 import type { Cancel, Clock, Logger } from '../../../base/ports.ts';
 import type { Spool, Spooled } from '../../../dht/blocks/spool.ts';
 import { suiteOf } from '../../suites/index.ts';
@@ -57,6 +58,8 @@ interface Entry {
   readonly abort: AbortController;
   /** Who may fetch it from here. */
   readonly readers: Set<PeerId>;
+  /** The member that made this host fetch it. */
+  readonly sender?: PeerId | undefined;
   /** Bytes that are here. */
   have: number;
   kept?: Kept;
@@ -119,17 +122,21 @@ export class LargeMessages {
 
   /**
    * Has a message come from other hosts, unless it is here.
-   * @param from the hosts that may have it, in the order in which they are asked.
+   * If its sender has too many transfers in progress, it starts at a later call.
+   * @param from the hosts that may have it, in the order in which they are asked: the sender first.
    * @throws BAD_MESSAGE, NOT_SUPPORTED; the reason why it did not come, once.
    */
   look(list: Uint8Array, key: KeyInfo, from: readonly PeerId[]): Progress {
-    const { have, kept } = this.#wanted(list, key, from);
-    return { have, isHere: kept !== undefined };
+    const entry = this.#wanted(list, key, from);
+    return { have: entry?.have ?? 0, isHere: entry?.kept !== undefined };
   }
 
-  /** The same, and waits for it. @throws as `look`. */
+  /** The same, and waits for it. @throws as `look`; BUSY if the sender has too many transfers. */
   async fetch(list: Uint8Array, key: KeyInfo, from: readonly PeerId[]): Promise<HashedMessage> {
     const entry = this.#wanted(list, key, from);
+    if (entry === undefined) {
+      throw new BzzzError('BUSY', `${from[0]} is sending too many large messages at once`);
+    }
     entry.users++;
     try {
       return ofKey(await entry.ready, key).message;
@@ -138,13 +145,22 @@ export class LargeMessages {
     }
   }
 
-  #wanted(list: Uint8Array, key: KeyInfo, from: readonly PeerId[]): Entry {
+  #wanted(list: Uint8Array, key: KeyInfo, from: readonly PeerId[]): Entry | undefined {
     const name = contentPin(list);
+    if (!this.#entries.has(name) && this.#isAtLimit(from[0])) return undefined;
     const entry = this.#entries.get(name) ?? this.#begin(name, list, key, from);
     this.#touch(name, entry, key);
     if (entry.failure === undefined) return entry;
     this.#drop(name);
     throw entry.failure;
+  }
+
+  /** A failed transfer counts until its sender asks for the error, or its lease ends. */
+  #isAtLimit(sender: PeerId | undefined): boolean {
+    const unfinished = [...this.#entries.values()].filter(
+      (entry) => entry.sender === sender && entry.kept === undefined,
+    );
+    return unfinished.length >= LIMITS.spoolFetchesPerMember;
   }
 
   /** Nobody may ask for the message any more: it is dropped unless a session uses it. */
@@ -245,7 +261,7 @@ export class LargeMessages {
     const ready = this.#deps.spool
       .fetch(list, from, mayRead, take, abort.signal)
       .then((spooled) => keptOf(spooled, hashes));
-    const entry: Entry = this.#add(name, { ready, readers, have: 0, abort });
+    const entry: Entry = this.#add(name, { ready, readers, have: 0, abort, sender: from[0] });
     ready.then(
       (kept) => {
         entry.kept = kept;
@@ -259,7 +275,8 @@ export class LargeMessages {
 
   #add(
     name: string,
-    parts: Pick<Entry, 'ready' | 'readers' | 'have'> & Partial<Pick<Entry, 'abort' | 'kept'>>,
+    parts: Pick<Entry, 'ready' | 'readers' | 'have'> &
+      Partial<Pick<Entry, 'abort' | 'kept' | 'sender'>>,
   ): Entry {
     const entry: Entry = { abort: new AbortController(), users: 0, stopLease: () => {}, ...parts };
     this.#entries.set(name, entry);
