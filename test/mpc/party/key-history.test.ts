@@ -185,6 +185,25 @@ describe('a holder that withholds its statement', () => {
     await expect(create(64)).rejects.toMatchObject({ code: 'BUSY' });
   });
 
+  it('cannot block its removal by stalling the sessions of an honest proposer', async () => {
+    scene = await Scene.start(3);
+    const [a, b, faulty] = scene.nodes;
+    scene.withhold(faulty);
+    faulty.deps.keyring.add = () => new Promise(() => {});
+    const create = (i: number) => {
+      const participants = idsOf([a, b, faulty]);
+      const request = { name: `k${i}`, suite: 'ed25519', threshold: 2, participants };
+      return a.party.createKey({ ...request, timeoutMs: 20_000 }, forever());
+    };
+    await Promise.allSettled(Array.from({ length: 64 }, (_, i) => create(i)));
+    await expect(create(64)).rejects.toMatchObject({ code: 'BUSY' });
+    await scene.cluster.kill(faulty);
+    await a.party.changeKey({ key, participants: idsOf([a, b]), timeoutMs: 120_000 }, forever());
+    await converged([a, b], 1);
+    // The same proposer, although it may not start other key sessions.
+    expect(openLink(entryAt(a).newest, clusterId).sealed.proposal.proposer).toBe(a.peerId);
+  });
+
   it('leaves no pending share behind after `key retire --wipe`', async () => {
     scene = await Scene.start(3);
     const [a, b, faulty] = scene.nodes;
