@@ -99,7 +99,7 @@ function handle(draft: Draft, input: SessionInput): void {
 
 function begin(draft: Draft): void {
   const { state, deps, effects } = draft;
-  const { sealed, share } = state.start;
+  const { sealed, share, key, oldHelpers = [] } = state.start;
   const { helpers, lost, ttlMs } = sealed.proposal;
   effects.push({ type: 'timer', name: 'phase', ms: ttlMs });
   if (state.phase !== 'deltas') return;
@@ -112,7 +112,10 @@ function begin(draft: Draft): void {
       state.own = part;
       continue;
     }
-    send(draft, [peerOf(draft, to)], 'delta', { ...head(draft), to, part });
+    const helper = peerOf(draft, to);
+    // Epoch 0 has only one link.
+    const link = key.epoch === 0 || oldHelpers.includes(helper) ? {} : { link: key.sid };
+    send(draft, [helper], 'delta', { ...head(draft), to, part, ...link });
     wipe(part);
   }
 }
@@ -135,10 +138,18 @@ function receive(draft: Draft, from: PeerId, packet: Uint8Array): void {
 function onDelta(draft: Draft, message: OpenedMessage<'delta'>): void {
   const { state } = draft;
   const from = helperOf(draft, message.author);
-  const { to, part } = message.payload;
+  const { key } = state.start;
+  const { to, part, link = key.sid } = message.payload;
   if (state.phase !== 'deltas' || from === 0 || to !== state.index || from === to) return;
   if (state.deltas.has(from)) return;
-  if (isScalar(draft, part)) state.deltas.set(from, message);
+  if (link !== key.sid) {
+    wipe(part);
+    giveUp(draft, 'mismatch', {
+      code: 'SESSION_FAILED',
+      message: `${message.author} has other shares of key ${key.name} than this host`,
+      hint: `try again when \`bzzz key show ${key.name}\` reports no conflict`,
+    });
+  } else if (isScalar(draft, part)) state.deltas.set(from, message);
   else addCulprit(draft, message);
 }
 

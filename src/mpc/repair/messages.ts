@@ -24,6 +24,8 @@ interface Delta extends Head {
   /** Index of the receiving helper. */
   readonly to: number;
   readonly part: Uint8Array;
+  /** The link of the sender's share. Absent in epoch 0, and from versions up to 0.2. */
+  readonly link?: SessionId;
 }
 
 /** The sum of all parts that a helper got, only for the party that lost its share. */
@@ -37,7 +39,7 @@ type Done = Head;
 const REPAIR_REFUSALS = [
   /** `evidence` is a delta or sigma that is not a valid scalar. */
   'bad-part',
-  /** All parts are valid scalars, but their sum is not the lost share. */
+  /** The parts are valid scalars, but belong to different links or do not add up to the share. */
   'mismatch',
   'deadline',
   'disk',
@@ -69,7 +71,12 @@ const part = field.bytesUpTo(ELEMENT_BYTES);
 const envelope = field.bytesUpTo(MESSAGE_BYTES);
 
 const schemas: { readonly [K in RepairKind]: z.ZodType<Payloads[K]> } = {
-  delta: wireObject({ ...head, to: z.int().min(1).max(LIMITS.parties), part }),
+  delta: wireObject({
+    ...head,
+    to: z.int().min(1).max(LIMITS.parties),
+    part,
+    link: field.hash<SessionId>().exactOptional(),
+  }),
   sigma: wireObject({ ...head, part }),
   done: wireObject(head),
   refusal: wireObject({

@@ -15,6 +15,10 @@
  * its share. The session has one deadline. A participant that gives up sends the reason to all
  * (Refusal), and the session ends for all. It does not survive a restart; it is requested again.
  *
+ * Each delta names the link of its share, and a helper sends no sigma if another helper uses another
+ * link. Two links of one epoch share the same secret, so a sum of parts from both would tell the
+ * receiver the difference of their polynomials, and with it more shares than it may have.
+ *
  * A part that is not a valid scalar makes its author a culprit, with the signed message as proof.
  * If the parts are valid but do not add up to the share, nobody is blamed, because any helper may
  * have lied.
@@ -46,6 +50,8 @@ export interface RepairStart {
   readonly key: KeyInfo;
   /** A helper's own share. Its bytes are wiped as soon as the deltas are computed. */
   readonly share?: KeyShare;
+  /** Helpers that are known to run version 0.1, which rejects a delta that names its link. */
+  readonly oldHelpers?: readonly PeerId[];
 }
 
 export type RepairOutcome = { readonly state: 'completed' } | Failure;

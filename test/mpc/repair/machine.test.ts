@@ -12,7 +12,12 @@ import {
   sealRepair,
   unpackRepair,
 } from '../../../src/mpc/repair/messages.ts';
-import type { RepairDeps, RepairOutcome, RepairState } from '../../../src/mpc/repair/types.ts';
+import type {
+  RepairDeps,
+  RepairOutcome,
+  RepairStart,
+  RepairState,
+} from '../../../src/mpc/repair/types.ts';
 import { sealProposal } from '../../../src/mpc/sessions/proposal.ts';
 import { suiteOf } from '../../../src/mpc/suites/index.ts';
 import type { KeyInfo, KeyShare, SessionInput } from '../../../src/mpc/types.ts';
@@ -71,7 +76,9 @@ interface Member {
 }
 
 /** Helpers 1 and 3 rebuild the share of party 4; party 1 proposes. */
-function session() {
+function session(
+  startOf: (index: number, start: RepairStart) => RepairStart = (_, start) => start,
+) {
   const { key, shares } = dealKey();
   const [proposer] = signers as [(typeof signers)[0]];
   const sealed = sealProposal(
@@ -106,7 +113,7 @@ function session() {
     const { signingShare } = shares[index - 1]!;
     const share = { index, signingShare: signingShare.slice() };
     const start = { sealed, key, ...(index === 4 ? {} : { share }) };
-    const state = createRepair(start, deps);
+    const state = createRepair(startOf(index, start), deps);
     const rest = { outcome: undefined, stored: undefined, broken: false, twist: undefined };
     members.set(index, { deps, state, ...rest });
   }
@@ -248,6 +255,37 @@ describe('a repair', () => {
       error: { code: 'DISK_FAILED' },
     });
     expect(net.member(1).outcome).toMatchObject({ state: 'failed', culprits: [] });
+  });
+
+  it('sends no sigma if the helpers hold shares of different links', () => {
+    const rival = 'ef'.repeat(32) as SessionId;
+    const net = session((index, start) =>
+      index === 3 ? { ...start, key: { ...start.key, sid: rival } } : start,
+    );
+    const sent: RepairKind[] = [];
+    for (const member of net.members.values()) {
+      member.twist = (kind, packet) => {
+        sent.push(kind);
+        return packet;
+      };
+    }
+    net.run();
+    expect(sent).not.toContain('sigma');
+    for (const { outcome } of net.members.values()) {
+      expect(outcome).toMatchObject({ state: 'failed', culprits: [] });
+    }
+  });
+
+  it('works with helpers of version 0.1, which neither send nor accept a link', () => {
+    const oldHelpers = signers.map(({ peerId }) => peerId);
+    const net = session((_, start) => ({ ...start, oldHelpers }));
+    const links: unknown[] = [];
+    alterMessages(net, 1, 'delta', (delta) => {
+      links.push(delta.link);
+      return delta;
+    });
+    expect(net.run().member(4).outcome).toEqual({ state: 'completed' });
+    expect(links).toEqual([undefined]);
   });
 
   it('ignores messages of another session', () => {

@@ -86,7 +86,7 @@ async function intact(entry: KeyEntry, shares: ShareBook): ReturnType<ShareBook[
 export async function startOfRepair(
   sealed: SealedProposal<RepairProposal>,
   key: KeyInfo,
-  { shares, states, self }: Pick<Services, 'shares' | 'states' | 'self'>,
+  { deps, shares, states, self }: Pick<Services, 'deps' | 'shares' | 'states' | 'self'>,
 ): Promise<RepairStart> {
   const index = key.parties.find(({ peerId }) => peerId === self)?.index ?? 0;
   if (!sealed.proposal.helpers.includes(index)) return { sealed, key };
@@ -97,7 +97,10 @@ export async function startOfRepair(
     receiver.map(({ peerId }) => peerId),
     sealed.proposal.ttlMs,
   );
-  return { sealed, key, share: await ownShare(key, { shares, self }) };
+  // The pool lists only hosts that have announced their tags.
+  const announced = deps.pool.list().map(({ peerId }) => peerId);
+  const oldHelpers = announced.filter((peer) => !deps.tags.supports(peer, 'wire/2'));
+  return { sealed, key, share: await ownShare(key, { shares, self }), oldHelpers };
 }
 
 /**
