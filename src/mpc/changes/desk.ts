@@ -143,14 +143,12 @@ export class ChangeDesk {
    * Asks for new terms of a key; on a persistent holder that is its operator's consent. The same
    * terms asked for twice, even on two hosts, are one change.
    * @param terms null retires the key.
-   * @param asker another host that asks; then nobody has consented yet.
+   * @param author of a statement from the network that asks for the change. Such a request is never
+   * a consent, even if it is a replay of this host's own statement.
    * @throws REFUSED_BY_POLICY for a host that may not ask; BUSY; DISK_FAILED.
    */
-  async ask(
-    entry: KeyEntry,
-    terms: Terms | null,
-    asker: PeerId = this.#deps.signer.peerId,
-  ): Promise<ChangeId> {
+  async ask(entry: KeyEntry, terms: Terms | null, author?: PeerId): Promise<ChangeId> {
+    const asker = author ?? this.#deps.signer.peerId;
     const { key, changes } = entry;
     const change = planChangeOf(key, changes, terms);
     if (!mayAskFor(key, asker)) {
@@ -170,8 +168,7 @@ export class ChangeDesk {
       const pending = known ?? this.#begin(change, entry, asker);
       const isConsented =
         known !== undefined && consentedLately(known, asker, this.#deps.clock.wallMs());
-      const isConsent =
-        asker === this.#deps.signer.peerId && this.#hasVote(pending) && !isConsented;
+      const isConsent = author === undefined && this.#hasVote(pending) && !isConsented;
       await this.#keep(isConsent ? this.#consented(pending) : pending, true);
     });
     return change.id;
@@ -224,7 +221,7 @@ export class ChangeDesk {
   async learn(from: PeerId): Promise<void> {
     const { direct, tags } = this.#deps;
     if (!tags.supports(from, 'keys/2')) return;
-    const all = this.#book.list().slice(0, CHANGES_PER_MESSAGE).map(messageOf);
+    const all = this.#toSend(this.#book.list()).slice(0, CHANGES_PER_MESSAGE);
     await this.#receive(
       from,
       decodeChanges(await direct.request(from, CHANGE_TOPIC, encodeChanges(all))),
@@ -331,7 +328,7 @@ export class ChangeDesk {
     const ids = received.map(({ body }) => openChange(body).id);
     const known = ids.flatMap((id) => this.#book.get(id) ?? []);
     const others = this.#book.list().filter(({ change }) => !ids.includes(change.id));
-    return encodeChanges([...known, ...others].slice(0, CHANGES_PER_MESSAGE).map(messageOf));
+    return encodeChanges(this.#toSend([...known, ...others]).slice(0, CHANGES_PER_MESSAGE));
   }
 
   async #receive(from: PeerId, all: readonly ChangeMessage[]): Promise<void> {
@@ -364,8 +361,12 @@ export class ChangeDesk {
     // A new consent asks again for a change that is over; any other statement about it is old.
     const yes = ended === undefined ? statements.consents : newConsents(ended, statements.consents);
     if (known === undefined && ended !== undefined && yes.length === 0) return;
-    // A host that has no vote and may not ask adds nothing that would be kept.
-    const opener = yes[0]?.by ?? (mayAskFor(key, from) ? from : undefined);
+    // Charge a member that consented, or the sender of a bare request; never a host that relays.
+    const { members } = this.#deps.roster();
+    const isBare = received.consents.length + received.denials.length === 0;
+    const opener =
+      yes.find(({ by }) => members.has(by))?.by ??
+      (isBare && mayAskFor(key, from) ? from : undefined);
     if (known === undefined && opener === undefined) return;
     const pending = withStatements(known ?? this.#begin(change, entry, opener ?? from), statements);
     // A change that is over on arrival is not kept: other hosts may have learned of it too late.
@@ -375,11 +376,22 @@ export class ChangeDesk {
     await this.#keep(pending, false);
   }
 
-  #send(peer: PeerId, changes: readonly PendingChange[]): void {
+  /** A change without statements is charged to its sender, so only the host that asked sends it. */
+  #toSend(changes: readonly PendingChange[]): readonly ChangeMessage[] {
+    const { peerId: self } = this.#deps.signer;
+    return changes
+      .filter(
+        ({ opener, consents, denials }) => opener === self || consents.size + denials.size > 0,
+      )
+      .map(messageOf);
+  }
+
+  #send(peer: PeerId, pending: readonly PendingChange[]): void {
     const { direct, tags, logger } = this.#deps;
+    const changes = this.#toSend(pending);
     if (changes.length === 0 || !tags.supports(peer, 'keys/2')) return;
     for (let at = 0; at < changes.length; at += CHANGES_PER_MESSAGE) {
-      const part = changes.slice(at, at + CHANGES_PER_MESSAGE).map(messageOf);
+      const part = changes.slice(at, at + CHANGES_PER_MESSAGE);
       direct
         .request(peer, CHANGE_TOPIC, encodeChanges(part))
         .then((answer) => this.#receive(peer, decodeChanges(answer)))

@@ -2,11 +2,14 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
+import { planChangeOf } from '../../../src/mpc/certificate/consents.ts';
 import { sealRetirement } from '../../../src/mpc/certificate/retirement.ts';
+import { CHANGE_TOPIC, encodeChanges } from '../../../src/mpc/changes/wire.ts';
 import { sealToken } from '../../../src/mpc/join-token.ts';
 import { TOPICS, wire } from '../../../src/mpc/party/ports/wire.ts';
 import { planChange } from '../../../src/mpc/party/requests/plan-change.ts';
 import { seatParties } from '../../../src/mpc/sessions/proposal.ts';
+import { termsOf } from '../../../src/mpc/terms.ts';
 import type { SeenFrame } from '../../support/memory-net.ts';
 import { testRandom } from '../../support/world.ts';
 import {
@@ -262,6 +265,25 @@ describe('a change that its holders want', () => {
     await until('a has it too', () => a.party.key('key1').limits.perMinute === 1);
   });
 
+  it('counts against the host that asked, not against one that heard of it', async () => {
+    const nodes = await world({ count: 3, holders: 3, threshold: 2 }, { consents: () => false });
+    const [a, b, faulty] = nodes as [TestNode, TestNode, TestNode];
+    const { key, changes } = a.deps.keyring.get('release');
+    const bare = [1, 2, 3, 4].map((perMinute) => {
+      const { body } = planChangeOf(key, changes, { ...termsOf(key), limits: { perMinute } });
+      return { body, consents: [], denials: [] };
+    });
+    await faulty.deps.direct.request(a.peerId, CHANGE_TOPIC, encodeChanges(bare));
+    const [first] = a.party.key('release').changes ?? [];
+    await a.party.sessions.deny(first?.sessionId ?? '', 'unwanted');
+    const real = { key: 'release', limits: { perMinute: 50 }, timeoutMs: 1 };
+    await failure(a.party.changeRules(real, forever()));
+    await until('b is asked', () => (b.party.key('release').changes ?? []).length > 0);
+    await b.party.sessions.approve(b.party.key('release').changes?.[0]?.sessionId ?? '');
+    await until('it is in force', () => a.party.key('release').limits.perMinute !== undefined);
+    expect(a.party.key('release').limits.perMinute).toBe(50);
+  });
+
   it('is refused for rules that are in force, and for a host without a vote', async () => {
     const nodes = await world({ count: 4, holders: 3, threshold: 2 });
     const [a, , , d] = nodes as [TestNode, TestNode, TestNode, TestNode];
@@ -276,6 +298,14 @@ describe('a change that its holders want', () => {
 });
 
 describe('the end of a key', () => {
+  it("gets no consent from a replay of the host's own statement", async () => {
+    const nodes = await world({ count: 3, holders: 3, threshold: 2 }, { consents: () => false });
+    const [a, faulty] = nodes as [TestNode, TestNode];
+    const own = sealRetirement(a.deps.keyring.get('release'), Date.now(), clusterId, a.signer);
+    await faulty.deps.direct.request(a.peerId, TOPICS.retire, own);
+    expect(a.party.key('release').changes?.[0]?.waitingFor).toContain(a.peerId);
+  });
+
   it('is not decided by one host, not even with a statement of the first release', async () => {
     const nodes = await world({ count: 3, holders: 3, threshold: 2 }, { consents: () => false });
     const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
