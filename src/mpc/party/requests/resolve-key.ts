@@ -47,14 +47,18 @@ export async function resolveKey(
   let waitingFor: readonly PeerId[] = [];
   // The first round may pad this host's branch, after which it can consent for the other one.
   for (let round = 0; round < 2 && fork !== undefined; round++) {
-    const { terms } = fork.target;
+    const { target } = fork;
     waitingFor = await consentAndApply(fork, parts);
     fork = await findFork(keyId, { ...request, configHash: undefined }, parts);
-    if (fork !== undefined && !sameTerms(fork.target.terms, terms))
+    if (fork !== undefined && !sameOutcome(fork.target, target))
       throw changedMeanwhile(request, fork.entry);
   }
   return fork === undefined ? { state: 'done', waitingFor: [] } : { state: 'waiting', waitingFor };
 }
+
+/** Whether two histories differ in their padding at most. A retired key keeps its last terms. */
+const sameOutcome = (a: KeyHistory, b: KeyHistory): boolean =>
+  sameTerms(a.terms, b.terms) && (a.retired === undefined) === (b.retired === undefined);
 
 /** Compares with all members. @returns undefined if there is nothing to resolve. */
 async function findFork(
