@@ -147,7 +147,7 @@ function onDelta(draft: Draft, message: OpenedMessage<'delta'>): void {
     giveUp(draft, 'mismatch', {
       code: 'SESSION_FAILED',
       message: `${message.author} has other shares of key ${key.name} than this host`,
-      hint: `try again when \`bzzz key show ${key.name}\` reports no conflict`,
+      try: `try again when \`bzzz key show ${key.name}\` reports no conflict`,
     });
   } else if (isScalar(draft, part)) state.deltas.set(from, message);
   else addCulprit(draft, message);

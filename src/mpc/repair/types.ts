@@ -17,7 +17,7 @@
  *
  * Each delta names the link of its share, and a helper sends no sigma if another helper uses another
  * link. Two links of one epoch share the same secret, so a sum of parts from both would tell the
- * receiver the difference of their polynomials, and with it more shares than it may have.
+ * receiver the difference of their polynomials, and from a threshold of 3 on, the key.
  *
  * A part that is not a valid scalar makes its author a culprit, with the signed message as proof.
  * If the parts are valid but do not add up to the share, nobody is blamed, because any helper may
@@ -50,7 +50,7 @@ export interface RepairStart {
   readonly key: KeyInfo;
   /** A helper's own share. Its bytes are wiped as soon as the deltas are computed. */
   readonly share?: KeyShare;
-  /** Helpers that are known to run version 0.1, which rejects a delta that names its link. */
+  /** Helpers that get a delta without its link, because version 0.1 rejects that field. */
   readonly oldHelpers?: readonly PeerId[];
 }
 

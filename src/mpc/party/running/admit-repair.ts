@@ -97,8 +97,8 @@ export async function startOfRepair(
     receiver.map(({ peerId }) => peerId),
     sealed.proposal.ttlMs,
   );
-  // The pool lists only hosts that have announced their tags.
-  const announced = deps.pool.list().map(({ peerId }) => peerId);
+  // An old announcement can be replayed, so trust it only where mixed links reveal nothing.
+  const announced = key.threshold === 2 ? deps.pool.list().map(({ peerId }) => peerId) : [];
   const oldHelpers = announced.filter((peer) => !deps.tags.supports(peer, 'wire/2'));
   return { sealed, key, share: await ownShare(key, { shares, self }), oldHelpers };
 }
