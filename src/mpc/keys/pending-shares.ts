@@ -2,6 +2,10 @@
  * The shares on disk that are not in use: those of unfinished sessions, and those of a link that a
  * rival link of the same epoch displaced. Either link may still come into force, so these shares
  * are erased only when the key reaches a later epoch, or on `key retire --wipe`.
+ *
+ * An import is different: every attempt has its own key id, but the same private key. An attempt
+ * that completed late would be a second key, outside the rules of the first, so its share is erased
+ * as soon as the operator imports the key again.
  * @module
  */
 import { z } from 'zod';
@@ -11,18 +15,24 @@ import { decode, encode, field } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { suiteOf } from '../suites/index.ts';
+import { ELEMENT_BYTES } from '../suites/sizes.ts';
 import type { Suites } from '../suites/types.ts';
 import type { KeyInfo } from '../types.ts';
 import type { Keystore, StoredShare } from './keystore.ts';
 import { wipe } from './sharefile.ts';
 
 /** The data attached to a pending share names its key. */
-const attachedSchema = z.looseObject({ keyId: field.hash<KeyId>() });
+const attachedSchema = z.looseObject({
+  keyId: field.hash<KeyId>(),
+  groupKey: field.bytesUpTo(ELEMENT_BYTES).optional(),
+});
 
 export interface PendingShare {
   readonly id: SessionId;
   readonly keyId: KeyId;
   readonly epoch: number;
+  /** Undefined for a displaced share. */
+  readonly groupKey: Uint8Array | undefined;
 }
 
 /** A displaced share does not record its session, so it is filed under its verifying share. */
@@ -74,6 +84,14 @@ export class PendingShares {
     return all.filter((pending) => !erased.includes(pending));
   }
 
+  /** Erases the shares of unfinished imports of a public key. */
+  async eraseImportsOf(publicKey: Uint8Array): Promise<void> {
+    for (const { id, epoch, groupKey } of await this.list()) {
+      const isImport = epoch === 0 && groupKey !== undefined && equalBytes(groupKey, publicKey);
+      if (isImport) await this.#keystore.dropPending(id);
+    }
+  }
+
   /** Makes the share in use a pending one if it has the key's epoch but belongs to a rival link. */
   async displaceRival({ keyId, epoch, suite, verifyingShares }: KeyInfo): Promise<void> {
     // A key has only one link of epoch 0.
@@ -99,7 +117,12 @@ export class PendingShares {
     const stored = await unlessCorrupt(this.#keystore.pending(id));
     if (stored === undefined) return undefined;
     wipe(stored.share.signingShare);
-    const { keyId } = decode('pending share', attachedSchema, stored.attached, LIMITS.recordBytes);
-    return { id, keyId, epoch: stored.epoch };
+    const { keyId, groupKey } = decode(
+      'pending share',
+      attachedSchema,
+      stored.attached,
+      LIMITS.recordBytes,
+    );
+    return { id, keyId, groupKey, epoch: stored.epoch };
   }
 }

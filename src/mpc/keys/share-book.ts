@@ -304,6 +304,9 @@ export class ShareBook {
     }
     this.#linkOnDisk.set(keyId, sid);
     this.#note(key, now);
+    // Also attempts with other terms, and those that versions up to 0.2 left behind.
+    if (key.imported === true && (now === 'active' || now === 'stopped'))
+      await this.pending.eraseImportsOf(key.groupKey);
     const left = await this.pending.eraseBefore(keyId, epoch);
     if (left.some((pending) => pending.epoch === epoch)) this.#rivals.add(keyId);
     else this.#rivals.delete(keyId);

@@ -1,8 +1,9 @@
 /** Keys from elsewhere: imported by every holder's operator, then certified by all of them. */
 import { schnorr } from '@noble/curves/secp256k1.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { PeerId } from '../../../src/base/brands.ts';
+import type { PeerId, SessionId } from '../../../src/base/brands.ts';
 import { fromHex, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
+import { encode } from '../../../src/base/codec.ts';
 import type { ImportKeyRequest } from '../../../src/mpc/api/requests.ts';
 import { sealToken } from '../../../src/mpc/join-token.ts';
 import {
@@ -191,6 +192,49 @@ describe('a key from elsewhere', () => {
     await bring(1, { policy: 'approve' });
     expect(await bring(2)).toMatchObject({ state: 'waiting', waitingFor: [participants[1]] });
     expect(await bring(1)).toMatchObject({ state: 'done' });
+  });
+
+  it('cannot be completed twice by a holder that makes the first attempt fail', async () => {
+    const { bring, key, nodeOf } = elsewhere('twice', 'ed25519');
+    const honest = [0, 1].map((seat) => cluster.node(nodeOf(seat)));
+    const faulty = cluster.node(nodeOf(2));
+    const unfinished = () =>
+      Promise.all(honest.map(({ deps }) => deps.keystore.pendingSessions())).then((all) =>
+        all.flat(),
+      );
+    // The others attest, and the faulty host then refuses. It could still sign its statement later.
+    const { keystore } = faulty.deps;
+    const { putPending } = keystore;
+    keystore.putPending = async () => {
+      await expect.poll(unfinished, { timeout: 30_000 }).toHaveLength(2);
+      throw new Error('refused');
+    };
+    await bring(0);
+    await bring(1);
+    await expect(bring(2)).rejects.toThrow();
+    keystore.putPending = putPending;
+    await until('the attempt has ended', () =>
+      cluster.nodes.every(({ party }) => party.liveSessions === 0),
+    );
+
+    const waitingFor = honest.map(({ peerId }) => peerId);
+    expect(await bring(2)).toMatchObject({ state: 'waiting', waitingFor });
+    expect(await bring(0)).toMatchObject({ state: 'waiting' });
+    expect(await unfinished()).toHaveLength(1);
+    expect(await bring(1)).toMatchObject({ key: { publicKey: toHex(key.groupKey) } });
+    await expect.poll(unfinished).toEqual([]);
+  });
+
+  it('loses the share of an earlier attempt that was left on the disk', async () => {
+    const { bring, key, nodeOf } = elsewhere('leftover', 'ed25519');
+    for (const seat of [0, 1, 2]) await bring(seat);
+    const node = cluster.node(nodeOf(2));
+    const attached = encode({ keyId: 'ab'.repeat(32), groupKey: key.groupKey });
+    const share = { index: 3, signingShare: new Uint8Array(32).fill(1) };
+    const sid = 'cd'.repeat(32) as SessionId;
+    await node.deps.keystore.putPending(sid, { share, epoch: 0, attached }, () => true);
+    await node.party.changeRules({ key: 'leftover', limits: { perMinute: 5 } }, forever());
+    await expect.poll(() => node.deps.keystore.pendingSessions()).toEqual([]);
   });
 
   it('is refused by a holder that did not import it', async () => {

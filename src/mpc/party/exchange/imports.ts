@@ -10,9 +10,10 @@
  * | imported           | all others have imported theirs      | proposes                         |
  * | imported           | another party proposes these terms   | takes part                       |
  * | imported           | other terms, or nothing was imported | refuses                          |
- * | imported           | the key is certified, 1 h, the end   | wipes the share                  |
+ * | imported           | it attests, 1 h, the end             | wipes the share                  |
  *
- * Imported shares stay in memory until the key exists: after a restart the operator imports again.
+ * An imported share stays in memory until this node attests. After a restart, or if that session
+ * fails, the operator imports it again.
  * @module
  */
 import type { PeerId } from '../../../base/brands.ts';
@@ -106,8 +107,11 @@ export class ImportDesk {
     return { share: copyShare(found.share), public: found.public };
   }
 
-  /** The key is certified: its share is on the disk. */
-  done(proposal: KeygenProposal): void {
+  /**
+   * Drops the share before this node attests. One import allows one statement: a faulty holder could
+   * complete every attempt that has one, and each would be a key with rules of its own.
+   */
+  spend(proposal: KeygenProposal): void {
     const terms = importTermsOf(proposal);
     if (terms !== undefined) this.#drop(termsDigest(terms));
   }

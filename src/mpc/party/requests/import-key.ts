@@ -21,10 +21,10 @@ import { planImport, planTerms } from './plan-key.ts';
 export async function importKey(
   request: ImportKeyRequest,
   signal: AbortSignal,
-  services: Pick<Services, 'deps' | 'options' | 'self' | 'imports' | 'background'>,
+  services: Pick<Services, 'deps' | 'options' | 'self' | 'imports' | 'shares' | 'background'>,
   registry: Pick<Sessions, 'policy' | 'nameTaken' | 'openKeygen'>,
 ): Promise<{ readonly keyId?: KeyId; readonly waitingFor: readonly PeerId[] }> {
-  const { deps, options, self, imports } = services;
+  const { deps, options, self, imports, shares } = services;
   const read = readPackages(request.keyPackage, request.publicKeyPackage, deps.suites);
   let terms: ImportTerms;
   try {
@@ -36,6 +36,8 @@ export async function importKey(
         hint: 'import it on that host, or name the holders in the order of their shares',
       });
     }
+    // The operator has the files, so this loses nothing.
+    await shares.pending.eraseImportsOf(terms.imported.groupKey);
     imports.add(terms, read);
   } catch (error) {
     wipe(read.share.signingShare);

@@ -11,12 +11,13 @@ import type { Host } from './host.ts';
 /** One running key generation. */
 export class KeygenSession extends DealtSession<KeygenProposal> {
   constructor(host: Host, sealed: SealedProposal<KeygenProposal>, body: ProposeBody | undefined) {
+    const { proposal } = sealed;
     super(host, sealed, body, {
       epoch: 0,
       dealing:
-        sealed.proposal.imported === undefined
-          ? undefined
-          : (deps) => importDealing(sealed, deps, () => host.imports.shareFor(sealed.proposal)),
+        proposal.imported &&
+        ((deps) => importDealing(sealed, deps, () => host.imports.shareFor(proposal))),
+      ...(proposal.imported && { beforeAttesting: async () => host.imports.spend(proposal) }),
       certified: (certificate, key) => keep(host, sealed, certificate, key),
     });
   }

@@ -363,10 +363,9 @@ export class SessionRegistry implements Sessions {
   }
 
   #over(live: Live, end: Ended<object>): void {
-    const { deps, imports, background } = this.#services;
+    const { deps, background } = this.#services;
     if (end.state === 'completed') {
       background('note the end of a session', deps.sessions.markCompleted(live.sid));
-      if (live instanceof KeygenSession) imports.done(live.sealed.proposal);
       if (live instanceof RepairSession) this.#signAgain(live.sealed.proposal.keyId);
     }
     this.reports.end(live, end);
