@@ -83,8 +83,8 @@ export const LIMITS = {
   spoolBytes: 2 * TERM_MESSAGE_BYTES,
   /** Such messages that a host fetches for one member at a time. Each takes 1 MiB of memory. */
   spoolFetchesPerMember: 16,
-  /** Free text that the creator of a key attaches to it. */
-  keyMetaBytes: 256,
+  /** Free text that a requester attaches to a session. */
+  metaBytes: 256,
   /** Highest request rate that the terms of a key can allow. */
   requestsPerMinute: 60_000,
   /** Pairs of key and requester whose rate one node counts; the least recent is evicted first. */

@@ -26,6 +26,7 @@
  * | `keys/3`  | follows the key history rule: answers `mpc/key-state`, pages `mpc/certs` |
  * |           | by key id, and checks the `link` that a proposal names                   |
  * | `checkpoints/1` | signs and returns checkpoints of version feeds (`versions/follow`) |
+ * | `meta/1`  | reads the requester's note (`meta`) beside a signing proposal            |
  *
  * @module
  */
@@ -48,6 +49,7 @@ export const TAGS = [
   'forms/2',
   'keys/3',
   'checkpoints/1',
+  'meta/1',
 ] as const;
 
 export type Tag = (typeof TAGS)[number];

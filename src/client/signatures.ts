@@ -50,7 +50,7 @@ async function idOf(key: string, message: Uint8Array): Promise<string | undefine
 }
 
 function signing(key: string, message: Uint8Array, options: SignOptions): Call<Signature> {
-  const { fresh = false, share, signal, timeoutMs } = options;
+  const { fresh = false, share, meta, signal, timeoutMs } = options;
   const isLent = share !== undefined;
   const json = { key, message: isLent ? base64(message) : '', encoding: 'base64', fresh, share };
   const query = isLent ? { timeoutMs } : { key, timeoutMs, ...(fresh ? { fresh } : {}) };
@@ -58,7 +58,7 @@ function signing(key: string, message: Uint8Array, options: SignOptions): Call<S
   return {
     // Two requests for a fresh signature are two signatures.
     ...{ kind: fresh ? 'other' : 'sign', method: 'POST', isLong: true, signal },
-    path: `/v1/sign${queryText(query)}`,
+    path: `/v1/sign${queryText({ ...query, meta })}`,
     headers: () => ({ 'content-type': type }),
     body: isLent ? new TextEncoder().encode(JSON.stringify(json)) : message,
     timeoutMs: timeoutMs === undefined ? LONGEST_MS : timeoutMs + GRACE_MS,

@@ -34,6 +34,8 @@ export interface SignOptions extends CallOptions {
   readonly fresh?: boolean;
   /** A delegate's share. The connector must have no endpoint or token but the delegate's. */
   readonly share?: string;
+  /** A note for operators and policy programs: one line of at most 256 bytes. It is not signed. */
+  readonly meta?: string | undefined;
 }
 
 export type Signature = Routes['POST /v1/sign']['result'];

@@ -151,6 +151,11 @@ function Row({
           message of {message.size} bytes, SHA-256 <code>{message.hash}</code>
         </p>
       )}
+      {question.meta !== undefined && (
+        <p class="soft">
+          requester's note, unverified: “<bdi>{escapeText(question.meta)}</bdi>”
+        </p>
+      )}
       {details !== undefined && <Details rows={details} />}
       {failure !== undefined && !isOver && (
         <p>

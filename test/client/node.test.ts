@@ -56,6 +56,22 @@ describe('a daemon is reached', () => {
     });
   });
 
+  it('with the meta of a signature, beside a share too', async () => {
+    const bzzz = reach({ endpoints: [join(daemon.dir, 'control.sock')] });
+    const { sign } = daemon.node;
+    const notes: unknown[] = [];
+    daemon.node.set('sign', async ({ meta }) => {
+      notes.push(meta);
+      return SIGNED;
+    });
+    const meta = 'a&b=c + 100% é';
+    await bzzz.sign('release', 'hello', { meta });
+    await bzzz.sign('release', 'hello', { meta, share: '{}' });
+    await bzzz.sign('release', 'hello');
+    daemon.node.set('sign', sign);
+    expect(notes).toEqual([meta, meta, undefined]);
+  });
+
   it('by a token alone, by the first of its addresses that answers', async () => {
     const token = await tokenFor('addresses', await freePort(), daemon.port);
     const bzzz = reach({ tokens: [token] });

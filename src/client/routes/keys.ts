@@ -14,6 +14,7 @@ export interface KeysRoutes {
       limits?: { messageBytes?: number; perMinute?: number };
       allow?: string[];
       ephemeral?: boolean;
+      meta?: string;
       timeoutMs?: number;
     };
     result: {
@@ -206,12 +207,18 @@ export interface KeysRoutes {
     result: { valid: boolean };
   };
   'POST /v1/sign': {
-    query: { key?: string; fresh?: '0' | '1' | '' | 'true' | 'false'; timeoutMs?: string };
+    query: {
+      key?: string;
+      fresh?: '0' | '1' | '' | 'true' | 'false';
+      meta?: string;
+      timeoutMs?: string;
+    };
     body: {
       key: string;
       message: string;
       encoding?: 'hex' | 'base64' | 'utf8';
       shown?: string;
+      meta?: string;
       fresh?: boolean;
       share?: string;
       timeoutMs?: number;

@@ -106,6 +106,7 @@ export interface NodeRoutes {
             | 'minisign'
             | 'raw';
         } | null;
+        meta?: string;
         command: string | null;
         details?: { name: string; values: string[] }[];
         needs: number | null;

@@ -22,6 +22,7 @@ export interface SessionsRoutes {
       keyId?: string;
       key?: string;
       purpose?: string;
+      meta?: string;
       initiator: string;
       requester?: string;
       messageHash?: string;
@@ -62,6 +63,7 @@ export interface SessionsRoutes {
           text: string;
           fields: Record<string, string | number | boolean | null | string[]>;
         };
+        meta?: string;
         reason?: string;
       };
       change?: {

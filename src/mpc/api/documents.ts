@@ -198,6 +198,11 @@ const what = z.strictObject({
   ),
 });
 
+const meta = z
+  .string()
+  .optional()
+  .meta({ description: "the requester's note; nothing verifies what it says" });
+
 /** The question to this node's operator, for a key with policy `approve`, and the answer. */
 const approval = z.strictObject({
   state: z.enum(['waiting', 'approved', 'denied', 'over']),
@@ -211,6 +216,7 @@ const approval = z.strictObject({
   messageSize: count,
   /** Absent from a daemon that runs on after an upgrade. */
   what: what.optional(),
+  meta,
   /** The operator's reason, with `denied`. */
   reason: z.string().optional(),
 });
@@ -245,6 +251,7 @@ export const session = z.strictObject({
   /** Name of the key; absent for one that this node does not know. */
   key: z.string().optional(),
   purpose: z.string().optional(),
+  meta,
   initiator: peerId,
   /** Of a signature: who asked for it. */
   requester: peerId.optional(),

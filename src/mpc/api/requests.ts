@@ -21,6 +21,12 @@ const rules = z
   .max(16)
   .meta({ description: 'each FORM[:LIMIT=VALUE,...]; one of them has to allow a message' });
 
+/** The party service checks it, for an error that gives the size in bytes. */
+export const meta = z
+  .string()
+  .optional()
+  .meta({ description: `a note for operators: one line of at most ${LIMITS.metaBytes} bytes` });
+
 /**
  * Numbers and names are checked by the party service, which reports bad combinations with the error
  * codes of the catalogue.
@@ -38,6 +44,7 @@ export const createKeyRequest = z.strictObject({
   limits: limits.optional(),
   allow: rules.optional(),
   ephemeral: z.boolean().optional(),
+  meta,
   timeoutMs: timeoutMs.optional(),
 });
 export type CreateKeyRequest = DocumentOf<typeof createKeyRequest>;
@@ -134,6 +141,7 @@ export const signRequest = z.strictObject({
   shown: z.string().optional().meta({
     description: 'what the message has the hash of, in `encoding`: holders and operators read it',
   }),
+  meta,
   /** Signs again although a result exists. */
   fresh: z.boolean().default(false),
   /** A delegate's share, as `key share` gave it out. */

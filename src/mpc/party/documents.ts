@@ -213,7 +213,7 @@ export function sessionDocument(
   key: KeyInfo | undefined,
   { isRefresh, approval, signers, refusals }: SessionKnowledge,
 ): SessionDocument {
-  const { sealed, view, receivedAtMs } = session;
+  const { sealed, view, receivedAtMs, meta } = session;
   const { proposal } = sealed;
   const isDealt = proposal.kind === 'keygen' || proposal.kind === 'reshare';
   const seats = isDealt ? seatParties(proposal) : (key?.parties ?? []);
@@ -226,6 +226,7 @@ export function sessionDocument(
     ...(view.reported ? { reported: true } : {}),
     ...(keyId === undefined ? {} : { keyId }),
     ...subjectOf(proposal, key),
+    ...(meta === undefined ? {} : { meta }),
     initiator: proposal.proposer,
     ...waitingOf(session, key, refusals),
     ...refusalsOf(refusals),

@@ -39,6 +39,8 @@ export interface PolicyQuestion {
   readonly message: string | null;
   /** How this host reads the message. */
   readonly what: Reading;
+  /** The requester's note, if there is one. Nothing verifies what it says. */
+  readonly meta?: string;
 }
 
 /** Yes, or no with a reason of one line. */
@@ -50,7 +52,7 @@ export type PolicyJudge = (question: PolicyQuestion) => Promise<PolicyVerdict>;
 /** The question about one signing request. */
 function policyQuestion(
   { sid, proposal }: SealedProposal<SignProposal>,
-  { key, message, what }: SigningRequest,
+  { key, message, what, meta }: SigningRequest,
 ): PolicyQuestion {
   const { keyId, name, suite, policy } = key;
   const isShort = message instanceof Uint8Array && message.length <= LIMITS.policyMessageBytes;
@@ -65,6 +67,7 @@ function policyQuestion(
     messageSize: message.length,
     message: isShort ? toHex(message) : null,
     what: what(),
+    ...(meta === undefined ? {} : { meta }),
   };
 }
 

@@ -71,6 +71,9 @@ const line = (what: string, max: number) =>
 
 const purpose = line('purpose', LIMITS.purposeBytes);
 
+/** The requester's note on a session; see meta.ts. */
+export const metaSchema = line('meta', LIMITS.metaBytes);
+
 const base = {
   v: z.literal(1),
   clusterId: field.hash<ClusterId>(),
@@ -137,7 +140,7 @@ const keygenSchema2 = z
     v: z.literal(2),
     limits: limits.exactOptional(),
     allow: allow.exactOptional(),
-    meta: line('meta', LIMITS.keyMetaBytes).exactOptional(),
+    meta: metaSchema.exactOptional(),
   })
   .refine(isImportOfAll, NOT_ONE_EACH)
   .superRefine(checkParties);

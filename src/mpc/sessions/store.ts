@@ -7,6 +7,7 @@
  * | `s/<sid>`                       | the session record                    |
  * | `e/<sid>/<author>/<seq>/<hash>` | an event                              |
  * | `k/<sid>`                       | the consent of a seat without a share |
+ * | `m/<sid>`                       | the `meta` of a signing session       |
  * | `r/…`                           | refusals, see refusals.ts             |
  * | `a/…`                           | answers of operators, see verdicts.ts |
  *
@@ -28,7 +29,7 @@ import type { Chain, EventData, EventKind, OpenedEvent } from './events.ts';
 import { addToChain, chainPrefix, eventKey, lastOf, openEvent, sealEvent } from './events.ts';
 import type { SessionFacts, SessionView } from './fold.ts';
 import { foldAuthor, foldSession, isTerminal, PARTY_TABLE } from './fold.ts';
-import { isSigning, openProposal } from './proposal.ts';
+import { isKeygen, isSigning, metaSchema, openProposal } from './proposal.ts';
 import { Refusals } from './refusals.ts';
 import { Verdicts } from './verdicts.ts';
 
@@ -54,6 +55,8 @@ export interface KnownSession {
   readonly receivedAtMs: number;
   readonly taking: boolean;
   readonly view: SessionView;
+  /** The requester's note. */
+  readonly meta?: string | undefined;
 }
 
 export interface SessionStoreDeps {
@@ -67,6 +70,8 @@ export interface SessionStoreDeps {
 interface Entry {
   readonly sealed: SealedProposal;
   readonly record: Stored;
+  /** Of a signing session. It has a row of its own, because earlier releases refuse new fields. */
+  readonly meta?: string | undefined;
   readonly chains: ReadonlyMap<PeerId, Chain>;
   readonly view: SessionView;
 }
@@ -79,11 +84,13 @@ const NOTES_PER_AUTHOR = LIMITS.sessionEventsPerAuthor - 8;
  * @property taking whether this node takes part.
  * @property sync whether the record is synced to disk, as a promise never to join a second time.
  * @property evidence whether it is completed, see {@link SessionStore.markCompleted}.
+ * @property meta the note that came beside a signing proposal.
  */
 export interface RememberOptions {
   readonly taking: boolean;
   readonly sync: boolean;
   readonly evidence?: boolean;
+  readonly meta?: string | undefined;
 }
 
 /** The error for the beginning of an id that several sessions have. */
@@ -127,6 +134,7 @@ export class SessionStore {
         store.#insert(opened);
       });
     }
+    await store.#loadMeta();
     await store.#repairOwnChains();
     return store;
   }
@@ -167,7 +175,8 @@ export class SessionStore {
   }
 
   /**
-   * Adds a session. If it is known, only `taking` and `evidence` can change, from false to true.
+   * Adds a session. If it is known, only `taking` and `evidence` can change, from false to true,
+   * and a missing `meta` can be added.
    * @param needed number of parties that must join.
    */
   async remember(
@@ -178,8 +187,13 @@ export class SessionStore {
   ): Promise<void> {
     const { sid } = sealed;
     const before = this.#entries.get(sid);
+    const meta = before?.meta ?? options.meta;
+    const storeMeta = (): Promise<void> | undefined =>
+      meta === before?.meta ? undefined : this.#deps.kv.put(`m/${sid}`, encode(meta));
     if (before !== undefined && (before.record.taking || !options.taking)) {
-      if (options.evidence === true) await this.markCompleted(sid);
+      if (meta !== before.meta) this.#set({ ...before, meta });
+      const completed = options.evidence === true ? this.markCompleted(sid) : undefined;
+      await Promise.all([completed, storeMeta()]);
       return;
     }
     const record: Stored =
@@ -194,10 +208,10 @@ export class SessionStore {
             evidence: options.evidence ?? false,
           }
         : { ...before.record, taking: true };
-    this.#set({ sealed, record, chains: before?.chains ?? new Map() });
+    this.#set({ sealed, record, meta, chains: before?.chains ?? new Map() });
     try {
       const stored = this.#deps.kv.put(`s/${sid}`, encode(record), { sync: options.sync });
-      await Promise.all([stored, this.#evict()]);
+      await Promise.all([stored, storeMeta(), this.#evict()]);
     } catch (error) {
       this.#undoRemember(sid, before?.record.taking);
       throw error;
@@ -328,6 +342,23 @@ export class SessionStore {
     if (ops.length > 0) await kv.batch(ops);
   }
 
+  /** An earlier release deletes sessions without their `meta`, so such rows are deleted here. */
+  async #loadMeta(): Promise<void> {
+    const { kv } = this.#deps;
+    const orphans: KeyValueOp[] = [];
+    for await (const [key, bytes] of kv.entries('m/')) {
+      const entry = this.#entries.get(key.slice(2) as SessionId);
+      if (entry === undefined) {
+        orphans.push({ type: 'del', key });
+        continue;
+      }
+      this.#tryLoad(key, () => {
+        this.#set({ ...entry, meta: decode('meta', metaSchema, bytes, LIMITS.recordBytes) });
+      });
+    }
+    if (orphans.length > 0) await kv.batch(orphans);
+  }
+
   #tryLoad(key: string, load: () => void): void {
     try {
       load();
@@ -404,11 +435,12 @@ export class SessionStore {
     if (this.#entries.size <= LIMITS.sessionHistory + EVICTION_BATCH) return;
     const ops: KeyValueOp[] = [];
     const approved = this.#approved();
-    for (const [sid, { record, view, chains }] of this.#entries) {
+    for (const [sid, { record, view, chains, meta }] of this.#entries) {
       if (this.#entries.size <= LIMITS.sessionHistory) break;
       if ((record.taking && !isTerminal(view.state)) || approved.has(sid)) continue;
       this.#entries.delete(sid);
       ops.push({ type: 'del', key: `s/${sid}` });
+      if (meta !== undefined) ops.push({ type: 'del', key: `m/${sid}` });
       for (const chain of chains.values()) {
         for (const opened of [...chain.values()].flat()) ops.push(dropEvent(opened));
       }
@@ -434,10 +466,11 @@ function checkName(key: string, expected: string): void {
   );
 }
 
-const known = ({ sealed, record, view }: Entry): KnownSession => ({
+const known = ({ sealed, record, view, meta }: Entry): KnownSession => ({
   sealed,
   parties: record.parties,
   receivedAtMs: record.receivedAtMs,
   taking: record.taking,
   view,
+  meta: isKeygen(sealed) ? sealed.proposal.meta : meta,
 });

@@ -36,6 +36,8 @@ export interface SigningRequest extends Content {
   readonly messageHash: Uint8Array;
   /** The same on every host for the same key, purpose and message. */
   readonly requestId: RequestId;
+  /** The requester's note. It is not signed with the key, and no part of the request id. */
+  readonly meta?: string | undefined;
 }
 
 /** @throws TOO_LARGE for a message in memory, or what is shown for it, over 1 MiB. */

@@ -43,6 +43,7 @@ const question = z.strictObject({
       form: z.enum(FORMS).optional(),
     })
     .nullable(),
+  meta: z.string().optional().meta({ description: "the requester's note, which is unverified" }),
   /** Of a change of a key, which only its owner answers, on the host. */
   command: z.string().nullable(),
   details: details.optional().meta({ description: 'of a key change: every difference' }),

@@ -19,6 +19,7 @@ import type { NodeServices } from './services.ts';
 const signQuery = z.strictObject({
   key: reference.optional(),
   fresh: flagParam,
+  meta: r.meta,
   timeoutMs: countParam(LIMITS.signRequestMs).optional(),
 });
 
@@ -39,6 +40,7 @@ function sign(
     shown: body?.shown === undefined ? undefined : bytesOf('shown', body.shown, body.encoding),
     fresh: (body?.fresh ?? false) || query.fresh,
     share: body?.share,
+    meta: body?.meta ?? query.meta,
     timeoutMs: body?.timeoutMs ?? query.timeoutMs,
   };
   return services.asMember().sign(request, signal);

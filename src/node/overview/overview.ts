@@ -125,7 +125,15 @@ function questionOf(
   if (approval?.state === 'waiting') {
     const { key, purpose, requester, messageHash: hash, messageSize: size, what } = approval;
     const message = { hash, size, text: what?.text, form: what?.form };
-    return { sessionId, key, purpose, asker: requester, ...times, message, command: null, needs };
+    const { meta } = approval;
+    const asked = {
+      key,
+      purpose,
+      asker: requester,
+      message,
+      ...(meta === undefined ? {} : { meta }),
+    };
+    return { sessionId, ...asked, ...times, command: null, needs };
   }
   if (change?.state !== 'open' || change.answer !== 'waiting') return undefined;
   const purpose =

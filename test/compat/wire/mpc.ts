@@ -31,12 +31,14 @@ import {
 import { wire } from '../../../src/mpc/party/ports/wire.ts';
 import * as repair from '../../../src/mpc/repair/messages.ts';
 import { openEvent, sealEvent } from '../../../src/mpc/sessions/events.ts';
+import { openMeta, sealMeta } from '../../../src/mpc/sessions/meta.ts';
 import { openProposal, sealProposal } from '../../../src/mpc/sessions/proposal.ts';
 import { openResult, requestIdOf, sealResult } from '../../../src/mpc/sessions/result.ts';
 import * as signing from '../../../src/mpc/signing/messages.ts';
 import type { KeygenProposal, Proposal, ReshareProposal, Terms } from '../../../src/mpc/types.ts';
 import { ada, ben } from '../../roster/support.ts';
 import { amendCertificate, extendCertificate } from '../../support/certificates.ts';
+import { quietLogger } from '../../support/world.ts';
 import {
   bytes,
   clusterId,
@@ -163,6 +165,11 @@ export const topics: Record<string, Samples> = {
   'mpc/propose': {
     request: sample(
       { ...proposeBody, first: bytes(4) },
+      ({ first, ...body }) => wire.propose(body, first),
+      wire.readPropose,
+    ),
+    'request with meta': sample(
+      { ...proposeBody, meta: bytes(3), first: bytes(4) },
       ({ first, ...body }) => wire.propose(body, first),
       wire.readPropose,
     ),
@@ -376,6 +383,11 @@ export const payloads: Record<string, Samples> = {
     }),
   },
   session: {
+    meta: sample(
+      'ticket 7',
+      (meta) => sealMeta(meta, created, ada),
+      (sealed) => openMeta(sealed, created, quietLogger),
+    ),
     'list of parties': sample(
       { sid, seats: [{ peerId: peer, index: 1 }], ttlMs: 60_000, jti: bytes(16) },
       ({ seats, ttlMs, jti }) =>

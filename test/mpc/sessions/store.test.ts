@@ -263,6 +263,17 @@ describe('the session store', () => {
     expect([...map.keys()].filter((key) => key.includes(sealed.sid))).toEqual([]);
   });
 
+  it('deletes the meta of a session with it, also after an earlier release has', async () => {
+    const store = await openStore();
+    const options = { taking: false, sync: false, meta: 'note' };
+    for (let n = 0; n < 1_100; n++) await store.remember(proposal(n), peers, 2, options);
+    const notes = () => [...map.keys()].filter((key) => key.startsWith('m/'));
+    expect(notes()).toHaveLength(store.list().length);
+    for (const { sealed } of store.list().slice(1)) map.delete(`s/${sealed.sid}`);
+    expect((await openStore()).list().map(({ meta }) => meta)).toEqual(['note']);
+    expect(notes()).toHaveLength(1);
+  });
+
   it('keeps the last session of a request with a yes, by which that can be taken back', async () => {
     const store = await openStore();
     const [first, last] = [proposal(1), proposal(2)].filter(isSigning);

@@ -50,6 +50,16 @@ it('a session tells what was signed, for whom and with which key, also after its
   expect(text).toContain(`attic ${PEER_A}`);
 });
 
+it("the requester's note is marked as unverified, and cannot leave its quotes or its line", () => {
+  const meta = 'ok" \u2028state completed';
+  const shown = 'requester\'s note, unverified: "ok\\" \\u2028state completed"\n';
+  const asked = { key: 'release', purpose: '', requester: PEER_A, messageHash: '', messageSize: 1 };
+  const approval = { ...asked, state: 'waiting', meta } as const;
+  const session = { ...signing('01', 0, 'ready'), meta, approval };
+  expect(sessionText(context, session, called)).toContain(shown);
+  expect(sessionsText(context, [session], called, START)).toContain(shown);
+});
+
 it('a signature waits for as many as must still say yes, and tells who said no', () => {
   const waiting = { ...signing('01', 0, 'ready'), waitingFor: [PEER_A, PEER_B], needs: 1 };
   expect(sessionText(context, waiting, called)).toMatch(/^waits for +1 of attic, shelf$/m);

@@ -3,6 +3,7 @@
  * Changes of keys have a topic of their own, see changes/wire.ts.
  * @module
  */
+
 import { z } from 'zod';
 import type { KeyId, PeerId, SessionId } from '../../../base/brands.ts';
 import { fromHex, toHex } from '../../../base/bytes.ts';
@@ -12,6 +13,7 @@ import { LIMITS } from '../../../base/limits.ts';
 import { RETIREMENT_BYTES } from '../../certificate/retirement.ts';
 import { TOKEN_BYTES } from '../../join-token.ts';
 import { EVENT_BYTES } from '../../sessions/events.ts';
+import { SEALED_META_BYTES } from '../../sessions/meta.ts';
 
 /** Of the random id of a token that brings hosts to a waiting key. */
 export const JTI_BYTES = 16;
@@ -59,6 +61,8 @@ export interface ProposeBody {
   readonly pieces?: PiecesOf;
   /** The session that dealt the shares to be used. Only for hosts with the tag `keys/3`. */
   readonly link?: SessionId;
+  /** The requester's note, see sessions/meta.ts. Only for hosts with the tag `meta/1`. */
+  readonly meta?: Uint8Array;
 }
 
 /** Where a message above 1 MiB is. */
@@ -92,6 +96,7 @@ const proposeSchema: z.ZodType<ProposeFrame> = wireObject({
       .readonly(),
   }).exactOptional(),
   link: field.hash<SessionId>().exactOptional(),
+  meta: field.bytesUpTo(SEALED_META_BYTES).exactOptional(),
   first: envelope.nullable(),
 });
 

@@ -65,6 +65,12 @@ export function requireTerms(
   if (needsForms(terms)) requireForms(peers, terms.allow, deps);
 }
 
+/** @throws NOT_SUPPORTED naming the hosts whose version cannot read a key proposal with `meta`. */
+export function requireKeyMeta(peers: readonly PeerId[], { tags }: Pick<PartyDeps, 'tags'>): void {
+  const old = peers.filter((peer) => !tags.supports(peer, 'keys/2'));
+  if (old.length > 0) throw outdated(old, '`meta`');
+}
+
 /** The same pool, in which hosts that cannot apply the rules are chosen only for want of others. */
 export const preferring = (
   pool: PartyPool,

@@ -9,6 +9,7 @@ import { counted } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import type { RosterView } from '../../../roster/types.ts';
+import { checkMeta } from '../../api/meta-text.ts';
 import type { CreateKeyRequest, ImportKeyRequest } from '../../api/requests.ts';
 import { checkComposition } from '../../composition.ts';
 import type { ImportTerms, ReadPackages } from '../../keys/import-terms.ts';
@@ -20,7 +21,7 @@ import type { KeygenProposal, Party, SigningLimits } from '../../types.ts';
 import { badRequest, membership, type Plan, proposalHead, sealPlan } from '../ports/plan.ts';
 import type { PartyDeps, PartyOptions } from '../ports/ports.ts';
 import { checkRules } from './form-rules.ts';
-import { needsForms, preferring, requireForms } from './holder-versions.ts';
+import { needsForms, preferring, requireForms, requireKeyMeta } from './holder-versions.ts';
 
 /**
  * Checks a request for a new key and chooses its parties.
@@ -39,7 +40,9 @@ export function planKey(
   checkName(request.name, nameTaken);
   const suite = suiteOf(request.suite, suites).name;
   const allow = request.allow === undefined ? undefined : checkRules(request.allow, suite);
-  const pool = allow === undefined ? deps.pool : preferring(deps.pool, allow, deps);
+  const meta = checkMeta(request.meta);
+  const prefersNew = allow !== undefined || meta !== undefined;
+  const pool = prefersNew ? preferring(deps.pool, allow ?? [], deps) : deps.pool;
   const purpose = checkPurpose(request.purpose ?? '');
   const policy = request.policy ?? options.signPolicy ?? 'auto';
   const limits = checkLimits(request.limits);
@@ -57,10 +60,9 @@ export function planKey(
           composition.byRole,
         );
   const isNew = needsForms({ ...(allow && { allow }), ...(limits && { limits }) });
-  if (isNew) {
-    const peers = parties.map(({ peerId }) => peerId);
-    requireForms(peers, allow, deps);
-  }
+  const peers = parties.map(({ peerId }) => peerId);
+  if (isNew) requireForms(peers, allow, deps);
+  if (meta !== undefined) requireKeyMeta(peers, deps);
   const proposal: KeygenProposal = {
     ...head,
     kind: 'keygen',
@@ -73,7 +75,8 @@ export function planKey(
     policy,
     ...(limits === undefined ? {} : { limits }),
     ...(composition.ephemeral ? { ephemeral: true } : {}),
-    ...(isNew ? { v: 2 } : {}),
+    ...(isNew || meta !== undefined ? { v: 2 } : {}),
+    ...(meta === undefined ? {} : { meta }),
     ...(allow === undefined ? {} : { allow }),
   };
   return sealPlan(proposal, parties, null, deps);

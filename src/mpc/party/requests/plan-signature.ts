@@ -4,9 +4,11 @@
  */
 import { type Millis, millis } from '../../../base/brands.ts';
 import { LIMITS } from '../../../base/limits.ts';
+import { checkMeta } from '../../api/meta-text.ts';
 import type { SignRequest } from '../../api/requests.ts';
 import { checkMessage, checkRequester } from '../../policy/policy.ts';
 import { isPrivate } from '../../policy/private-results.ts';
+import { sealMeta } from '../../sessions/meta.ts';
 import { ASKING_BYTES } from '../../sessions/proposal.ts';
 import { hashRequest, type SigningRequest } from '../../signing/request.ts';
 import type { KeyInfo, SignProposal } from '../../types.ts';
@@ -34,18 +36,19 @@ export interface Asking {
 
 /**
  * Checks a client's request, once for all that this host does with it.
- * @throws BAD_REQUEST for a time-out; TOO_LARGE for more than 1 MiB; REFUSED_BY_POLICY for a
+ * @throws BAD_REQUEST for a time-out or `meta`; TOO_LARGE for more than 1 MiB; REFUSED_BY_POLICY for a
  * requester the key does not allow, or a message that the key does not take.
  */
 export function checkSignRequest(
-  { message, shown, fresh, share, timeoutMs: asked }: SignRequest,
+  { message, shown, meta: note, fresh, share, timeoutMs: asked }: SignRequest,
   key: KeyInfo,
   { self, clusterId, options, deps }: Pick<Services, 'self' | 'clusterId' | 'options' | 'deps'>,
 ): CheckedRequest {
   const timeoutMs = timeoutOf(asked, options, LIMITS.signRequestMs);
   const until = millis(deps.clock.now() + timeoutMs);
   const hashed = hashRequest(key, { message, shown }, clusterId);
-  return withNewEpoch({ ...hashed, fresh, share, timeoutMs, until }, key, { self, deps });
+  const meta = checkMeta(note);
+  return withNewEpoch({ ...hashed, meta, fresh, share, timeoutMs, until }, key, { self, deps });
 }
 
 /**
@@ -81,7 +84,7 @@ export function planSignature(
   options: PartyOptions,
   deps: PartyDeps,
 ): Plan<SignProposal> {
-  const { key, message, shown, handOut, messageHash, requestId, fresh, until } = request;
+  const { key, message, shown, meta, handOut, messageHash, requestId, fresh, until } = request;
   const ttlMs = sessionMs(until - deps.clock.now(), options.longestSigningMs);
   const head = proposalHead(ttlMs, options, deps);
   const nonce = new Uint8Array(head.nonce);
@@ -97,6 +100,10 @@ export function planSignature(
   };
   const inMemory = message instanceof Uint8Array ? message : null;
   const { sealed, body } = sealPlan(proposal, key.parties, inMemory, deps);
-  const beside = { ...(shown && { shown }), ...(handOut && { pieces: handOut.pieces }) };
+  const beside = {
+    ...(shown && { shown }),
+    ...(handOut && { pieces: handOut.pieces }),
+    ...(meta === undefined ? {} : { meta: sealMeta(meta, sealed, deps.signer) }),
+  };
   return withLink({ sealed, body: { ...body, ...beside } }, key);
 }

@@ -238,7 +238,7 @@ export class Signatures {
     asking: Asking,
     signal: AbortSignal,
   ): Promise<SigningSession> {
-    const { key, message, shown, what, messageHash, requestId } = request;
+    const { key, message, shown, what, messageHash, requestId, meta } = request;
     const { deps, self, options, rates, shares } = this.#services;
     // A request that waits for hours goes on while a host is away.
     if (asking.name === undefined) await this.#enoughHolders(request, signal);
@@ -255,6 +255,7 @@ export class Signatures {
           : undefined;
     const start = {
       ...{ sealed, boot: options.boot, key, message, shown, what, messageHash, requestId },
+      meta,
       ...(share === undefined ? {} : { share }),
     };
     const session = await this.#registry.openSigning(start, body, []);

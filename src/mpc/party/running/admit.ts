@@ -24,6 +24,7 @@ import {
 import { checkProgram } from '../../policy/policy-program.ts';
 import { checkRate, checkRefreshes, checkReshares } from '../../policy/rate.ts';
 import { checkEpoch, checkNotOvertaking, checkReshare, isRefresh } from '../../reshare/rules.ts';
+import { openMeta } from '../../sessions/meta.ts';
 import { seatParties } from '../../sessions/proposal.ts';
 import type { SigningRequest } from '../../signing/request.ts';
 import type { SigningStart } from '../../signing/types.ts';
@@ -157,7 +158,10 @@ export async function admitSigning(
   checkSender(from, proposal.proposer, key.parties);
   const { shown } = body;
   const message = body.message ?? (await largeMessage(from, sealed, body, key, context));
-  const request = checkSigning(proposal, key, { message, shown }, context.registry.policy);
+  const request = {
+    ...checkSigning(proposal, key, { message, shown }, context.registry.policy),
+    meta: openMeta(body.meta, sealed, context.deps.logger),
+  };
   const seat = seatOf(context.self, key.parties);
   if (!again) redeem(sealed, body, seat, context);
   const { deps, self, rates } = context;

@@ -33,7 +33,7 @@ export class Approval {
    */
   constructor(
     { proposal }: SealedProposal<SignProposal>,
-    { key, message, what }: SigningRequest,
+    { key, message, what, meta }: SigningRequest,
     isApproved: boolean,
     changed: (document: ApprovalDocument) => void,
   ) {
@@ -44,6 +44,7 @@ export class Approval {
       messageHash: toHex(proposal.messageHash),
       messageSize: message.length,
       what: what(),
+      ...(meta === undefined ? {} : { meta }),
     };
     this.#changed = changed;
     if (isApproved) this.#state = 'approved';

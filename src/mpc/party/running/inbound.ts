@@ -8,6 +8,7 @@ import { BzzzError, type ErrorShape, isBadMessage, toBzzzError } from '../../../
 import { KeyQueue } from '../../../base/key-queue.ts';
 import { checkEpoch } from '../../reshare/rules.ts';
 import { isTerminal } from '../../sessions/fold.ts';
+import { openMeta } from '../../sessions/meta.ts';
 import { isKeygen, isRepair, isReshare, isSigning, openProposal } from '../../sessions/proposal.ts';
 import type { SigningStart } from '../../signing/types.ts';
 import type { SealedProposal, SignProposal } from '../../types.ts';
@@ -257,7 +258,8 @@ export class Inbound {
     } catch (thrown) {
       const error = toBzzzError(thrown);
       if (from === sealed.proposal.proposer || followsFromProposal(error)) {
-        await this.#noteRefusal(sealed, error.toShape());
+        const meta = openMeta(body.meta, sealed, this.#context.deps.logger);
+        await this.#noteRefusal(sealed, error.toShape(), meta);
       } else if (isBadMessage(error)) {
         throw new ForgedCopy(error.code, error.message, { cause: error });
       }
@@ -330,11 +332,11 @@ export class Inbound {
   }
 
   /** Remembers a refusal, for the operator of this node to see. */
-  async #noteRefusal(sealed: SealedProposal, error: ErrorShape): Promise<void> {
+  async #noteRefusal(sealed: SealedProposal, error: ErrorShape, meta?: string): Promise<void> {
     const { sessions, keyring } = this.#context.deps;
     if (sessions.get(sealed.sid)?.taking === true) return;
     const parties = seatsOf(sealed, keyring)?.parties ?? [];
-    await sessions.remember(sealed, parties, parties.length, { taking: false, sync: false });
+    await sessions.remember(sealed, parties, parties.length, { taking: false, sync: false, meta });
     if (parties.includes(this.#context.self))
       this.#registry.reports.add(sealed.sid, 'refused', toldToAll(error));
     this.#registry.observe(sealed);

@@ -263,7 +263,7 @@ export class SessionRegistry implements Sessions {
   ): Promise<SigningSession> {
     const start = checkStart(given, this.#services);
     const session = new SigningSession(this.#host, start, body, informed);
-    const options = { taking: true, sync: false };
+    const options = { taking: true, sync: false, meta: start.meta };
     const remembered = this.#remember(session, start.key.threshold, options);
     // The machine works while the record is written; its messages wait for that.
     this.#begin(session);

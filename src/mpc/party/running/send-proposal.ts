@@ -48,8 +48,12 @@ export function bodyFor(
   keyId: KeyId | undefined,
   { tags, keyring }: Pick<PartyDeps, 'tags' | 'keyring'>,
 ): ProposeBody {
-  const { link: _link, ...withoutLink } = whole;
-  const body = tags.supports(peer, 'keys/3') ? whole : withoutLink;
+  const { link, meta, ...common } = whole;
+  const body = {
+    ...common,
+    ...(link !== undefined && tags.supports(peer, 'keys/3') ? { link } : {}),
+    ...(meta !== undefined && tags.supports(peer, 'meta/1') ? { meta } : {}),
+  };
   if (body.shown === undefined || tags.supports(peer, 'forms/1')) return body;
   if (keyId && keyring.byId(keyId)?.key.allow !== undefined) return body;
   const { shown: _unknown, ...rest } = body;

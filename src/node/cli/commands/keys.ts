@@ -35,6 +35,7 @@ interface CreateOptions extends TermOptions {
   readonly participants?: readonly string[];
   readonly allow?: readonly string[];
   readonly ephemeral?: boolean;
+  readonly meta?: string;
 }
 
 async function createKey(context: Context, name: string, o: CreateOptions): Promise<void> {
@@ -49,6 +50,7 @@ async function createKey(context: Context, name: string, o: CreateOptions): Prom
     ...termsIn(o),
     ...(o.allow === undefined ? {} : { allow: o.allow }),
     ...(o.ephemeral === undefined ? {} : { ephemeral: o.ephemeral }),
+    ...(o.meta === undefined ? {} : { meta: o.meta }),
     ...(times.server === undefined ? {} : { timeoutMs: times.server }),
   };
   warnAboutRules(context, o.allow);
@@ -129,6 +131,7 @@ export function addKeys(program: Command, act: Act): void {
   addTerms(creating)
     .option('--allow <rule>', ALLOW, ruleList)
     .option('--ephemeral', 'allow fewer persistent holders than the threshold')
+    .option('--meta <text>', 'a note on the session, which `session show` prints')
     .addHelpText(
       'after',
       '\nWith policy auto, one compromised requester can have anything signed within the\n' +

@@ -14,6 +14,7 @@ import { durationMs } from '../terminal/input.ts';
 import { naming } from '../terminal/naming.ts';
 import { table, visible } from '../terminal/text.ts';
 import { fetchAllDetails, listedDetailsText } from './texts/details-text.ts';
+import { metaLine } from './texts/sessions-text.ts';
 
 interface TopOptions {
   readonly find?: string;
@@ -73,10 +74,11 @@ function overviewText(
       return `! ${visible(text + more)}\n`;
     }),
     ...questions.map(
-      ({ key, purpose, asker, sessionId, message, details }) =>
+      ({ key, purpose, asker, sessionId, message, meta, details }) =>
         `? ${visible(key)}${purpose === '' ? '' : `, for "${visible(purpose)}"`}, asked by ` +
         `${called(asker)}: bzzz session approve ${sessionId.slice(0, 16)}\n` +
         textLine(message?.text) +
+        metaLine(meta) +
         listedDetailsText(details ?? decoded.get(sessionId) ?? [], columns, sessionId.slice(0, 16)),
     ),
     '\n',

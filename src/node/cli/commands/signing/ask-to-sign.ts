@@ -33,6 +33,7 @@ export interface Signer {
   /** A file with a delegated share. */
   readonly share?: string | undefined;
   readonly fresh?: boolean | undefined;
+  readonly meta?: string | undefined;
 }
 
 /** Time limits of a request for a signature. @throws BAD_USAGE over a day. */
@@ -51,12 +52,12 @@ export function signTimes(context: Context): ReturnType<Context['sessionTimes']>
 export async function askToSign(
   context: Context,
   client: ControlClient,
-  { key, share: file, fresh = false }: Signer,
+  { key, share: file, fresh = false, meta }: Signer,
   octets: Uint8Array,
   shown?: Uint8Array,
 ): Promise<SignDocument> {
   const times = signTimes(context);
-  const query = { key, fresh: fresh ? 1 : undefined };
+  const query = { key, fresh: fresh ? 1 : undefined, meta };
   const body =
     file === undefined && shown === undefined
       ? undefined
@@ -68,7 +69,7 @@ export async function askToSign(
   const request = whileDaemonReturns(context, times.server, (server) => {
     const timeoutMs = transferMs(octets) + (server === undefined ? times.client : server + LATE_MS);
     const call = body
-      ? { json: { ...body, timeoutMs: server } }
+      ? { json: { ...body, meta, timeoutMs: server } }
       : { query: { ...query, timeoutMs: server }, octets };
     return client.call<SignDocument>('POST', '/v1/sign', { ...call, timeoutMs });
   });

@@ -8,6 +8,7 @@ import { BzzzError } from '../../../../base/errors.ts';
 import { fileText } from '../../../../base/file-text.ts';
 import { LIMITS } from '../../../../base/limits.ts';
 import type { KeyDocument, VerifyDocument } from '../../../../mpc/api/documents.ts';
+import { checkMeta } from '../../../../mpc/api/meta-text.ts';
 import { FILE_FORMATS, type FileFormat } from '../../../../mpc/forms/files/types.ts';
 import { SIGNATURE_BYTES } from '../../../../mpc/suites/sizes.ts';
 import type { ControlClient } from '../../../control/client.ts';
@@ -36,6 +37,7 @@ interface SignOptions extends MessageOptions, FileOptions {
   readonly out?: string;
   readonly share?: string;
   readonly fresh?: boolean;
+  readonly meta?: string;
 }
 
 async function sign(
@@ -44,7 +46,7 @@ async function sign(
   dash: string | undefined,
   o: SignOptions,
 ): Promise<void> {
-  const signer = { key, share: o.share, fresh: o.fresh };
+  const signer = { key, share: o.share, fresh: o.fresh, meta: checkMeta(o.meta) };
   const { format } = o;
   if (format !== 'raw') {
     // Other commands start faster without the libraries behind this.
@@ -213,6 +215,7 @@ export function addSigning(program: Command, act: Act): void {
     .option('--clearsign', 'openpgp: the text and its signature in one file')
     .option('--share <file>', 'bring a delegated share')
     .option('--fresh', 'sign again although a result exists')
+    .option('--meta <text>', 'a note for operators and policy programs; it is not signed')
     .action(act<SignOptions>((context, o, [name = '', dash]) => sign(context, name, dash, o)));
   const verifying = program.command('verify').description('exit 0 if valid, 1 if not');
   addMessage(verifying.argument('[key]', 'name or id of the key'))

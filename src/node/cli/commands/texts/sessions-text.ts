@@ -4,6 +4,7 @@
  */
 import { counted } from '../../../../base/counted.ts';
 import { durationText } from '../../../../base/duration-text.ts';
+import { escapeText } from '../../../../base/escape.ts';
 import type { ApprovalDocument, SessionDocument } from '../../../../mpc/api/documents.ts';
 import { changeDetails } from '../../../../mpc/review/change.ts';
 import type { Detail } from '../../../../mpc/review/detail.ts';
@@ -115,7 +116,7 @@ export const sessionsText = (
 
 /** Who asks for a signature, and a summary of the message. */
 export function signingText(approval: ApprovalDocument, called: Naming): string {
-  const { key, purpose, requester, messageSize, messageHash, what } = approval;
+  const { key, purpose, requester, messageSize, messageHash, what, meta } = approval;
   const why = purpose === '' ? '' : `, for "${visible(purpose)}"`;
   return (
     `  key ${visible(key)}${why}, asked by ${called(requester)}\n` +
@@ -123,9 +124,16 @@ export function signingText(approval: ApprovalDocument, called: Naming): string 
     // What no form fits is described by its size and hash already.
     (what?.form === 'raw'
       ? ''
-      : `  message of ${counted(messageSize, 'byte')}, SHA-256 ${messageHash}\n`)
+      : `  message of ${counted(messageSize, 'byte')}, SHA-256 ${messageHash}\n`) +
+    metaLine(meta)
   );
 }
+
+const metaText = (meta: string): string => `"${escapeText(meta).replaceAll('"', '\\"')}"`;
+
+/** The requester's note, marked so that nobody takes it for a finding of this host. */
+export const metaLine = (meta: string | undefined): string =>
+  meta === undefined ? '' : `  requester's note, unverified: ${metaText(meta)}\n`;
 
 /** Notes of hosts, in words. Others are printed as they are. */
 const NOTES: Readonly<Record<string, string>> = {
@@ -157,6 +165,7 @@ export const sessionText = (
     ...row('signs', s.approval?.what && visible(s.approval.what.text)),
     ...row('message', messageText(s)),
     ['asked by', `${called(s.initiator)} ${s.initiator}`],
+    ...row('meta', s.meta && `requester's note, unverified: ${metaText(s.meta)}`),
     ...row('waits for', isWaiting(s) ? waitedFor(s, called) : undefined),
     ...refusalTexts(s, called).map((text) => ['refused', text] as const),
     ...row('approval', approvalText(s)),
