@@ -21,7 +21,7 @@ import type { NetworkAccess } from './access/network-access.ts';
 import { TokenBook } from './access/token-book.ts';
 import { type Audit, openAudit } from './audit/audit.ts';
 import type { Recorder } from './audit/recorder.ts';
-import { sessionFacts } from './audit/session-facts.ts';
+import { keyDirectory, sessionFacts } from './audit/session-facts.ts';
 import { BackupMaker } from './backup/maker.ts';
 import { type Silence, silenceOf } from './backup/silence-after-restore.ts';
 import type { Config, Effective } from './config/config.ts';
@@ -168,11 +168,14 @@ export async function assemble<N extends Assembled>(
   const tokens = await TokenBook.open({
     ...{ kv: store.root.sub('tokens'), clock, random, log: logOf('control') },
   });
+  const auditedKeys = keyDirectory(keyring, (id) => party.sessions.get(id));
   const audit = await openAudit({
+    keys: auditedKeys,
     ...{ store: store.root, clusterId, signer, clock, log: logOf('audit') },
     ...{ direct: network.direct, tags: network.tags },
   });
-  recorder.attach({ log: audit.log, facts: sessionFacts({ sessions, keyring, self }) });
+  const facts = sessionFacts({ sessions, keyring, self });
+  recorder.attach({ log: audit.log, facts, keys: auditedKeys });
   // Before the network starts, which may bring entries at once.
   roster.onChange((_view, added) => recorder.rosterGrew(added));
   const party = new Party(

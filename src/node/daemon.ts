@@ -105,6 +105,7 @@ async function run(
     {
       ...{ services, clock, log: log.child({ component: 'control' }), network: access },
       record: (act) => recorder.record(act),
+      auditsReads: () => (node?.liveSettings.current ?? config).auditReads,
     },
   );
   const agent = createAgent(config.agentEnabled ? controlPlaces(config) : [], {

@@ -6,6 +6,7 @@
 import { createPublicKey, verify } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import type { KeyDocument } from '../../src/mpc/api/documents.ts';
+import type { AuditPage } from '../../src/node/audit/documents.ts';
 import { bzzzPath, Cluster, type TestNode } from '../support/cluster.ts';
 import { consented } from '../support/consents.ts';
 import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
@@ -179,6 +180,25 @@ describe.skipIf(missing !== undefined)(`a cluster of release ${RELEASE}`, () => 
   it('tells a second upgraded host of a rule change that it missed', () =>
     restart(b, bzzzPath, () => limit(c, 'two', 700)));
 
+  it('takes meta with the old host as a party, and shows it on the upgraded ones', async () => {
+    const meta = 'ticket 7';
+    const wish = { name: 'noted', suite: 'ed25519', threshold: 3, parties: 3, meta };
+    const key = await post<KeyDocument>(a, '/v1/keys', wish);
+    await vi.waitFor(async () => {
+      for (const node of [b, c]) {
+        expect(await node.get('/v1/keys/noted')).toMatchObject({ status: 'active' });
+      }
+    }, POLL);
+    const request = newRequest(key.keyId, 9);
+    const signed = await post<{ sessionId: string }>(a, '/v1/sign', { ...request, meta });
+    for (const { sessionId } of [key, signed]) {
+      expect(await b.get(`/v1/sessions/${sessionId}`)).toMatchObject({ meta });
+      expect(await c.get(`/v1/sessions/${sessionId}`)).not.toHaveProperty('meta');
+    }
+    // The old host records this request under the key's id.
+    await post(c, '/v1/sign', request);
+  });
+
   it('reshares from the old host to the upgraded ones, and back', async () => {
     await reshare(c, 'two', 2, [a, b]);
     await signsWithinRules();
@@ -187,6 +207,13 @@ describe.skipIf(missing !== undefined)(`a cluster of release ${RELEASE}`, () => 
   });
 
   it('signs and enforces the rules with all hosts upgraded', () => restart(c, bzzzPath));
+
+  it('finds by name what the old release recorded under the id of a key', async () => {
+    const { rows } = await c.get<AuditPage>('/v1/audit?key=noted&action=key.sign');
+    expect(rows).toMatchObject([{ key: expect.stringMatching(/^[0-9a-f]{64}$/) }]);
+    // The downgrade below then starts on a store that has a note.
+    await post(c, '/v1/sign', { ...newRequest('noted', 9), meta: 'ticket 8' });
+  });
 
   it('creates, reshares and refreshes keys and changes rules after the upgrade', async () => {
     await create('new', [a, b]);

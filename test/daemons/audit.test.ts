@@ -39,6 +39,28 @@ it('says on the asking host and at each signer what was signed, for whom', async
   }
 });
 
+it('finds a request by key id under the name, the id and a prefix', async () => {
+  const { keyId } = await node.get<{ keyId: string }>('/v1/keys/audited');
+  await node.post('/v1/sign', { key: keyId, message: 'by id', encoding: 'utf8', meta: 'by id' });
+  for (const key of ['audited', keyId, keyId.slice(0, 8)]) {
+    const { rows } = await node.get<AuditPage>(`/v1/audit?key=${key}&action=key.sign`);
+    expect(rows.at(-1)).toMatchObject({ key: 'audited', details: { keyId, meta: 'by id' } });
+  }
+});
+
+it('has reads only while the setting is on', async () => {
+  const address = 'ucxl://shared:notes@lab:audited/a.md';
+  await node.post('/v1/records/put', { address, bytes: 'hello', encoding: 'utf8' });
+  const get = () => node.cli(['get', address]);
+  await get();
+  await type(node, steps('audit:reads', 'docs/audit.md'));
+  await get();
+  await node.json(['config', 'unset', 'audit.reads']);
+  await get();
+  const { rows } = await linesOf(node, '--action', 'record.get', '--address', address);
+  expect(rows).toMatchObject([{ actor: 'owner', outcome: 'ok' }]);
+});
+
 it('is whole after a kill, by the word of the other members too', async () => {
   await node.json(['key', 'stop', 'audited']);
   const { next } = await linesOf(node);

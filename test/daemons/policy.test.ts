@@ -42,14 +42,27 @@ const waiting = (i: number): Promise<Session> =>
 describe('policy on real daemons', () => {
   it('approve: one operator’s yes, by the prefix that the table shows, makes the signature', async () => {
     const answer = cluster.founder.json<{ signers: string[] }>([
-      ...['sign', 'asked', '--message', '100 to Ann'],
+      ...['sign', 'asked', '--message', '100 to Ann', '--meta', 'invoice 7 & more'],
     ]);
     const { sessionId } = await waiting(1);
     const { stdout } = await cluster.node(1).cli(['session', 'ls']);
     expect(stdout).toContain(`bzzz session approve ${sessionId.slice(0, 16)}`);
     expect(stdout).toContain('for "payments"');
+    const note = `requester's note, unverified: "invoice 7 & more"`;
+    expect(stdout).toContain(note);
+    expect((await cluster.node(1).cli(['session', 'show', sessionId])).stdout).toContain(note);
+    expect(await cluster.node(1).get('/v1/overview')).toMatchObject({
+      questions: expect.arrayContaining([expect.objectContaining({ meta: 'invoice 7 & more' })]),
+    });
     await cluster.node(1).json(['session', 'approve', sessionId.slice(0, 16)]);
     expect((await answer).signers).toEqual([cluster.founder.peerId, cluster.node(1).peerId].sort());
+    const audit = ['audit', '--key', 'asked', '--action', 'session.', '--limit', '2'];
+    expect(await cluster.node(1).json(audit)).toMatchObject({
+      rows: [
+        { action: 'session.approved', key: 'asked', details: { meta: 'invoice 7 & more' } },
+        { action: 'session.approve', key: 'asked' },
+      ],
+    });
   });
 
   it('deny: the requester reads the reasons, and exits with 7', async () => {

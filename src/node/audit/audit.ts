@@ -6,6 +6,7 @@ import type { ClusterId } from '../../base/brands.ts';
 import type { Clock, Direct, KeyValue, Logger, Signer } from '../../base/ports.ts';
 import type { TagSupport } from '../../base/tags.ts';
 import { AuditLog } from './audit-log.ts';
+import type { KeyDirectory } from './key-references.ts';
 import { AuditReader } from './reader.ts';
 import { Witness } from './witness.ts';
 
@@ -18,6 +19,7 @@ export interface AuditDeps {
   readonly log: Logger;
   readonly direct: Pick<Direct, 'handle' | 'request' | 'connected'>;
   readonly tags: Pick<TagSupport, 'supports'>;
+  readonly keys: KeyDirectory;
 }
 
 export interface Audit {

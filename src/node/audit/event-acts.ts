@@ -13,8 +13,10 @@ export interface SessionFacts {
   readonly requester: string;
   /** Name of the key, if it is known here. */
   readonly key?: string | undefined;
+  readonly keyId?: string | undefined;
   readonly purpose?: string | undefined;
   readonly messageHash?: string | undefined;
+  readonly meta?: string | undefined;
 }
 
 /** How events of one kind are written down. */
@@ -133,7 +135,9 @@ export function actOfEvent(
 ): Act | undefined {
   const end = ENDS[kind];
   if (end !== undefined) return sessionAct(end, data, facts);
-  if (kind === 'session.approval') return answerAct(data);
+  if (kind === 'session.approval') {
+    return answerAct({ ...data, keyId: facts(String(data.sessionId))?.keyId });
+  }
   const shape = Object.hasOwn(ACTS, kind) ? ACTS[kind] : undefined;
   if (shape === undefined) return undefined;
   const peer = textOf(data[shape.peer ?? '']);
@@ -172,9 +176,10 @@ function sessionAct(
     ...(key === undefined ? {} : { key }),
     outcome,
     details: {
-      ...detailsOf(more, ['purpose', 'messageHash']),
+      ...detailsOf(more, ['keyId', 'purpose', 'messageHash']),
       ...whatOf(data),
       ...detailsOf(data, ['sessionId', 'code', 'message', 'culprits']),
+      ...detailsOf(more, ['meta']),
     },
   };
 }
@@ -192,8 +197,9 @@ function answerAct(data: Data): Act | undefined {
     ...(peer === undefined ? {} : { peer }),
     outcome: 'ok',
     details: {
-      ...detailsOf(data, ['sessionId', 'purpose', 'messageHash', 'reason']),
+      ...detailsOf(data, ['keyId', 'sessionId', 'purpose', 'messageHash', 'reason']),
       ...whatOf(data),
+      ...detailsOf(data, ['meta']),
     },
   };
 }

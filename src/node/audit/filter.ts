@@ -2,6 +2,7 @@
  * Which rows of the audit log a question is about. Pure.
  * @module
  */
+import type { KeyFilter } from './key-references.ts';
 import type { AuditRow, Outcome } from './row.ts';
 
 /** Absent fields match every row. */
@@ -11,7 +12,7 @@ export interface AuditFilter {
   readonly actor?: string | undefined;
   /** An action, or its beginning up to a dot: `key.`, `key` and `key.sign`. */
   readonly action?: string | undefined;
-  readonly key?: string | undefined;
+  readonly key?: KeyFilter | undefined;
   readonly peer?: string | undefined;
   /** An address, or its beginning. */
   readonly address?: string | undefined;
@@ -27,12 +28,14 @@ const matchesAction = (action: string, wanted: string): boolean =>
  */
 export function mayMatch(wanted: AuditFilter): (row: Uint8Array) => boolean {
   const { actor, action, key, peer, address, outcome } = wanted;
-  const texts = [actor, action, key, peer, address, outcome].flatMap((text) =>
+  const keyTexts = key?.texts.map((text) => Buffer.from(text));
+  const texts = [actor, action, peer, address, outcome].flatMap((text) =>
     text === undefined ? [] : Buffer.from(text),
   );
   return (row) => {
     const bytes = Buffer.from(row.buffer, row.byteOffset, row.length);
-    return texts.every((text) => bytes.includes(text));
+    const has = (text: Buffer): boolean => bytes.includes(text);
+    return texts.every(has) && (keyTexts?.some(has) ?? true);
   };
 }
 
@@ -45,7 +48,7 @@ export function matches(row: AuditRow, wanted: AuditFilter): boolean {
     (untilMs === undefined || timeMs < untilMs) &&
     (actor === undefined || row.actor === actor) &&
     (action === undefined || matchesAction(row.action, action)) &&
-    (key === undefined || row.key === key || row.details?.keyId === key) &&
+    (key === undefined || key.matches(row)) &&
     (peer === undefined || row.peer === peer || row.actor === peer) &&
     (address === undefined || row.address?.startsWith(address) === true) &&
     (outcome === undefined || row.outcome === outcome)

@@ -10,6 +10,7 @@ import type { AuditLog } from './audit-log.ts';
 import { ChainCheck, type Fault, type Proof } from './chain.ts';
 import type { AuditPage, AuditPart, AuditQuery, AuditVerified } from './documents.ts';
 import { type AuditFilter, matches, mayMatch } from './filter.ts';
+import { type KeyDirectory, type KeyIdentity, keyFilter } from './key-references.ts';
 import { type AuditRow, decodeRow, type Head, hashOf } from './row.ts';
 import { blocksBefore, entriesFrom, floorOf, type Stored } from './rows.ts';
 import { archiveAfter, openSeal, sealHead } from './seal.ts';
@@ -22,6 +23,7 @@ export interface AuditReaderDeps {
   readonly clock: Clock;
   readonly log: AuditLog;
   readonly witness: Pick<Witness, 'ask'>;
+  readonly keys: KeyDirectory;
 }
 
 const PAGE = 50;
@@ -42,15 +44,26 @@ function read([, bytes]: Stored): readonly AuditRow[] {
 /** All calls may take seconds on a long log. */
 export class AuditReader {
   readonly #deps: AuditReaderDeps;
+  /** The keys in the rows `key.forgotten` up to the line `through`. */
+  #forgotten: { readonly keys: readonly KeyIdentity[]; readonly through: number } = {
+    keys: [],
+    through: 0,
+  };
 
   constructor(deps: AuditReaderDeps) {
     this.#deps = deps;
   }
 
-  /** Rows in order: those after a line, or the newest. */
-  page({ since, until, limit = PAGE, after, ...fields }: AuditQuery): Promise<AuditPage> {
+  /**
+   * Rows in order: those after a line, or the newest.
+   * @throws CONFLICT if `key` is a prefix of several key ids.
+   */
+  async page(query: AuditQuery): Promise<AuditPage> {
+    const { since, until, limit = PAGE, after, key, ...fields } = query;
+    const { keys } = this.#deps;
     const filter: AuditFilter = {
       ...fields,
+      key: key === undefined ? undefined : keyFilter(key, keys, await this.#forgottenKeys()),
       sinceMs: since === undefined ? undefined : Date.parse(since),
       untilMs: until === undefined ? undefined : Date.parse(until),
     };
@@ -98,6 +111,20 @@ export class AuditReader {
     const seal = Buffer.from(signed).toString('base64');
     const sealedAt = new Date(timeMs).toISOString();
     return { peerId: signer.peerId, clusterId, begin, end, seal, sealedAt };
+  }
+
+  /** Searches the whole log once, and later only its new rows. */
+  async #forgottenKeys(): Promise<readonly KeyIdentity[]> {
+    const { keys: earlier, through } = this.#forgotten;
+    const filter = { action: 'key.forgotten' };
+    const { rows, next } = await this.#after(through, filter, Number.POSITIVE_INFINITY);
+    const later = rows.flatMap(({ key: name, details }) =>
+      name !== undefined && typeof details?.keyId === 'string'
+        ? { name, keyId: details.keyId }
+        : [],
+    );
+    this.#forgotten = { keys: [...earlier, ...later], through: next };
+    return this.#forgotten.keys;
   }
 
   async #newest(filter: AuditFilter, limit: number): Promise<AuditPage> {

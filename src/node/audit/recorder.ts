@@ -4,9 +4,10 @@
  *
  * Always written: the owner's acts, successful control calls other than `BULK_ACTIONS`, new
  * signatures, agreed changes, and `LOCAL` events. The shared rates in base/budgets.ts bound those
- * calls by refusing them before they run. Every other row counts against an allowance of its sender,
- * so that a cheap flood cannot push the history out of the log. When a window ends, the last
- * suppressed row of each kind is written, and its detail `omitted` counts the others.
+ * calls by refusing them before they run. Reads, also the owner's, and every other row count
+ * against an allowance of their sender, so that a cheap flood cannot push the history out of the
+ * log. When a window ends, the last suppressed row of each kind is written, and its detail
+ * `omitted` counts the others.
  *
  * A daemon takes control calls before it belongs to a cluster and has a store. These acts wait here
  * until there is a log.
@@ -25,6 +26,7 @@ import { currentSender, OWNER } from '../limits/sender.ts';
 import type { EventLog } from '../log/events.ts';
 import type { AuditLog } from './audit-log.ts';
 import { actOfEvent, detailsOf, type SessionFacts } from './event-acts.ts';
+import { type KeyDirectory, withKeyIdentity } from './key-references.ts';
 import type { Act } from './row.ts';
 import { PAUSE_MS, type ViolationKind, Violations } from './violations.ts';
 
@@ -39,6 +41,8 @@ export const AUDIT_ROWS = {
   cached: 1_000,
   /** Operators' answers that a session reports after the control call, which has its own row. */
   answers: 10_000,
+  /** `READ_ACTIONS` with any outcome. */
+  reads: 10_000,
   other: 100,
   /** For each action and outcome, even when the sender has used up the rest. */
   reserved: 5,
@@ -71,6 +75,21 @@ export const BULK_ACTIONS: ReadonlySet<string> = new Set([
   'job.submit',
 ]);
 
+/** Reads of content, which are recorded only with the setting `audit.reads`. */
+export const READ_ACTIONS = [
+  'record.get',
+  'record.resolve',
+  'record.history',
+  'record.navigate',
+  'record.discover',
+  'record.query',
+  'record.announcers',
+  'record.contents',
+  'record.watch',
+  'session.message',
+  'session.review',
+] as const;
+
 /** Events that no peer can repeat at will: changes of a share's state, and local operations. */
 const LOCAL: ReadonlySet<string> = new Set([
   'key.stale',
@@ -91,6 +110,7 @@ type Limit = Exclude<keyof typeof AUDIT_ROWS, 'reserved'>;
 /** The allowance that a row counts against; undefined if the row is always written. */
 function limitOf(act: Act, sender: string): Limit | undefined {
   const { action, outcome, details } = act;
+  if (READ_ACTIONS.some((read) => read === action)) return 'reads';
   if (sender === OWNER || LOCAL.has(action)) return undefined;
   if (outcome !== 'ok') return 'other';
   if (details?.cached === true) return 'cached';
@@ -110,6 +130,7 @@ const isForbidden = ({ actor }: Act, { code, message }: Readonly<Record<string, 
 export interface RecorderTarget {
   readonly log: Pick<AuditLog, 'append'>;
   readonly facts: (sessionId: string) => SessionFacts | undefined;
+  readonly keys: KeyDirectory;
 }
 
 const ROSTER_ACTIONS = {
@@ -143,6 +164,7 @@ export class Recorder {
       bulk: allowance(AUDIT_ROWS.bulk),
       cached: allowance(AUDIT_ROWS.cached),
       answers: allowance(AUDIT_ROWS.answers),
+      reads: allowance(AUDIT_ROWS.reads),
       other: allowance(AUDIT_ROWS.other),
     };
     events.beforeEach((kind, data) => this.#event(kind, data));
@@ -180,7 +202,7 @@ export class Recorder {
       return;
     }
     try {
-      this.#target.log.append(act, wallMs);
+      this.#target.log.append(withKeyIdentity(act, this.#target.keys), wallMs);
     } catch (thrown) {
       this.#log.error(
         { action: act.action, error: textOf(thrown), hint: REPORT_IT },

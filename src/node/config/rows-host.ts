@@ -152,6 +152,14 @@ export const HOST = {
     300,
     'most connections with members at once',
   ),
+  auditReads: row(
+    'audit.reads',
+    'BZZZ_AUDIT_READS',
+    is.bool,
+    false,
+    'also record reads of content in the audit log',
+    { live: true },
+  ),
   metricsEnabled: row(
     'metrics.enabled',
     'BZZZ_METRICS_ENABLED',

@@ -19,13 +19,14 @@ import { excessOf, measureJson } from '../limits/measure.ts';
 import { budgetOf, RouteDispatcher } from '../limits/route-dispatcher.ts';
 import { runAs } from '../limits/sender.ts';
 import { bodyOfParts, bodyParts, messageBody, partsUntil, readBody, TYPE_HEADER } from './body.ts';
-import { actOfCall } from './call-acts.ts';
+import { actOfCall, namesKeyInBody } from './call-acts.ts';
 import { type EventQuery, eventFilter, eventFor, eventQuery } from './event-filter.ts';
 import { eventStream, parseEventId } from './event-stream.ts';
 import { type FailureContext, failureDocument, ucxiDocument } from './failure.ts';
 import { IDEMPOTENCY_HEADER } from './idempotency-key.ts';
 import { openApiDocument } from './openapi.ts';
 import { PAGE_PATHS, pageFile } from './page-files.ts';
+import { actOfRead, READ_ROUTES } from './read-acts.ts';
 import { type Call, flagParam, type Route } from './route.ts';
 import { auditRoutes } from './routes-audit.ts';
 import { backendRoutes } from './routes-backends.ts';
@@ -66,6 +67,8 @@ export interface AppDependencies {
   readonly log: Logger;
   /** Writes an act to the audit log. Must not throw. */
   readonly record: (act: Act) => void;
+  /** Whether reads of content are recorded too. @default never */
+  readonly auditsReads?: (() => boolean) | undefined;
   readonly version: string;
   readonly heartbeatMs: number;
   readonly callers: Pick<Callers, 'grantOf' | 'begin'>;
@@ -75,7 +78,8 @@ export interface AppDependencies {
 
 type Env = {
   Bindings: { incoming: IncomingMessage; outgoing: ServerResponse };
-  Variables: { granted: Grant };
+  /** `result` and `error` say how a request ended, for the audit log. */
+  Variables: { granted: Grant; result: unknown; error: BzzzError | undefined };
 };
 type Ctx = Context<Env>;
 type Handler = (c: Ctx) => Response | Promise<Response>;
@@ -99,11 +103,15 @@ const isUcxi = (name: string): boolean =>
   ROUTES.some((route) => route.name === name && route.wrapping === 'ucxi');
 
 const STREAM = { 'content-type': 'text/event-stream', 'cache-control': 'no-store' };
+const REFUSED_BODY_MS = 500;
 const METRICS_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
 
 /** A server needs one application, because event ids contain a random number that is made here. */
 export function createApp(deps: AppDependencies): Hono<Env> {
   const app = new Hono<Env>();
+  for (const [name, action] of Object.entries(READ_ROUTES)) {
+    app.get(name.slice('GET '.length), (c, next) => auditRead(deps, action, c, next));
+  }
   app.use((c, next) => admit(deps, c, next));
   const dispatcher = new RouteDispatcher(deps.clock);
   const dispatch = async (name: string, budget: Budget, c: Ctx, handle: Handler) => {
@@ -163,6 +171,7 @@ function senderOf(c: Ctx): string {
 async function admit(deps: AppDependencies, c: Ctx, next: Next): Promise<void> {
   const { incoming, outgoing } = c.env;
   const granted = await deps.callers.grantOf(incoming);
+  c.set('granted', granted);
   const { path } = c.req;
   const scope = FURTHER.get(path);
   if (scope !== undefined) checkScope(scope, granted, `${c.req.method} ${path}`);
@@ -170,8 +179,16 @@ async function admit(deps: AppDependencies, c: Ctx, next: Next): Promise<void> {
   const end = deps.callers.begin(granted, STREAMS.has(path) ? 'stream' : 'request');
   if (outgoing.destroyed) end();
   else outgoing.once('close', end);
-  c.set('granted', granted);
   await next();
+}
+
+/** Records a read before its answer is sent, however it ended. Strangers get no rows. */
+async function auditRead(deps: AppDependencies, action: string, c: Ctx, next: Next): Promise<void> {
+  const [address, id] = [c.req.query('address'), c.req.param('id')];
+  await next();
+  const { granted = 'anyone', result, error } = c.var;
+  if (granted === 'anyone' || deps.auditsReads?.() !== true) return;
+  runAs(senderOf(c), () => deps.record(actOfRead(action, { granted, address, id, result, error })));
 }
 
 function contextOf(deps: AppDependencies, c: Ctx, ucxi: boolean): FailureContext {
@@ -186,14 +203,24 @@ function contextOf(deps: AppDependencies, c: Ctx, ucxi: boolean): FailureContext
 
 async function serve(deps: AppDependencies, turns: Turns, route: Route, c: Ctx): Promise<Response> {
   const at = contextOf(deps, c, route.wrapping === 'ucxi');
-  let call: Call | undefined;
+  const received: Received = {};
   const record = (result: unknown, error?: BzzzError): void => {
+    c.set('result', result);
     const granted = c.get('granted');
-    const act = actOfCall(route, { granted, params: c.req.param(), call, result, error });
+    const { call, body } = received;
+    const unchecked = [c.req.query(), body?.json];
+    const act = actOfCall(route, {
+      granted,
+      params: c.req.param(),
+      call,
+      unchecked,
+      result,
+      error,
+    });
     if (act !== undefined) deps.record(act);
   };
   try {
-    call = await callOf(deps, route, c);
+    const call = await callOf(deps, route, c, received);
     if (route.stream !== undefined && acceptsOctets(c)) {
       const answer = await octetsOf(c, await inTurn(turns, route, call, route.stream));
       record(undefined);
@@ -205,9 +232,36 @@ async function serve(deps: AppDependencies, turns: Turns, route: Route, c: Ctx):
     return c.json(document as object, route.status);
   } catch (thrown) {
     const error = toBzzzError(thrown);
+    if (namesKeyInBody(route)) received.body ??= await refusedBody(deps, route, c.env.incoming);
     record(undefined, error);
     return refuse(deps, c, error, at);
   }
+}
+
+/** How far a request got, for its audit row. `body` is set as soon as reading begins. */
+interface Received {
+  body?: { readonly json?: unknown };
+  call?: Call;
+}
+
+/**
+ * Reads the JSON body of a request that was refused unread, so that its audit row names the key.
+ * The refusal does not wait for a slow body, or for one that the client is still holding back.
+ */
+function refusedBody(
+  { clock }: AppDependencies,
+  route: Route,
+  incoming: IncomingMessage,
+): Promise<{ readonly json?: unknown }> {
+  const { expect, 'content-type': type = '' } = incoming.headers;
+  if (expect !== undefined || !/^application\/json/i.test(type)) return Promise.resolve({});
+  return new Promise((done) => {
+    const cancel = clock.after(REFUSED_BODY_MS, () => done({}));
+    // A bad body names no key, and the client gets the first error.
+    bodyOf(route, incoming)
+      .then(done, () => done({}))
+      .finally(cancel);
+  });
 }
 
 function inTurn<T>(
@@ -235,6 +289,7 @@ async function octetsOf(c: Ctx, parts: AsyncIterable<Uint8Array>): Promise<Respo
 
 /** Answers with an error. Internal errors are also logged as warnings, for the operator. */
 function refuse(deps: AppDependencies, c: Ctx, error: BzzzError, at: FailureContext): Response {
+  c.set('error', error);
   const fields = { path: at.path, requestId: at.requestId, err: error };
   // Strangers could fill the log.
   const isKnown = (c.get('granted') ?? 'anyone') !== 'anyone';
@@ -247,13 +302,20 @@ function refuse(deps: AppDependencies, c: Ctx, error: BzzzError, at: FailureCont
   return c.json(failureDocument(error, at), error.http as 400);
 }
 
-async function callOf(deps: AppDependencies, route: Route, c: Ctx): Promise<Call> {
+async function callOf(
+  deps: AppDependencies,
+  route: Route,
+  c: Ctx,
+  received: Received,
+): Promise<Call> {
   const { incoming } = c.env;
   const granted = c.get('granted');
   // First, because the answer must not depend on the rest of the request.
   checkScope(route.scope, granted, `${route.method} ${c.req.path}`);
   const query = checked('query', route.query, c.req.query());
+  received.body = {};
   const { json, octets, parts } = await bodyOf(route, incoming);
+  received.body = { json };
   const call: Call = {
     services: await deps.services(),
     params: c.req.param(),
@@ -269,6 +331,7 @@ async function callOf(deps: AppDependencies, route: Route, c: Ctx): Promise<Call
     signal: signalOf(c),
     granted,
   };
+  received.call = call;
   if (typeof granted === 'string') return call;
   // A client can take minutes for the body, and its token may have ended meanwhile.
   granted.ended.throwIfAborted();

@@ -16,6 +16,8 @@ export interface CallRecord {
   readonly granted: Grant;
   readonly params: Readonly<Record<string, string>>;
   readonly call: Call | undefined;
+  /** Query and JSON body before they were checked. Only the key and the address are taken. */
+  readonly unchecked: readonly unknown[];
   readonly result: unknown;
   readonly error: BzzzError | undefined;
 }
@@ -29,6 +31,7 @@ const DETAILS: readonly string[] = [
   ...['role', 'noVoter', 'hosts', 'ttlMs', 'voters', 'cluster', 'nodeName'],
   ...['backend', 'percent', 'kind', 'subject', 'wipe', 'written', 'fresh', 'createdAt', 'reason'],
   ...['before', 'seq'],
+  'meta',
 ];
 
 export const outcomeOf = (error: BzzzError | undefined): Outcome =>
@@ -41,18 +44,14 @@ export const outcomeOf = (error: BzzzError | undefined): Outcome =>
 export function actOfCall(route: Route, made: CallRecord): Act | undefined {
   const { act } = route;
   if (act === undefined || made.granted === 'anyone') return undefined;
-  const { granted, params, call, result, error } = made;
+  const { granted, params, call, unchecked, result, error } = made;
   const told = toldOf(act, call, result);
   if (told === undefined) return undefined;
   const fields = { ...asFields(call?.query), ...asFields(call?.body) };
-  const first = (...names: readonly string[]): string | undefined =>
-    names.map((name) => fields[name]).find((value) => typeof value === 'string') as
-      | string
-      | undefined;
-  const isOfKey = route.path.startsWith('/v1/keys') || route.path === '/v1/sign';
-  const key = isOfKey ? (params.name ?? first('key', 'name')) : undefined;
-  const peer = first('peer', 'to');
-  const address = first('address', 'content');
+  const named = call === undefined ? Object.assign({}, ...unchecked.map(asFields)) : fields;
+  const key = isOfKey(route) ? (params.name ?? firstText(named, 'key', 'name')) : undefined;
+  const peer = firstText(fields, 'peer', 'to');
+  const address = firstText(named, 'address', 'content');
   return {
     actor: actorOf(granted),
     action: told.action ?? act.action,
@@ -69,6 +68,18 @@ export function actOfCall(route: Route, made: CallRecord): Act | undefined {
   };
 }
 
+const isOfKey = ({ path }: Route): boolean => path.startsWith('/v1/keys') || path === '/v1/sign';
+
+/** Whether the JSON body of a route may be the only place that names its key. */
+export const namesKeyInBody = (route: Route): boolean =>
+  route.act !== undefined && isOfKey(route) && !route.path.includes(':name');
+
+const firstText = (
+  fields: Readonly<Record<string, unknown>>,
+  ...names: readonly string[]
+): string | undefined =>
+  names.map((name) => fields[name]).find((value) => typeof value === 'string');
+
 /** Also for a failed call, whose body may be what made it fail. */
 function toldOf({ told }: NonNullable<Route['act']>, call: Call | undefined, result: unknown) {
   if (told === undefined) return {};
@@ -79,7 +90,7 @@ function toldOf({ told }: NonNullable<Route['act']>, call: Call | undefined, res
   }
 }
 
-const asFields = (value: unknown): Readonly<Record<string, unknown>> =>
+export const asFields = (value: unknown): Readonly<Record<string, unknown>> =>
   typeof value === 'object' && value !== null ? { ...value } : {};
 
 /** Names in the path, except for that of a key. */

@@ -40,6 +40,7 @@ export interface ControlDependencies {
   readonly log: Logger;
   /** Writes the acts of clients to the audit log. */
   readonly record: AppDependencies['record'];
+  readonly auditsReads?: AppDependencies['auditsReads'];
   /** Without it the API is on the sockets only. */
   readonly network?: NetworkEntry | undefined;
 }

@@ -30,6 +30,8 @@ export interface Reply {
 export class NetworkHarness {
   readonly node: FakeNode = fakeNode();
   readonly acts: Act[] = [];
+  /** The setting `audit.reads`. */
+  auditsReads = false;
   /** Messages of the log. */
   readonly warnings: string[];
   readonly dir: string;
@@ -54,6 +56,7 @@ export class NetworkHarness {
       {
         ...{ services: async () => this.node, clock: systemClock, log, network: access },
         record: (act) => void this.acts.push(act),
+        auditsReads: () => this.auditsReads,
       },
     );
   }

@@ -13,6 +13,7 @@ import { budgetOf } from '../../../src/node/limits/route-dispatcher.ts';
 import { OWNER, runAs } from '../../../src/node/limits/sender.ts';
 import { EventLog } from '../../../src/node/log/events.ts';
 import { quietLogger, testClock } from '../../support/world.ts';
+import { directoryOf } from './world.ts';
 
 const BOB = '12D3KooWLr1gYejUTeriAsSu6roR2aQ423G3Q4fFTqzqSwTsMz9n' as PeerId;
 const root = resolve(import.meta.dirname, '../../..');
@@ -64,7 +65,7 @@ describe('the recorder', () => {
     const recorder = new Recorder(events, clock, quietLogger);
     const acts: { act: Act; wallMs: number }[] = [];
     const log = { append: (act: Act, wallMs = 0) => void acts.push({ act, wallMs }) };
-    const attach = () => recorder.attach({ log, facts: () => SIGNING });
+    const attach = () => recorder.attach({ log, facts: () => SIGNING, keys: directoryOf() });
     return { clock, events, recorder, acts, attach };
   }
 
@@ -224,6 +225,25 @@ describe('the recorder', () => {
     expect(acts.length).toBe(200_000);
     for (let i = 0; i < 50; i++) recorder.record({ ...act, action: 'record.remove' });
     expect(acts.length).toBe(200_050);
+  });
+
+  it.each([OWNER, 'token ci'])('limits the reads of %s apart from its other rows', (sender) => {
+    const { clock, recorder, acts, attach } = world();
+    attach();
+    const read = { actor: sender, action: 'record.get' };
+    runAs(sender, () => {
+      for (let i = 0; i < 6_000; i++) {
+        recorder.record({ ...read, outcome: 'failed' });
+        recorder.record({ ...read, outcome: 'ok' });
+      }
+      expect(acts.length).toBe(AUDIT_ROWS.reads);
+      for (let i = 0; i < 50; i++) {
+        recorder.record({ actor: sender, action: 'key.sign', outcome: 'refused' });
+      }
+    });
+    expect(acts.length).toBe(AUDIT_ROWS.reads + 50);
+    clock.advance(PAUSE_MS);
+    expect(acts.slice(-2).map(({ act }) => act.details?.omitted)).toEqual([999, 999]);
   });
 
   it('limits cached signatures, and records every new one', () => {

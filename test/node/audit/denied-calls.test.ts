@@ -11,7 +11,7 @@ it("an operator's no costs nothing in the score, other refusals do", async () =>
     const details = rule === undefined ? {} : { rule };
     const error = new BzzzError('REFUSED_BY_POLICY', 'refused', { details });
     const made = { granted: 'owner', params: {}, call: undefined, result: undefined } as const;
-    return actOfCall(route, { ...made, error }) as AuditRow;
+    return actOfCall(route, { ...made, unchecked: [], error }) as AuditRow;
   });
   const page = async ({ actor }: { actor?: string | undefined }) => ({
     rows: rows.filter((row) => row.actor === actor),

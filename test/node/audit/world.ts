@@ -3,6 +3,7 @@ import type { ClusterId, PeerId } from '../../../src/base/brands.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import type { KeyValue, Signer } from '../../../src/base/ports.ts';
 import { AuditLog, type AuditLogOptions } from '../../../src/node/audit/audit-log.ts';
+import type { KeyDirectory, KeyIdentity } from '../../../src/node/audit/key-references.ts';
 import { AuditReader } from '../../../src/node/audit/reader.ts';
 import type { Act } from '../../../src/node/audit/row.ts';
 import { Witness } from '../../../src/node/audit/witness.ts';
@@ -14,6 +15,16 @@ export const CLUSTER = 'ab'.repeat(32) as ClusterId;
 export const act = (action: string, more: Partial<Act> = {}): Act => ({
   ...{ actor: 'owner', action, outcome: 'ok', key: 'release' },
   ...more,
+});
+
+/** @param sessions the key of each session, by its id. */
+export const directoryOf = (
+  keys: readonly KeyIdentity[] = [],
+  sessions: Readonly<Record<string, KeyIdentity>> = {},
+): KeyDirectory => ({
+  all: () => keys,
+  exactly: (text) => keys.filter(({ name, keyId }) => name === text || keyId === text),
+  ofSession: (id) => Object.entries(sessions).find(([sid]) => sid.startsWith(id))?.[1],
 });
 
 /** The store of one host, and what opens its log again after a crash or a stop. */
@@ -48,10 +59,10 @@ export class AuditHost {
     });
   }
 
-  reader(log: AuditLog): AuditReader {
+  reader(log: AuditLog, keys = directoryOf()): AuditReader {
     const { signer, clock, witness } = this;
     const kv = this.#kv('audit');
-    return new AuditReader({ kv, clusterId: CLUSTER, signer, clock, log, witness });
+    return new AuditReader({ kv, clusterId: CLUSTER, signer, clock, log, witness, keys });
   }
 
   /** Tells another member all seals, a minute apart. */

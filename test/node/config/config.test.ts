@@ -64,6 +64,7 @@ const TABLE: { readonly [K in SettingKey]: readonly [set: string, becomes: unkno
     logLevel: ['debug', 'debug', 'loud'],
     logFormat: ['pretty', 'pretty', 'xml'],
     maxConnections: ['12', 12, '-1'],
+    auditReads: ['on', true, 'maybe'],
     metricsEnabled: ['off', false, 'maybe'],
     mdnsEnabled: ['no', false, '2'],
     bootstrapNodes: [
@@ -168,6 +169,7 @@ describe('environment', () => {
       logLevel: 'info',
       logFormat: 'json',
       maxConnections: 300,
+      auditReads: false,
       metricsEnabled: true,
       mdnsEnabled: true,
       discoveryRefresh: 30_000,

@@ -36,7 +36,10 @@ export async function noticesAbout(
   if (first === undefined) {
     const newest = await page({ limit: MOST_LINES });
     const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
-    return strangeWords(query, newest.rows, members);
+    // Only the daemon can tell which rows belong to a key.
+    const { key, ...others } = query;
+    const isUsed = key !== undefined && (await page({ key, limit: 1 })).rows.length > 0;
+    return strangeWords(isUsed ? others : query, newest.rows, members);
   }
   if (query.after !== undefined || rows.length < Number(query.limit ?? USUAL_LINES)) return [];
   // Lines of one moment are told apart by their number only.
@@ -67,9 +70,7 @@ function strangeWords(
     const meant = near === undefined ? '' : `; did you mean ${near}?`;
     out.push(`no line has ${option} ${word}${meant}`);
   };
-  if (key !== undefined && !rows.some((row) => row.key === key || row.details?.keyId === key)) {
-    tell('--key', key, nearest(key, keys));
-  }
+  if (key !== undefined) tell('--key', key, nearest(key, keys));
   if (action !== undefined && !actions.some((name) => `${name}.`.startsWith(dotted(action)))) {
     tell('--action', action, nearestAction(action, actions));
   }

@@ -203,7 +203,7 @@ export function addAudit(program: Command, act: Act): void {
     .option('--until <time>', 'the same; later lines are left out')
     .option('--actor <who>', 'owner, group, self, or a member')
     .option('--action <name>', 'an action or a group of them: key.sign, key.')
-    .option('--key <name>', 'by name or id')
+    .option('--key <name>', 'by name, id or a prefix of the id')
     .option('--peer <peer>', 'id or name')
     .option('--address <address>', 'a record, or the beginning of its address')
     .option('--outcome <outcome>', 'ok, refused or failed')
