@@ -6,9 +6,8 @@
  * A key proposal has its `meta` as a field.
  * @module
  */
-import { z } from 'zod';
 import type { SessionId } from '../../base/brands.ts';
-import { decode, encode, field } from '../../base/codec.ts';
+import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { openEnvelope } from '../../base/envelope.ts';
 import { BzzzError, textOf } from '../../base/errors.ts';
 import type { Logger, Signer } from '../../base/ports.ts';
@@ -18,7 +17,7 @@ import { metaSchema } from './proposal.ts';
 /** The longest note with its envelope. */
 export const SEALED_META_BYTES = 1_024;
 
-const payloadSchema = z.strictObject({ sid: field.hash<SessionId>(), meta: metaSchema });
+const payloadSchema = wireObject({ sid: field.hash<SessionId>(), meta: metaSchema });
 
 const domainOf = ({ proposal }: SealedProposal): string => `bzzz/${proposal.clusterId}/meta/1`;
 
