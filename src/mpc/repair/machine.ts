@@ -139,15 +139,17 @@ function onDelta(draft: Draft, message: OpenedMessage<'delta'>): void {
   const { state } = draft;
   const from = helperOf(draft, message.author);
   const { key } = state.start;
-  const { to, part, link = key.sid } = message.payload;
+  // Mixed links reveal nothing at a threshold of 2, so only there may an old helper omit its link.
+  const mayOmit = key.epoch === 0 || key.threshold === 2;
+  const { to, part, link = mayOmit ? key.sid : undefined } = message.payload;
   if (state.phase !== 'deltas' || from === 0 || to !== state.index || from === to) return;
   if (state.deltas.has(from)) return;
   if (link !== key.sid) {
     wipe(part);
     giveUp(draft, 'mismatch', {
       code: 'SESSION_FAILED',
-      message: `${message.author} has other shares of key ${key.name} than this host`,
-      try: `try again when \`bzzz key show ${key.name}\` reports no conflict`,
+      message: `${message.author} has other shares of key ${key.name}, or runs version 0.2 or earlier`,
+      try: `upgrade all holders, and check \`bzzz key show ${key.name}\` for conflicts`,
     });
   } else if (isScalar(draft, part)) state.deltas.set(from, message);
   else addCulprit(draft, message);

@@ -276,6 +276,14 @@ describe('a repair', () => {
     }
   });
 
+  it('sends no sigma above a threshold of 2 if a helper does not name its link', () => {
+    const net = session((_, start) => ({ ...start, key: { ...start.key, threshold: 3 } }));
+    alterMessages(net, 3, 'delta', ({ link: _, ...delta }) => delta);
+    expect(net.run().member(1).outcome).toMatchObject({
+      error: { message: expect.stringContaining('version 0.2 or earlier') },
+    });
+  });
+
   it('works with helpers of version 0.1, which neither send nor accept a link', () => {
     const oldHelpers = signers.map(({ peerId }) => peerId);
     const net = session((_, start) => ({ ...start, oldHelpers }));

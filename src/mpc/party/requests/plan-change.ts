@@ -69,7 +69,7 @@ export function planChange(
 
 /**
  * Chooses the helpers among the connected holders: this node first, and last those with which
- * earlier attempts failed.
+ * earlier attempts failed. Among the others, it prefers upgraded hosts.
  * @param failures of earlier attempts, by holder.
  * @throws NOT_FOUND when the peer holds no share; INSUFFICIENT_PARTIES.
  */
@@ -101,7 +101,10 @@ export function planRepair(
   }
   const { peerId: self } = deps.signer;
   const doubt = ({ peerId }: Party): number => (peerId === self ? -1 : (failures.get(peerId) ?? 0));
-  const helpers = [...able].sort((a, b) => doubt(a) - doubt(b)).slice(0, need);
+  const isOld = ({ peerId }: Party): number => Number(!deps.tags.supports(peerId, 'keys/3'));
+  const helpers = [...able]
+    .sort((a, b) => doubt(a) - doubt(b) || isOld(a) - isOld(b))
+    .slice(0, need);
   const indices = helpers.map(({ index }) => index).sort((a, b) => a - b);
   const proposal: RepairProposal = {
     ...proposalHead(request.timeoutMs, options, deps),
