@@ -379,11 +379,15 @@ export class ChangeDesk {
   /** A change without statements is charged to its sender, so only the host that asked sends it. */
   #toSend(changes: readonly PendingChange[]): readonly ChangeMessage[] {
     const { peerId: self } = this.#deps.signer;
-    return changes
-      .filter(
-        ({ opener, consents, denials }) => opener === self || consents.size + denials.size > 0,
-      )
-      .map(messageOf);
+    return changes.flatMap((pending) => {
+      const message = messageOf(pending);
+      const isAsking = pending.opener === self && message.consents.length === 0;
+      const hasStatements = message.consents.length + message.denials.length > 0;
+      return [
+        ...(isAsking ? [{ ...message, denials: [] }] : []),
+        ...(hasStatements ? [message] : []),
+      ];
+    });
   }
 
   #send(peer: PeerId, pending: readonly PendingChange[]): void {
