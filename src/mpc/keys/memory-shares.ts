@@ -23,6 +23,7 @@
  * @module
  */
 import type { KeyId, SessionId } from '../../base/brands.ts';
+import { equalBytes } from '../../base/bytes.ts';
 import type { Cancel, Clock } from '../../base/ports.ts';
 import type { Role } from '../../roster/types.ts';
 import type { KeyShare } from '../types.ts';
@@ -42,7 +43,10 @@ export const isInMemoryOnly = (role: Role | undefined): boolean =>
 export class MemoryShares {
   readonly #clock: Clock;
   readonly #delegateMs: number;
-  readonly #pending = new Map<SessionId, KeyShare>();
+  readonly #pending = new Map<
+    SessionId,
+    { readonly share: KeyShare; readonly imported?: Uint8Array | undefined }
+  >();
   readonly #active = new Map<KeyId, Held>();
   /** Receipts of lent shares. A receipt stays valid after its share has expired. */
   readonly #lent = new Map<KeyId, string>();
@@ -54,19 +58,28 @@ export class MemoryShares {
   }
 
   /**
-   * Keeps a copy until the certificate arrives. @returns the copy, which the caller checks (K1).
+   * Keeps a copy until the certificate arrives.
+   * @param imported the public key, if the session is an import.
+   * @returns the copy, which the caller checks (K1).
    */
-  putPending(sid: SessionId, share: KeyShare): KeyShare {
+  putPending(sid: SessionId, share: KeyShare, imported?: Uint8Array): KeyShare {
     this.dropPending(sid);
     const held = copyShare(share);
-    this.#pending.set(sid, held);
+    this.#pending.set(sid, { share: held, imported });
     return held;
   }
 
   dropPending(sid: SessionId): void {
-    const share = this.#pending.get(sid);
+    const share = this.#pending.get(sid)?.share;
     if (share !== undefined) wipe(share.signingShare);
     this.#pending.delete(sid);
+  }
+
+  /** Wipes the shares of unfinished imports of a public key. */
+  eraseImportsOf(publicKey: Uint8Array): void {
+    for (const [sid, { imported }] of this.#pending) {
+      if (imported !== undefined && equalBytes(imported, publicKey)) this.dropPending(sid);
+    }
   }
 
   /**
@@ -83,7 +96,7 @@ export class MemoryShares {
     role: Role,
     gone: () => void,
   ): boolean {
-    const share = this.#pending.get(sid);
+    const share = this.#pending.get(sid)?.share;
     if (share === undefined) return this.#signs(keyId);
     this.#pending.delete(sid);
     this.#drop(keyId);

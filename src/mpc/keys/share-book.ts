@@ -18,6 +18,7 @@
  * @module
  */
 import type { KeyId, PeerId, SessionId } from '../../base/brands.ts';
+import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { CountingMap } from '../../base/keeper.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
@@ -41,7 +42,7 @@ export type ShareStanding = 'active' | 'stale' | 'lost' | 'stopped' | 'none';
 
 export interface SharesDeps {
   readonly self: PeerId;
-  readonly keyring: Pick<Keyring, 'byId'>;
+  readonly keyring: Pick<Keyring, 'byId' | 'list'>;
   readonly keystore: Keystore;
   readonly stops: StoppedKeys;
   readonly suites: Suites;
@@ -146,6 +147,27 @@ export class ShareBook {
   async dropPending(sid: SessionId): Promise<void> {
     this.memory.dropPending(sid);
     await this.#deps.keystore.dropPending(sid);
+  }
+
+  /**
+   * Prepares an import, of which a host has one for each public key: erases the shares of earlier
+   * attempts.
+   * @throws CONFLICT if one of them has completed, and this host has a share of that key.
+   */
+  async clearImportsOf(groupKey: Uint8Array): Promise<void> {
+    const twins = this.#deps.keyring
+      .list()
+      .filter(({ key }) => key.imported === true && equalBytes(key.groupKey, groupKey));
+    for (const twin of twins) {
+      const standing = await this.update(twin);
+      if (twin.retirement !== undefined || standing === 'none' || standing === 'lost') continue;
+      throw new BzzzError('CONFLICT', `this key was already imported as ${twin.key.name}`, {
+        why: 'a second copy would sign outside the rules of the first',
+        hint: `use that key, or end it first: \`bzzz key retire ${twin.key.name}\``,
+      });
+    }
+    this.memory.eraseImportsOf(groupKey);
+    await this.pending.eraseImportsOf(groupKey);
   }
 
   /** Runs `change` while no other change of this key's shares runs. @throws as `change`. */
@@ -304,7 +326,7 @@ export class ShareBook {
     }
     this.#linkOnDisk.set(keyId, sid);
     this.#note(key, now);
-    // Also attempts with other terms, and those that versions up to 0.2 left behind.
+    // Versions up to 0.2 kept the shares of failed attempts to import this key.
     if (key.imported === true && (now === 'active' || now === 'stopped'))
       await this.pending.eraseImportsOf(key.groupKey);
     const left = await this.pending.eraseBefore(keyId, epoch);

@@ -1,7 +1,7 @@
 /** Keys from elsewhere: imported by every holder's operator, then certified by all of them. */
 import { schnorr } from '@noble/curves/secp256k1.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { PeerId, SessionId } from '../../../src/base/brands.ts';
+import type { KeyId, PeerId, SessionId } from '../../../src/base/brands.ts';
 import { fromHex, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
 import type { ImportKeyRequest } from '../../../src/mpc/api/requests.ts';
@@ -14,11 +14,12 @@ import {
   publicToBytes,
   publicToJson,
 } from '../../../src/mpc/keys/key-package.ts';
+import { MemoryShares } from '../../../src/mpc/keys/memory-shares.ts';
 import { TOPICS, wire } from '../../../src/mpc/party/ports/wire.ts';
 import { sealProposal } from '../../../src/mpc/sessions/proposal.ts';
 import { suiteOf } from '../../../src/mpc/suites/index.ts';
 import type { KeygenProposal, SuiteName } from '../../../src/mpc/types.ts';
-import { testRandom } from '../../support/world.ts';
+import { testClock, testRandom } from '../../support/world.ts';
 import { makeKey } from '../suites/keys.ts';
 import { clusterId, forever, TestCluster, until } from './cluster.ts';
 
@@ -67,6 +68,18 @@ const codeOf = (promise: Promise<unknown>) =>
     () => 'accepted',
     (error: { code?: string }) => error.code,
   );
+
+it('a holder without a disk wipes its share of an earlier import too', () => {
+  const memory = new MemoryShares(testClock(), 1_000);
+  const [one, other] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)];
+  const keys = [one, other].map((groupKey) => {
+    const sid = toHex(groupKey) as SessionId;
+    memory.putPending(sid, { index: 1, signingShare: groupKey }, groupKey);
+    return { sid, keyId: toHex(groupKey) as KeyId, epoch: 0 };
+  });
+  memory.eraseImportsOf(one);
+  expect(keys.map((key) => memory.activate(key, 'temporary', () => {}))).toEqual([false, true]);
+});
 
 describe('a key from elsewhere', () => {
   it('exists once every holder has imported its share, and keeps its public key', async () => {
@@ -223,6 +236,40 @@ describe('a key from elsewhere', () => {
     expect(await unfinished()).toHaveLength(1);
     expect(await bring(1)).toMatchObject({ key: { publicKey: toHex(key.groupKey) } });
     await expect.poll(unfinished).toEqual([]);
+  });
+
+  it('can be retried under its name while a silent holder keeps the first attempt open', async () => {
+    const { bring, nodeOf } = elsewhere('stalled', 'ed25519');
+    const pendingAt = (seat: number) => cluster.node(nodeOf(seat)).deps.keystore.pendingSessions();
+    const faulty = cluster.node(nodeOf(2));
+    faulty.deps.keystore.putPending = () => new Promise(() => {});
+    await bring(0);
+    await bring(2);
+    const first = codeOf(bring(1));
+    await expect.poll(() => pendingAt(0), { timeout: 30_000 }).toHaveLength(1);
+    for (const seat of [0, 1]) await bring(seat);
+    expect(await first).toBe('CANCELLED');
+    await expect.poll(async () => [await pendingAt(0), await pendingAt(1)]).toEqual([[], []]);
+    Reflect.deleteProperty(faulty.deps.keystore, 'putPending');
+    expect(await bring(2)).toMatchObject({ state: 'done' });
+  });
+
+  it('is imported once, unless that key was retired', async () => {
+    const { bring, nodeOf } = elsewhere('once', 'ed25519');
+    for (const seat of [0, 1, 2]) await bring(seat);
+    await expect(bring(2, { name: 'copy' })).rejects.toThrow('already imported as once');
+    const { party } = cluster.node(nodeOf(2));
+    await party.retireKey({ key: 'once' });
+    await until('it is retired', () => party.key('once').waitingFor === undefined);
+    expect(await bring(2, { name: 'copy' })).toMatchObject({ state: 'waiting' });
+  });
+
+  it('no longer has the terms that its operator corrected', async () => {
+    const { bring, participants } = elsewhere('corrected', 'ed25519');
+    await bring(0);
+    await bring(1);
+    await bring(0, { policy: 'approve' });
+    expect(await bring(2)).toMatchObject({ state: 'waiting', waitingFor: [participants[0]] });
   });
 
   it('loses the share of an earlier attempt that was left on the disk', async () => {

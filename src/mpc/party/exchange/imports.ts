@@ -31,12 +31,14 @@ const LIFE_MS = 3_600_000;
 const IMPORTS = 64;
 
 interface Imported extends ImportedShare {
+  /** Of the terms. */
+  readonly digest: string;
   readonly stop: Cancel;
 }
 
 type ImportDeps = Pick<PartyDeps, 'direct' | 'clock' | 'signer' | 'logger'>;
 
-/** The shares that operators of this node imported, by the digest of their terms. */
+/** The shares that operators of this node imported, one for each public key. */
 export class ImportDesk {
   readonly #deps: ImportDeps;
   readonly #imported = new Map<string, Imported>();
@@ -54,19 +56,20 @@ export class ImportDesk {
   start(): void {
     this.#deps.direct.handle(TOPICS.imports, async (_from, bytes) => {
       const digest = toHex(wire.readImportAsk(bytes));
-      return wire.importAnswer(this.#imported.has(digest));
+      return wire.importAnswer([...this.#imported.values()].some((one) => one.digest === digest));
     });
   }
 
   /** Keeps a share, which belongs to the desk from now on. @throws BUSY when too many wait. */
   add(terms: ImportTerms, { share, public: outcome }: ImportedShare): void {
-    const digest = termsDigest(terms);
-    this.#drop(digest);
+    const { groupKey } = terms.imported;
+    this.drop(groupKey);
     if (this.#imported.size >= IMPORTS) {
       throw new BzzzError('BUSY', `${IMPORTS} keys wait to be imported already`);
     }
-    const stop = this.#deps.clock.after(LIFE_MS, () => this.#drop(digest));
-    this.#imported.set(digest, { share, public: outcome, stop });
+    const digest = termsDigest(terms);
+    const stop = this.#deps.clock.after(LIFE_MS, () => this.drop(groupKey));
+    this.#imported.set(toHex(groupKey), { share, public: outcome, digest, stop });
   }
 
   /** The other parties that have not imported theirs, or that cannot be asked. */
@@ -90,8 +93,7 @@ export class ImportDesk {
 
   /** @throws REFUSED_BY_POLICY unless exactly these terms were imported here. */
   check(proposal: KeygenProposal): void {
-    const terms = importTermsOf(proposal);
-    if (terms === undefined || this.#imported.has(termsDigest(terms))) return;
+    if (proposal.imported === undefined || this.#find(proposal) !== undefined) return;
     throw new BzzzError('REFUSED_BY_POLICY', `key ${proposal.name} was not imported here so`, {
       why: 'no operator of this node brought this key under these terms',
       hint: 'import the key on every holder, each with its own share and the same options',
@@ -101,8 +103,7 @@ export class ImportDesk {
 
   /** A copy of the share for a session, which wipes it; undefined when nothing was imported. */
   shareFor(proposal: KeygenProposal): ImportedShare | undefined {
-    const terms = importTermsOf(proposal);
-    const found = terms === undefined ? undefined : this.#imported.get(termsDigest(terms));
+    const found = this.#find(proposal);
     if (found === undefined) return undefined;
     return { share: copyShare(found.share), public: found.public };
   }
@@ -110,21 +111,31 @@ export class ImportDesk {
   /**
    * Drops the share before this node attests. One import allows one statement: a faulty holder could
    * complete every attempt that has one, and each would be a key with rules of its own.
+   * @throws as {@link check}.
    */
   spend(proposal: KeygenProposal): void {
-    const terms = importTermsOf(proposal);
-    if (terms !== undefined) this.#drop(termsDigest(terms));
+    this.check(proposal);
+    if (proposal.imported !== undefined) this.drop(proposal.imported.groupKey);
   }
 
   close(): void {
-    for (const digest of [...this.#imported.keys()]) this.#drop(digest);
+    for (const one of [...this.#imported.values()]) this.drop(one.public.groupKey);
   }
 
-  #drop(digest: string): void {
-    const found = this.#imported.get(digest);
+  /** Wipes the share that waits for this public key, if there is one. */
+  drop(groupKey: Uint8Array): void {
+    const found = this.#imported.get(toHex(groupKey));
     if (found === undefined) return;
     found.stop();
     wipe(found.share.signingShare);
-    this.#imported.delete(digest);
+    this.#imported.delete(toHex(groupKey));
+  }
+
+  #find(proposal: KeygenProposal): Imported | undefined {
+    const terms = importTermsOf(proposal);
+    // The digest omits `ephemeral` and the fields of version 2, which no operator can give.
+    if (terms === undefined || proposal.v !== 1 || proposal.ephemeral) return undefined;
+    const found = this.#imported.get(toHex(terms.imported.groupKey));
+    return found?.digest === termsDigest(terms) ? found : undefined;
   }
 }

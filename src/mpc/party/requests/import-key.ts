@@ -22,13 +22,15 @@ export async function importKey(
   request: ImportKeyRequest,
   signal: AbortSignal,
   services: Pick<Services, 'deps' | 'options' | 'self' | 'imports' | 'shares' | 'background'>,
-  registry: Pick<Sessions, 'policy' | 'nameTaken' | 'openKeygen'>,
+  registry: Pick<Sessions, 'policy' | 'nameTaken' | 'openKeygen' | 'endImports'>,
 ): Promise<{ readonly keyId?: KeyId; readonly waitingFor: readonly PeerId[] }> {
   const { deps, options, self, imports, shares } = services;
   const read = readPackages(request.keyPackage, request.publicKeyPackage, deps.suites);
   let terms: ImportTerms;
   try {
-    terms = planTerms(request, read, (name) => registry.nameTaken(name), options, deps);
+    const { groupKey } = read.public;
+    const nameTaken = (name: string): boolean => registry.nameTaken(name, groupKey);
+    terms = planTerms(request, read, nameTaken, options, deps);
     const seat = terms.parties[read.share.index - 1];
     if (seat !== self) {
       throw new BzzzError('BAD_REQUEST', `the share is party ${read.share.index}'s`, {
@@ -36,8 +38,10 @@ export async function importKey(
         hint: 'import it on that host, or name the holders in the order of their shares',
       });
     }
-    // The operator has the files, so this loses nothing.
-    await shares.pending.eraseImportsOf(terms.imported.groupKey);
+    // This command replaces every earlier attempt. The operator has the files, so nothing is lost.
+    imports.drop(groupKey);
+    registry.endImports(groupKey);
+    await shares.clearImportsOf(groupKey);
     imports.add(terms, read);
   } catch (error) {
     wipe(read.share.signingShare);

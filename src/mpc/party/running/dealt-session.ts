@@ -209,11 +209,13 @@ export abstract class DealtSession<P extends DealtProposal> extends Session<Deal
 
   async #storeShare(share: KeyShare, attestation: Attestation): Promise<void> {
     const { suite } = this.#deps;
-    const { parties } = this.sealed.proposal;
-    if (isInMemoryOnly(parties.find(({ peerId }) => peerId === this.host.self)?.role)) {
+    const proposal: DealtProposal = this.sealed.proposal;
+    if (isInMemoryOnly(proposal.parties.find(({ peerId }) => peerId === this.host.self)?.role)) {
       // The share stays in memory, but the fact that this party attested must outlive the process
       // (K4).
-      checkPending(suite, this.host.shares.memory.putPending(this.sid, share), attestation);
+      const imported = proposal.kind === 'keygen' ? proposal.imported?.groupKey : undefined;
+      const held = this.host.shares.memory.putPending(this.sid, share, imported);
+      checkPending(suite, held, attestation);
       const consent = encodeAttestation(attestation);
       await this.host.deps.sessions.putConsent(this.sid, consent);
       this.#attestation = attestation;

@@ -2,6 +2,7 @@
  * A key generation on this node.
  * @module
  */
+import { equalBytes } from '../../../base/bytes.ts';
 import { importDealing } from '../../keygen/index.ts';
 import type { KeygenProposal, KeyInfo, SealedProposal } from '../../types.ts';
 import type { ProposeBody } from '../ports/wire.ts';
@@ -12,14 +13,25 @@ import type { Host } from './host.ts';
 export class KeygenSession extends DealtSession<KeygenProposal> {
   constructor(host: Host, sealed: SealedProposal<KeygenProposal>, body: ProposeBody | undefined) {
     const { proposal } = sealed;
+    const { imported } = proposal;
     super(host, sealed, body, {
       epoch: 0,
       dealing:
-        proposal.imported &&
-        ((deps) => importDealing(sealed, deps, () => host.imports.shareFor(proposal))),
-      ...(proposal.imported && { beforeAttesting: async () => host.imports.spend(proposal) }),
+        imported && ((deps) => importDealing(sealed, deps, () => host.imports.shareFor(proposal))),
+      ...(imported && {
+        beforeAttesting: () => {
+          host.imports.spend(proposal);
+          return host.shares.clearImportsOf(imported.groupKey);
+        },
+      }),
       certified: (certificate, key) => keep(host, sealed, certificate, key),
     });
+  }
+
+  /** Whether this session imports the public key. */
+  imports(groupKey: Uint8Array): boolean {
+    const { imported } = this.sealed.proposal;
+    return imported !== undefined && equalBytes(imported.groupKey, groupKey);
   }
 }
 

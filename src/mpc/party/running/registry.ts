@@ -148,13 +148,14 @@ export class SessionRegistry implements Sessions {
     this.#watch.observe(sealed);
   }
 
-  nameTaken(name: string): boolean {
+  nameTaken(name: string, exceptImportsOf?: Uint8Array): boolean {
     const { deps, gatherings } = this.#services;
     if (deps.keyring.byName(name).length > 0 || gatherings.nameTaken(name)) return true;
     return this.live().some(
       (live) =>
         live instanceof KeygenSession &&
         live.sealed.proposal.name === name &&
+        !(exceptImportsOf !== undefined && live.imports(exceptImportsOf)) &&
         (!live.ended || live.pending),
     );
   }
@@ -303,6 +304,14 @@ export class SessionRegistry implements Sessions {
       if (live instanceof SigningSession) live.recheck();
       if (live.sid === entry.key.sid && live instanceof DealtSession) live.certify(entry.newest);
       else if (live instanceof ReshareSession) live.passedBy(entry);
+    }
+  }
+
+  endImports(groupKey: Uint8Array): void {
+    for (const live of this.live()) {
+      if (live instanceof KeygenSession && live.imports(groupKey)) {
+        live.abandon({ code: 'CANCELLED', message: 'the operator imported the key again' });
+      }
     }
   }
 

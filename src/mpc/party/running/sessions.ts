@@ -37,7 +37,7 @@ export interface Sessions {
   find(sid: SessionId): AnySession | undefined;
   has(sid: SessionId): boolean;
   /** Whether a key, or a session that makes one, has the name. */
-  nameTaken(name: string): boolean;
+  nameTaken(name: string, exceptImportsOf?: Uint8Array): boolean;
   /**
    * One change of an epoch at a time: a seat that agreed to one agrees to no other.
    * @throws CONFLICT.
@@ -83,4 +83,6 @@ export interface Sessions {
   endSigning(keyId: KeyId, reason: string): void;
   /** Ends the unfinished refreshes and reshares of a key, so that none stores another share. */
   endResharing(keyId: KeyId, reason: string): void;
+  /** Abandons the unfinished imports of a public key. */
+  endImports(groupKey: Uint8Array): void;
 }
