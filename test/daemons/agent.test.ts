@@ -14,7 +14,7 @@ import type { SessionDocument } from '../../src/mpc/api/documents.ts';
 import { bzzzPath, type Cluster, type Ran, run, until } from '../support/cluster.ts';
 import { steps } from '../support/pages.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';
-import { lacksSsh, Sshd } from '../support/sshd.ts';
+import { lacksParamiko, lacksSsh, Sshd } from '../support/sshd.ts';
 
 interface AgentDocument {
   readonly socket: string;
@@ -145,6 +145,24 @@ describe.skipIf(lacksSsh())('the agent, with the programs that people have', () 
     expect(await sshd.login('none', 'echo in', ...options)).toMatchObject({ code: 0 });
     rmSync(file('.ssh/id_ed25519-cert.pub'));
     expect((await sshd.login('none', 'echo in', ...options)).code).toBe(255);
+  });
+
+  it.skipIf(lacksParamiko())('Paramiko logs in past keys that refuse to sign', async () => {
+    // The older key `eve`, which is for another user, is listed before this one.
+    await makeKey('adam', '--allow', `ssh-login:user=${sshd.user}`);
+    const adam = readFileSync(file('adam.pub'), 'utf8');
+    const server = await Sshd.start(adam);
+    try {
+      expect(await done('ssh-add', '-l')).toMatch(/ desk .* eve .* adam .* hopper /s);
+      expect(await server.paramikoLogin(env)).toMatchObject({ code: 0, stdout: 'in\n' });
+      expect(await server.paramikoLogin(env, adam)).toMatchObject({ code: 0, stdout: 'in\n' });
+      // With no usable key in the agent, it reaches the key file in ~/.ssh.
+      await done('bzzz', 'key', 'stop', 'adam');
+      writeFileSync(join(server.dir, 'authorized'), readFileSync(file('.ssh/id_ed25519.pub')));
+      expect(await server.paramikoLogin(env)).toMatchObject({ code: 0, stdout: 'in\n' });
+    } finally {
+      server.stop();
+    }
   });
 
   it('a forwarded connection logs in elsewhere, and signs nothing else', async () => {

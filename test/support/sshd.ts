@@ -2,7 +2,7 @@
  * An OpenSSH server on a loopback port, with its own settings and keys in a temporary folder. It
  * lets in the user who runs the test.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import {
   appendFileSync,
   existsSync,
@@ -32,6 +32,30 @@ export function lacksSsh(): boolean {
   if (missing.length > 0) console.log(`skipped: there is no ${missing.join(', ')} on this machine`);
   return missing.length > 0;
 }
+
+/** Debian's packages are installed for this interpreter only. */
+const PYTHON = '/usr/bin/python3';
+
+/** Whether Paramiko is missing; prints what is skipped without it. */
+export function lacksParamiko(): boolean {
+  const find = 'import importlib.util as u; exit(u.find_spec("paramiko") is None)';
+  const isMissing = spawnSync(PYTHON, ['-c', find]).status !== 0;
+  if (isMissing) console.log('skipped: there is no python3-paramiko on this machine');
+  return isMissing;
+}
+
+const PARAMIKO_LOGIN = `
+import sys, paramiko
+port, user, wanted = sys.argv[1:]
+client = paramiko.SSHClient()
+client.set_missing_host_key_policy(paramiko.AutoAddPolicy())
+options = {}
+if wanted:
+    agent = paramiko.Agent()
+    options = dict(allow_agent=False, pkey=next(k for k in agent.get_keys() if k.get_base64() in wanted))
+client.connect('127.0.0.1', int(port), user, banner_timeout=60, **options)
+print(client.exec_command('echo in')[1].read().decode(), end='')
+`;
 
 export class Sshd {
   readonly dir = mkdtempSync(join(tmpdir(), 'bzzz-sshd-'));
@@ -124,6 +148,14 @@ export class Sshd {
   login(agent: string, command: string, ...options: readonly string[]): Promise<Ran> {
     const place = `${this.user}@127.0.0.1`;
     return run('ssh', [...this.options(agent), ...options, place, command]);
+  }
+
+  /**
+   * Logs in with Paramiko, which prints `in`. It tries the agent's keys, then those in `~/.ssh`.
+   * @param key a public key line, to use only that key of the agent.
+   */
+  paramikoLogin(env: NodeJS.ProcessEnv, key = ''): Promise<Ran> {
+    return run(PYTHON, ['-c', PARAMIKO_LOGIN, `${this.#port}`, this.user, key], { env });
   }
 
   stop(): void {

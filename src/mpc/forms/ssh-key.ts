@@ -6,8 +6,11 @@ import { createHash } from 'node:crypto';
 import { equalBytes } from '../../base/bytes.ts';
 import { SshReader, SshWriter } from './ssh-wire.ts';
 
-/** How many strings each type of key has behind its name. */
-const KEY_TYPES: readonly (readonly [type: string, parts: number])[] = [
+/**
+ * Key types, the number of strings that follow the name in a public key, and the name of the
+ * certificate type where it does not end in `-cert-v01@openssh.com`.
+ */
+const KEY_TYPES: readonly (readonly [type: string, parts: number, certificate?: string])[] = [
   ['ssh-ed25519', 1],
   ['ssh-rsa', 2],
   ['ssh-dss', 4],
@@ -16,6 +19,9 @@ const KEY_TYPES: readonly (readonly [type: string, parts: number])[] = [
   ['ecdsa-sha2-nistp521', 2],
   ['sk-ssh-ed25519@openssh.com', 2],
   ['sk-ecdsa-sha2-nistp256@openssh.com', 3],
+  // OpenSSH has used both names. The ML-DSA and Ed25519 keys share one string (ssh-mldsa-eddsa.c).
+  ['ssh-mldsa44-ed25519@openssh.com', 1],
+  ['ssh-mldsa44-ed25519', 1, 'ssh-mldsa44-ed25519-cert'],
 ];
 
 interface CertifiedType {
@@ -26,11 +32,25 @@ interface CertifiedType {
 
 /** The types of certificates, by name, such as `ssh-ed25519-cert-v01@openssh.com`. */
 export const CERTIFICATE_TYPES: ReadonlyMap<string, CertifiedType> = new Map(
-  KEY_TYPES.map(([type, parts]) => [
-    `${type.replace('@openssh.com', '')}-cert-v01@openssh.com`,
+  KEY_TYPES.map(([type, parts, certificate]) => [
+    certificate ?? `${type.replace('@openssh.com', '')}-cert-v01@openssh.com`,
     { type, parts },
   ]),
 );
+
+/**
+ * The type of a certificate that this version cannot read; undefined for any other message.
+ *
+ * Such a certificate is never signed as `ssh-cert`. Its principals and validity follow the certified
+ * key, whose layout depends on the type. With a guessed layout, holders could check their rules
+ * against other bytes than those that a server reads.
+ */
+export function unknownCertificateType(message: Uint8Array): string | undefined {
+  const type = new SshReader(message).text();
+  // Algorithm names are at most 64 printable ASCII characters (RFC 4251 §6).
+  const isCertificate = /^[!-~]{1,64}$/.test(type) && type.includes('-cert');
+  return isCertificate && !CERTIFICATE_TYPES.has(type) ? type : undefined;
+}
 
 /** What SSH sends for an Ed25519 key: its type and its 32 bytes. */
 export const sshKeyBlob = (publicKey: Uint8Array): Uint8Array =>

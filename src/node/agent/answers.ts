@@ -9,9 +9,9 @@ import type { Logger } from '../../base/ports.ts';
 import type { Act } from '../audit/row.ts';
 import { outcomeOf } from '../control/call-acts.ts';
 import type { NodeServices } from '../control/services.ts';
-import { type Asked, type Decision, decide } from './decide.ts';
+import { type Asked, type ClientState, type Decision, decide, refusal } from './decide.ts';
 import { mayBeOffered, type OfferedKey, offeredKeys } from './offered.ts';
-import { FAILURE, listAnswer, readRequest, SUCCESS, signAnswer } from './protocol.ts';
+import { listAnswer, readRequest, SUCCESS, signAnswer } from './protocol.ts';
 
 export interface AnswerDependencies {
   services(): Promise<Pick<NodeServices, 'asMember' | 'events' | 'party' | 'status'>>;
@@ -35,27 +35,33 @@ export class Answers {
 
   /** Answers the frames of one client. Never throws. */
   to(actor: Actor): (frame: Uint8Array, gone: AbortSignal) => Promise<Uint8Array> {
-    let isBound = false;
+    const client: ClientState = { hasListed: false, server: undefined };
     return async (frame, gone) => {
-      const decision = decide(readRequest(frame), isBound, await this.#keys());
+      const request = readRequest(frame);
+      if (request.ask === 'bind') client.server = request.server;
+      const decision = decide(
+        request,
+        client.server !== undefined,
+        await this.#keys(client.server),
+      );
       switch (decision.do) {
         case 'bind':
-          isBound = true;
           return SUCCESS;
         case 'list':
+          client.hasListed = true;
           return listAnswer(decision.keys);
         case 'sign':
-          return this.#sign(decision, actor, gone);
+          return (await this.#sign(decision, actor, gone)) ?? refusal(request, client);
         case 'refuse':
           if (decision.asked !== undefined) this.#record(actor, decision.asked, 'refused');
           if (decision.reason !== undefined) this.#tell(decision.reason, decision.asked);
-          return FAILURE;
+          return refusal(request, client);
       }
     };
   }
 
   /** None before this host belongs to a cluster. */
-  async #keys(): Promise<readonly OfferedKey[]> {
+  async #keys(server: string | undefined): Promise<readonly OfferedKey[]> {
     try {
       const { status, party } = await this.#deps.services();
       this.#self ??= (await status()).peerId ?? undefined;
@@ -64,6 +70,7 @@ export class Answers {
       return offeredKeys(
         party.keys((key) => mayBeOffered(key, self)),
         self,
+        server,
       );
     } catch (thrown) {
       this.#deps.log.debug({ error: textOf(thrown) }, 'the agent has no keys');
@@ -71,7 +78,8 @@ export class Answers {
     }
   }
 
-  async #sign(asked: Signing, actor: Actor, gone: AbortSignal): Promise<Uint8Array> {
+  /** @returns undefined if signing failed; the reason is in the audit log and in an event. */
+  async #sign(asked: Signing, actor: Actor, gone: AbortSignal): Promise<Uint8Array | undefined> {
     const { key, message, timeoutMs } = asked;
     try {
       const services = await this.#deps.services();
@@ -83,7 +91,7 @@ export class Answers {
       const error = toBzzzError(thrown);
       this.#record(actor, asked, outcomeOf(error), { code: error.code });
       if (!gone.aborted) this.#tell(textOf(error), asked, error);
-      return FAILURE;
+      return undefined;
     }
   }
 

@@ -13,10 +13,11 @@
  */
 import { equalBytes } from '../../base/bytes.ts';
 import { readMessage } from '../../mpc/forms/reading.ts';
-import { sshKeyBlob } from '../../mpc/forms/ssh-key.ts';
+import { sshKeyBlob, unknownCertificateType } from '../../mpc/forms/ssh-key.ts';
+import { decode as decodeLogin } from '../../mpc/forms/ssh-login.ts';
 import type { Reading } from '../../mpc/forms/types.ts';
 import { type OfferedKey, SSH_FORMS, type SshForm } from './offered.ts';
-import type { AgentRequest } from './protocol.ts';
+import { type AgentRequest, FAILURE, signAnswer } from './protocol.ts';
 
 /** sshd hangs up after 120 s. */
 const LOGIN_MS = 110_000;
@@ -74,13 +75,43 @@ function signing(
   const reading = readMessage({ message, groupKey: key.publicKey });
   const asked = { message, key, reading };
   const form = SSH_FORMS.find((one) => one === reading.form);
-  const reason = whyNot(form, isBound, key);
+  const reason = form === undefined ? whyUnreadable(message) : whyNot(form, isBound, key);
   if (reason !== undefined) return { do: 'refuse', reason, asked };
   return { do: 'sign', ...asked, timeoutMs: form === 'ssh-login' ? LOGIN_MS : OTHER_MS };
 }
 
-function whyNot(form: SshForm | undefined, isBound: boolean, key: OfferedKey): string | undefined {
-  if (form === undefined) return 'it is nothing that SSH signs';
+function whyUnreadable(message: Uint8Array): string {
+  const type = unknownCertificateType(message);
+  return type === undefined
+    ? 'it is nothing that SSH signs'
+    : `this version of bzzz cannot read certificates of type ${type}; update bzzz, or certify a key of another type`;
+}
+
+function whyNot(form: SshForm, isBound: boolean, key: OfferedKey): string | undefined {
   if (isBound && form !== 'ssh-login') return 'a forwarded connection is for logins only';
   return key.forms.includes(form) ? undefined : `key ${key.name} has no rule that allows ${form}`;
+}
+
+/** Well-formed, and invalid for every key of a cluster. */
+const INVALID_SIGNATURE = signAnswer(new Uint8Array(64));
+
+/** What a client has sent on its connection so far. */
+export interface ClientState {
+  hasListed: boolean;
+  /** From the latest session-bind; undefined on a connection that is not bound. */
+  server: string | undefined;
+}
+
+/**
+ * The response to a request that was refused or failed: normally SSH_AGENT_FAILURE.
+ *
+ * Paramiko signs a login with each listed key in turn, without asking the server first, and drops
+ * its SSH connection at the agent's first failure. One unrelated key would break all its logins.
+ * Clients that look like it get an invalid signature instead. The server rejects that as it does
+ * any wrong key, and the client goes on to its next key or to a password.
+ */
+export function refusal(request: AgentRequest, { hasListed, server }: ClientState): Uint8Array {
+  if (request.ask !== 'sign' || !hasListed || server !== undefined) return FAILURE;
+  const login = decodeLogin(request.data);
+  return login !== undefined && login.host === undefined ? INVALID_SIGNATURE : FAILURE;
 }

@@ -1,6 +1,5 @@
 /**
- * Which keys the agent offers, and for what. Pure; the command `bzzz agent` lists them by the same
- * rule.
+ * Which keys the agent offers, for what, and in which order. Pure. `bzzz agent` uses it too.
  * @module
  */
 import type { KeyDocument } from '../../mpc/api/documents.ts';
@@ -43,15 +42,70 @@ export const mayBeOffered = (
   (allow !== undefined || purpose === PURPOSE) &&
   requesters.some((peer) => peer === self);
 
-/** @param self the peer id of this host, which must be among those that may ask for the key. */
-export function offeredKeys(keys: readonly KeyDocument[], self: string): readonly OfferedKey[] {
+/**
+ * Classes of keys, in the order in which they are listed. Clients try keys in this order, and sshd
+ * disconnects after `MaxAuthTries` failures, so the keys that are most likely to log in come first.
+ */
+const ORDER = [
+  'this-server',
+  'any-user',
+  'some-users',
+  /** Paramiko asks for a signature with every key that it tries, and waits for the operators. */
+  'needs-approval',
+  /** This host's share is unusable or unconfirmed, so signing may fail. */
+  'impaired',
+  'other-servers',
+  'no-login',
+] as const;
+
+/** The values of one limit, for each rule that allows logins. */
+function loginLimits({ allow = ['ssh'] }: KeyDocument, limit: string): readonly string[][] {
+  return allow
+    .filter((rule) => /^ssh(?:-login)?(?::|$)/.test(rule))
+    .map((rule) =>
+      rule
+        .slice(rule.indexOf(':') + 1)
+        .split(',')
+        .filter((part) => part.startsWith(`${limit}=`))
+        .map((part) => part.slice(limit.length + 1)),
+    );
+}
+
+function classOf(key: KeyDocument, server: string | undefined): (typeof ORDER)[number] {
+  const [hosts, users] = [loginLimits(key, 'host'), loginLimits(key, 'user')];
+  if (hosts.length === 0) return 'no-login';
+  if (server !== undefined && hosts.flat().includes(server)) return 'this-server';
+  const usable = users.filter((_, rule) => hosts[rule]?.length === 0);
+  if (usable.length === 0) return 'other-servers';
+  if (key.status === 'lost' || key.status === 'stale' || key.restored === true) return 'impaired';
+  if (key.policy === 'approve') return 'needs-approval';
+  return usable.some((names) => names.length === 0) ? 'any-user' : 'some-users';
+}
+
+/** Oldest first, so that a new key does not displace one that is in use. Unknown times come last. */
+const ageOrder = ({ createdAt, keyId }: KeyDocument): string => `${createdAt ?? '~'} ${keyId}`;
+
+/**
+ * The keys to offer, in the order in which clients should try them. Names do not affect the order.
+ * @param self the peer id of this host, which must be among the key's requesters.
+ * @param server the fingerprint of the server's host key, if the client has named it.
+ */
+export function offeredKeys(
+  keys: readonly KeyDocument[],
+  self: string,
+  server?: string,
+): readonly OfferedKey[] {
   return keys
     .filter(({ suite, status }) => suite === 'ed25519' && !UNUSABLE.has(status))
     .filter(({ requesters }) => requesters.includes(self))
-    .map((key) => ({ key, forms: formsOf(key) }))
+    .map((key) => ({ key, forms: formsOf(key), rank: ORDER.indexOf(classOf(key, server)) }))
     .filter(({ forms }) => forms.length > 0)
+    .sort((a, b) => a.rank - b.rank || (ageOrder(a.key) < ageOrder(b.key) ? -1 : 1))
     .slice(0, MOST)
     .map(({ key: { keyId, name, publicKey }, forms }) => ({
-      ...{ keyId, name, publicKey: Buffer.from(publicKey, 'hex'), forms },
+      keyId,
+      name,
+      publicKey: Buffer.from(publicKey, 'hex'),
+      forms,
     }));
 }

@@ -4,7 +4,7 @@
  * @module
  */
 import type { AgentRequestType } from '../../base/budgets.ts';
-import { sshKeyBlob } from '../../mpc/forms/ssh-key.ts';
+import { sshFingerprint, sshKeyBlob } from '../../mpc/forms/ssh-key.ts';
 import { SshReader, SshWriter } from '../../mpc/forms/ssh-wire.ts';
 
 /** RFC 9987, section 6.1. */
@@ -39,8 +39,11 @@ export type AgentRequest =
   | { readonly ask: 'list' }
   /** @property key the public key as SSH writes it. */
   | { readonly ask: 'sign'; readonly key: Uint8Array; readonly data: Uint8Array }
-  /** From now on the connection serves SSH sessions: that of its client, or of a host far away. */
-  | { readonly ask: 'bind' }
+  /**
+   * From now on the connection serves an SSH session, directly or forwarded.
+   * @property server the fingerprint of the server's host key.
+   */
+  | { readonly ask: 'bind'; readonly server: string }
   /** @property what is undefined for what no client expects to work. */
   | { readonly ask: 'other'; readonly what: string | undefined };
 
@@ -60,8 +63,10 @@ export function readRequest(frame: Uint8Array): AgentRequest {
     // The flags choose among the hashes of RSA.
     if (reader.complete) return { ask: 'sign', key, data: new Uint8Array(data) };
   }
-  // What follows the name is not read: a bind takes rights away and gives none.
-  if (type === TYPE.extension && reader.text() === BIND) return { ask: 'bind' };
+  // The server's signature is not verified: a bind only restricts the connection and reorders keys.
+  if (type === TYPE.extension && reader.text() === BIND) {
+    return { ask: 'bind', server: sshFingerprint(reader.string()) };
+  }
   return { ask: 'other', what: CHANGES.get(type) };
 }
 

@@ -13,13 +13,13 @@ import type { SignRequest } from '../../../src/mpc/api/requests.ts';
 import { agentPath, createAgent } from '../../../src/node/agent/agent.ts';
 import type { AnswerDependencies } from '../../../src/node/agent/answers.ts';
 import { Frames, framed } from '../../../src/node/agent/frames.ts';
-import { listAnswer } from '../../../src/node/agent/protocol.ts';
+import { listAnswer, signAnswer } from '../../../src/node/agent/protocol.ts';
 import type { Act } from '../../../src/node/audit/row.ts';
 import { nextTurn, systemClock } from '../../../src/node/host/system.ts';
 import { REQUESTS_PER_TURN } from '../../../src/node/limits/meter.ts';
 import { EventLog } from '../../../src/node/log/events.ts';
 import { KEY as DOCUMENT, PEER_A, SIGNED } from '../control/fake-services.ts';
-import { bind, fileHash, KEY, LIST, login, signing } from './messages.ts';
+import { bind, fileHash, KEY, LIST, login, plainLogin, signing } from './messages.ts';
 
 type Sign = (request: SignRequest, signal: AbortSignal) => Promise<SignDocument>;
 
@@ -108,6 +108,24 @@ async function told(): Promise<Readonly<Record<string, unknown>> | undefined> {
 }
 
 describe('the agent', () => {
+  it('refuses a login with an invalid signature only for clients that try every key', async () => {
+    sign = async () => {
+      throw new BzzzError('REFUSED_BY_POLICY', 'the key signs as nobody only');
+    };
+    const client = new Client();
+    expect(await client.ask(signing(plainLogin()))).toEqual(FAILURE);
+    await client.ask(LIST);
+    const invalid = signAnswer(new Uint8Array(64));
+    expect(await client.ask(signing(plainLogin()))).toEqual(invalid);
+    // A key that was stopped after the client had listed it.
+    expect(await client.ask(signing(plainLogin(), new Uint8Array(51)))).toEqual(invalid);
+    expect(acts.map(({ outcome }) => outcome)).toEqual(['refused', 'refused', 'refused']);
+    expect(await client.ask(signing(fileHash()))).toEqual(FAILURE);
+    expect(await client.ask(signing(login()))).toEqual(FAILURE);
+    await client.ask(bind(false));
+    expect(await client.ask(signing(plainLogin()))).toEqual(FAILURE);
+  });
+
   it('lists keys and signs, for one client after the other', async () => {
     const [one, other] = [new Client(), new Client()];
     expect(await one.ask(LIST)).toEqual(LISTED);

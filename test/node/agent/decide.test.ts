@@ -1,5 +1,9 @@
 /** What the agent offers and signs, on which connection. */
+import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
+import type { KeyDocument } from '../../../src/mpc/api/documents.ts';
+import { sshFingerprint } from '../../../src/mpc/forms/ssh-key.ts';
+import { SshWriter } from '../../../src/mpc/forms/ssh-wire.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import { type Decision, decide } from '../../../src/node/agent/decide.ts';
 import {
@@ -10,7 +14,7 @@ import {
 } from '../../../src/node/agent/offered.ts';
 import { listAnswer, readRequest, signAnswer } from '../../../src/node/agent/protocol.ts';
 import { KEY as DOCUMENT, PEER_A, PEER_B } from '../control/fake-services.ts';
-import { bind, blob, fileHash, KEY, LIST, login, signing } from './messages.ts';
+import { bind, blob, certificate, fileHash, HOST, KEY, LIST, login, signing } from './messages.ts';
 
 const offered = (name: string, ...forms: OfferedKey['forms']): OfferedKey => ({
   ...{ keyId: name, name, publicKey: KEY, forms },
@@ -44,6 +48,30 @@ describe('the agent', () => {
   it('signs nothing that SSH does not sign, such as the random bytes of `ssh-add -T`', () => {
     for (const data of [new Uint8Array(0), new Uint8Array(1_024).fill(9), login().subarray(1)]) {
       expect(reasonOf(asked(signing(data)))).toMatch(/nothing that SSH signs/);
+    }
+  });
+
+  it.each([
+    ['ssh-mldsa44-ed25519@openssh.com', 'ssh-mldsa44-ed25519-cert-v01@openssh.com'],
+    ['ssh-mldsa44-ed25519', 'ssh-mldsa44-ed25519-cert'],
+  ])('certifies a key of type %s, and shows its fingerprint', (type, certificateType) => {
+    const key = new Uint8Array(1_312 + 32).fill(9);
+    const hash = createHash('sha256').update(new SshWriter().string(type).string(key).bytes());
+    expect(asked(signing(certificate(certificateType, key)))).toMatchObject({
+      do: 'sign',
+      reading: {
+        form: 'ssh-cert',
+        fields: { principals: ['deploy'], key: `SHA256:${hash.digest('base64').slice(0, 43)}` },
+      },
+    });
+  });
+
+  it('refuses a certificate of an unknown type, and names the type', () => {
+    for (const type of ['ssh-future-cert-v01@openssh.com', 'ssh-future-cert']) {
+      expect(reasonOf(asked(signing(certificate(type, KEY))))).toContain(`of type ${type};`);
+    }
+    for (const type of ['ssh-ed25519-cert-v01@openssh.com', 'x-cert\u001b[2J']) {
+      expect(reasonOf(asked(signing(certificate(type))))).toBe('it is nothing that SSH signs');
     }
   });
 
@@ -118,5 +146,49 @@ describe('offered keys', () => {
       expect(formsOf({ status })).toBe(undefined);
     expect(formsOf({ suite: 'p256' })).toBeUndefined();
     expect(formsOf({ requesters: [PEER_B] })).toBeUndefined();
+  });
+});
+
+describe('the order of keys', () => {
+  const server = sshFingerprint(blob(HOST));
+  const key = (name: string, allow: string[], more: Partial<KeyDocument> = {}): KeyDocument => ({
+    ...DOCUMENT,
+    keyId: name,
+    name,
+    allow,
+    policy: 'auto',
+    ...more,
+  });
+  const names = (keys: readonly KeyDocument[], host?: string): string[] =>
+    offeredKeys(keys, PEER_A, host).map(({ name }) => name);
+  const keys = [
+    key('a-git', ['ssh-sig:namespace=git']),
+    key('b-host', [`ssh-login:user=deploy,host=${server}`]),
+    key('c-lost', ['ssh-login'], { status: 'lost' }),
+    key('d-approve', ['ssh'], { policy: 'approve' }),
+    key('e-user', ['ssh-login:user=deploy', `ssh-login:host=${sshFingerprint(blob())}`]),
+    key('f-any', ['ssh-cert:principal=deploy', 'ssh-login']),
+  ];
+
+  it('has the keys first that are most likely to log in', () => {
+    const expected = ['f-any', 'e-user', 'd-approve', 'c-lost', 'b-host', 'a-git'];
+    expect(names(keys)).toEqual(expected);
+    expect(names(keys.toReversed())).toEqual(expected);
+  });
+
+  it('begins with the keys for the server that the client has named', () => {
+    expect(readRequest(bind(false))).toEqual({ ask: 'bind', server });
+    expect(names(keys, server).slice(0, 2)).toEqual(['b-host', 'f-any']);
+  });
+
+  it('has older keys before newer ones', () => {
+    const created = [null, '2026-02-01T00:00:00.000Z', '2026-01-01T00:00:00.000Z'];
+    const equal = created.map((createdAt, i) => key(`k${i}`, ['ssh'], { createdAt }));
+    expect(names(equal)).toEqual(['k2', 'k1', 'k0']);
+  });
+
+  it('keeps the login key when the list is cut to what clients accept', () => {
+    const many = Array.from({ length: 2_100 }, (_, i) => key(`a${i}`, ['ssh-sig']));
+    expect(names([...many, key('z', ['ssh-login'])])[0]).toBe('z');
   });
 });

@@ -2,7 +2,7 @@
 import { SshWriter } from '../../../src/mpc/forms/ssh-wire.ts';
 
 export const KEY = new Uint8Array(32).fill(7);
-const HOST = new Uint8Array(32).fill(8);
+export const HOST = new Uint8Array(32).fill(8);
 
 export const blob = (publicKey = KEY): Uint8Array =>
   new SshWriter().string('ssh-ed25519').string(publicKey).bytes();
@@ -35,6 +35,37 @@ export const login = (user = 'deploy'): Uint8Array =>
     .string(blob())
     .string(blob(HOST))
     .bytes();
+
+/** A login without the host key, as every client but OpenSSH signs it. */
+export const plainLogin = (): Uint8Array =>
+  new SshWriter()
+    .string(new Uint8Array(32).fill(3))
+    .u8(50)
+    .string('deploy')
+    .string('ssh-connection')
+    .string('publickey')
+    .u8(1)
+    .string('ssh-ed25519')
+    .string(blob())
+    .bytes();
+
+/** A user certificate for `deploy`, up to its signature. @param key the strings of the public key. */
+export function certificate(type: string, ...key: readonly Uint8Array[]): Uint8Array {
+  const writer = new SshWriter().string(type).string(new Uint8Array(32).fill(4));
+  for (const part of key) writer.string(part);
+  return writer
+    .u64(1n)
+    .u32(1)
+    .string('guest')
+    .strings(['deploy'])
+    .u64(0n)
+    .u64(2_000_000_000n)
+    .strings([])
+    .strings([])
+    .string('')
+    .string(blob())
+    .bytes();
+}
 
 /** What `ssh-keygen -Y sign` has signed. */
 export const fileHash = (namespace = 'git'): Uint8Array =>
