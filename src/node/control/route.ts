@@ -188,7 +188,13 @@ export function bytesOf(
   text: string,
   encoding: 'hex' | 'base64' | 'utf8',
 ): Uint8Array {
-  if (encoding === 'utf8') return new TextEncoder().encode(text);
+  if (encoding === 'utf8') {
+    if (text.isWellFormed()) return new TextEncoder().encode(text);
+    throw new BzzzError('BAD_REQUEST', `${name} is not valid Unicode text`, {
+      why: 'it contains a lone surrogate, which UTF-8 cannot encode',
+      hint: 'send binary data with the encoding hex or base64',
+    });
+  }
   const bytes =
     encoding === 'hex'
       ? fromHex(text)

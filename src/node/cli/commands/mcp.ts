@@ -2,11 +2,12 @@
  * The command `mcp`: offers this host to an assistant over standard input and output.
  * @module
  */
-import { createInterface } from 'node:readline';
-import { Readable } from 'node:stream';
+import { once } from 'node:events';
 import type { Command } from 'commander';
 import { BzzzError } from '../../../base/errors.ts';
+import { systemClock } from '../../host/system.ts';
 import { programVersion } from '../../host/version.ts';
+import { readLines } from '../mcp/lines.ts';
 import type { ToolKind } from '../mcp/tools.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
@@ -22,28 +23,39 @@ async function serve(context: Context, may: readonly string[]): Promise<void> {
     });
   }
   // Loaded here, because no other command needs the schemas.
-  const [{ AssistantServer }, { TOOLS }] = await Promise.all([
+  const [{ AssistantServer }, { TOOLS }, { SIGN_WAIT_MS, SignRequests }] = await Promise.all([
     import('../mcp/protocol.ts'),
     import('../mcp/tools.ts'),
+    import('../mcp/sign-requests.ts'),
   ]);
   const client = await context.client({ patient: true });
+  const waitMs = Math.min(SIGN_WAIT_MS, context.timeoutMs ?? SIGN_WAIT_MS);
+  const signing = new SignRequests(client, systemClock, waitMs);
+  const send = (line: string): void => context.data(`${line}\n`);
   const server = new AssistantServer({
     version: programVersion(),
     tools: TOOLS.filter(({ kind }) => may.includes(kind)),
-    call: (tool, input, signal) => tool.call(client.until(signal), input),
+    call: (tool, input, signal) => tool.call(client.until(signal), input, { signing, signal }),
+    notify: send,
   });
-  const lines = createInterface({ input: Readable.from(context.io.stdin), crlfDelay: Infinity });
-  const running = new Set<Promise<void>>();
-  for await (const line of lines) {
-    if (line.trim() === '') continue;
-    // Side by side: a signature may wait for operators.
-    const answered = server.answer(line).then((answer) => {
-      if (answer !== undefined) context.data(`${answer}\n`);
-      running.delete(answered);
-    });
-    running.add(answered);
+  const answerAll = async (): Promise<void> => {
+    const running = new Set<Promise<void>>();
+    for await (const { text, defect } of readLines(context.io.stdin)) {
+      // Concurrently, because a signature may wait for operators.
+      const answered = server.answer(text, defect).then((answer) => {
+        if (answer !== undefined) send(answer);
+        running.delete(answered);
+      });
+      running.add(answered);
+    }
+    await Promise.all(running);
+  };
+  try {
+    await Promise.race([answerAll(), once(context.signal, 'abort')]);
+    context.signal.throwIfAborted();
+  } finally {
+    signing.close();
   }
-  await Promise.all(running);
 }
 
 /** Adds the command. */

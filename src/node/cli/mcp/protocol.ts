@@ -1,54 +1,93 @@
 /**
- * The Model Context Protocol, as far as a server of tools needs it: JSON-RPC 2.0, one message a
- * line (https://modelcontextprotocol.io/specification/2025-11-25).
+ * A Model Context Protocol server that offers tools (https://modelcontextprotocol.io/specification).
  *
- * | message | answer |
+ * | revision | differences that matter here |
  * | --- | --- |
- * | `initialize` | the version that both speak, name and version of this program |
- * | `tools/list` | the tools with schemas of their input |
- * | `tools/call` | the result as JSON; a failure is one too, as the assistant needs the reason |
- * | `ping` | nothing |
- * | `notifications/cancelled` | none, and none to the request that it names |
- * | any other notification | none |
+ * | 2026-07-28 | no `initialize` or `ping`; each request names its revision in `_meta`; `server/discover` |
+ * | 2025-11-25, 2025-06-18, 2024-11-05 | `initialize` selects the revision |
+ * | 2025-03-26 | the same, and servers must accept JSON-RPC batches |
+ *
+ * The server keeps no session: the form of each request decides how it is answered.
+ *
+ * The official SDK is used only in tests. It does not accept batches, and it replaces invalid UTF-8,
+ * which would change the text that is signed or stored.
  * @module
  */
 import { z } from 'zod';
-import { textOf, toBzzzError } from '../../../base/errors.ts';
+import { BzzzError, textOf, toBzzzError } from '../../../base/errors.ts';
 import { wantedBy } from '../../../base/schema-words.ts';
+import { type Line, MAX_LINE_BYTES, toLine } from './lines.ts';
 import type { Tool } from './tools.ts';
 
 export interface ServerInfo {
   readonly version: string;
   readonly tools: readonly Tool[];
-  /** Carries out a tool, whose input was checked, until the signal. */
+  /** Runs a tool with validated input. The signal aborts when the client cancels the request. */
   readonly call: (tool: Tool, input: unknown, signal: AbortSignal) => Promise<unknown>;
+  /** Sends a notification, given as a line without its line feed. */
+  readonly notify: (line: string) => void;
 }
 
-/** The newest first. */
-const VERSIONS: readonly string[] = ['2025-11-25', '2025-06-18', '2025-03-26', '2024-11-05'];
-const FAULT = { parse: -32_700, request: -32_600, method: -32_601, params: -32_602 } as const;
+/** The revisions that `initialize` can select, newest first. */
+const HANDSHAKE_VERSIONS = ['2025-11-25', '2025-06-18', '2025-03-26', '2024-11-05'];
+const VERSIONS = ['2026-07-28', ...HANDSHAKE_VERSIONS];
+const META = {
+  version: 'io.modelcontextprotocol/protocolVersion',
+  capabilities: 'io.modelcontextprotocol/clientCapabilities',
+  server: 'io.modelcontextprotocol/serverInfo',
+} as const;
+const CAPABILITIES = { tools: {} };
+/** The tools depend on `--may`, so a list must not outlive the process. */
+const UNCACHED = { ttlMs: 0, cacheScope: 'private' };
+const PROGRESS_MS = 2_000;
+
+const CODE = {
+  parse: -32_700,
+  request: -32_600,
+  method: -32_601,
+  params: -32_602,
+  internal: -32_603,
+  version: -32_022,
+} as const;
 
 const requestId = z.union([z.string(), z.number()]);
 type RequestId = z.output<typeof requestId>;
+const withId = z.looseObject({ id: requestId });
+const requestParams = z.looseObject({
+  _meta: z.looseObject({ progressToken: requestId.optional() }).optional(),
+});
+type Params = z.output<typeof requestParams>;
 const request = z.looseObject({
   jsonrpc: z.literal('2.0'),
   id: requestId.optional(),
   method: z.string(),
-  params: z.looseObject({}).optional(),
+  params: requestParams.optional(),
 });
 const cancelParams = z.looseObject({ requestId });
 const callParams = z.looseObject({ name: z.string(), arguments: z.unknown().optional() });
+const statelessMeta = z.looseObject({
+  [META.version]: z.string(),
+  [META.capabilities]: z.looseObject({}),
+});
 
-class Fault extends Error {
+class RpcError extends Error {
   readonly code: number;
+  readonly data: object | undefined;
 
-  constructor(code: number, message: string) {
+  constructor(code: number, message: string, data?: object) {
     super(message);
     this.code = code;
+    this.data = data;
   }
 }
 
-/** Knows the requests that run, as the assistant may take them back. */
+function errorResponse(id: RequestId | null, thrown: unknown): object {
+  const { code, data } =
+    thrown instanceof RpcError ? thrown : { code: CODE.internal, data: undefined };
+  return { jsonrpc: '2.0', id, error: { code, message: textOf(thrown), data } };
+}
+
+/** Answers requests concurrently, and tracks them so that the client can cancel them. */
 export class AssistantServer {
   readonly #info: ServerInfo;
   readonly #running = new Map<RequestId, AbortController>();
@@ -57,27 +96,50 @@ export class AssistantServer {
     this.#info = info;
   }
 
-  /** Answers one line. @returns undefined for what gets no answer. */
-  async answer(line: string): Promise<string | undefined> {
-    let id: RequestId | null = null;
+  /**
+   * Answers one line, which holds a message or a batch. Never throws.
+   * @returns undefined for notifications and cancelled requests.
+   */
+  async answer(line: string, defect?: Line['defect']): Promise<string | undefined> {
+    let parsed: unknown;
     try {
-      const asked = request.safeParse(parseJson(line));
-      if (!asked.success) throw new Fault(FAULT.request, 'this is no request of JSON-RPC 2.0');
-      const { method, params = {} } = asked.data;
-      if (asked.data.id === undefined) {
-        if (method === 'notifications/cancelled') this.#cancel(params);
-        return undefined;
-      }
-      id = asked.data.id;
-      const end = new AbortController();
-      this.#running.set(id, end);
-      const result = await resultOf(method, params, this.#info, end.signal);
-      return end.signal.aborted ? undefined : JSON.stringify({ jsonrpc: '2.0', id, result });
+      parsed = parseLine(line, defect);
     } catch (thrown) {
-      const code = thrown instanceof Fault ? thrown.code : -32_603;
-      return JSON.stringify({ jsonrpc: '2.0', id, error: { code, message: textOf(thrown) } });
+      return toLine(errorResponse(idInDamaged(line), thrown));
+    }
+    if (!Array.isArray(parsed) || parsed.length === 0) {
+      const response = await this.#respond(parsed);
+      return response && toLine(response);
+    }
+    const responses = await Promise.all(parsed.map((message) => this.#respond(message)));
+    const batch = responses.filter((response) => response !== undefined);
+    return batch.length === 0 ? undefined : toLine(batch);
+  }
+
+  async #respond(message: unknown): Promise<object | undefined> {
+    const asked = request.safeParse(message);
+    if (!asked.success) {
+      const error = new RpcError(CODE.request, 'not a JSON-RPC 2.0 request');
+      return errorResponse(withId.safeParse(message).data?.id ?? null, error);
+    }
+    const { id, method, params = {} } = asked.data;
+    if (id === undefined) {
+      if (method === 'notifications/cancelled') this.#cancel(params);
+      return undefined;
+    }
+    const cancelled = new AbortController();
+    this.#running.set(id, cancelled);
+    const stopProgress = this.#reportProgress(params._meta?.progressToken, cancelled.signal);
+    try {
+      const isStateless = method === 'server/discover' || META.version in (params._meta ?? {});
+      const resultOf = isStateless ? statelessResult : handshakeResult;
+      const result = await resultOf(method, params, this.#info, cancelled.signal);
+      return cancelled.signal.aborted ? undefined : { jsonrpc: '2.0', id, result };
+    } catch (thrown) {
+      return errorResponse(id, thrown);
     } finally {
-      if (id !== null) this.#running.delete(id);
+      stopProgress();
+      this.#running.delete(id);
     }
   }
 
@@ -85,56 +147,119 @@ export class AssistantServer {
     const asked = cancelParams.safeParse(params);
     if (asked.success) this.#running.get(asked.data.requestId)?.abort();
   }
-}
 
-function parseJson(line: string): unknown {
-  try {
-    return JSON.parse(line);
-  } catch {
-    throw new Fault(FAULT.parse, 'this line is not JSON');
+  /** Reports the seconds waited, if the client has asked for progress. @returns what stops it. */
+  #reportProgress(progressToken: RequestId | undefined, cancelled: AbortSignal): () => void {
+    if (progressToken === undefined) return () => {};
+    let progress = 0;
+    const timer = setInterval(() => {
+      if (cancelled.aborted) return;
+      progress += PROGRESS_MS / 1_000;
+      const params = { progressToken, progress, message: `waiting for ${progress} s` };
+      this.#info.notify(toLine({ jsonrpc: '2.0', method: 'notifications/progress', params }));
+    }, PROGRESS_MS);
+    return () => clearInterval(timer);
   }
 }
 
-async function resultOf(
+function parseLine(line: string, defect: Line['defect']): unknown {
+  if (defect === 'encoding') throw new RpcError(CODE.parse, 'the message is not valid UTF-8');
+  if (defect === 'size') {
+    throw new RpcError(CODE.request, `the message is larger than ${MAX_LINE_BYTES} bytes`);
+  }
+  try {
+    return JSON.parse(line);
+  } catch {
+    throw new RpcError(CODE.parse, 'the message is not JSON');
+  }
+}
+
+const ID = String.raw`"id"\s*:\s*(-?\d{1,15}|"[\w.:-]{1,100}")`;
+const VERSION_FIELD = String.raw`"jsonrpc"\s*:\s*"2\.0"`;
+const LEADING_ID = new RegExp(String.raw`^\s*\{\s*(?:${VERSION_FIELD}\s*,\s*)?${ID}\s*,`);
+const TRAILING_ID = new RegExp(String.raw`${ID}\s*(?:,\s*${VERSION_FIELD}\s*)?\}\s*$`);
+
+/**
+ * The id of a request that cannot be parsed, if it is at either end, where SDKs put it. A client
+ * cannot match an error without an id to its request, and would wait until its timeout.
+ */
+function idInDamaged(line: string): RequestId | null {
+  const id = (LEADING_ID.exec(line) ?? TRAILING_ID.exec(line))?.[1];
+  if (id === undefined) return null;
+  return id.startsWith('"') ? id.slice(1, -1) : Number(id);
+}
+
+const serverInfo = ({ version }: ServerInfo): object => ({ name: 'bzzz', version });
+const unknownMethod = (method: string): RpcError =>
+  new RpcError(CODE.method, `unknown method ${method}`);
+
+/** Answers as the revisions up to 2025-11-25 require. */
+async function handshakeResult(
   method: string,
-  params: Readonly<Record<string, unknown>>,
+  params: Params,
   info: ServerInfo,
   signal: AbortSignal,
 ): Promise<object> {
   switch (method) {
     case 'initialize':
       return {
-        protocolVersion: VERSIONS.find((one) => one === params.protocolVersion) ?? VERSIONS[0],
-        capabilities: { tools: {} },
-        serverInfo: { name: 'bzzz', version: info.version },
+        protocolVersion:
+          HANDSHAKE_VERSIONS.find((one) => one === params.protocolVersion) ?? HANDSHAKE_VERSIONS[0],
+        capabilities: CAPABILITIES,
+        serverInfo: serverInfo(info),
       };
     case 'tools/list':
-      return { tools: info.tools.map(described) };
+      return { tools: info.tools.map(describeTool) };
     case 'tools/call':
-      return callOf(params, info, signal);
+      return callTool(params, info, signal);
     case 'ping':
       return {};
     default:
-      throw new Fault(FAULT.method, `there is no method ${method}`);
+      throw unknownMethod(method);
   }
 }
 
-function described({ name, doc, input, kind }: Tool): object {
+/** Answers as revision 2026-07-28 requires. */
+async function statelessResult(
+  method: string,
+  params: Params,
+  info: ServerInfo,
+  signal: AbortSignal,
+): Promise<object> {
+  const requested = params._meta?.[META.version];
+  if (typeof requested === 'string' && !VERSIONS.includes(requested)) {
+    const data = { supported: VERSIONS, requested };
+    throw new RpcError(CODE.version, `unsupported protocol version ${requested}`, data);
+  }
+  if (!statelessMeta.safeParse(params._meta).success) {
+    throw new RpcError(CODE.params, `_meta needs ${META.version} and ${META.capabilities}`);
+  }
+  const common = { resultType: 'complete', _meta: { [META.server]: serverInfo(info) } };
+  switch (method) {
+    case 'server/discover':
+      return { ...common, ...UNCACHED, supportedVersions: VERSIONS, capabilities: CAPABILITIES };
+    case 'tools/list':
+      return { ...common, ...UNCACHED, tools: info.tools.map(describeTool) };
+    case 'tools/call':
+      return { ...common, ...(await callTool(params, info, signal)) };
+    default:
+      throw unknownMethod(method);
+  }
+}
+
+function describeTool({ name, doc, input, kind }: Tool): object {
   const { $schema: _, ...inputSchema } = z.toJSONSchema(input, { io: 'input' });
   const isRead = kind === 'read';
-  // A signature or a new version takes nothing away.
+  // Neither a signature nor a new version destroys anything.
   const annotations = { readOnlyHint: isRead, destructiveHint: false, openWorldHint: false };
   return { name, description: doc, inputSchema, annotations };
 }
 
-async function callOf(
-  params: Readonly<Record<string, unknown>>,
-  info: ServerInfo,
-  signal: AbortSignal,
-): Promise<object> {
+/** A tool's failure is a result with `isError`, so that the assistant sees the reason. */
+async function callTool(params: Params, info: ServerInfo, signal: AbortSignal): Promise<object> {
   const asked = callParams.safeParse(params);
   const tool = info.tools.find(({ name }) => name === asked.data?.name);
-  if (tool === undefined) throw new Fault(FAULT.params, `there is no tool ${asked.data?.name}`);
+  if (tool === undefined) throw new RpcError(CODE.params, `unknown tool ${asked.data?.name}`);
   const input = tool.input.safeParse(asked.data?.arguments ?? {});
   if (!input.success) {
     const [issue] = input.error.issues;
@@ -143,6 +268,11 @@ async function callOf(
   }
   try {
     const text = JSON.stringify(await info.call(tool, input.data, signal));
+    if (Buffer.byteLength(toLine(text)) > MAX_LINE_BYTES) {
+      throw new BzzzError('TOO_LARGE', 'the result is too large for an MCP message', {
+        hint: 'use the command line, for example `bzzz get ADDRESS`',
+      });
+    }
     return { content: [{ type: 'text', text }] };
   } catch (thrown) {
     const { code, message, why, hint } = toBzzzError(thrown);

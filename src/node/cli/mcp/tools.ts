@@ -5,9 +5,17 @@
  */
 import { z } from 'zod';
 import type { ControlClient } from '../../control/client.ts';
+import type { SignRequests } from './sign-requests.ts';
 
 /** What `--may` can leave out. */
 export type ToolKind = 'read' | 'sign' | 'write';
+
+/** What a tool call may use besides the control API. */
+export interface ToolContext {
+  readonly signing: Pick<SignRequests, 'sign'>;
+  /** Aborts when the client cancels the call. */
+  readonly signal: AbortSignal;
+}
 
 export interface Tool<I extends z.ZodType = z.ZodType> {
   readonly name: string;
@@ -16,30 +24,34 @@ export interface Tool<I extends z.ZodType = z.ZodType> {
   readonly doc: string;
   readonly input: I;
   /** @returns what the control API answers. */
-  call(client: ControlClient, input: z.output<I>): Promise<unknown>;
+  call(client: ControlClient, input: z.output<I>, context: ToolContext): Promise<unknown>;
 }
 
 const tool = <I extends z.ZodType>(spec: Tool<I>): Tool => spec as Tool;
 
 const nothing = z.strictObject({});
-const key = z.string().min(1).describe('name or id of a key');
-const address = z
+/** A lone surrogate has no UTF-8 encoding, and would be signed or stored as U+FFFD. */
+const unicode = z
   .string()
-  .describe('such as ucxl://shared:notes@CLUSTER:handbook/page.md; CLUSTER is any project name');
-const message = z.string().describe('the message, as text');
-
-/** Time for operators to say yes to a signature, in ms. */
-const SIGN_MS = 120_000;
+  .refine((value) => value.isWellFormed(), 'valid Unicode text, without lone surrogates');
+const key = unicode.min(1).describe('name or id of a key');
+const address = unicode.describe(
+  'such as ucxl://shared:notes@CLUSTER:handbook/page.md; CLUSTER is any project name',
+);
+const message = unicode.describe('the message, as text');
 
 interface Got {
   readonly bytes: string;
 }
 
-/** Bytes that are no text stay in hex. */
+/** Content that is not UTF-8 stays in hex. A byte order mark is part of the text. */
 function asText({ bytes, ...meta }: Got): object {
   const octets = Buffer.from(bytes, 'hex');
   try {
-    return { ...meta, text: new TextDecoder('utf-8', { fatal: true }).decode(octets) };
+    return {
+      ...meta,
+      text: new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(octets),
+    };
   } catch {
     return { ...meta, bytes };
   }
@@ -47,22 +59,29 @@ function asText({ bytes, ...meta }: Got): object {
 
 export const TOOLS: readonly Tool[] = [
   tool({
-    ...{ name: 'status', kind: 'read', input: nothing },
+    name: 'status',
+    kind: 'read',
+    input: nothing,
     doc: 'How this host and its cluster are: ready or not, members, leader, warnings',
     call: (client) => client.call('GET', '/v1/status'),
   }),
   tool({
-    ...{ name: 'peers', kind: 'read', input: nothing },
+    name: 'peers',
+    kind: 'read',
+    input: nothing,
     doc: 'The other hosts of the cluster, and whether they are connected and ready',
     call: (client) => client.call('GET', '/v1/peers'),
   }),
   tool({
-    ...{ name: 'keys', kind: 'read', input: nothing },
+    name: 'keys',
+    kind: 'read',
+    input: nothing,
     doc: 'The threshold keys, with holders, threshold, rules and whether they can sign',
     call: (client) => client.call('GET', '/v1/keys'),
   }),
   tool({
-    ...{ name: 'verify', kind: 'read' },
+    name: 'verify',
+    kind: 'read',
     doc: 'Whether a signature of a key is valid for a message',
     input: z.strictObject({ key, message, signature: z.string().describe('in hex') }),
     call: (client, { key: name, ...body }) =>
@@ -71,43 +90,47 @@ export const TOOLS: readonly Tool[] = [
       }),
   }),
   tool({
-    ...{ name: 'find', kind: 'read' },
+    name: 'find',
+    kind: 'read',
     doc: 'The addresses that match a pattern, with the newest version of each',
     input: z.strictObject({
-      pattern: z.string().describe('such as ucxl://any:any@any:any/**; `any` stands for a name'),
+      pattern: unicode.describe('such as ucxl://any:any@any:any/**; `any` stands for a name'),
       after: z.string().optional().describe('`next` of the page before'),
     }),
     call: (client, { pattern, after }) =>
       client.call('GET', '/v1/records/discover', { query: { address: pattern, after } }),
   }),
   tool({
-    ...{ name: 'get', kind: 'read' },
+    name: 'get',
+    kind: 'read',
     doc: 'The newest content at an address, or the version that the address names',
     input: z.strictObject({ address }),
     call: async (client, query) =>
       asText(await client.call<Got>('GET', '/v1/records/get', { query })),
   }),
   tool({
-    ...{ name: 'history', kind: 'read' },
+    name: 'history',
+    kind: 'read',
     doc: 'The versions of an address, oldest first: number, time, author, size',
     input: z.strictObject({ address }),
     call: (client, query) => client.call('GET', '/v1/records/history', { query }),
   }),
   tool({
-    ...{ name: 'sign', kind: 'sign' },
-    doc: 'Signs a message with a threshold key. Operators may be asked, which takes its time',
+    name: 'sign',
+    kind: 'sign',
+    doc:
+      'Signs a message with a threshold key. If operators must approve it, the result can be ' +
+      '{"status":"pending"}: call sign again with the same arguments to get the signature',
     input: z.strictObject({ key, message }),
-    call: (client, body) =>
-      client.call('POST', '/v1/sign', {
-        json: { ...body, encoding: 'utf8', timeoutMs: SIGN_MS },
-        timeoutMs: SIGN_MS + 5_000,
-      }),
+    call: (_client, input, { signing, signal }) => signing.sign(input.key, input.message, signal),
   }),
   tool({
-    ...{ name: 'put', kind: 'write' },
+    name: 'put',
+    kind: 'write',
     doc: 'Writes text as the next version of an address; earlier ones stay readable',
     input: z.strictObject({
-      ...{ address, text: z.string() },
+      address,
+      text: unicode,
       ifVersion: z
         .int()
         .min(0)

@@ -162,9 +162,10 @@ const LINE_BYTES = 1_024;
 
 /** Reads one line and trims it. Returns `''` if the input has ended. */
 export async function readLine(stdin: AsyncIterable<string | Buffer>): Promise<string> {
+  const decoder = new TextDecoder();
   let text = '';
   for await (const chunk of stdin) {
-    text += chunk.toString();
+    text += typeof chunk === 'string' ? chunk : decoder.decode(chunk, { stream: true });
     if (text.includes('\n') || text.length > LINE_BYTES) break;
   }
   return text.split('\n', 1)[0]?.slice(0, LINE_BYTES).trim() ?? '';

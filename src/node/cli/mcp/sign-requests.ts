@@ -1,0 +1,152 @@
+/**
+ * Signing requests that outlive a tool call. Operators may take hours to approve a request, and MCP
+ * clients give up after a minute. So a call waits briefly and then reports "pending". The request
+ * stays open at the daemon, and a later call with the same arguments collects its outcome.
+ * @module
+ */
+import { createHash } from 'node:crypto';
+import { BzzzError, textOf } from '../../../base/errors.ts';
+import { LIMITS } from '../../../base/limits.ts';
+import { pause } from '../../../base/pause.ts';
+import type { Clock } from '../../../base/ports.ts';
+import type { SessionDocument, SignDocument } from '../../../mpc/api/documents.ts';
+import type { ControlClient } from '../../control/client.ts';
+import { isWaiting } from '../commands/texts/sessions-text.ts';
+
+/** The longest wait of one call. The official SDK's default timeout is 60 s. */
+export const SIGN_WAIT_MS = 20_000;
+/** Each pending request occupies one of the daemon's 256 connections. */
+export const MAX_PENDING = 64;
+/** Outcomes that nobody has collected are evicted beyond this number, oldest first. */
+const MAX_UNCOLLECTED = 1_024;
+const LOOKUP_MS = 5_000;
+/** Lets the daemon's own timeout error, which has the reason, arrive first. */
+const SLACK_MS = 5_000;
+
+const CALL_AGAIN =
+  'call sign again with the same key and message; the request stays open, and operators are not asked twice';
+
+interface Request {
+  readonly outcome: Promise<SignDocument>;
+  readonly withdraw: AbortController;
+  /** Calls that are waiting for the outcome now. */
+  callers: number;
+  /** Whether a call has returned "pending". */
+  isReported: boolean;
+  isSettled: boolean;
+}
+
+export interface PendingSignature {
+  readonly status: 'pending';
+  readonly reason: string;
+  readonly next: string;
+  readonly sessionId?: string;
+  /** Hosts whose operators have not answered. */
+  readonly waitingFor?: readonly string[];
+}
+
+const sha256 = (text: string): string => createHash('sha256').update(text).digest('hex');
+
+export class SignRequests {
+  readonly #client: ControlClient;
+  readonly #clock: Clock;
+  readonly #waitMs: number;
+  /** By message hash and key, oldest first. */
+  readonly #requests = new Map<string, Request>();
+
+  constructor(client: ControlClient, clock: Clock, waitMs: number) {
+    this.#client = client;
+    this.#clock = clock;
+    this.#waitMs = waitMs;
+  }
+
+  /**
+   * Starts or joins a request, and waits for it for a limited time.
+   * @param cancelled ends the wait. It also withdraws the request, unless another call is waiting
+   * for it or has been told that it stays open.
+   * @throws the error of the request, once; BUSY; INTERRUPTED.
+   */
+  async sign(
+    key: string,
+    message: string,
+    cancelled: AbortSignal,
+  ): Promise<SignDocument | PendingSignature> {
+    const messageHash = sha256(message);
+    const id = `${messageHash} ${key}`;
+    const request = this.#requests.get(id) ?? this.#start(id, key, message);
+    const done = new AbortController();
+    request.callers++;
+    await Promise.race([
+      Promise.allSettled([request.outcome]),
+      pause(this.#clock, this.#waitMs, AbortSignal.any([cancelled, done.signal])),
+    ]);
+    done.abort();
+    request.callers--;
+    if (cancelled.aborted) {
+      if (request.callers === 0 && !request.isReported) {
+        this.#requests.delete(id);
+        request.withdraw.abort();
+      }
+      throw new BzzzError('INTERRUPTED', 'interrupted');
+    }
+    if (request.isSettled) {
+      this.#requests.delete(id);
+      return request.outcome;
+    }
+    request.isReported = true;
+    return { status: 'pending', ...(await this.#progressOf(key, messageHash)), next: CALL_AGAIN };
+  }
+
+  /** Withdraws all open requests. */
+  close(): void {
+    for (const { withdraw } of this.#requests.values()) withdraw.abort();
+    this.#requests.clear();
+  }
+
+  #start(id: string, key: string, message: string): Request {
+    const reported = [...this.#requests].filter(([, { isReported }]) => isReported);
+    const uncollected = reported.filter(([, { isSettled }]) => isSettled);
+    if (reported.length - uncollected.length >= MAX_PENDING) {
+      throw new BzzzError('BUSY', `${MAX_PENDING} signing requests are pending already`, {
+        hint: 'have operators approve or deny them; `bzzz session ls` lists them',
+      });
+    }
+    for (const [old] of uncollected.slice(0, -MAX_UNCOLLECTED)) this.#requests.delete(old);
+    const withdraw = new AbortController();
+    const outcome = this.#client.until(withdraw.signal).call<SignDocument>('POST', '/v1/sign', {
+      json: { key, message, encoding: 'utf8', timeoutMs: LIMITS.signRequestMs },
+      timeoutMs: LIMITS.signRequestMs + SLACK_MS,
+    });
+    const request = { outcome, withdraw, callers: 0, isReported: false, isSettled: false };
+    const settle = (): void => {
+      request.isSettled = true;
+    };
+    outcome.then(settle, settle);
+    this.#requests.set(id, request);
+    return request;
+  }
+
+  async #progressOf(
+    key: string,
+    messageHash: string,
+  ): Promise<Omit<PendingSignature, 'status' | 'next'>> {
+    let sessions: readonly SessionDocument[];
+    try {
+      sessions = await this.#client.call('GET', '/v1/sessions', { timeoutMs: LOOKUP_MS });
+    } catch (thrown) {
+      // For example, a token may have the scope `sign` without `read`.
+      return { reason: `no signature yet, and its session cannot be read: ${textOf(thrown)}` };
+    }
+    const session = sessions.find(
+      (one) =>
+        one.endedAt === undefined &&
+        one.messageHash === messageHash &&
+        (one.key === key || one.keyId?.startsWith(key) === true),
+    );
+    if (session === undefined) return { reason: 'no signature yet' };
+    const { sessionId, waitingFor = [] } = session;
+    if (!isWaiting(session)) return { reason: 'the holders have not finished signing', sessionId };
+    const approve = `bzzz session approve ${sessionId.slice(0, 16)}`;
+    return { reason: `pending approval: operators must run \`${approve}\``, sessionId, waitingFor };
+  }
+}
