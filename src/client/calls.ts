@@ -72,6 +72,8 @@ export class Calls {
   readonly #options: CallsOptions;
   readonly #deps: CallsDeps;
   readonly #loads: HostLoad[];
+  /** The BUSY error of each host whose latest call ended with one. */
+  readonly #busy = new Map<number, BzzzError>();
 
   constructor(options: CallsOptions, deps: CallsDeps) {
     this.#options = options;
@@ -85,6 +87,11 @@ export class Calls {
 
   get ended(): AbortSignal {
     return this.#deps.ended;
+  }
+
+  /** The error of a host that was running but busy when it was last asked. */
+  get busy(): BzzzError | undefined {
+    return this.#busy.values().next().value;
   }
 
   get loads(): readonly HostLoad[] {
@@ -163,7 +170,8 @@ export class Calls {
       if ('value' in tried) return { ...tried, areAllShut: false };
       const { error: last } = tried;
       // What a host answered says more than that another one did not.
-      if (!isUnfit(last) || isUnfit(error)) error = last;
+      const hidesBusy = error.code === 'BUSY' && last.code === 'DAEMON_UNREACHABLE';
+      if (!isUnfit(last) || (isUnfit(error) && !hidesBusy)) error = last;
       areAllShut &&= last.code === 'DAEMON_UNREACHABLE' && last.details.sent === false;
       if (!goesOn(kind, last)) return { error: last, areAllShut };
     }
@@ -233,9 +241,13 @@ export class Calls {
     left.catch(() => undefined);
     try {
       const reading = this.#send(call, host, abort);
-      return { value: await Promise.race([reading, left]) };
+      const value = await Promise.race([reading, left]);
+      this.#busy.delete(place);
+      return { value };
     } catch (thrown) {
       const error = ending ?? toBzzzError(thrown);
+      if (error.code === 'BUSY') this.#busy.set(place, error);
+      else if (error.code !== 'INTERRUPTED') this.#busy.delete(place);
       how =
         error.code === 'INTERRUPTED' ? 'left' : isUnfit(error) || isAway(error) ? 'failed' : how;
       return { error };

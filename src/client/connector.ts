@@ -182,7 +182,7 @@ export class PlatformConnector implements Connector {
   }
 
   health(): Health {
-    return this.#standing.health(this.#calls.loads);
+    return this.#standing.health(this.#calls.loads, this.#calls.busy?.message);
   }
 
   metrics(): Metrics {
@@ -201,7 +201,7 @@ export class PlatformConnector implements Connector {
     const { clock } = this.#platform;
     const since = clock.now();
     const by = this.#options.backend === 'mock' ? 'mock' : 'real';
-    let error = nobody();
+    let error = this.#calls.busy ?? nobody();
     if (!this.#standing.isFallenBack) {
       try {
         const result = await this.#calls.run(call);
@@ -226,10 +226,7 @@ export class PlatformConnector implements Connector {
     const asked = this.#platform.hosts.map((_, place) =>
       this.#calls.ask(place, {
         ...{ kind: 'read', method: 'GET', path: '/livez', timeoutMs: PROBE_MS },
-        read: async (answer) => {
-          for await (const _part of answer.parts);
-          if (answer.status !== 200) throw nobody();
-        },
+        read: readDocument,
       }),
     );
     return Promise.any(asked).then(

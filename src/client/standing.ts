@@ -82,12 +82,14 @@ export class Standing {
     return this.#meter.metrics();
   }
 
-  health(loads: readonly HostLoad[]): Health {
+  /** @param busy the message of a host that is running but busy. */
+  health(loads: readonly HostLoad[], busy?: string): Health {
     const now = this.#deps.clock.now();
     const away = loads.filter((load) => load.failures > 0 || isResting(load, now)).length;
     const isGone = this.#presence.at === 'gone';
     const status = isGone && this.#backend === 'real' ? 'failed' : 'degraded';
-    const reason = isGone ? 'no daemon answers' : `${away} of ${loads.length} hosts do not answer`;
+    const silence = isGone ? 'no daemon answers' : `${away} of ${loads.length} hosts do not answer`;
+    const reason = busy !== undefined && (isGone || away === 1) ? `busy: ${busy}` : silence;
     return {
       ...{ component: 'connector', backend: this.#backend },
       status: isGone || away > 0 ? status : 'healthy',

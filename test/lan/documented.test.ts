@@ -30,7 +30,7 @@ const bzzz = connect(await fromSettings());
 const page = 'ucxl://shared:notes@lab:page/a.md';
 const sign = (text) =>
   bzzz.sign('release', text).catch(async (error) => {
-    if (error.code !== 'DAEMON_UNREACHABLE') throw error;
+    if (!['DAEMON_UNREACHABLE', 'BUSY'].includes(error.code)) throw error;
     await sleep(500);
     return sign(text);
   });

@@ -5,9 +5,11 @@
 import { setMaxListeners } from 'node:events';
 import { Agent, type ClientRequest, type IncomingMessage, request } from 'node:http';
 import type { Socket } from 'node:net';
+import { dirname } from 'node:path';
 import { BzzzError, textOf } from '../../base/errors.ts';
 import { idOfBearer } from '../../base/token-text.ts';
 import type { Host, HostAnswer, HostRequest } from '../host.ts';
+import { busyError } from './busy-daemon.ts';
 import { dial, type Line } from './dialling.ts';
 import type { Endpoint } from './endpoints.ts';
 
@@ -125,7 +127,12 @@ export class HttpHost implements Host {
   }
 
   async send(asked: HostRequest): Promise<HostAnswer> {
-    const response = await this.#exchange(asked, this.#current ?? (await this.#identify()));
+    let response: IncomingMessage;
+    try {
+      response = await this.#exchange(asked, this.#current ?? (await this.#identify()));
+    } catch (thrown) {
+      throw asked.signal.aborted ? thrown : await this.#explain(thrown);
+    }
     const [type = ''] = (response.headers['content-type'] ?? '').split(';');
     return { status: response.statusCode ?? 0, type, parts: this.#read(response) };
   }
@@ -207,6 +214,20 @@ export class HttpHost implements Host {
     });
   }
 
+  /** Replaces DAEMON_UNREACHABLE with BUSY if a daemon is running on one of the sockets. */
+  async #explain(thrown: unknown): Promise<unknown> {
+    if (!(thrown instanceof BzzzError) || thrown.code !== 'DAEMON_UNREACHABLE') return thrown;
+    const sent = thrown.details.sent === true;
+    for (const way of this.#endpoint.ways) {
+      if (way.kind !== 'socket') continue;
+      // By default the socket is in the data directory.
+      const dataDir = dirname(way.path);
+      const busy = await busyError({ socket: way.path, sent, dataDir, cause: thrown.cause });
+      if (busy !== undefined) return busy;
+    }
+    return thrown;
+  }
+
   async *#read(response: IncomingMessage): AsyncGenerator<Uint8Array> {
     try {
       for await (const part of response) yield part as Buffer;
@@ -221,6 +242,7 @@ export class HttpHost implements Host {
 const cut = (name: string, cause: unknown): BzzzError =>
   new BzzzError('DAEMON_UNREACHABLE', `${name} gave no whole answer`, {
     why: textOf(cause),
+    hint: 'try again; `bzzz status` on that host shows whether the daemon is still running',
     cause,
     details: { sent: true, endpoint: name },
   });

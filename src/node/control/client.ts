@@ -10,6 +10,7 @@ import { BzzzError, systemCode } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { type SseEvent, SseParser } from '../../base/sse.ts';
 import { documentOf, errorOf, type QueryValues, queryText } from '../../client/answers.ts';
+import { busyError, isConnectError } from '../../client/node/busy-daemon.ts';
 import type { Line } from '../../client/node/dialling.ts';
 import type { Endpoint } from '../../client/node/endpoints.ts';
 import { checkRecipient } from '../../client/secrets.ts';
@@ -20,11 +21,13 @@ import type { SocketPlace } from './socket.ts';
 export interface ClientOptions {
   /** The socket, or what finds it at each attempt to connect. */
   readonly socketPath: string | (() => Promise<SocketPlace>);
+  /** The daemon's data directory, by which a daemon that is still starting is recognised. */
+  readonly dataDir?: string | undefined;
   /** A daemon elsewhere, in place of the socket. */
   readonly endpoint?: Endpoint | undefined;
   /** Time limit of one call, ms. */
   readonly timeoutMs: number;
-  /** How long to retry while no daemon listens, because it may be starting, ms. @default 0 */
+  /** How long to retry connecting, because a daemon may be starting or busy, ms. @default 0 */
   readonly patienceMs?: number;
   /** What to do where no daemon answers, in place of the general advice. */
   readonly startHint?: string;
@@ -89,8 +92,8 @@ export class ControlClient {
   /**
    * Calls a route.
    * @returns the JSON document, without the UCXI envelope if there is one.
-   * @throws the error that the daemon answered with; DAEMON_UNREACHABLE, UNAUTHORISED, TIMEOUT,
-   *   INTERRUPTED.
+   * @throws the error that the daemon answered with; DAEMON_UNREACHABLE, BUSY, UNAUTHORISED,
+   *   TIMEOUT, INTERRUPTED.
    */
   async call<T>(method: Method, path: string, call: ClientCall = {}): Promise<T> {
     return documentOf(await this.text(method, path, call)) as T;
@@ -155,7 +158,7 @@ export class ControlClient {
    *   new events only.
    * @param options.follow whether to wait for further events at the end of the history.
    * @param options.only which events; see event-filter.ts.
-   * @throws DAEMON_UNREACHABLE if the first connection fails, or after 30 s without a daemon;
+   * @throws DAEMON_UNREACHABLE or BUSY if the first connection fails, or after 30 s without one;
    *   INTERRUPTED.
    */
   events(options: {
@@ -196,7 +199,8 @@ export class ControlClient {
         const error = this.#explain(thrown, undefined, path, 0);
         const first = lostAt === undefined && seen.id === after;
         const over = lostAt !== undefined && performance.now() - lostAt > RECONNECT_FOR_MS;
-        if (first || over || !follow || error.code !== 'DAEMON_UNREACHABLE') throw error;
+        const mayReturn = error.code === 'DAEMON_UNREACHABLE' || error.code === 'BUSY';
+        if (first || over || !follow || !mayReturn) throw error;
       }
       lostAt ??= performance.now();
       await sleep(RECONNECT_MS, undefined, { signal: AbortSignal.any(this.#own()) }).catch(() => {
@@ -241,7 +245,7 @@ export class ControlClient {
     return this.#options.signal === undefined ? [] : [this.#options.signal];
   }
 
-  /** Sends a request. While no daemon listens, it tries again for `patienceMs`. */
+  /** Sends a request. While it cannot connect, it tries again for `patienceMs`. */
   async #open(
     method: Method,
     path: string,
@@ -249,7 +253,7 @@ export class ControlClient {
     headers: Readonly<Record<string, string>>,
     signal: AbortSignal,
   ): Promise<IncomingMessage> {
-    const { socketPath, endpoint, patienceMs = 0 } = this.#options;
+    const { socketPath, endpoint, dataDir, patienceMs = 0 } = this.#options;
     if (endpoint !== undefined) {
       checkRecipient(call.json, endpoint.bearers.size);
       // TLS takes its time to load, and most commands are for this host.
@@ -266,13 +270,16 @@ export class ControlClient {
       try {
         return await send(lineTo(socket), method, path, call, headers, signal);
       } catch (thrown) {
-        if (!isNobody(thrown) || performance.now() >= end) throw thrown;
-        if (!this.#hasWaited) this.#options.onWait?.();
-        this.#hasWaited = true;
-        // The error to report is that no daemon listens, not that the wait was aborted.
-        await sleep(RETRY_MS, undefined, { signal }).catch(() => {
-          throw thrown;
-        });
+        const sent = !isConnectError(thrown);
+        const isBacklogFull = systemCode(thrown) === 'EAGAIN';
+        if (sent && signal.aborted) throw thrown;
+        if ((isNobody(thrown) || isBacklogFull) && performance.now() < end) {
+          if (!this.#hasWaited && !isBacklogFull) this.#options.onWait?.();
+          this.#hasWaited = true;
+          // If the wait is aborted, the error to report is still that of the connection.
+          if (await sleep(RETRY_MS, true, { signal }).catch(() => false)) continue;
+        }
+        throw (await busyError({ socket, sent, dataDir, cause: thrown })) ?? thrown;
       }
     }
   }
@@ -283,11 +290,11 @@ export class ControlClient {
     what: string,
     limitMs: number,
   ): BzzzError {
-    if (thrown instanceof BzzzError) return thrown;
     if (this.#options.signal?.aborted === true) return interrupted();
+    if (thrown instanceof BzzzError) return thrown;
     if (timeout?.aborted === true && !isNobody(thrown)) {
       return new BzzzError('TIMEOUT', `the daemon gave no answer within ${durationText(limitMs)}`, {
-        why: 'it may still do what was asked',
+        why: 'it is busy, stalled or suspended, and may still do what was asked',
         hint: 'see `bzzz session ls` and `bzzz health`, or allow more time with --timeout',
         details: { request: what },
       });
@@ -303,6 +310,14 @@ export class ControlClient {
           : thrown instanceof Error
             ? thrown.message
             : String(thrown);
+    if (!isConnectError(thrown)) {
+      return new BzzzError('DAEMON_UNREACHABLE', `lost the connection to the daemon on ${socket}`, {
+        why,
+        hint: '`bzzz status` shows whether it is still running; its log has the reason',
+        details: { socket },
+        cause: thrown,
+      });
+    }
     const hint = this.#place.access === 'group' ? GROUP_HINT : this.#options.startHint;
     return new BzzzError('DAEMON_UNREACHABLE', `no daemon answers on ${socket}`, {
       why,

@@ -57,6 +57,12 @@ export async function findSocket(effective: Effective): Promise<SocketPlace> {
   return closed ?? (isInstalled ? places.at(-1) : undefined) ?? places[0];
 }
 
+/** The data directory of the daemon to be reached; unknown if `--socket` alone names it. */
+export const dataDirOfSocket = (effective: Effective): string | undefined =>
+  effective.origins.get('controlSocket')?.layer === 'flag' && !isGiven(effective, 'dataDir')
+    ? undefined
+    : effective.config.dataDir;
+
 /** Whether the settings say which node they are about. */
 export const isNodeNamed = (effective: Effective): boolean =>
   isGiven(effective, 'dataDir') || isGiven(effective, 'controlSocket');

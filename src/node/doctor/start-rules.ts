@@ -124,7 +124,8 @@ export const START_RULES: readonly Rule[] = [
     ...{ id: 'daemon-silent', level: 'error' },
     find({ daemon }) {
       if (daemon?.is !== 'mute') return NONE;
-      const text = `the daemon takes too long to answer on ${daemon.socket}`;
+      if (daemon.busy !== undefined) return [told(daemon.busy)];
+      const text = `the daemon is running but busy: it takes too long to answer on ${daemon.socket}`;
       return one(text, '`top` shows whether it waits for processor or disk; then ask again');
     },
   },

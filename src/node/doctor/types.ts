@@ -81,7 +81,7 @@ export interface HostFacts {
 export interface DaemonFacts {
   /**
    * `none`: there is no socket; `stale`: an earlier daemon left it behind; `closed`: this user may
-   * not open it; `mute`: no answer in time; `old`: it does not know the question.
+   * not open it; `mute`: it is busy or too slow; `old`: it does not know the question.
    */
   readonly is: 'none' | 'stale' | 'closed' | 'mute' | 'old';
   readonly socket: string;
@@ -89,6 +89,8 @@ export interface DaemonFacts {
   readonly group?: string;
   /** A socket at which a daemon answers, though the settings name another one. */
   readonly other?: string;
+  /** The limit that a `mute` daemon has reached, if that is known. */
+  readonly busy?: ErrorShape;
   /** Whether there is a node to run. */
   readonly hasNode: boolean;
   /** What keeps a daemon from starting, as its files are now. */

@@ -64,13 +64,14 @@ describe('a request that waits for hours', () => {
 
   it('is made again when the daemon was restarted', async () => {
     const left: (number | undefined)[] = [];
-    const answers = [gone('ECONNRESET'), gone('ENOENT'), undefined];
+    const starting = new BzzzError('BUSY', 'starting', { details: { sent: false } });
+    const answers = [gone('ECONNRESET'), gone('ENOENT'), starting, undefined];
     const done = await whileDaemonReturns(context, 3_600_000, async (leftMs) => {
       const failure = answers[left.push(leftMs) - 1];
       if (failure !== undefined) throw failure;
       return 'signed';
     });
-    expect([done, left.length, (left[2] ?? 0) < (left[0] ?? 0)]).toEqual(['signed', 3, true]);
+    expect([done, left.length, (left[2] ?? 0) < (left[0] ?? 0)]).toEqual(['signed', 4, true]);
   });
 
   it('fails at once where there was no daemon', async () => {

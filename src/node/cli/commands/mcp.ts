@@ -5,7 +5,6 @@
 import { once } from 'node:events';
 import type { Command } from 'commander';
 import { BzzzError } from '../../../base/errors.ts';
-import { systemClock } from '../../host/system.ts';
 import { programVersion } from '../../host/version.ts';
 import { readLines } from '../mcp/lines.ts';
 import type { ToolKind } from '../mcp/tools.ts';
@@ -28,6 +27,7 @@ async function serve(context: Context, may: readonly string[]): Promise<void> {
     import('../mcp/tools.ts'),
     import('../mcp/sign-requests.ts'),
   ]);
+  const { systemClock } = await import('../../host/system.ts');
   const client = await context.client({ patient: true });
   const waitMs = Math.min(SIGN_WAIT_MS, context.timeoutMs ?? SIGN_WAIT_MS);
   const signing = new SignRequests(client, systemClock, waitMs);

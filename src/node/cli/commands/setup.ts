@@ -130,7 +130,7 @@ async function joinHere(context: Context, text: string): Promise<AcceptedDocumen
  * data directory has a node, where no daemon runs, and in a directory that was named while the
  * daemon is a node already: that one has another directory. Where the service is installed it never
  * does, unless a directory was named: a second node beside the service's would serve nobody.
- * @throws UNAUTHORISED for a daemon whose group this user is not in; TIMEOUT, INTERRUPTED;
+ * @throws UNAUTHORISED for a daemon whose group this user is not in; BUSY, TIMEOUT, INTERRUPTED;
  * DAEMON_UNREACHABLE for the service.
  */
 async function daemonToSetUp(context: Context): Promise<ControlClient | undefined> {
@@ -145,8 +145,8 @@ async function daemonToSetUp(context: Context): Promise<ControlClient | undefine
   } catch (thrown) {
     const error = toBzzzError(thrown);
     const isForGroup = error.details.group !== undefined;
-    const isOver = error.code === 'TIMEOUT' || error.code === 'INTERRUPTED';
-    if (isForGroup || isForService || isOver) throw error;
+    const mayRun = ['BUSY', 'TIMEOUT', 'INTERRUPTED'].includes(error.code);
+    if (isForGroup || isForService || mayRun) throw error;
     return undefined;
   }
 }

@@ -46,8 +46,8 @@ async function hostsIn(folder: string): Promise<DataDirPaths[]> {
 }
 
 /** @returns whether a daemon ran there. */
-async function stop({ socket, db }: DataDirPaths): Promise<boolean> {
-  const client = new ControlClient({ socketPath: socket, timeoutMs: CALL_MS });
+async function stop({ dir, socket, db }: DataDirPaths): Promise<boolean> {
+  const client = new ControlClient({ socketPath: socket, dataDir: dir, timeoutMs: CALL_MS });
   const ran = await client.call('POST', '/v1/shutdown').then(
     () => true,
     (thrown: unknown) => {

@@ -4,10 +4,10 @@
  * @module
  */
 import { stat } from 'node:fs/promises';
-import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type BzzzError, type ErrorShape, systemCode, toBzzzError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/ports.ts';
+import { isListening } from '../../../client/node/busy-daemon.ts';
 import { type Effective, isGiven } from '../../config/config.ts';
 import { loadConfig } from '../../config/load.ts';
 import {
@@ -109,6 +109,7 @@ async function withoutDaemon(
   const daemon = {
     ...{ is, socket },
     ...(typeof group === 'string' ? { group } : {}),
+    ...(error.code === 'BUSY' ? { busy: error.toShape() } : {}),
     ...(other === undefined ? {} : { other }),
     // A directory that this user may not enter is that of a node.
     hasNode: await exists(dataDirPaths(dataDir).identityKey).catch(() => true),
@@ -155,16 +156,5 @@ async function otherSocket(effective: Effective): Promise<string | undefined> {
   if (!isGiven(effective, 'controlSocket')) return undefined;
   const { controlSocket, dataDir } = effective.config;
   const { socket } = dataDirPaths(dataDir);
-  return socket !== controlSocket && (await answers(socket)) ? socket : undefined;
+  return socket !== controlSocket && (await isListening(socket)) ? socket : undefined;
 }
-
-const answers = (path: string): Promise<boolean> =>
-  new Promise((done) => {
-    const socket = connect(path);
-    const end = (isThere: boolean): void => {
-      socket.destroy();
-      done(isThere);
-    };
-    socket.once('connect', () => end(true));
-    socket.once('error', () => end(false));
-  });

@@ -10,7 +10,7 @@ import { type Effective, isGiven, type SettingKey } from '../../config/config.ts
 import { loadConfig } from '../../config/load.ts';
 import type { RawValue } from '../../config/values.ts';
 import { ControlClient } from '../../control/client.ts';
-import { findSocket, hasIdentity } from '../../control/find-socket.ts';
+import { dataDirOfSocket, findSocket, hasIdentity } from '../../control/find-socket.ts';
 import { durationMs } from './input.ts';
 import { cutMiddle, visible, WIDTH } from './text.ts';
 
@@ -172,6 +172,7 @@ export class Context {
       ...(options.startHint === undefined ? {} : { startHint: options.startHint }),
       endpoint: await this.#elsewhere(effective),
       socketPath: () => findSocket(effective),
+      dataDir: dataDirOfSocket(effective),
       timeoutMs,
       patienceMs: options.patient ? Math.min(patienceMs, timeoutMs * 0.8) : 0,
       onWait: () => this.chatter('no daemon answers yet; waiting for one that is starting...'),

@@ -11,6 +11,7 @@ import { sha256, toHex, utf8Bytes } from '../../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { bearerOf, formatToken, type TokenText } from '../../../base/token-text.ts';
+import { busyError, isConnectError } from '../../../client/node/busy-daemon.ts';
 import { checkCalled } from '../../access/host-names.ts';
 import { readBody } from '../../control/body.ts';
 import { PAGE_PATHS, pageFile } from '../../control/page-files.ts';
@@ -119,7 +120,7 @@ async function textOf(incoming: IncomingMessage): Promise<string> {
  *
  * To prevent request smuggling, none of the client's framing reaches the daemon: the body is read
  * first and sent with its actual length, on a connection that carries no other request.
- * @throws TOO_LARGE, INTERRUPTED.
+ * @throws TOO_LARGE, BUSY, INTERRUPTED.
  */
 async function forward(
   incoming: IncomingMessage,
@@ -145,7 +146,11 @@ async function forward(
       answer.once('error', () => outgoing.destroy());
       answer.once('end', done);
     });
-    forwarded.on('error', fail);
+    forwarded.on('error', (cause) => {
+      if (outgoing.destroyed) return done();
+      const failed = { socket: socketPath, sent: !isConnectError(cause), cause };
+      void busyError(failed).then((busy) => fail(busy ?? cause));
+    });
     outgoing.once('close', () => forwarded.destroy());
     forwarded.end(body);
   });

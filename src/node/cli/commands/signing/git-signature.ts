@@ -9,12 +9,14 @@ import { openSync, writeSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { parseArgs } from 'node:util';
 import { toHex } from '../../../../base/bytes.ts';
+import { toBzzzError } from '../../../../base/errors.ts';
 import { LIMITS } from '../../../../base/limits.ts';
 import type { KeyDocument, SignDocument } from '../../../../mpc/api/documents.ts';
 import { toBase64 } from '../../../../mpc/forms/files/armour.ts';
 import { readSshKey, sshSignatureText } from '../../../../mpc/forms/files/ssh.ts';
 import { encodeSshSig } from '../../../../mpc/forms/ssh-sig.ts';
 import type { ControlClient } from '../../../control/client.ts';
+import { findSocket } from '../../../control/find-socket.ts';
 import type { Context } from '../../terminal/context.ts';
 import { whileApproving } from './sign-waiting.ts';
 
@@ -52,16 +54,30 @@ export function wishOf(words: readonly string[]): Wish | undefined {
   }
 }
 
-/** The key of the cluster whose public key stands in a file, if there is a daemon that knows it. */
-async function keyIn(client: ControlClient, file: string): Promise<KeyDocument | undefined> {
+/**
+ * The key of the cluster whose public key is in a file, if a daemon knows it. Otherwise ssh-keygen
+ * takes over, because the key may belong to another agent.
+ * @throws TIMEOUT if ssh-keygen would wait for the agent of the same stalled daemon.
+ */
+async function keyIn(
+  context: Context,
+  client: ControlClient,
+  file: string,
+): Promise<KeyDocument | undefined> {
   try {
     const key = readSshKey(await readFile(file, 'utf8'));
     if (typeof key !== 'object') return undefined;
     const wanted = toHex(key.publicKey);
     const keys = await client.call<readonly KeyDocument[]>('GET', '/v1/keys');
     return keys.find(({ suite, publicKey }) => suite === 'ed25519' && publicKey === wanted);
-  } catch {
-    // ssh-keygen says what is wrong with the file, or has another agent sign.
+  } catch (thrown) {
+    // ssh-keygen reports what is wrong with the file.
+    const { code, message } = toBzzzError(thrown);
+    if (code !== 'BUSY' && code !== 'TIMEOUT') return undefined;
+    const { agentPath } = await import('../../../agent/agent.ts');
+    const agent = agentPath((await findSocket(await context.settings())).path);
+    if (code === 'TIMEOUT' && context.io.env.SSH_AUTH_SOCK === agent) throw thrown;
+    context.io.err.write(`warning: ${message}; trying ssh-keygen instead\n`);
     return undefined;
   }
 }
@@ -89,7 +105,7 @@ function atTerminal(context: Context): Context {
 export async function gitSign(context: Context, words: readonly string[]): Promise<number> {
   const wish = wishOf(words);
   const client = await context.client({ patient: false });
-  const key = wish && (await keyIn(client, wish.keyFile));
+  const key = wish && (await keyIn(context, client, wish.keyFile));
   if (wish === undefined || key === undefined) return sshKeygen(words);
   const { namespace, file } = wish;
   const text = await readFile(file);

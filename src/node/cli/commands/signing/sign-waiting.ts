@@ -40,10 +40,12 @@ export async function whileDaemonReturns<T>(
     try {
       return await ask(leftMs);
     } catch (thrown) {
-      const { code, cause } = toBzzzError(thrown);
-      wasThere ||= !['ENOENT', 'ECONNREFUSED'].includes(systemCode(cause));
+      const { code, cause, details } = toBzzzError(thrown);
+      const isGone = code === 'DAEMON_UNREACHABLE';
+      wasThere ||= isGone && !['ENOENT', 'ECONNREFUSED'].includes(systemCode(cause));
+      const isRestarting = code === 'BUSY' && details.sent === false;
       const isOver = end - performance.now() < 2 * LOOK_MS;
-      if (code !== 'DAEMON_UNREACHABLE' || !wasThere || isOver) throw thrown;
+      if (!(isGone || isRestarting) || !wasThere || isOver) throw thrown;
       context.chatter('the daemon has ended; the request goes on when it is back');
       await sleep(LOOK_MS, undefined, { signal: context.signal }).catch(() => {
         throw thrown;
