@@ -201,6 +201,9 @@ export class Calls {
       try {
         await connecting;
         how = 'left';
+      } catch (thrown) {
+        this.#noteError(place, toBzzzError(thrown));
+        throw thrown;
       } finally {
         this.#set(place, (load) => finished(load, how, 0, clock.now()));
       }
@@ -213,7 +216,10 @@ export class Calls {
       track,
     }).then(
       (value) => ({ value }),
-      (thrown) => ({ error: toBzzzError(thrown) }),
+      (thrown) => {
+        const error = toBzzzError(thrown);
+        return { error: error.code === 'DAEMON_UNREACHABLE' ? (this.busy ?? error) : error };
+      },
     );
   }
 
@@ -246,8 +252,7 @@ export class Calls {
       return { value };
     } catch (thrown) {
       const error = ending ?? toBzzzError(thrown);
-      if (error.code === 'BUSY') this.#busy.set(place, error);
-      else if (error.code !== 'INTERRUPTED') this.#busy.delete(place);
+      this.#noteError(place, error);
       how =
         error.code === 'INTERRUPTED' ? 'left' : isUnfit(error) || isAway(error) ? 'failed' : how;
       return { error };
@@ -305,6 +310,11 @@ export class Calls {
       over.abort();
       cancel();
     };
+  }
+
+  #noteError(place: number, error: BzzzError): void {
+    if (error.code === 'BUSY') this.#busy.set(place, error);
+    else if (error.code !== 'INTERRUPTED') this.#busy.delete(place);
   }
 
   #set(place: number, change: (load: HostLoad) => HostLoad): void {

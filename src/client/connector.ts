@@ -241,7 +241,7 @@ const JSON_TYPE = { 'content-type': 'application/json' };
 const nobody = (): BzzzError =>
   new BzzzError('DAEMON_UNREACHABLE', 'no daemon answers', {
     why: 'all endpoints were tried, and are tried again every 2 s',
-    hint: 'start a daemon, or add one to the option `endpoints`',
+    hint: '`bzzz status` shows whether the daemon is down or stalled; the option `endpoints` adds other hosts',
     details: { sent: false },
   });
 

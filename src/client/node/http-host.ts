@@ -127,12 +127,7 @@ export class HttpHost implements Host {
   }
 
   async send(asked: HostRequest): Promise<HostAnswer> {
-    let response: IncomingMessage;
-    try {
-      response = await this.#exchange(asked, this.#current ?? (await this.#identify()));
-    } catch (thrown) {
-      throw asked.signal.aborted ? thrown : await this.#explain(thrown);
-    }
+    const response = await this.#exchange(asked, this.#current ?? (await this.#identify()));
     const [type = ''] = (response.headers['content-type'] ?? '').split(';');
     return { status: response.statusCode ?? 0, type, parts: this.#read(response) };
   }
@@ -166,7 +161,7 @@ export class HttpHost implements Host {
       return await dial(this.#endpoint, { signal: this.#closed.signal });
     } catch (thrown) {
       this.#noteFailure();
-      throw thrown;
+      throw await this.#explain(thrown);
     }
   }
 
@@ -208,7 +203,9 @@ export class HttpHost implements Host {
         // The daemon closed a connection that was kept. Whether it is there, only a new one tells.
         if (outgoing.reusedSocket && !isAgain && !signal.aborted) {
           this.#exchange(asked, pool, true).then(done, fail);
-        } else fail(error instanceof BzzzError ? error : cut(this.name, error));
+        } else if (error instanceof BzzzError) fail(error);
+        else if (signal.aborted) fail(cut(this.name, error));
+        else void this.#explain(cut(this.name, error)).then(fail);
       });
       outgoing.end(body);
     });

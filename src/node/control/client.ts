@@ -261,25 +261,31 @@ export class ControlClient {
       return send(await dial(endpoint, { signal }), method, path, call, headers, signal);
     }
     const end = performance.now() + patienceMs;
+    let failure: unknown;
     for (;;) {
       if (typeof socketPath === 'function') this.#place = await socketPath();
       const { path: socket } = this.#place;
       if (Buffer.byteLength(socket) > LIMITS.socketPathBytes) {
         throw new BzzzError('PATH_TOO_LONG', `the socket path ${socket} is too long`);
       }
+      const line = lineTo(socket);
+      let sent = false;
+      line.socket.once('connect', () => {
+        sent = true;
+      });
       try {
-        return await send(lineTo(socket), method, path, call, headers, signal);
+        return await send(line, method, path, call, headers, signal);
       } catch (thrown) {
-        const sent = !isConnectError(thrown);
-        const isBacklogFull = systemCode(thrown) === 'EAGAIN';
         if (sent && signal.aborted) throw thrown;
+        // If the time runs out between attempts, the error to report is still that of the last one.
+        if (sent || !signal.aborted || failure === undefined) failure = thrown;
+        const isBacklogFull = systemCode(thrown) === 'EAGAIN';
         if ((isNobody(thrown) || isBacklogFull) && performance.now() < end) {
           if (!this.#hasWaited && !isBacklogFull) this.#options.onWait?.();
           this.#hasWaited = true;
-          // If the wait is aborted, the error to report is still that of the connection.
           if (await sleep(RETRY_MS, true, { signal }).catch(() => false)) continue;
         }
-        throw (await busyError({ socket, sent, dataDir, cause: thrown })) ?? thrown;
+        throw (await busyError({ socket, sent, dataDir, cause: failure })) ?? failure;
       }
     }
   }

@@ -120,12 +120,14 @@ describe.each(CASES)('a daemon that %s', (name, reason, prepare) => {
 
   it('is busy for commands, `doctor` and MCP tools', async () => {
     const call = { jsonrpc: '2.0', id: 1, method: 'tools/call', params: { name: 'status' } };
+    // While they cannot connect, most commands retry for several seconds.
+    const patience = /starting|backlog/.test(name) ? ['--timeout', '500ms'] : [];
     const [mcp, doctor, ...commands] = await Promise.all([
-      host.run(['mcp', '--timeout', '1s'], JSON.stringify(call)),
+      host.run(['mcp', ...patience], JSON.stringify(call)),
       host.run(['doctor', '--json']),
       host.run(['status']),
       host.run(['health']),
-      host.run(['events', '--follow', '--timeout', '1s']),
+      host.run(['events', '--follow', ...patience]),
       host.run(['init', '--cluster', 'lab']),
     ]);
     for (const { code, stderr } of commands) {
@@ -139,7 +141,8 @@ describe.each(CASES)('a daemon that %s', (name, reason, prepare) => {
 
   it('is busy for the client library, also after it has fallen back', async () => {
     const outbox = join(host.dir, 'outbox');
-    const bzzz = connect({ endpoints: [host.socket], retryAttempts: 0, outbox });
+    const endpoints = [host.socket, join(host.dir, 'other', 'absent.sock')];
+    const bzzz = connect({ endpoints, retryAttempts: 0, outbox });
     onTestFinished(() => bzzz.close());
     for (let i = 0; i < 4; i++) {
       await expect(bzzz.call('GET /v1/status')).rejects.toMatchObject({
