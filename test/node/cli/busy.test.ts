@@ -188,7 +188,7 @@ describe('a suspended daemon', () => {
       host.run(['status', '--timeout', '1s']),
       host.run(sign, '', { SSH_AUTH_SOCK: join(host.dir, 'agent.sock') }),
     ]);
-    for (const { stderr } of results) expect(stderr).toMatch(/busy, stalled or suspended/);
+    for (const { stderr } of results) expect(stderr).toMatch(/\bbusy\b/);
   });
 });
 

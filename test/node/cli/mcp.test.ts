@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { BzzzError } from '../../../src/base/errors.ts';
-import { MAX_LINE_BYTES, readLines } from '../../../src/node/cli/mcp/lines.ts';
+import { type Line, MAX_LINE_BYTES, readLines } from '../../../src/node/cli/mcp/lines.ts';
 import { AssistantServer } from '../../../src/node/cli/mcp/protocol.ts';
 import { MAX_PENDING, SignRequests } from '../../../src/node/cli/mcp/sign-requests.ts';
 import { TOOLS } from '../../../src/node/cli/mcp/tools.ts';
@@ -146,7 +146,8 @@ describe('protocol revisions', () => {
 });
 
 describe('text', () => {
-  const linesOf = (...chunks: Buffer[]) => Array.fromAsync(readLines(Readable.from(chunks)));
+  const linesOf = (...chunks: Buffer[]): Promise<Line[]> =>
+    Readable.from(readLines(Readable.from(chunks))).toArray();
   const byteByByte = (text: string) => [...Buffer.from(text)].map((byte) => Buffer.of(byte));
   const answering = (result: unknown) => new AssistantServer({ ...info, call: async () => result });
   const STATUS = '{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"status"}}';

@@ -11,7 +11,7 @@ import type { SignRequests } from './sign-requests.ts';
 export type ToolKind = 'read' | 'sign' | 'write';
 
 /** What a tool call may use besides the control API. */
-export interface ToolContext {
+interface ToolContext {
   readonly signing: Pick<SignRequests, 'sign'>;
   /** Aborts when the client cancels the call. */
   readonly signal: AbortSignal;
