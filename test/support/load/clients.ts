@@ -70,7 +70,9 @@ const ASK_MS = 5_000;
  */
 const isUseless = (thrown: unknown): boolean =>
   thrown instanceof BzzzError &&
-  ['DAEMON_UNREACHABLE', 'TIMEOUT', 'INSUFFICIENT_PARTIES'].includes(thrown.code);
+  (['DAEMON_UNREACHABLE', 'TIMEOUT', 'INSUFFICIENT_PARTIES'].includes(thrown.code) ||
+    // The backlog of a frozen daemon is full.
+    (thrown.code === 'BUSY' && thrown.details.sent === false));
 
 /** Has every signature asked for once, `inFlight` at a time. */
 export async function askAll(options: ClientsOptions): Promise<Outcome> {
