@@ -7,11 +7,12 @@
  * s it is killed with its children. Whatever goes wrong counts as a refusal, never as consent.
  * @module
  */
-import { type ChildProcess, spawn } from 'node:child_process';
-import { systemCode, toBzzzError } from '../../base/errors.ts';
+
+import { toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import type { PolicyJudge, PolicyVerdict } from '../../mpc/policy/policy-program.ts';
+import { failureOf, Program } from './program.ts';
 
 /** Time that the program may take. */
 const PROGRAM_MS = 2_000;
@@ -26,56 +27,47 @@ interface ProgramDeps {
 /** @returns a judge that runs the program at `path`; its promise never rejects. */
 export function policyProgram(path: string, { clock, logger }: ProgramDeps): PolicyJudge {
   let isLogged = false;
-  /** Kills the program's processes. Its verdict counts even if one of them cannot be killed. */
-  const end = (child: ChildProcess): void => {
-    const error = killGroup(child);
-    if (error === undefined || isLogged) return;
-    isLogged = true;
-    logger.warn(
-      { path, err: error, hint: 'see whether it still runs' },
-      'the policy program took too long, and could not be ended',
-    );
+  return async (question) => {
+    let stderr = Buffer.alloc(0);
+    let program: Program;
+    try {
+      program = await Program.start(path, [], {
+        input: `${JSON.stringify(question)}\n`,
+        stdout: 'ignore',
+        stderr: (chunk) => {
+          if (stderr.length < STDERR_BYTES) stderr = Buffer.concat([stderr, chunk]);
+        },
+        cwd: '/',
+        env: 'empty',
+        isolated: true,
+        leftovers: 'kill',
+      });
+    } catch (thrown) {
+      return no(`it cannot be run: ${toBzzzError(thrown).message}`);
+    }
+    const timeout = Promise.withResolvers<undefined>();
+    const cancel = clock.after(PROGRAM_MS, () => timeout.resolve(undefined));
+    const exit = await Promise.race([program.exited, timeout.promise]);
+    const failure = exit && failureOf(exit);
+    // The rest of its standard error may still be in the pipe.
+    if (failure !== undefined) await Promise.race([program.drained, timeout.promise]);
+    cancel();
+    program.kill();
+    program.closePipes();
+    // The verdict counts even if a process cannot be killed.
+    if (program.killError !== undefined && !isLogged) {
+      isLogged = true;
+      logger.warn(
+        { path, err: program.killError, hint: 'see whether it still runs' },
+        'the policy program took too long, and could not be ended',
+      );
+    }
+    if (exit === undefined) return no(`no answer within ${PROGRAM_MS} ms`);
+    return failure === undefined ? { ok: true } : no(firstLine(stderr) ?? failure);
   };
-  return (question) =>
-    new Promise((resolve) => {
-      const child = spawn(path, [], {
-        ...{ cwd: '/', env: {}, stdio: ['pipe', 'ignore', 'pipe'], detached: true },
-      });
-      let stderr = Buffer.alloc(0);
-      let refusal = (): PolicyVerdict => no(`no answer within ${PROGRAM_MS} ms`);
-      const answer = (verdict: PolicyVerdict): void => {
-        stop();
-        // A process that cannot be killed must not keep the pipe open.
-        child.stderr?.destroy();
-        // Only the first call has an effect.
-        resolve(verdict);
-      };
-      const stop = clock.after(PROGRAM_MS, () => {
-        end(child);
-        answer(refusal());
-      });
-      child.once('error', (error) => answer(no(`it cannot be run: ${toBzzzError(error).message}`)));
-      child.once('exit', (code, signal) => {
-        // Its children must not outlive it; they would keep its standard error open.
-        end(child);
-        refusal = () => no(firstLine(stderr) ?? endOf(code, signal));
-        if (code === 0) answer({ ok: true });
-        // The rest of its standard error may still be in the pipe.
-        else child.once('close', () => answer(refusal()));
-      });
-      child.stderr?.on('data', (chunk: Buffer) => {
-        if (stderr.length < STDERR_BYTES) stderr = Buffer.concat([stderr, chunk]);
-      });
-      // A program may decide without reading the request.
-      child.stdin?.on('error', () => {});
-      child.stdin?.end(`${JSON.stringify(question)}\n`);
-    });
 }
 
 const no = (reason: string): PolicyVerdict => ({ ok: false, reason });
-
-const endOf = (code: number | null, signal: string | null): string =>
-  code === null ? `it was ended by ${signal}` : `exit code ${code}`;
 
 /** @returns the first line, printable and of at most 200 bytes; undefined if it is empty. */
 function firstLine(bytes: Buffer): string | undefined {
@@ -83,20 +75,4 @@ function firstLine(bytes: Buffer): string | undefined {
   let text = line.replaceAll(/\p{C}/gu, '').trim();
   while (Buffer.byteLength(text) > LIMITS.policyReasonBytes) text = text.slice(0, -1);
   return text === '' ? undefined : text;
-}
-
-/**
- * Kills the program and its children, which form a process group.
- * @returns the error if a process may still run: one that switched to another user cannot be
- * killed.
- */
-function killGroup({ pid }: ChildProcess): unknown {
-  if (pid === undefined) return undefined;
-  try {
-    process.kill(-pid, 'SIGKILL');
-    return undefined;
-  } catch (thrown) {
-    // ESRCH: no process of the group is left.
-    return systemCode(thrown) === 'ESRCH' ? undefined : thrown;
-  }
 }

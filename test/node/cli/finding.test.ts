@@ -118,9 +118,9 @@ describe('watch', () => {
     const said = { stdout: '', stderr: '' };
     child.stdout?.on('data', (chunk) => (said.stdout += chunk));
     child.stderr?.on('data', (chunk) => (said.stderr += chunk));
-    const end = async (): Promise<unknown> => {
+    const end = async (signal: NodeJS.Signals = 'SIGINT'): Promise<unknown> => {
       const ended = new Promise((done) => child.once('exit', done));
-      child.kill('SIGINT');
+      child.kill(signal);
       return ended;
     };
     return { said, end };
@@ -197,6 +197,17 @@ describe('watch', () => {
       `word ${ADDRESS} 6  rm `,
       '',
     ]);
+  });
+
+  it('gives the program /dev/stdin, and takes it along when it is terminated', async () => {
+    new Site().put('content');
+    const script = 'cat /dev/stdin > copy; echo $$ > pid; exec sleep 60';
+    const { end } = follow('--exec', 'sh', '--', '-c', script);
+    await expect.poll(() => read('pid'), wait).toMatch(/\n/);
+    expect(await read('copy')).toBe('content');
+    await end('SIGTERM');
+    const stat = `/proc/${Number(await read('pid'))}/stat`;
+    await expect.poll(() => readFile(stat, 'utf8').catch(() => ') Z'), wait).toContain(') Z');
   });
 
   it('says that a program failed, and runs it again', async () => {

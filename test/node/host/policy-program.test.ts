@@ -44,6 +44,13 @@ describe('an external policy program', () => {
     expect(JSON.parse(await readFile(heard, 'utf8'))).toEqual(question);
   });
 
+  it('can open /dev/stdin and /dev/stderr', async () => {
+    expect(await ask('head -c 6 /dev/stdin > /dev/stderr; exit 1')).toEqual({
+      ok: false,
+      reason: '{"v":1',
+    });
+  });
+
   it('says no with any other code; the first line of its errors is the reason', async () => {
     expect(await ask('echo "over the limit" >&2; echo more >&2; exit 1')).toEqual({
       ok: false,

@@ -3,7 +3,7 @@
  * their data in one temporary folder. Afterwards no process may be left.
  * @module
  */
-import { type ChildProcess, spawn } from 'node:child_process';
+
 import { mkdir, mkdtemp, open, readFile, rm } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { availableParallelism, loadavg, tmpdir } from 'node:os';
@@ -13,6 +13,7 @@ import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { ControlClient } from '../../control/client.ts';
 import type { InvitedDocument, PeerDocument, StatusDocument } from '../../control/schemas.ts';
 import { dataDirPaths } from '../../data/datadir.ts';
+import { Program } from '../../host/program.ts';
 import { installationRoot } from '../../host/version.ts';
 import { DEMO_FOLDER } from './end.ts';
 
@@ -40,7 +41,7 @@ export class DemoNode {
   peerId = '';
   readonly #port: number;
   readonly #electionMs: number;
-  #child: ChildProcess | undefined;
+  #child: Program | undefined;
 
   constructor(name: string, dir: string, port: number, electionMs: number) {
     this.name = name;
@@ -52,7 +53,7 @@ export class DemoNode {
   }
 
   get running(): boolean {
-    return this.#child !== undefined && ended(this.#child) === undefined;
+    return this.#child?.isRunning === true;
   }
 
   /**
@@ -60,10 +61,8 @@ export class DemoNode {
    * @param input for its stdin. Secrets go here, because every user can read command lines.
    */
   async command(args: readonly string[], input = ''): Promise<void> {
-    const child = this.#spawn([...args, '--json'], 'ignore');
-    // If the command ends without reading its input, its exit code reports the failure.
-    child.stdin?.on('error', () => undefined).end(input);
-    const code = await exitOf(child);
+    const child = await this.#spawn([...args, '--json'], input, 'ignore');
+    const { code } = await child.exited;
     if (code !== 0) {
       throw new BzzzError('INTERNAL', `${this.name}: bzzz ${args[0]} ended with ${code}`);
     }
@@ -71,14 +70,13 @@ export class DemoNode {
 
   /** Starts the daemon; its log goes to a file beside the data directory. */
   async start(): Promise<void> {
-    const log = await open(`${this.dir}.log`, 'a', 0o600);
-    this.#child = this.#spawn(['daemon'], log.fd);
-    await log.close();
+    await using log = await open(`${this.dir}.log`, 'a', 0o600);
+    this.#child = await this.#spawn(['daemon'], '', log.fd);
   }
 
   /** Lets this process end while the daemon runs on. */
   release(): void {
-    this.#child?.unref();
+    this.#child?.release();
   }
 
   /** Waits until the node is a member that takes part in sessions. */
@@ -92,23 +90,25 @@ export class DemoNode {
   }
 
   signal(signal: NodeJS.Signals): void {
-    this.#child?.kill(signal);
+    this.#child?.signal(signal);
   }
 
   /** Sends a signal that ends the process, and waits for the end. */
   async end(signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
     const child = this.#child;
     if (child === undefined || !this.running) return;
-    const exit = exitOf(child);
-    child.kill(signal);
-    await exit;
+    child.signal(signal);
+    await child.exited;
   }
 
-  #spawn(args: readonly string[], output: number | 'ignore'): ChildProcess {
-    return spawn(join(installationRoot(), 'bin/bzzz'), args, {
-      stdio: [output === 'ignore' ? 'pipe' : 'ignore', output, output],
-      // In a session of its own, the daemon outlives the terminal.
-      detached: output !== 'ignore',
+  #spawn(args: readonly string[], input: string, output: number | 'ignore'): Promise<Program> {
+    return Program.start(join(installationRoot(), 'bin/bzzz'), args, {
+      input,
+      stdout: output,
+      stderr: output,
+      leftovers: 'keep',
+      // In a session of its own, a released daemon outlives the terminal.
+      isolated: output !== 'ignore',
       env: {
         ...withoutSettings(process.env),
         BZZZ_DATA_DIR: this.dir,
@@ -256,16 +256,6 @@ function withoutSettings(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const foreign = /^(?:BZZZ|RUSTLE)_/;
   return Object.fromEntries(Object.entries(env).filter(([name]) => !foreign.test(name)));
 }
-
-const ended = (child: ChildProcess): number | string | undefined =>
-  child.exitCode ?? child.signalCode ?? undefined;
-
-const exitOf = (child: ChildProcess): Promise<number | null> =>
-  new Promise((resolve, reject) => {
-    if (ended(child) !== undefined) return resolve(child.exitCode);
-    child.once('error', reject);
-    child.once('exit', (code) => resolve(code));
-  });
 
 const isFree = (port: number): Promise<boolean> =>
   new Promise((resolve) => {

@@ -3,14 +3,14 @@
  * `redactDocument`, which leaves out what may be a secret; sessions show no purpose and no message.
  * @module
  */
-import { execFile } from 'node:child_process';
+
 import { arch, cpus, freemem, loadavg, release, type as system, totalmem } from 'node:os';
-import { promisify } from 'node:util';
 import { utf8Bytes } from '../../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import type { SessionDocument } from '../../../mpc/api/documents.ts';
 import type { ControlClient } from '../../control/client.ts';
 import { hasService } from '../../control/find-socket.ts';
+import { captureProgram, failureOf } from '../../host/program.ts';
 import { programVersion } from '../../host/version.ts';
 import { redactDocument, redactText } from '../../log/redact.ts';
 import type { Context } from '../terminal/context.ts';
@@ -84,9 +84,15 @@ async function logOf(): Promise<string> {
     );
   }
   const args = ['--unit=bzzz', `--lines=${LOG_LINES}`, '--output=cat', '--no-pager'];
-  const options = { timeout: LOG_MS, maxBuffer: LOG_BYTES };
-  const { stdout } = await promisify(execFile)('journalctl', args, options);
-  return stdout.split('\n').map(logLine).join('\n');
+  const limits = { timeoutMs: LOG_MS, maxBytes: LOG_BYTES };
+  const { exit, stdout, stderr } = await captureProgram('journalctl', args, limits);
+  if (exit.code !== 0) {
+    const reason = stderr.toString().trim() || failureOf(exit);
+    throw new BzzzError('NOT_FOUND', `journalctl failed: ${reason}`, {
+      hint: 'run the command as root, or as a member of the group systemd-journal',
+    });
+  }
+  return stdout.toString().split('\n').map(logLine).join('\n');
 }
 
 /** Takes what can be had, with and without a daemon. */

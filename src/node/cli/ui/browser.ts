@@ -3,10 +3,10 @@
  * command lines, so the browser gets the path of a private file that redirects to the link.
  * @module
  */
-import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { launchApplication } from '../../host/program.ts';
 
 /**
  * @param url must need no escaping in HTML.
@@ -26,9 +26,7 @@ export function openInBrowser(
       `<!doctype html><meta http-equiv="refresh" content="0; url=${url}">` +
       `<title>bzzz</title><a href="${url}">Open bzzz</a>\n`;
     writeFileSync(file, page, { mode: 0o600 });
-    spawn('xdg-open', [file], { env, stdio: 'ignore', detached: true })
-      .once('error', failed)
-      .unref();
+    launchApplication('xdg-open', [file], env, failed);
   } catch (thrown) {
     failed(thrown);
   }

@@ -3,18 +3,19 @@
  * version of an address, so it is not run for those that were overtaken meanwhile.
  * @module
  */
-import { spawn } from 'node:child_process';
+
 import { access, constants, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { BzzzError, textOf, toBzzzError } from '../../../../base/errors.ts';
 import type { WatchedVersion } from '../../../../ucxl/versions/watching.ts';
 import type { ControlClient } from '../../../control/client.ts';
 import type { DiscoverDocument } from '../../../control/schemas.ts';
+import { failureOf, Program } from '../../../host/program.ts';
 import type { Context } from '../../terminal/context.ts';
 import { visible } from '../../terminal/text.ts';
 import { contentAt, withPin } from './contents.ts';
 
-export interface Program {
+export interface ExecCommand {
   /** A path, or a name that is looked for in PATH. */
   readonly name: string;
   readonly args: readonly string[];
@@ -29,7 +30,7 @@ type Newest = DiscoverDocument['found'][number];
 const CONTENT_RETRY_MS = 10_000;
 
 /** @throws BAD_USAGE if there is no such program. */
-export async function checkProgram({ name }: Program, path = ''): Promise<void> {
+export async function checkProgram({ name }: ExecCommand, path = ''): Promise<void> {
   const places = name.includes('/') ? [name] : path.split(':').map((folder) => join(folder, name));
   const found = await Promise.all(places.map(isProgram));
   if (found.includes(true)) return;
@@ -52,14 +53,14 @@ async function isProgram(path: string): Promise<boolean> {
 export class Follower {
   readonly #context: Context;
   readonly #client: ControlClient;
-  readonly #program: Program;
+  readonly #program: ExecCommand;
   /** Addresses with versions that the program has not got. */
   readonly #waiting = new Map<string, Kind>();
   /** Which version the program took last, by address. */
   readonly #taken = new Map<string, string>();
   #isRunning = false;
 
-  constructor(context: Context, client: ControlClient, program: Program) {
+  constructor(context: Context, client: ControlClient, program: ExecCommand) {
     this.#context = context;
     this.#client = client;
     this.#program = program;
@@ -126,17 +127,7 @@ export class Follower {
       BZZZ_PIN: pin ?? '',
       BZZZ_KIND: kind === 'conflict' ? kind : pin === null ? 'rm' : 'put',
     };
-    return new Promise((resolve) => {
-      const child = spawn(name, args, { env, stdio: ['pipe', 'inherit', 'inherit'] });
-      child.once('error', (error) => resolve(error.message));
-      child.once('exit', (code, signal) => {
-        if (code === 0) resolve(undefined);
-        else resolve(code === null ? `it was ended by ${signal}` : `exit code ${code}`);
-      });
-      // It may end without having read everything.
-      child.stdin.on('error', () => undefined);
-      child.stdin.end(content);
-    });
+    return Program.run(name, args, { env, input: content, leftovers: 'adopt' }).then(failureOf);
   }
 
   #failed(address: string, kind: Kind, why: string, againMs: number | undefined): void {

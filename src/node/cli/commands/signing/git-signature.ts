@@ -3,7 +3,7 @@
  * only the hash of a commit; here the holders get its text as well, for their operators.
  * @module
  */
-import { spawn } from 'node:child_process';
+
 import { createHash } from 'node:crypto';
 import { openSync, writeSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
@@ -17,6 +17,7 @@ import { readSshKey, sshSignatureText } from '../../../../mpc/forms/files/ssh.ts
 import { encodeSshSig } from '../../../../mpc/forms/ssh-sig.ts';
 import type { ControlClient } from '../../../control/client.ts';
 import { findSocket } from '../../../control/find-socket.ts';
+import { Program } from '../../../host/program.ts';
 import type { Context } from '../../terminal/context.ts';
 import { whileApproving } from './sign-waiting.ts';
 
@@ -83,12 +84,10 @@ async function keyIn(
 }
 
 /** @returns the exit code. */
-const sshKeygen = (words: readonly string[]): Promise<number> =>
-  new Promise((done, fail) => {
-    const child = spawn('ssh-keygen', words, { stdio: 'inherit' });
-    child.once('error', fail);
-    child.once('close', (code) => done(code ?? 1));
-  });
+async function sshKeygen(words: readonly string[]): Promise<number> {
+  const { code } = await Program.run('ssh-keygen', words, { leftovers: 'keep' });
+  return code ?? 1;
+}
 
 /** git shows what its signing program prints when that has ended, which is too late here. */
 function atTerminal(context: Context): Context {

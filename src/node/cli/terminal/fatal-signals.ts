@@ -1,0 +1,32 @@
+/**
+ * Lets a command clean up before a signal ends it.
+ * @module
+ */
+
+const SIGNALS = ['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGTERM'] as const;
+
+/**
+ * Calls `cleanUp` and then raises the signal again, so that the parent sees the true cause.
+ * @param isIgnored whether this call should let a signal pass without ending the process.
+ * @returns a function that removes the handlers.
+ */
+export function beforeFatalSignal(
+  cleanUp: () => void,
+  isIgnored: (signal: NodeJS.Signals) => boolean,
+): () => void {
+  const remove = (): void => {
+    for (const signal of SIGNALS) process.off(signal, handle);
+  };
+  const handle = (signal: NodeJS.Signals): void => {
+    if (isIgnored(signal)) return;
+    try {
+      cleanUp();
+    } finally {
+      // After a hangup, the cleanup may fail because the terminal is gone.
+      remove();
+      process.kill(process.pid, signal);
+    }
+  };
+  for (const signal of SIGNALS) process.on(signal, handle);
+  return remove;
+}
