@@ -4,17 +4,15 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
-import { counted } from '../../../base/counted.ts';
-import { durationText } from '../../../base/duration-text.ts';
-import type { Detail } from '../../../mpc/review/detail.ts';
+import type { ControlClient } from '../../control/client.ts';
 import type { OverviewDocument } from '../../control/overview-schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { durationMs } from '../terminal/input.ts';
-import { naming } from '../terminal/naming.ts';
-import { table, visible } from '../terminal/text.ts';
-import { fetchAllDetails, listedDetailsText } from './texts/details-text.ts';
-import { metaLine } from './texts/sessions-text.ts';
+import { Screen } from '../terminal/screen.ts';
+import { visible } from '../terminal/text.ts';
+import { fetchAllDetails } from './texts/details-text.ts';
+import { type Decoded, overviewScreen, overviewText } from './texts/overview-text.ts';
 
 interface TopOptions {
   readonly find?: string;
@@ -22,108 +20,61 @@ interface TopOptions {
   readonly once?: boolean;
 }
 
-const EVERY_MS = 2_000;
-/** Moves to the first line, and clears what is below. */
-const AGAIN = '\u001b[H\u001b[J';
+interface Snapshot {
+  readonly overview: OverviewDocument;
+  readonly decoded: Decoded;
+}
 
-async function top(context: Context, options: TopOptions): Promise<void> {
-  const { find, every, once = false } = options;
+const EVERY_MS = 2_000;
+
+async function top(context: Context, { find, every, once = false }: TopOptions): Promise<void> {
   const everyMs = every === undefined ? EVERY_MS : durationMs('--every', every);
+  if (!once && !context.json && context.io.out.isTTY === true) {
+    return follow(context, find, everyMs);
+  }
   const client = await context.client({ patient: true });
-  const isKept = !once && !context.json && context.io.out.isTTY === true;
-  let details: ReadonlyMap<string, readonly Detail[]> = new Map();
-  for (;;) {
-    const seen = await client.call<OverviewDocument>('GET', '/v1/overview', { query: { find } });
-    const pending = context.json || context.quiet ? [] : seen.questions;
-    const ids = pending.flatMap(({ sessionId, message }) => (message === null ? [] : sessionId));
-    // A session's message never changes, so the details are fetched only for a new list.
-    if (ids.some((id) => !details.has(id))) details = await fetchAllDetails(client, ids);
-    if (isKept) context.data(AGAIN);
-    context.result(
-      seen,
-      (one) => overviewText(one, details, context),
-      ({ keys }) => keys.rows.map(({ name }) => name),
-    );
-    if (!isKept) return;
-    await sleep(everyMs, undefined, { signal: context.signal });
+  const { overview, decoded } = await snapshot(context, client, find);
+  const { tableWidth, columns } = context;
+  context.result(overview, (one) => overviewText(one, decoded, tableWidth, columns), keyNames);
+}
+
+/** Refreshes a full-screen view until the user quits. */
+async function follow(context: Context, find: string | undefined, everyMs: number): Promise<void> {
+  const screen = new Screen(context.io);
+  const signal = AbortSignal.any([context.signal, screen.signal]);
+  const client = await context.withSignal(signal).client({ patient: true });
+  let last: Snapshot | undefined;
+  try {
+    for (;;) {
+      last = await snapshot(context, client, find, last?.decoded);
+      const { overview, decoded } = last;
+      screen.show((size) =>
+        context.quiet ? keyNames(overview).map(visible) : overviewScreen(overview, decoded, size),
+      );
+      await sleep(everyMs, undefined, { signal });
+    }
+  } catch (thrown) {
+    if (!screen.hasQuit) throw screen.signal.reason ?? thrown;
+  } finally {
+    screen.close();
   }
 }
 
-/** What a key can do, such as `signs, 1 host to spare`. */
-function outlookText({ spare, own }: OverviewDocument['keys']['rows'][number]): string {
-  const here = own === null ? '' : `; its share here is ${own}`;
-  if (spare < 0) return `cannot sign: ${counted(-spare, 'host')} missing${here}`;
-  return `signs, ${spare === 0 ? 'no host' : counted(spare, 'host')} to spare${here}`;
+async function snapshot(
+  { json, quiet }: Context,
+  client: ControlClient,
+  find: string | undefined,
+  known: Decoded = new Map(),
+): Promise<Snapshot> {
+  const overview = await client.call<OverviewDocument>('GET', '/v1/overview', { query: { find } });
+  const pending = json || quiet ? [] : overview.questions;
+  const ids = pending.flatMap(({ sessionId, message }) => (message === null ? [] : sessionId));
+  // A session's message never changes, so the details are fetched only for a new list.
+  const decoded = ids.every((id) => known.has(id)) ? known : await fetchAllDetails(client, ids);
+  return { overview, decoded };
 }
 
-function overviewText(
-  seen: OverviewDocument,
-  decoded: ReadonlyMap<string, readonly Detail[]>,
-  { tableWidth: width, columns }: Context,
-): string {
-  const called = naming(seen.hosts);
-  const since = (time: string): string =>
-    durationText(Math.max(0, Date.parse(seen.at) - Date.parse(time)));
-  const { keys, questions, hosts, leader, warnings, signatures } = seen;
-  const more = keys.found - keys.rows.length;
-  const leads = leader === null ? 'nobody leads' : `${called(leader.peerId)} leads`;
-  return [
-    `${seen.cluster}: ${counted(hosts.length, 'host')}, ${leads}, ${counted(keys.total, 'key')}\n`,
-    ...warnings.map(({ text, command }) => {
-      const more = command === null || text.includes(command) ? '' : `: ${command}`;
-      return `! ${visible(text + more)}\n`;
-    }),
-    ...questions.map(
-      ({ key, purpose, asker, sessionId, message, meta, details }) =>
-        `? ${visible(key)}${purpose === '' ? '' : `, for "${visible(purpose)}"`}, asked by ` +
-        `${called(asker)}: bzzz session approve ${sessionId.slice(0, 16)}\n` +
-        textLine(message?.text) +
-        metaLine(meta) +
-        listedDetailsText(details ?? decoded.get(sessionId) ?? [], columns, sessionId.slice(0, 16)),
-    ),
-    '\n',
-    table(
-      ['KEY', 'CAN IT SIGN', 'HOLDERS'],
-      keys.rows.map((key) => [
-        ...[key.name, outlookText(key)],
-        key.holders
-          .map(({ peerId, state }) => called(peerId) + (state === 'signs' ? '' : ` (${state})`))
-          .join(', '),
-      ]),
-      width,
-    ),
-    more > 0 ? `and ${more} more, with more hosts to spare: --find NAME\n` : '',
-    '\n',
-    table(
-      ['HOST', 'STATE', 'ROLE', 'VERSION', 'RTT', 'SEEN', 'NEEDED FOR'],
-      hosts.map((host) => [
-        ...[`${called(host.peerId)}${host.self ? ' (here)' : ''}`, host.state, host.role],
-        host.version ?? '',
-        host.rttMs === null ? '' : `${host.rttMs.toFixed(1)}ms`,
-        host.lastSeen === null ? 'not yet' : `${since(host.lastSeen)} ago`,
-        neededText(host.neededFor),
-      ]),
-      width,
-    ),
-    signatures.length === 0 ? '' : '\n',
-    table(
-      [],
-      signatures
-        .slice(0, 5)
-        .map(({ time, key, asker, purpose, what, outcome, reason }) => [
-          ...[`${since(time)} ago`, key, `by ${called(asker)}`, purpose],
-          ...[outcome === 'ok' ? 'signed' : (reason ?? outcome), what ?? ''],
-        ]),
-      width,
-    ),
-  ].join('');
-}
-
-const textLine = (text: string | undefined): string =>
-  text === undefined ? '' : `  ${visible(text)}\n`;
-
-const neededText = ({ count, names }: OverviewDocument['hosts'][number]['neededFor']): string =>
-  names.join(', ') + (count > names.length ? ` and ${count - names.length} more` : '');
+const keyNames = ({ keys }: OverviewDocument): string[] => keys.rows.map(({ name }) => name);
 
 /** Adds the command. */
 export function addTop(program: Command, act: Act): void {

@@ -79,6 +79,11 @@ export class Context {
     return new Context(this.options, this.#flags, this.signal, { ...this.io, err });
   }
 
+  /** The same with another signal for aborting its calls. */
+  withSignal(signal: AbortSignal): Context {
+    return new Context(this.options, this.#flags, signal, this.io);
+  }
+
   get json(): boolean {
     return this.options.json === true;
   }

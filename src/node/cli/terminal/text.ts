@@ -21,6 +21,43 @@ export const visible = (text: string): string =>
     return `\\u${(c.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`;
   });
 
+/** An upper bound for the columns of a text: characters from U+1100 on can be two columns wide. */
+export const widthOf = (text: string): number =>
+  text.replaceAll(/[\u1100-\u{10ffff}]/gu, '..').length;
+
+/** The longest prefix of whole code points that fits into `columns`. */
+function prefixOf(text: string, columns: number): string {
+  let prefix = '';
+  let used = 0;
+  for (const character of text) {
+    used += widthOf(character);
+    if (used > columns) break;
+    prefix += character;
+  }
+  return prefix;
+}
+
+/** Cuts a line that is wider than `columns`, and marks the cut. */
+export function clip(line: string, columns: number): string {
+  if (widthOf(line) <= columns) return line;
+  return `${prefixOf(line, columns - 2)}..`.slice(0, columns);
+}
+
+/** Breaks a line that is wider than `columns`, at a space if possible. */
+export function fold(line: string, columns: number, indent: string): readonly string[] {
+  // Too narrow to make progress behind the indent.
+  if (columns < 2 * (indent.length + 2)) return [clip(line, columns)];
+  const lines: string[] = [];
+  let rest = line;
+  for (let fitting = prefixOf(rest, columns); fitting !== rest; fitting = prefixOf(rest, columns)) {
+    const space = fitting.lastIndexOf(' ');
+    const end = space > columns / 2 ? space + 1 : fitting.length;
+    lines.push(rest.slice(0, end));
+    rest = indent + rest.slice(end);
+  }
+  return [...lines, rest];
+}
+
 /** Shortens an id to its two ends, because ids of one kind begin with the same characters. */
 export const cutMiddle = (id: string, length = CUT_TO): string =>
   id.length <= length ? id : `${id.slice(0, 8)}..${id.slice(-(length - 10))}`;

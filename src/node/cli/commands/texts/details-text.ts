@@ -8,7 +8,7 @@ import { escapeText } from '../../../../base/escape.ts';
 import type { ReviewDocument } from '../../../../mpc/api/documents.ts';
 import { type Detail, row } from '../../../../mpc/review/detail.ts';
 import type { ControlClient } from '../../../control/client.ts';
-import { visible } from '../../terminal/text.ts';
+import { visible, widthOf } from '../../terminal/text.ts';
 
 /** Longer words are broken when a value is wrapped; a SHA-256 hash is not. */
 const LONGEST_WORD = 80;
@@ -42,9 +42,6 @@ export async function fetchAllDetails(
   for (const id of ids) all.set(id, await fetchDetails(client, id));
   return all;
 }
-
-/** An upper bound: characters from U+1100 on can be two columns wide. */
-const widthOf = (text: string): number => text.replaceAll(/[\u1100-\u{10ffff}]/gu, '..').length;
 
 /**
  * Wraps a value, so that the terminal does not continue it at the left margin, where it could pass
