@@ -3,8 +3,11 @@
  * keeps versions, and signs with throw-away Ed25519 keys that it makes when they are first named.
  * @module
  */
+
 import { BzzzError, toBzzzError } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
 import type { Clock } from '../base/ports.ts';
+import { requireExactAddress } from '../base/write-address.ts';
 import { agentOf, base32 } from './agents.ts';
 import { toHex } from './hex.ts';
 import type { Host, HostAnswer, HostRequest } from './host.ts';
@@ -18,6 +21,10 @@ const SHARED = 'shared';
 /** CIDv1, codec raw, SHA-256 of 32 bytes. */
 const CID_HEAD = [1, 0x55, 0x12, 32];
 const HEARTBEAT_MS = 15_000;
+/** The grammar of a canonical address that is no pattern. The parser is not part of this library. */
+const NAME = String.raw`(?!any(?![\w-]))[a-z0-9][\w-]{0,62}`;
+const SEGMENT = String.raw`(?!\.\.?(?:/|$))[\w.-]{1,128}`;
+const CONCRETE = new RegExp(`^ucxl://${NAME}:${NAME}@${NAME}:${NAME}(?:/${SEGMENT})*$`);
 
 interface Version extends SeenVersion {
   readonly n: number;
@@ -118,9 +125,12 @@ export class MockHost implements Host {
   }
 
   async #write(given: string, query: Query, content: Uint8Array | undefined): Promise<Put> {
+    requireExactAddress(given);
     const own = await agentOf(PEER);
     const address = placeOf(isOwn(given) ? ownedBy(own, given) : given);
-    if (address === undefined) throw new BzzzError('INVALID_ADDRESS', `${given} is no address`);
+    if (address === undefined || !CONCRETE.test(address) || address.length > LIMITS.addressBytes) {
+      throw new BzzzError('INVALID_ADDRESS', `${given} is no address`);
+    }
     const writer = writerOf(address);
     if (writer !== own && !address.startsWith(`ucxl://${SHARED}:`)) {
       throw new BzzzError('REFUSED_BY_POLICY', `this node may not write at ${address}`, {

@@ -2,10 +2,12 @@
  * Reads, writes and follows versions at addresses, with or without a daemon.
  * @module
  */
+
 import { BoundedMap } from '../base/bounded.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Clock } from '../base/ports.ts';
 import { QUEUED_BY_HEADER } from '../base/token-text.ts';
+import { requireExactAddress } from '../base/write-address.ts';
 import { agentOf } from './agents.ts';
 import { bytesOf, checkStatus, type QueryValues, queryText, readDocument } from './answers.ts';
 import type { Call, Calls } from './calls.ts';
@@ -123,6 +125,8 @@ export class Records {
     content: Uint8Array,
     options: WriteOptions,
   ): Promise<Written> {
+    // Checked here too: the write may wait in the outbox, or go to an earlier release.
+    requireExactAddress(given);
     const { optimistic = false, ifVersion, request = toHex(this.#deps.random(16)) } = options;
     const address = await this.#bound(given, options);
     const wish = { action, address, request, ...(ifVersion === undefined ? {} : { ifVersion }) };

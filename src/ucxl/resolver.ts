@@ -15,6 +15,7 @@ import { contentPin } from '../base/codec.ts';
 import { counted } from '../base/counted.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Clock } from '../base/ports.ts';
+import { requireExactAddress } from '../base/write-address.ts';
 import { asBlockList, type BlockList } from '../dht/blocks/list.ts';
 import { requireAck } from '../dht/quorum.ts';
 import type { PutOptions, PutOutcome } from '../dht/store.ts';
@@ -206,8 +207,7 @@ export class Resolver {
     body: Uint8Array,
     options: PutOptions = {},
   ): Promise<Published> {
-    const target = this.#concrete(address);
-    requireBare(target, []);
+    const target = this.#target(address, []);
     const { kind, copy, place, value } = placeRecord(this.#rules, target, new Uint8Array(body));
     const outcome = await this.#reader.write(place, value, options);
     return { address: series(target), version: versionOf(kind), pin: copy.pin, ...outcome };
@@ -223,7 +223,7 @@ export class Resolver {
     options: PutOptions = {},
   ): Promise<Published> {
     const { target, pin, outcome } = await this.storeContent(address, source, options);
-    const pinned = format({ ...target, temporal: { form: 'pin', cid: pin }, fragment: '' });
+    const pinned = format({ ...target, temporal: { form: 'pin', cid: pin } });
     return { address: pinned, version: null, pin, ...outcome };
   }
 
@@ -257,12 +257,11 @@ export class Resolver {
 
   /**
    * The address in canonical form, with `self` replaced.
-   * @throws INVALID_ADDRESS for a temporal other than a pin; REFUSED_BY_POLICY for the agent of
-   * somebody else, and for an address of a kind of record.
+   * @throws INVALID_ADDRESS for a temporal other than a pin, a query, a fragment or a trailing
+   * slash; REFUSED_BY_POLICY for the agent of somebody else, and for an address of a kind of record.
    */
   writable(address: Address | string): ConcreteAddress {
-    const target = this.#concrete(address);
-    requireBare(target, ['pin']);
+    const target = this.#target(address, ['pin']);
     requireWritable(target, this.#own);
     this.#requireUnclaimed(target);
     return target;
@@ -357,7 +356,7 @@ export class Resolver {
   ): Promise<FoundContent> {
     const { version, siblings } = await versions.find(target);
     const { pin, seq, type, author, timeMs } = version;
-    if (pin === null) throw gone(target, version);
+    if (pin === null) throw gone(target, version, siblings);
     const pinned: ConcreteAddress = { ...target, query: {}, temporal: { form: 'pin', cid: pin } };
     const found = await this.#find(pinned, options).catch((thrown: unknown) => {
       const { code, details } = toBzzzError(thrown);
@@ -452,6 +451,14 @@ export class Resolver {
 
   #concrete(address: Address | UcxlAddress | string): ConcreteAddress {
     return this.expand(parseConcrete(typeof address === 'string' ? address : format(address)));
+  }
+
+  /** Parses the address of a write. @param allowed the temporals that it may have. */
+  #target(address: Address | string, allowed: readonly 'pin'[]): ConcreteAddress {
+    requireExactAddress(typeof address === 'string' ? address : format(address));
+    const target = this.#concrete(address);
+    requireBare(target, allowed);
+    return target;
   }
 
   async #readFor(

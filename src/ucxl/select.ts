@@ -112,13 +112,23 @@ export function notHeard(address: ConcreteAddress): BzzzError {
   });
 }
 
-/** GONE for a version that says that the content was taken away. */
-export function gone(address: ConcreteAddress, { seq, author, timeMs }: VersionFacts): BzzzError {
+/**
+ * GONE for a version that removed the content.
+ * @param beside the versions that conflict with the removal, for an address with `?siblings`.
+ */
+export function gone(
+  address: ConcreteAddress,
+  { seq, author, timeMs }: VersionFacts,
+  beside: readonly VersionFacts[] = [],
+): BzzzError {
   const back = series(address);
+  const siblings = beside.map((one) => {
+    return { version: one.seq, pin: one.pin, type: one.type, author: one.author };
+  });
   return new BzzzError('GONE', `${format(address)} was removed`, {
     why: `${author} removed it at ${new Date(timeMs).toISOString()}, with version ${seq}`,
     hint: `the version before is still there; \`bzzz history ${shellWord(back)}\` lists all`,
-    details: { version: seq, writer: author },
+    details: { version: seq, writer: author, ...(siblings.length === 0 ? {} : { siblings }) },
   });
 }
 

@@ -66,6 +66,18 @@ export function connectorSuite(name: string, begin: () => Promise<Subject>): voi
       await expect(bzzz.get(at('nothing'))).rejects.toMatchObject({ code: 'NOT_FOUND' });
     });
 
+    it('refuses a write that would land at another address, and does not queue it', async () => {
+      const { bzzz } = subject;
+      await bzzz.put(at('team'), 'kept');
+      const refused = { code: 'INVALID_ADDRESS' };
+      for (const address of [at('team#1.md'), at('team#'), at('team/')]) {
+        await expect(bzzz.put(address, 'x')).rejects.toMatchObject(refused);
+        await expect(bzzz.put(address, 'x', { optimistic: true })).rejects.toMatchObject(refused);
+        await expect(bzzz.rm(address)).rejects.toMatchObject(refused);
+      }
+      expect((await bzzz.get(at('team'))).text()).toBe('kept');
+    });
+
     it('writes once what is asked for twice', async () => {
       const { bzzz } = subject;
       const write = { request: randomBytes(16).toString('hex') };

@@ -177,7 +177,7 @@ describe('candidates of several authors (S6)', () => {
 describe('content with a pin', () => {
   test('is stored at the pinned address that `put` returns', async () => {
     const { resolver } = world();
-    const published = await resolver.putContent('ucxl://self:notes@lab:v1/readme#x', readme);
+    const published = await resolver.putContent('ucxl://self:notes@lab:v1/readme', readme);
     const address = `ucxl://${own}:notes@lab:v1/*=${pinOf(readme)}/readme`;
     expect(published).toMatchObject({ address, version: null, pin: pinOf(readme), ack: 'quorum' });
     expect(await resolver.resolve(address)).toEqual({

@@ -53,6 +53,7 @@ export interface RecordsRoutes {
   };
   'POST /v1/records/put': {
     query: {
+      replaces?: string;
       address?: string;
       type?: string;
       readers?: 'some' | 'all';
@@ -93,6 +94,7 @@ export interface RecordsRoutes {
   };
   'POST /v1/records/post': {
     query: {
+      replaces?: string;
       address?: string;
       type?: string;
       readers?: 'some' | 'all';
@@ -229,6 +231,8 @@ export interface RecordsRoutes {
       type: string;
       deleted: boolean;
       dropped?: true;
+      id?: string;
+      parents?: string[];
       siblings: {
         version: number;
         pin: string | null;
@@ -238,6 +242,8 @@ export interface RecordsRoutes {
         type: string;
         deleted: boolean;
         dropped?: true;
+        id?: string;
+        parents?: string[];
       }[];
     }[];
   };

@@ -302,6 +302,20 @@ function refuse(deps: AppDependencies, c: Ctx, error: BzzzError, at: FailureCont
   return c.json(failureDocument(error, at), error.http as 400);
 }
 
+/** Hono ignores everything after a `#`, and all values of a parameter but the first. */
+function requireWholeQuery(c: Ctx): void {
+  if (c.req.url.includes('#')) {
+    throw new BzzzError('BAD_REQUEST', 'the request URL contains "#"', {
+      hint: 'percent-encode the values of query parameters',
+    });
+  }
+  if (new Set(c.req.queries('address')).size > 1) {
+    throw new BzzzError('BAD_REQUEST', 'the query names different addresses', {
+      hint: 'give the address only once',
+    });
+  }
+}
+
 async function callOf(
   deps: AppDependencies,
   route: Route,
@@ -312,6 +326,7 @@ async function callOf(
   const granted = c.get('granted');
   // First, because the answer must not depend on the rest of the request.
   checkScope(route.scope, granted, `${route.method} ${c.req.path}`);
+  requireWholeQuery(c);
   const query = checked('query', route.query, c.req.query());
   received.body = {};
   const { json, octets, parts } = await bodyOf(route, incoming);

@@ -29,7 +29,14 @@ const writeQuery = {
   seen: countParam(LAST_VERSION).optional(),
   optimistic: flagParam,
 };
+const replacesParam = z
+  .string()
+  .regex(/^(?:\d{1,9}:(?:bafkrei[a-z2-7]{52})?(?:,(?!$)|$))+$/, 'VERSION:PIN, joined by commas')
+  .meta({
+    description: 'VERSION:PIN of each version that the write may replace, joined by commas',
+  });
 const putQuery = z.strictObject({
+  replaces: replacesParam.optional(),
   address: s.address.optional(),
   type: s.mediaType.optional(),
   readers: s.readers.optional(),
@@ -53,12 +60,26 @@ interface Write {
   readonly ifVersion?: number | undefined;
   readonly request?: string | undefined;
   readonly seen?: number | undefined;
+  readonly replaces?: string | undefined;
   readonly optimistic?: boolean;
   readonly readers?: 'some' | 'all' | undefined;
 }
 
-/** @throws BAD_REQUEST when the request names none. */
-function addressOf(given: string | undefined): string {
+/** A removal has no pin. */
+const replacedOf = (list: string): NonNullable<PutRequest['replaces']> =>
+  list.split(',').map((item) => {
+    const [seq, pin] = item.split(':');
+    return { seq: Number(seq), pin: pin || null };
+  });
+
+/** @throws BAD_REQUEST unless the request names exactly one address. */
+function addressOf(inBody: string | undefined, inQuery: string | undefined): string {
+  const given = inBody ?? inQuery;
+  if (given !== (inQuery ?? given)) {
+    throw new BzzzError('BAD_REQUEST', 'the body and the query name different addresses', {
+      hint: 'give the address only once',
+    });
+  }
   if (given !== undefined) return given;
   throw new BzzzError('BAD_REQUEST', 'no address is named', { hint: 'add ?address=ucxl://...' });
 }
@@ -74,6 +95,7 @@ function writeOf({ query, idempotencyKey }: Call<Write>, body: Write = {}): PutR
     ...(type === undefined ? {} : { type }),
     ...(query.optimistic === true ? { optimistic: true } : {}),
     ...(query.seen === undefined ? {} : { seen: query.seen }),
+    ...(query.replaces === undefined ? {} : { replaces: replacedOf(query.replaces) }),
     ...(require === undefined ? {} : { require }),
     ...(ifVersion === undefined ? {} : { ifVersion }),
     ...(request === undefined ? {} : { request }),
@@ -114,7 +136,7 @@ const storing = (place: RouteName, { action, doc, isNew = false }: Storing): Rou
   route(place, {
     scope: 'write',
     target: ({ services, query, body }) => ({
-      address: services.seriesOf(addressOf(body?.address ?? query.address)),
+      address: services.seriesOf(addressOf(body?.address, query.address)),
     }),
     act: { action, told: toldOf },
     doc,
@@ -130,7 +152,7 @@ const storing = (place: RouteName, { action, doc, isNew = false }: Storing): Rou
     handle: async (call) => {
       const { services, query, body: json, parts } = call;
       const body = parts === undefined ? json : undefined;
-      const address = addressOf(body?.address ?? query.address);
+      const address = addressOf(body?.address, query.address);
       const bytes = parts ?? bytesOf('bytes', body?.bytes ?? '', body?.encoding ?? 'hex');
       const how = writeOf(call, body);
       const put = (options: PutRequest) =>

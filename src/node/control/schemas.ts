@@ -302,8 +302,14 @@ export const version = z.strictObject({
 });
 export type VersionDocument = DocumentOf<typeof version>;
 
+/** Daemons before 0.3 omit both fields. */
+const linkedVersion = version.extend({
+  id: hex.optional().meta({ description: 'identifies the version on every host' }),
+  parents: z.array(hex).optional().meta({ description: 'ids of the versions that it replaced' }),
+});
+
 /** One number of an address, with the others that have it too. */
-export const historyEntry = version.extend({ siblings: z.array(version) });
+export const historyEntry = linkedVersion.extend({ siblings: z.array(linkedVersion) });
 export type HistoryDocument = DocumentOf<typeof historyEntry>;
 
 /** Newest versions of the addresses that match a pattern. */

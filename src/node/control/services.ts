@@ -171,6 +171,8 @@ export interface ContentStream extends AsyncIterable<Uint8Array> {
 export interface PutRequest extends WriteRequest {
   /** Media type of the content. */
   readonly type?: string;
+  /** The only versions that the write may replace. */
+  readonly replaces?: readonly { readonly seq: number; readonly pin: string | null }[];
 }
 
 interface HistoryPage {

@@ -2,10 +2,12 @@
  * Implements the calls of the control socket that are about addresses.
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { Portions } from '../../base/portions.ts';
+import { requireExactAddress } from '../../base/write-address.ts';
 import { format, series } from '../../ucxl/address.ts';
 import { readAll, streamOf } from '../../ucxl/content.ts';
 import { checkDecision } from '../../ucxl/decisions/decision.ts';
@@ -16,6 +18,7 @@ import type { Opened } from '../../ucxl/resolver.ts';
 import { SEALED_TYPE } from '../../ucxl/sealed/type.ts';
 import type { VersionFacts } from '../../ucxl/version-reader.ts';
 import { parseWanted } from '../../ucxl/versions/finding.ts';
+import type { Version } from '../../ucxl/versions/version.ts';
 import type { VersionPutOptions } from '../../ucxl/versions/versions.ts';
 import type { ResolveDocument, VersionDocument } from '../control/schemas.ts';
 import type { AddressServices, ContentStream, ReadRequest } from '../control/services.ts';
@@ -76,9 +79,10 @@ export function addressServices(
     },
     async history(address, { limit, before }) {
       const entries = await reads.history(address, limit, before);
-      const shown = async (one: VersionFacts): Promise<VersionDocument> => {
+      const shown = async (one: Version) => {
         const isDropped = one.pin !== null && (await versions.dropped(one.pin)) !== undefined;
-        return { ...versionOf(one), ...(isDropped ? { dropped: true } : {}) };
+        const dropped = isDropped ? ({ dropped: true } as const) : {};
+        return { ...versionOf(one), id: one.id, parents: one.parents, ...dropped };
       };
       return Promise.all(
         entries.map(async ({ version, siblings }) => ({
@@ -113,6 +117,7 @@ export function addressServices(
       };
     },
     async announce(address) {
+      requireExactAddress(address);
       const found = await open(address);
       const own = addressOf(found.pin, cluster());
       await versions.keepForGood(found.pin);

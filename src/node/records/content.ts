@@ -3,8 +3,10 @@
  * Content of more than 32 KiB is stored in pieces beside the record store.
  * @module
  */
+
 import { BzzzError } from '../../base/errors.ts';
 import type { Service } from '../../base/ports.ts';
+import { requireExactAddress } from '../../base/write-address.ts';
 import { Blocks, type BlocksDeps, type BlocksOptions } from '../../dht/blocks/blocks.ts';
 import { pieceFetcher, Spool, type SpoolDeps } from '../../dht/blocks/spool.ts';
 import type { Providers } from '../../dht/providers.ts';
@@ -78,6 +80,7 @@ export async function removeContent(
   { blocks }: Pick<Content, 'blocks'>,
   what: string,
 ): Promise<RemovedDocument> {
+  requireExactAddress(what);
   const pin = pinOf(what);
   return { pin, ...(await blocks.giveUp(pin)) };
 }

@@ -2,6 +2,7 @@
  * Addresses with versions, as operators and the resolver use them.
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -15,7 +16,8 @@ import { parseSeries } from '../parse.ts';
 import type { Resolver, StoredContent } from '../resolver.ts';
 import { SEALED_TYPE } from '../sealed/type.ts';
 import { notFound, notHeard } from '../select.ts';
-import type { FoundVersion, VersionReader } from '../version-reader.ts';
+import { LATEST } from '../temporal.ts';
+import type { FoundVersion, VersionFacts, VersionReader } from '../version-reader.ts';
 import type { Contents } from './contents.ts';
 import type { Exchange } from './exchange.ts';
 import { type FindOptions, type FoundHeads, findHeads } from './finding.ts';
@@ -25,7 +27,7 @@ import type { RoomUse } from './room.ts';
 import type { VersionStore } from './store.ts';
 import type { Version } from './version.ts';
 import { Watch } from './watching.ts';
-import { requireVersion, type WriteOptions, type Writing, type Written } from './writing.ts';
+import { requireConditions, type WriteOptions, type Writing, type Written } from './writing.ts';
 
 export interface VersionsDeps {
   readonly self: PeerId;
@@ -227,7 +229,7 @@ export class Versions implements VersionReader {
       const why = `all of it is on ${counted(reached.holders.length, 'member')}`;
       requireAck(`content ${pin}`, reached, required, why, { version });
       return {
-        address: format({ ...target, temporal: { form: 'pin', cid: pin }, fragment: '' }),
+        address: format({ ...target, temporal: { form: 'pin', cid: pin } }),
         ...{ version, pin, merged: written.merged, ...reached },
       };
     } finally {
@@ -260,10 +262,10 @@ export class Versions implements VersionReader {
    * Checked before any content is stored: nothing would lead to it, and other hosts get copies of
    * it at once.
    */
-  async #checkPlace(at: string, { ifVersion, readers }: VersionPutOptions): Promise<void> {
+  async #checkPlace(at: string, options: VersionPutOptions): Promise<void> {
     const open = await this.#deps.store.newest(at, LIMITS.versionParents);
-    requireVersion(at, open, ifVersion);
-    if (readers === undefined) requireNoReaders(at, open);
+    requireConditions(at, open, options);
+    if (options.readers === undefined) requireNoReaders(at, open);
   }
 
   /** Hosts of earlier versions keep contents only. */
@@ -277,7 +279,8 @@ export class Versions implements VersionReader {
 
   /**
    * Makes a version without content. Earlier ones stay readable.
-   * @throws NOT_FOUND, GONE if there is none to remove; as `Writing.write`.
+   * @throws NOT_FOUND, GONE if there is none to remove; CONFLICT if the address has the pin of
+   * another content than the newest; as `Writing.write`.
    */
   async remove(
     resolver: Resolver,
@@ -287,7 +290,7 @@ export class Versions implements VersionReader {
     const target = resolver.writable(address);
     await this.#catchUp(series(target), options);
     const { request, ...write } = options;
-    const { version } = await this.find(target);
+    const { version } = await this.find({ ...target, temporal: LATEST });
     const before = await this.#deps.writing.earlierAttempt(request, series(target));
     if (version.pin === null && before === undefined) {
       throw new BzzzError('GONE', `${series(target)} was removed before`, {
@@ -296,6 +299,7 @@ export class Versions implements VersionReader {
         details: { version: version.seq },
       });
     }
+    if (before === undefined) requireNewestPin(target, version);
     const asked = request === undefined ? {} : { request };
     const wish = { pin: null, size: 0, type: TYPE, ...asked };
     const {
@@ -337,6 +341,20 @@ export class Versions implements VersionReader {
     if (way === undefined) throw this.#missing(from);
     return way;
   }
+}
+
+/**
+ * A removal always applies to the newest version, so a pin in its address must name that one.
+ * @throws CONFLICT.
+ */
+function requireNewestPin(target: ConcreteAddress, newest: VersionFacts): void {
+  const { temporal } = target;
+  if (temporal.form !== 'pin' || temporal.cid === newest.pin) return;
+  throw new BzzzError('CONFLICT', `${format(target)} is not the newest version`, {
+    why: `the removal would apply to version ${newest.seq}, which has other content`,
+    hint: 'to remove the newest version, use the address without the pin',
+    details: { newest: newest.seq },
+  });
 }
 
 /**

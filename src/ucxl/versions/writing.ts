@@ -51,6 +51,12 @@ export interface WriteOptions {
    */
   readonly ifVersion?: number;
   /**
+   * Compare-and-swap for a write that resolves a conflict: it fails with CONFLICT if it would replace
+   * a version that is not listed. No voters are needed, because a version that this host does not
+   * have yet is not replaced, and becomes a sibling.
+   */
+  readonly replaces?: readonly Pick<Version, 'seq' | 'pin'>[];
+  /**
    * The number of a version that the client knows. This host gets it first if it lacks it, so that
    * the new one stands behind it; that version may be lost meanwhile.
    */
@@ -59,6 +65,8 @@ export interface WriteOptions {
   /** Whether the answer waits for no other host, unless voters have to decide. */
   readonly optimistic?: true;
 }
+
+type Conditions = Pick<WriteOptions, 'ifVersion' | 'replaces'>;
 
 export interface Written extends PutOutcome {
   readonly version: Version;
@@ -89,7 +97,7 @@ export class Writing {
   }
 
   /**
-   * @throws CONFLICT as `ifVersion` says, and for a request that wrote something else before;
+   * @throws CONFLICT if a condition fails, and for a request that wrote something else before;
    * NO_QUORUM if too few voters answer to a write with `ifVersion`, or below `require`. If details
    * name a `version`, that one stays, and reaches the others later. BUSY without room, and for too
    * many writes in a row; DISK_FAILED.
@@ -98,26 +106,24 @@ export class Writing {
     const at = series(address);
     const isClaimed = options.ifVersion !== undefined && isShared(address);
     const made = await this.#turns.run(at, () =>
-      isClaimed
-        ? this.#claim(at, wish, options.ifVersion)
-        : this.#make(at, wish, options.ifVersion),
+      isClaimed ? this.#claim(at, wish, options) : this.#make(at, wish, options),
     );
     const outcome = await this.#spread(made, wish.content, options);
     return { version: made.version, merged: made.merged, ...outcome };
   }
 
-  async #make(at: string, wish: VersionWish, ifVersion: number | undefined): Promise<Made> {
-    const { version, merged, isNew } = await this.#next(at, wish, ifVersion);
+  async #make(at: string, wish: VersionWish, conditions: Conditions): Promise<Made> {
+    const { version, merged, isNew } = await this.#next(at, wish, conditions);
     await (isNew ? this.#add(version, wish) : this.#keepAgain(version, wish));
     return { version, merged };
   }
 
   /** As `#make`, when a majority of the voters has agreed. */
-  async #claim(at: string, wish: VersionWish, ifVersion: number | undefined): Promise<Made> {
+  async #claim(at: string, wish: VersionWish, conditions: Conditions): Promise<Made> {
     const { claiming } = this.#deps.exchange;
     // A second time with what the voters have, which shows the conflict, or an earlier attempt.
     for (let attempt = 1; attempt <= 2; attempt++) {
-      const { version, merged, isNew } = await this.#next(at, wish, ifVersion);
+      const { version, merged, isNew } = await this.#next(at, wish, conditions);
       const voters = await claiming.claim(version);
       if (voters === undefined) continue;
       try {
@@ -128,20 +134,20 @@ export class Writing {
       }
       return { version, merged, voters };
     }
-    throw new BzzzError('CONFLICT', notNewest(at, ifVersion), {
+    throw new BzzzError('CONFLICT', notNewest(at, conditions.ifVersion), {
       why: 'the voters have others, which this host gets in a moment',
       hint: 'read what stands there then, and write again',
     });
   }
 
   /** The version that an earlier attempt of the same request made, or else a new one. */
-  async #next(at: string, wish: VersionWish, ifVersion: number | undefined) {
+  async #next(at: string, wish: VersionWish, conditions: Conditions) {
     const before = await this.requireSameWrite(wish.request, at, wish);
     if (before !== undefined) {
       return { version: before, merged: await this.#mergedBy(before), isNew: false };
     }
     const open = await this.#deps.store.newest(at, LIMITS.versionParents);
-    requireVersion(at, open, ifVersion);
+    requireConditions(at, open, conditions);
     this.#countWrite();
     return { version: this.#seal(at, wish, open), merged: open.slice(1), isNew: true };
   }
@@ -278,12 +284,32 @@ export class Writing {
   }
 }
 
-/** @throws CONFLICT unless `wanted` is the only one of the open versions. */
-export function requireVersion(
+/** @throws CONFLICT unless the open versions meet the conditions of a write. */
+export function requireConditions(
   at: string,
   open: readonly Version[],
-  wanted: number | undefined,
+  { ifVersion, replaces }: Conditions,
 ): void {
+  requireVersion(at, open, ifVersion);
+  if (replaces === undefined) return;
+  const unlisted = open.find(({ seq, pin }) => {
+    return !replaces.some((listed) => listed.seq === seq && listed.pin === pin);
+  });
+  if (unlisted === undefined) return;
+  throw new BzzzError('CONFLICT', `the write would replace version ${unlisted.seq} at ${at}`, {
+    why: 'that version is not listed in `replaces`',
+    hint: 'read the address again, merge the new version, and retry',
+    details: conflictDetails(open),
+  });
+}
+
+const conflictDetails = (open: readonly Version[]) => ({
+  newest: open[0]?.seq ?? 0,
+  open: open.map(({ pin, seq }) => ({ pin, version: seq })),
+});
+
+/** @throws CONFLICT unless `wanted` is the only one of the open versions. */
+function requireVersion(at: string, open: readonly Version[], wanted: number | undefined): void {
   if (wanted === undefined) return;
   const [newest, other] = open;
   const now = newest?.seq ?? 0;
@@ -292,7 +318,7 @@ export function requireVersion(
   throw new BzzzError('CONFLICT', notNewest(at, wanted), {
     why: other === undefined ? `version ${now} is the newest` : conflict,
     hint: 'read what stands there now, then write again',
-    details: { newest: now, open: open.map(({ pin, seq }) => ({ pin, version: seq })) },
+    details: conflictDetails(open),
   });
 }
 

@@ -68,6 +68,9 @@ async function get(context: Context, address: string, o: GetOptions): Promise<vo
   });
 }
 
+/** A bare pin, or an address that selects one. A file name may also look like a pin. */
+const HAS_PIN = /(?:^|\/\*=)bafkrei/;
+
 interface RemoveOptions extends WriteFlags {
   readonly list?: boolean;
   readonly yes?: string;
@@ -98,7 +101,7 @@ async function remove(context: Context, what: string | undefined, o: RemoveOptio
     );
     return;
   }
-  if (!what.includes('bafkrei')) return removeVersion(context, what, o);
+  if (!HAS_PIN.test(what)) return removeVersion(context, what, o);
   await confirm(context, o.yes, () => givingUp(client, what));
   const json = { content: what };
   const done = await client.call<RemovedDocument>('POST', '/v1/records/rm', { json });

@@ -1,6 +1,7 @@
 /**
- * The command `edit`: a person changes what stands at an address, and takes nothing away that
- * others write meanwhile.
+ * The command `edit`, with optimistic concurrency control. Every write is conditional on the
+ * versions that the user saw. If the condition fails, the new versions are merged into the user's
+ * text and the write is retried.
  * @module
  */
 
@@ -8,35 +9,31 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { BzzzError, toBzzzError } from '../../../../base/errors.ts';
 import { shellWord } from '../../../../base/shell-word.ts';
+import { requireExactAddress } from '../../../../base/write-address.ts';
 import { SEALED_TYPE } from '../../../../ucxl/sealed/type.ts';
 import type { ControlClient } from '../../../control/client.ts';
 import type { HistoryDocument, PutDocument, ResolveDocument } from '../../../control/schemas.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
-import { Editor, type Merged, type Side } from '../../terminal/editor.ts';
+import { Editor, type Merged } from '../../terminal/editor.ts';
 import { type Naming, namesOrIds } from '../../terminal/naming.ts';
 import { gathered, partsAt, withPin } from './contents.ts';
 import { putForSame, putText } from './putting.ts';
+import { isForkPoint, VersionGraph, type VersionRef } from './version-graph.ts';
 import { writeQuery } from './versions.ts';
 
-/** A version that no other one was built on. */
-interface Open {
-  readonly version: number;
-  readonly pin: string | null;
-  readonly author: string | null;
-  readonly type: string;
-}
-
-/** What stands at an address: more than one version where two were written at once. */
+/** The current state of an address. */
 interface Page extends Merged {
-  readonly open: readonly Open[];
+  /** The versions that no other one replaced, newest first. Several mean a conflict. */
+  readonly open: readonly VersionRef[];
 }
 
 /** How long to wait for a version that the voters know and this host does not. */
 const NEWS_MS = 10_000;
-const LOOK_MS = 200;
-/** Versions among which that is looked for on which all open ones were built. */
-const ROWS = 1_000;
+const POLL_MS = 200;
+/** Version numbers per request for the history. */
+const HISTORY_PAGE = 200;
+const EMPTY: Merged = { text: Buffer.alloc(0), hasMarks: false };
 
 class Editing {
   readonly #context: Context;
@@ -71,7 +68,7 @@ class Editing {
         return await this.#put(page, text);
       } catch (thrown) {
         if (toBzzzError(thrown).code !== 'CONFLICT') throw thrown;
-        const now = await this.#readOther(page, thrown);
+        const now = await this.#readChanged(page, thrown);
         const theirs = { label: this.#labelOf(now.open), text: now.text };
         const both = await this.#editor.merge({ label: 'yours', text }, page.text, theirs);
         await this.#editor.keep(both.text);
@@ -83,49 +80,88 @@ class Editing {
   }
 
   async #put({ open }: Page, text: Buffer): Promise<PutDocument> {
-    const [newest, ...others] = open;
-    // Several open versions are merged by a write without a condition only.
-    const condition = others.length > 0 ? {} : { ifVersion: `${newest?.version ?? 0}` };
-    const type = newest?.type === SEALED_TYPE ? undefined : newest?.type;
-    const query = { address: this.#address, type, ...writeQuery(condition) };
-    const timeoutMs = this.#context.answerMs(text.length);
-    const call = { query, timeoutMs };
-    const done = await putForSame(this.#client, this.#address, text, call, this.#sealed);
+    const { type } = open.find(({ pin }) => pin !== null) ?? {};
+    const send = (condition: Readonly<Record<string, string>>): Promise<PutDocument> => {
+      const query = {
+        address: this.#address,
+        type: type === SEALED_TYPE ? undefined : type,
+        ...writeQuery({}),
+        ...condition,
+      };
+      const call = { query, timeoutMs: this.#context.answerMs(text.length) };
+      return putForSame(this.#client, this.#address, text, call, this.#sealed);
+    };
+    const newest = open[0]?.version ?? 0;
+    if (open.length < 2) return send({ ifVersion: `${newest}` });
+    try {
+      return await send({ replaces: listOf(open) });
+    } catch (thrown) {
+      const { code, message } = toBzzzError(thrown);
+      if (code !== 'BAD_REQUEST' || !message.includes('replaces')) throw thrown;
+    }
+    // Daemons before 0.3 lack this condition. Checking it here leaves only a short window.
+    if (listOf(await this.#open()) !== listOf(open)) {
+      throw new BzzzError('CONFLICT', `${this.#address} changed while you edited it`);
+    }
+    const done = await send({});
     const seen = new Set(open.map(({ pin }) => pin));
     const isSeen =
-      done.version === (newest?.version ?? 0) + 1 &&
-      (done.merged ?? []).every(({ pin }) => seen.has(pin));
+      done.version === newest + 1 && (done.merged ?? []).every(({ pin }) => seen.has(pin));
     if (!isSeen) this.#context.io.err.write(unseen(this.#address));
     return done;
   }
 
   async #read(): Promise<Page> {
     const open = await this.#open();
-    const [newest, ...others] = await Promise.all(open.map((one) => this.#sideOf(one)));
-    let merged: Merged = { text: newest?.text ?? Buffer.alloc(0), hasMarks: false };
-    if (newest === undefined || others.length === 0) return { open, ...merged };
-    const base = await this.#common(open);
-    for (const other of others) {
-      const { text, hasMarks } = merged;
-      const next = await this.#editor.merge({ label: newest.label, text }, base, other);
-      merged = { text: next.text, hasMarks: hasMarks || next.hasMarks };
+    const graph = new VersionGraph(open.length < 2 ? [] : await this.#historySinceFork(open));
+    const merged = await this.#merge(open, graph, new Map());
+    if (open.length > 1) {
+      this.#context.chatter(`merges ${this.#labelOf(open)}, which were written at once`);
     }
-    this.#context.chatter(`merges ${this.#labelOf(open)}, which were written at once`);
     return { open, ...merged };
   }
 
-  /** The page when it is another one than before. @throws the conflict if it stays. */
-  async #readOther(before: Page, conflict: unknown): Promise<Page> {
-    const nameOf = (open: readonly Open[]): string => JSON.stringify(open.map(({ pin }) => pin));
+  /**
+   * Recursive three-way merge, as in git: several merge bases are merged first. With an older base,
+   * a change that reverts an earlier one would look like no change, and be lost.
+   * @param bases the texts of the merge bases so far, by {@link listOf}.
+   */
+  async #merge(
+    versions: readonly VersionRef[],
+    graph: VersionGraph,
+    bases: Map<string, Buffer>,
+  ): Promise<Merged> {
+    let merged = EMPTY;
+    for (const [i, next] of versions.entries()) {
+      const theirs = { label: this.#labelOf([next]), text: await this.#textOf(next) };
+      if (i === 0) {
+        merged = { text: theirs.text, hasMarks: false };
+        continue;
+      }
+      const done = versions.slice(0, i);
+      const ancestors = graph.mergeBases(done, next);
+      const base =
+        bases.get(listOf(ancestors)) ??
+        (await this.#merge(ancestors, graph, bases).catch(emptyIfDropped)).text;
+      bases.set(listOf(ancestors), base);
+      const ours = { label: this.#labelOf(done), text: merged.text };
+      const both = await this.#editor.merge(ours, base, theirs);
+      merged = { text: both.text, hasMarks: merged.hasMarks || both.hasMarks };
+    }
+    return merged;
+  }
+
+  /** Waits until this host has other versions than `before`. @throws `conflict` if none come. */
+  async #readChanged(before: Page, conflict: unknown): Promise<Page> {
     const end = performance.now() + NEWS_MS;
     while (performance.now() < end) {
-      if (nameOf(await this.#open()) !== nameOf(before.open)) return this.#read();
-      await sleep(LOOK_MS);
+      if (listOf(await this.#open()) !== listOf(before.open)) return this.#read();
+      await sleep(POLL_MS);
     }
     throw conflict;
   }
 
-  async #open(): Promise<readonly Open[]> {
+  async #open(): Promise<readonly VersionRef[]> {
     const query = { address: `${this.#address}?siblings` };
     const path = '/v1/records/resolve';
     try {
@@ -133,45 +169,59 @@ class Editing {
       const { version, pin, type, writer, siblings = [] } = found;
       return [{ version: version ?? 0, pin, type, author: writer }, ...siblings];
     } catch (thrown) {
-      const { code } = toBzzzError(thrown);
+      const { code, details } = toBzzzError(thrown);
       if (code === 'NOT_FOUND') return [];
-      if (code === 'GONE') return this.#history({ limit: '1' });
-      throw thrown;
+      if (code !== 'GONE') throw thrown;
+      const siblings = (details.siblings ?? []) as readonly VersionRef[];
+      return [...(await this.#history(1)), ...siblings];
     }
   }
 
-  #history(part: Readonly<Record<string, string>>): Promise<HistoryDocument[]> {
-    const query = { address: this.#address, ...part };
+  #history(limit: number, before?: number): Promise<HistoryDocument[]> {
+    const query = { address: this.#address, limit, before };
     return this.#client.call('GET', '/v1/records/history', { query });
   }
 
-  /** The text on which all open versions were built: the last one whose number no other has. */
-  async #common(open: readonly Open[]): Promise<Buffer> {
-    const before = Math.min(...open.map(({ version }) => version));
-    if (before < 2) return Buffer.alloc(0);
-    const rows = await this.#history({ before: `${before}`, limit: `${ROWS}` });
-    return this.#textOf(rows.findLast(({ siblings }) => siblings.length === 0));
-  }
-
-  async #sideOf(one: Open): Promise<Side> {
-    return { label: this.#labelOf([one]), text: await this.#textOf(one) };
+  /** The history back to a common ancestor of all open versions, or else to its beginning. */
+  async #historySinceFork(open: readonly VersionRef[]): Promise<HistoryDocument[]> {
+    const lowest = Math.min(...open.map(({ version }) => version));
+    const history: HistoryDocument[] = [];
+    if (lowest < 2) return history;
+    for (;;) {
+      const page = await this.#history(HISTORY_PAGE, history[0]?.version);
+      history.unshift(...page);
+      const isEnough = page.some((entry) => isForkPoint(entry, lowest));
+      if (isEnough || page.length < HISTORY_PAGE) return history;
+    }
   }
 
   /** Decrypts only a version of the encrypted type, and only if it was written for this address. */
-  async #textOf(version: Pick<Open, 'pin' | 'type'> | undefined): Promise<Buffer> {
-    if (version === undefined || version.pin === null) return Buffer.alloc(0);
-    const isSealed = version.type === SEALED_TYPE;
-    if (isSealed) this.#sealed.add(version.pin);
-    const query = { address: withPin(this.#address, version.pin) };
-    return Buffer.concat(await gathered(partsAt(this.#client, query, !isSealed)));
+  async #textOf({ pin, type }: VersionRef): Promise<Buffer> {
+    if (pin === null) return EMPTY.text;
+    const isSealed = type === SEALED_TYPE;
+    const query = { address: withPin(this.#address, pin) };
+    const parts = await gathered(partsAt(this.#client, query, !isSealed));
+    if (isSealed) this.#sealed.add(pin);
+    return Buffer.concat(parts);
   }
 
-  #labelOf(open: readonly Open[]): string {
-    const names = open.map(({ version, author }) => {
-      return `version ${version}${author === null ? '' : ` by ${this.#called(author)}`}`;
+  #labelOf(versions: readonly VersionRef[]): string {
+    const names = versions.map(({ version, pin, author }) => {
+      const by = author === null ? '' : ` by ${this.#called(author)}`;
+      return `version ${version}${by}${pin === null ? ' (removed)' : ''}`;
     });
     return names.join(' and ');
   }
+}
+
+/** In the form of the query parameter `replaces`. */
+const listOf = (versions: readonly VersionRef[]): string =>
+  versions.map(({ version, pin }) => `${version}:${pin ?? ''}`).join(',');
+
+/** Retention may have dropped a merge base. Without one, differing texts conflict as a whole. */
+function emptyIfDropped(thrown: unknown): Merged {
+  if (toBzzzError(thrown).code !== 'GONE') throw thrown;
+  return EMPTY;
 }
 
 const unseen = (address: string): string => `warning: yours took the place of one that came just now
@@ -182,6 +232,8 @@ async function edit(context: Context, given: string): Promise<void> {
   // The other commands start without the libraries behind these.
   const { series } = await import('../../../../ucxl/address.ts');
   const { parseConcrete } = await import('../../../../ucxl/parse.ts');
+  const { requireBare } = await import('../../../../ucxl/select.ts');
+  requireExactAddress(given);
   const parsed = parseConcrete(given);
   const address = series(parsed);
   if (parsed.temporal.form !== 'latest') {
@@ -190,12 +242,16 @@ async function edit(context: Context, given: string): Promise<void> {
       hint: `leave that part away: ${address}`,
     });
   }
+  requireBare(parsed, []);
   const client = await context.client({ patient: true });
-  const editor = await Editor.open(context.io, parsed.path.split('/').at(-1) || 'page');
   const called = await namesOrIds(context, client);
-  const done = await new Editing(context, client, editor, address, called).run().catch((thrown) => {
-    throw kept(thrown, editor);
-  });
+  const editor = await Editor.open(context.io, parsed.path.split('/').at(-1) || 'page');
+  const done = await new Editing(context, client, editor, address, called)
+    .run()
+    .catch(async (thrown) => {
+      const file = await editor.abandon();
+      throw file === undefined ? thrown : namingFile(thrown, file);
+    });
   await editor.close();
   if (done === undefined) context.chatter('nothing was changed');
   else
@@ -206,8 +262,8 @@ async function edit(context: Context, given: string): Promise<void> {
     );
 }
 
-/** Nobody types a page twice because a command failed. */
-function kept(thrown: unknown, { file }: Editor): BzzzError {
+/** Adds the path of the unsaved text to the hint of an error. */
+function namingFile(thrown: unknown, file: string): BzzzError {
   const { code, message, why, hint, details, cause } = toBzzzError(thrown);
   const reason = why === undefined ? {} : { why };
   // The voters' own advice speaks of an option of `put`.
