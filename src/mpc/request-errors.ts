@@ -5,6 +5,7 @@
  */
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
+import { reshareCommand } from './keys/key-age.ts';
 import type { Proposal } from './types.ts';
 
 /** How many holders a request needs, and how many are connected. */
@@ -46,6 +47,12 @@ const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
       `or change the whole list there: \`bzzz key rules ${key} --requester P,...\``,
   ],
   ['stopped', (key) => `to use it again, type on those hosts: bzzz key start ${key}`],
+  [
+    'age',
+    (key) =>
+      `renew its shares with \`bzzz key refresh ${key}\`; if a holder is gone or not persistent, ` +
+      `use \`${reshareCommand({ name: key })}\``,
+  ],
   ['retired', () => 'make a new key'],
   ['approval', () => 'settle it with the operators who said no, then ask again'],
   ['program', () => 'ask the operators of those hosts what their policy program allows'],

@@ -47,6 +47,9 @@ export const partyOptions = (
   get keyRefreshMs() {
     return live.current.keyRefresh;
   },
+  get keyMaxAgeMs() {
+    return live.current.keyMaxAge;
+  },
   ...more,
 });
 

@@ -21,7 +21,9 @@ const VOTERS = 3;
 export async function postureOf(node: Node, config: Config): Promise<Posture> {
   const { audit, party, roster, network, deps, backups } = node;
   const keys = party.keyAges();
-  const validities = keys.map(({ ageMs }) => validityOf(ageMs, config.keyRefresh));
+  const validities = keys.map(({ ageMs }) =>
+    validityOf(ageMs, config.keyRefresh ?? config.keyMaxAge),
+  );
   const others = network.peers();
   const since = new Date(deps.clock.wallMs() - DAY_MS).toISOString();
   const count = async (query: AuditQuery): Promise<number> =>

@@ -10,6 +10,7 @@ import type { Blocks } from '../dht/blocks/blocks.ts';
 import type { RecordGuard } from '../dht/guard.ts';
 import { voterWarnings } from '../election/status.ts';
 import { keyReminders } from '../mpc/keys/key-age.ts';
+import { maxAgeWarnings } from '../mpc/policy/max-age.ts';
 import type { VersionFigures } from '../ucxl/versions/versions.ts';
 import type { AuditState } from './audit/audit-log.ts';
 import { backupReminders } from './backup/last-backup.ts';
@@ -25,7 +26,7 @@ import { settingWarnings } from './settings-everywhere.ts';
 /** Those for which `bzzz doctor` has no finding of their own. */
 export function otherWarnings(
   node: Node,
-  { keyRefresh }: Config,
+  { keyRefresh, keyMaxAge }: Config,
   keys = node.party.keyAges(),
 ): readonly string[] {
   const { leadership, roster, records, audit } = node;
@@ -37,6 +38,7 @@ export function otherWarnings(
     ...(process.env.NODE_ENV === 'production' ? localWarnings(node.backends.list()) : []),
     ...(leadership.isEnabled ? leadership.election.warnings() : []),
     ...keyReminders(keys, keyRefresh, nameOf(roster.self)),
+    ...maxAgeWarnings(keys, keyMaxAge, keyRefresh),
     ...node.party.historyWarnings(),
     ...roomWarnings(records.space),
     ...records.olderDisks.warnings(nameOf),

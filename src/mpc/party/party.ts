@@ -29,7 +29,6 @@ import type {
   RetireKeyRequest,
   TrustKeyRequest,
 } from '../api/requests.ts';
-import { checkInUse } from '../certificate/retirement.ts';
 import { type KeyAge, validityOf } from '../keys/key-age.ts';
 import { exportKey, type KeyExportFormat, keyPackageOf } from '../keys/key-export.ts';
 import { keyToJson } from '../keys/key-package.ts';
@@ -54,7 +53,7 @@ import { resolveKey } from './requests/resolve-key.ts';
 import { type RequireOwner, retireKey, startKey, stopKey } from './requests/retire-key.ts';
 import { Signatures, type Signed } from './requests/sign.ts';
 import { atHolders, type SignCall, withMessage } from './requests/sign-large.ts';
-import { ownShare } from './running/admit.ts';
+import { checkMaySign, ownShare } from './running/admit.ts';
 import { KeygenSession } from './running/keygen-session.ts';
 import { recoverSessions } from './running/recover.ts';
 import { SessionRegistry } from './running/registry.ts';
@@ -272,7 +271,7 @@ export class Party {
     const startedAt = clock.now();
     const entry = keyring.get(request.key);
     const { key } = entry;
-    checkInUse(entry, this.#services.shares);
+    checkMaySign(entry, this.#services);
     const signed = await withMessage(request, key, this.#services, async (whole) => {
       const checked = checkSignRequest(whole, key, this.#services);
       return { ...(await this.#signed(checked, signal)), isPublic: !isPrivate(checked) };
@@ -408,7 +407,7 @@ export class Party {
     const asked = changes.of(keyId);
     const { clusterName } = roster();
     const ageMs = this.#deps.clock.wallMs() - entry.sinceMs;
-    const validity = validityOf(ageMs, this.#options.keyRefreshMs);
+    const validity = validityOf(ageMs, this.#options.keyRefreshMs ?? this.#options.keyMaxAgeMs);
     const document = keyDocument(
       entry,
       standing,

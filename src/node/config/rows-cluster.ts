@@ -43,6 +43,14 @@ export const CLUSTER = {
     'the leader has keys refreshed whose shares are older than this',
     { defaultText: 'off', live: true, shared: true },
   ),
+  keyMaxAge: row(
+    'sessions.key_max_age',
+    'BZZZ_KEY_MAX_AGE',
+    optional(is.duration(S, 10 * 365 * 24 * H)),
+    undefined,
+    'this host refuses to sign with keys whose shares are older than this',
+    { defaultText: 'off', live: true, shared: true },
+  ),
   signPolicy: row<PolicyMode>(
     'sessions.sign_policy',
     'BZZZ_SIGN_POLICY',

@@ -169,6 +169,13 @@ export const HOST = {
     { live: true },
   ),
 
+  forbidMock: row(
+    'node.forbid_mock',
+    'BZZZ_FORBID_MOCK',
+    is.bool,
+    false,
+    'refuse settings that select the local (mock) backend for a component',
+  ),
   mdnsEnabled: row(
     'discovery.mdns_enabled',
     'BZZZ_MDNS_ENABLED',

@@ -8,6 +8,7 @@ import { BzzzError } from '../../base/errors.ts';
 import type { Role } from '../../roster/types.ts';
 import type { Config, Effective, SettingKey } from './config.ts';
 import { LAYERS, SETTINGS } from './config.ts';
+import { daemonMocks } from './mock-backends.ts';
 import { formatDuration } from './values.ts';
 
 type Rule = (effective: Effective) => string | undefined;
@@ -55,6 +56,12 @@ const heartbeatAgainstTimeout: Rule = (e) =>
     ? undefined
     : clash(e, 'heartbeatInterval', 'electionTimeout', 'at least two heartbeats must fit into it');
 
+const refreshAgainstMaxAge: Rule = (e) => {
+  const { keyRefresh, keyMaxAge } = e.config;
+  if (keyRefresh === undefined || keyMaxAge === undefined || keyRefresh < keyMaxAge) return;
+  return clash(e, 'keyRefresh', 'keyMaxAge', 'keys would stop signing before they are refreshed');
+};
+
 const RULES: readonly Rule[] = [
   switchAgainstBackend('useRealDht', 'dhtBackend'),
   switchAgainstBackend('useDistributedResolver', 'resolverBackend'),
@@ -62,11 +69,19 @@ const RULES: readonly Rule[] = [
   backendAgainstFallback('dhtBackend', 'fallbackOnError'),
   backendAgainstFallback('connectorBackend', 'connectorFallback'),
   heartbeatAgainstTimeout,
+  refreshAgainstMaxAge,
 ];
 
 /** Describes every contradiction between settings. */
-export const contradictions = (effective: Effective): readonly string[] =>
-  RULES.map((rule) => rule(effective)).filter((text) => text !== undefined);
+export const contradictions = (effective: Effective): readonly string[] => [
+  ...RULES.map((rule) => rule(effective)).filter((text) => text !== undefined),
+  ...forbiddenMocks(effective),
+];
+
+function forbiddenMocks(e: Effective): readonly string[] {
+  if (!e.config.forbidMock) return [];
+  return daemonMocks(applyAliases(e)).map((mock) => `${mock}, but ${said(e, 'forbidMock')}`);
+}
 
 /**
  * Derives backends from older settings if these have a source that overrides that of the backend.

@@ -166,6 +166,20 @@ describe('config', () => {
     expectFailure(bad, 2, /env BZZZ_LOG_LEVLE.*BZZZ_LOG_LEVEL/, 'BAD_CONFIG');
   });
 
+  it('check warns of mock backends in production, and refuses them if they are forbidden', async () => {
+    const env = { NODE_ENV: 'production', BZZZ_DHT_BACKEND: 'mock' };
+    const text = await run(['config', 'check'], env);
+    expect(text.code).toBe(0);
+    expect(text.stdout).not.toContain('is good');
+    expect(text.stdout).toMatch(/^warning: dht.backend .* \(env BZZZ_DHT_BACKEND\).*production/m);
+    const json = await run(['config', 'check', '--json'], env);
+    expect(JSON.parse(json.stdout).warnings).toEqual([expect.stringContaining('dht.backend')]);
+    const trial = await run(['config', 'check'], { ...env, NODE_ENV: 'development' });
+    expect(trial.stdout).toMatch(/^the configuration is good$/m);
+    const forbidden = await run(['config', 'check'], { ...env, BZZZ_FORBID_MOCK: 'true' });
+    expectFailure(forbidden, 2, /dht.backend.*node.forbid_mock/, 'BAD_CONFIG');
+  });
+
   it('check reads the files of secrets, and refuses loose and missing ones', async () => {
     const path = join(home, 'pass');
     await writeFile(path, 'correct horse', { mode: 0o600 });

@@ -97,6 +97,8 @@ const TABLE: { readonly [K in SettingKey]: readonly [set: string, becomes: unkno
     sessionTimeout: ['90s', 90_000, '2d'],
     delegateTtl: ['5m', 300_000, '16m'],
     keyRefresh: ['720h', 2_592_000_000, '0'],
+    keyMaxAge: ['960h', 3_456_000_000, '0'],
+    forbidMock: ['true', true, 'maybe'],
     signPolicy: ['approve', 'approve', 'whatever'],
     policyProgram: ['/etc/bzzz/policy', '/etc/bzzz/policy', 'policy.sh'],
     electionEnabled: ['false', false, 'x'],

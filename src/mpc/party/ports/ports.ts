@@ -77,6 +77,8 @@ export interface PartyOptions {
   readonly signPolicy?: PolicyMode;
   /** Age at which shares are due for a refresh. `BZZZ_KEY_REFRESH` */
   readonly keyRefreshMs?: number | undefined;
+  /** Age of the shares at which a key stops signing here. `BZZZ_KEY_MAX_AGE` */
+  readonly keyMaxAgeMs?: number | undefined;
   /** A session without progress for so long is reported. @default 10,000 */
   readonly stallMs?: number;
   /** Whether this node publishes what it saw of key sessions. @default false */

@@ -11,12 +11,12 @@
  * @module
  */
 import type { Millis, PeerId } from '../../../base/brands.ts';
-import { type BzzzError, toBzzzError } from '../../../base/errors.ts';
+import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { pause } from '../../../base/pause.ts';
 import type { Cancel } from '../../../base/ports.ts';
 import { distances } from '../../distance.ts';
-import { tooFewHolders } from '../../request-errors.ts';
+import { refusalHint, tooFewHolders } from '../../request-errors.ts';
 import type { KeyInfo } from '../../types.ts';
 import { throwIfGone } from '../ports/wait.ts';
 import { type PiecesOf, TOPICS, wire } from '../ports/wire.ts';
@@ -180,6 +180,11 @@ export class HandOut {
 
   #tooFew(usable: readonly PeerId[]): BzzzError {
     const [refusal] = this.#failed.values();
+    if (refusal?.code === 'REFUSED_BY_POLICY') {
+      // Errors from other hosts arrive without a hint.
+      const { code, message, details } = refusal;
+      return new BzzzError(code, message, { ...refusalHint(details.rule, this.#key.name), details });
+    }
     if (refusal !== undefined) return refusal;
     const { tags } = this.#services.deps;
     const here = this.#connected();

@@ -12,6 +12,7 @@ import { checkInUse } from '../../certificate/retirement.ts';
 import { openToken, type TokenLedger } from '../../join-token.ts';
 import type { KeyEntry } from '../../keys/keyring.ts';
 import { wipe } from '../../keys/sharefile.ts';
+import { checkAge } from '../../policy/max-age.ts';
 import {
   checkCommon,
   checkKeygen,
@@ -48,6 +49,7 @@ const LEARN_MS = 10_000;
 
 type Parts =
   | 'deps'
+  | 'options'
   | 'clusterId'
   | 'self'
   | 'certificates'
@@ -107,6 +109,15 @@ export interface AdmittedSigning extends SigningRequest {
 export const wantsApproval = ({ policy }: KeyInfo, proposer: PeerId, self: PeerId): boolean =>
   policy === 'approve' && proposer !== self;
 
+/** Checks that the key is in use and not overdue. @throws what `checkInUse` and `checkAge` throw. */
+export function checkMaySign(
+  entry: KeyEntry,
+  { deps, options, shares }: Pick<Services, 'deps' | 'options' | 'shares'>,
+): void {
+  checkInUse(entry, shares);
+  checkAge(entry, options.keyMaxAgeMs, deps.clock.wallMs());
+}
+
 /** This node's share of a key. @throws NOT_FOUND, SHARE_CORRUPT. */
 export async function ownShare(
   key: KeyInfo,
@@ -153,7 +164,7 @@ export async function admitSigning(
   const { proposal } = sealed;
   const entry = await learnedKey(from, proposal, context, body.link);
   const { key } = entry;
-  checkInUse(entry, context.shares);
+  checkMaySign(entry, context);
   checkEpoch(key, proposal.keyEpoch, body.link);
   checkSender(from, proposal.proposer, key.parties);
   const { shown } = body;
@@ -203,17 +214,18 @@ function largeMessage(
 
 /**
  * Checks a request against the roster and the rules of its key as they are now.
- * @throws NOT_A_MEMBER; what `checkInUse`, `checkRequester` and `checkMessage` throw.
+ * @throws NOT_A_MEMBER; what `checkMaySign`, `checkRequester` and `checkMessage` throw.
  */
 export function checkAllowed(
   start: SigningStart,
-  { deps, shares }: Pick<AdmissionContext, 'deps' | 'shares'>,
+  context: Pick<AdmissionContext, 'deps' | 'options' | 'shares'>,
 ): void {
+  const { deps } = context;
   const { proposer } = start.sealed.proposal;
   checkMember(proposer, deps.roster());
   const entry = deps.keyring.byId(start.key.keyId);
   if (entry === undefined) return;
-  checkInUse(entry, shares);
+  checkMaySign(entry, context);
   checkRequester(entry.key, proposer);
   checkMessage(entry.key, start, deps.clock.wallMs(), deps.roster().clusterName);
 }
@@ -226,12 +238,13 @@ export function checkAllowed(
  */
 export function checkStart(
   start: SigningStart,
-  { deps, shares, self }: Pick<AdmissionContext, 'deps' | 'shares' | 'self'>,
+  context: Pick<AdmissionContext, 'deps' | 'options' | 'shares' | 'self'>,
 ): SigningStart {
+  const { deps, self } = context;
   const { share, ...question } = start;
   const { proposal } = start.sealed;
   try {
-    checkAllowed(start, { deps, shares });
+    checkAllowed(start, context);
     const asks = wantsApproval(start.key, proposal.proposer, self) && !isApproved(proposal, deps);
     if (!asks || share === undefined) return start;
   } catch (error) {

@@ -10,6 +10,7 @@ import type { Services } from './services.ts';
 
 type Shared =
   | 'deps'
+  | 'options'
   | 'self'
   | 'clusterId'
   | 'shares'

@@ -5,16 +5,15 @@
  */
 import type { KeyId, PeerId } from '../../../base/brands.ts';
 import { toBzzzError } from '../../../base/errors.ts';
-import { checkInUse } from '../../certificate/retirement.ts';
 import { checkMember, checkRequester } from '../../policy/policy.ts';
 import type { KeyInfo } from '../../types.ts';
 import type { Progress } from '../large/large-messages.ts';
 import { checkLength, sourcesOf } from '../large/sources.ts';
 import { TOPICS, wire } from '../ports/wire.ts';
-import { learnedKey, seatOf } from './admit.ts';
+import { checkMaySign, learnedKey, seatOf } from './admit.ts';
 import type { Services } from './services.ts';
 
-type Parts = Pick<Services, 'deps' | 'self' | 'certificates' | 'shares' | 'large'>;
+type Parts = Pick<Services, 'deps' | 'options' | 'self' | 'certificates' | 'shares' | 'large'>;
 
 /** Answers from now on. */
 export function servePieces(services: Parts): void {
@@ -49,10 +48,10 @@ async function look(from: PeerId, bytes: Uint8Array, services: Parts): Promise<P
 
 /** @throws unless this host holds a share of the key, and `from` may ask for its signatures. */
 async function allowedKey(from: PeerId, keyId: KeyId, services: Parts): Promise<KeyInfo> {
-  const { deps, self, shares } = services;
+  const { deps, self } = services;
   checkMember(from, deps.roster());
   const entry = await learnedKey(from, { keyId, keyEpoch: 0 }, services);
-  checkInUse(entry, shares);
+  checkMaySign(entry, services);
   seatOf(self, entry.key.parties);
   checkRequester(entry.key, from);
   return entry.key;

@@ -9,6 +9,7 @@ import type { Command } from 'commander';
 import { BzzzError } from '../../../base/errors.ts';
 import { shellWord } from '../../../base/shell-word.ts';
 import { type Config, describeConfig, type Effective, SETTINGS } from '../../config/config.ts';
+import { productionWarnings } from '../../config/mock-backends.ts';
 import { settingRows } from '../../config/table.ts';
 import { exists } from '../../data/datadir.ts';
 import { programVersion } from '../../host/version.ts';
@@ -45,15 +46,24 @@ async function checkConfig(context: Context): Promise<void> {
     });
   }
   const ignored = await ignoredPeers(effective.config);
-  // Every setting has an effect today; scripts may look for the field.
-  const document = { ok: true, unused: [], ...(ignored.length === 0 ? {} : { ignored }) };
+  const isProduction = context.io.env.NODE_ENV === 'production';
+  const warnings = isProduction ? productionWarnings(effective) : [];
+  const document = {
+    ok: true,
+    // Every setting has an effect today; scripts may look for the field.
+    unused: [],
+    ...(ignored.length === 0 ? {} : { ignored }),
+    ...(warnings.length === 0 ? {} : { warnings }),
+  };
+  const verdict = warnings.length === 0 ? 'good' : 'valid, but not fit for production';
   const source = (await exists(configFile)) ? configFile : `none, there is no ${configFile}`;
   context.result(document, () =>
     [
-      'the configuration is good\n',
+      `the configuration is ${verdict}\n`,
       `file: ${source}${isOfService ? ', of the service' : ''}\n`,
       ...(isClosed ? [`not checked: ${dataDir}, and files that only its user may read\n`] : []),
       ...ignored.map((what) => `the daemon goes on without it: ${what}\n`),
+      ...warnings.map((warning) => `warning: ${warning}\n`),
     ].join(''),
   );
 }

@@ -1,0 +1,63 @@
+/**
+ * Enforces `sessions.key_max_age`: a host takes no part in signatures of a key whose shares are
+ * older than its limit. Only signing is blocked, so a refresh or reshare can end the block.
+ *
+ * Each host measures the age on its own clock, from the moment it stored the current epoch. Pure.
+ * @module
+ */
+import { counted } from '../../base/counted.ts';
+import { durationText } from '../../base/duration-text.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { type KeyAge, reshareCommand, validityOf } from '../keys/key-age.ts';
+import type { KeyEntry } from '../keys/key-entry.ts';
+import { refusalHint } from '../request-errors.ts';
+
+/** Keys that get a warning of their own. The others are counted. */
+const NAMED = 3;
+
+/** @param maxAgeMs undefined if the setting is off. */
+export const isOverdue = (ageMs: number, maxAgeMs: number | undefined): boolean =>
+  maxAgeMs !== undefined && ageMs >= maxAgeMs;
+
+/** @throws REFUSED_BY_POLICY with the rule `age` if the key is overdue. */
+export function checkAge(
+  { key: { name }, sinceMs }: KeyEntry,
+  maxAgeMs: number | undefined,
+  wallMs: number,
+): void {
+  const ageMs = wallMs - sinceMs;
+  if (!isOverdue(ageMs, maxAgeMs)) return;
+  // Other hosts receive the message without the hint, so it has to name the cause.
+  throw new BzzzError(
+    'REFUSED_BY_POLICY',
+    `key ${name} is overdue for a refresh: its shares are ${durationText(ageMs)} old, beyond sessions.key_max_age`,
+    { ...refusalHint('age', name), details: { rule: 'age' } },
+  );
+}
+
+/**
+ * Warns of keys that are overdue or soon will be, oldest first.
+ * @param refreshMs the interval of automatic refreshes. There is no warning before it has passed.
+ */
+export function maxAgeWarnings(
+  keys: readonly KeyAge[],
+  maxAgeMs: number | undefined,
+  refreshMs = 0,
+): readonly string[] {
+  if (maxAgeMs === undefined) return [];
+  const canRefresh = ({ durable, gone }: KeyAge): boolean => durable && gone.length === 0;
+  const affected = keys
+    .filter((key) => validityOf(key.ageMs, maxAgeMs) !== 'active')
+    .filter((key) => key.ageMs >= refreshMs || !canRefresh(key))
+    .sort((a, b) => b.ageMs - a.ageMs);
+  const warnings = affected.slice(0, NAMED).map((key) => {
+    const state = isOverdue(key.ageMs, maxAgeMs)
+      ? 'is overdue and does not sign on this host'
+      : `stops signing on this host in ${durationText(maxAgeMs - key.ageMs)}`;
+    const command = canRefresh(key) ? `bzzz key refresh ${key.name}` : reshareCommand(key);
+    return `key ${key.name} ${state} (sessions.key_max_age): \`${command}\``;
+  });
+  if (affected.length <= NAMED) return warnings;
+  const more = counted(affected.length - NAMED, 'more key is', 'more keys are');
+  return [...warnings, `${more} near or beyond sessions.key_max_age: \`bzzz key ls\``];
+}

@@ -1,0 +1,116 @@
+/** `sessions.key_max_age`: hosts refuse to sign with overdue shares until they are refreshed. */
+import { afterEach, expect, it } from 'vitest';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { maxAgeWarnings } from '../../../src/mpc/policy/max-age.ts';
+import { inParts, noise } from '../../dht/blocks-support.ts';
+import { forever, keyEverywhere, TestCluster, until } from './cluster.ts';
+
+const DAY_MS = 86_400_000;
+const MAX_AGE_MS = 40 * DAY_MS;
+const OVERDUE = {
+  code: 'REFUSED_BY_POLICY',
+  details: { rule: 'age' },
+  hint: expect.stringContaining('`bzzz key refresh release`'),
+};
+
+let cluster: TestCluster;
+/** Days by which the wall clock of each host is ahead. */
+let days: number[];
+afterEach(() => cluster.stop());
+
+/** Hosts 0 to 2 hold a 2-of-3 key. Host 3 may only ask for signatures. */
+async function start(keyMaxAgeMs: number | undefined, policy: 'auto' | 'approve' = 'auto') {
+  days = [0, 0, 0, 0];
+  cluster = await TestCluster.start(4, { options: { keyMaxAgeMs } });
+  for (const [i, { clock }] of cluster.nodes.entries()) {
+    clock.wallMs = () => Date.now() + (days[i] ?? 0) * DAY_MS;
+  }
+  const requesters = cluster.nodes.map(({ peerId }) => peerId);
+  const participants = requesters.slice(0, 3);
+  await party(0).createKey(
+    { name: 'release', suite: 'ed25519', threshold: 2, participants, requesters, policy },
+    forever(),
+  );
+  await keyEverywhere(cluster);
+}
+
+const party = (i: number) => cluster.node(i).party;
+const sign = (i: number, text: string) =>
+  party(i).sign({ key: 'release', message: utf8Bytes(text), fresh: false }, forever());
+
+it('signs with shares of any age by default', async () => {
+  await start(undefined);
+  days.fill(4_000);
+  expect(party(0).key('release').validity).toBe('expired');
+  expect((await sign(0, 'old')).signers).toHaveLength(2);
+});
+
+it('refuses an overdue key on every host, also after a restart, until it is refreshed', async () => {
+  await start(MAX_AGE_MS);
+  days.fill(39);
+  await sign(0, 'in time');
+  days.fill(40);
+  await cluster.kill(cluster.node(1));
+  await cluster.boot(cluster.node(1));
+  for (const i of cluster.nodes.keys()) {
+    expect(party(i).key('release').validity).toBe('expired');
+    await expect(sign(i, 'late')).rejects.toMatchObject(OVERDUE);
+  }
+  await party(0).changeKey({ key: 'release' }, forever());
+  await until('every host has the new epoch', () =>
+    cluster.nodes.every((node) => node.party.key('release').epoch === 1),
+  );
+  for (const i of cluster.nodes.keys()) await sign(i, `refreshed ${i}`);
+  expect(party(0).key('release').validity).toBe('active');
+});
+
+it('is enforced by the holders when the requesting host does not enforce it', async () => {
+  await start(MAX_AGE_MS);
+  // After this signature the holders have handed out nonces for the one-round path.
+  await sign(3, 'in time');
+  days = [40, 0, 0, 0];
+  expect((await sign(3, 'one refuses')).signers).not.toContain(cluster.node(0).peerId);
+  days = [40, 40, 0, 0];
+  await expect(sign(3, 'two refuse')).rejects.toMatchObject(OVERDUE);
+  await expect(sign(2, 'a holder asks')).rejects.toMatchObject(OVERDUE);
+  const message = inParts(noise('large', 2_000_000));
+  const large = party(3).sign({ key: 'release', message, fresh: false }, forever());
+  await expect(large).rejects.toMatchObject(OVERDUE);
+});
+
+it('refuses an approval that comes after the key became overdue', async () => {
+  await start(MAX_AGE_MS, 'approve');
+  const gone = new AbortController();
+  const request = { key: 'release', message: utf8Bytes('waits'), fresh: false };
+  const waiting = party(0).sign(request, gone.signal);
+  await until('host 1 is asked', () => party(1).questions === 1);
+  days.fill(40);
+  const asked = party(1)
+    .sessions.list()
+    .find(({ approval }) => approval?.state === 'waiting');
+  await expect(party(1).sessions.approve(asked?.sessionId ?? '')).rejects.toMatchObject(OVERDUE);
+  gone.abort();
+  await expect(waiting).rejects.toMatchObject({ code: 'INTERRUPTED' });
+});
+
+it('warns before and after the limit, but not before an automatic refresh is due', async () => {
+  await start(MAX_AGE_MS);
+  const warningsOn = (day: number, refreshMs?: number) => {
+    days.fill(day);
+    return maxAgeWarnings(party(0).keyAges(), MAX_AGE_MS, refreshMs).join('\n');
+  };
+  expect(warningsOn(32)).toBe('');
+  expect(warningsOn(34)).toMatch(
+    /^key release stops signing .* in 5d.*`bzzz key refresh release`$/,
+  );
+  expect(warningsOn(34, 35 * DAY_MS)).toBe('');
+  expect(warningsOn(40)).toMatch(/^key release is overdue .*`bzzz key refresh release`$/);
+  const keys = party(0).keyAges();
+  expect(maxAgeWarnings(keys, undefined)).toEqual([]);
+  const withDelegate = keys.map((key) => ({ ...key, durable: false }));
+  expect(maxAgeWarnings(withDelegate, MAX_AGE_MS).join()).toContain('bzzz key reshare release');
+  const many = Array.from({ length: 10 }, () => keys).flat();
+  expect(maxAgeWarnings(many, MAX_AGE_MS).slice(3)).toEqual([
+    expect.stringMatching(/^7 more keys/),
+  ]);
+});
