@@ -1,55 +1,76 @@
-# Alert rules for Prometheus. docs/monitoring.md says how it gets the metrics of bzzz.
+# Prometheus alert rules for bzzz. docs/monitoring.md explains how to collect the metrics.
 groups:
   - name: bzzz
     rules:
+      # `up` describes the proxy or node_exporter, so it can be 1 while the daemon is down.
+      # A target is expected to have a daemon if its job is named bzzz or it recently had one.
       - alert: BzzzDown
-        expr: absent(bzzz_info) or up{job="bzzz"} == 0
+        expr: |
+          group by (job, instance) (
+            bzzz_up == 0
+            or up{job="bzzz"} == 0
+            or (
+              (up{job="bzzz"} or (up and on (job, instance) last_over_time(bzzz_info[1d])))
+              unless on (job, instance) bzzz_info
+            )
+          )
+          or on () absent(bzzz_info)
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "No daemon answers on {{ or $labels.instance \"any host\" }}"
-          runbook: "`systemctl status bzzz`, then docs/trouble.md"
+          runbook: "Check `systemctl status bzzz` and the exporter or proxy, then see docs/trouble.md"
+      # `changes` does not compare the host's clock with that of Prometheus.
+      - alert: BzzzMetricsStale
+        expr: |
+          changes(node_textfile_mtime_seconds{file=~"(.*/)?bzzz[.]prom"}[5m]) == 0
+          and node_textfile_mtime_seconds
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The bzzz metrics of {{ $labels.instance }} are no longer updated, so its state is unknown"
+          runbook: "Check the cron job or timer that writes bzzz.prom, and `systemctl status bzzz`"
       - alert: BzzzNotReady
         expr: bzzz_ready == 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} cannot do its part"
-          runbook: "`bzzz status` there says why"
+          summary: "{{ $labels.instance }} is not ready"
+          runbook: "Run `bzzz status` on the host for the reason"
       - alert: BzzzPartFailed
         expr: bzzz_health == 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.component }} of {{ $labels.instance }} has failed"
-          runbook: "`bzzz health` there gives the reason"
+          summary: "Component {{ $labels.component }} of {{ $labels.instance }} has failed"
+          runbook: "Run `bzzz health` on the host for the reason"
       - alert: BzzzPartDegraded
         expr: bzzz_health == 0.5
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.component }} of {{ $labels.instance }} is degraded"
-          runbook: "`bzzz health` there gives the reason"
+          summary: "Component {{ $labels.component }} of {{ $labels.instance }} is degraded"
+          runbook: "Run `bzzz health` on the host for the reason"
       - alert: BzzzNoMajority
         expr: bzzz_voters_connected <= bzzz_roster_voters / 2
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} reaches no majority of the voters: the roster cannot change"
-          runbook: start the voters that `bzzz roster` and `bzzz peers` show as away
+          summary: "{{ $labels.instance }} cannot reach a majority of the voters, so the roster cannot change"
+          runbook: "Start the voters that `bzzz roster` and `bzzz peers` show as disconnected"
       - alert: BzzzOneVoterFromNoMajority
         expr: bzzz_voters_connected - 1 <= bzzz_roster_voters / 2 and bzzz_roster_voters > 2
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: By the sight of {{ $labels.instance }}, the cluster stands no loss of another voter
-          runbook: start the voters that `bzzz peers` shows as away
+          summary: "{{ $labels.instance }} has no majority if one more voter fails"
+          runbook: "Start the voters that `bzzz peers` shows as disconnected"
       - alert: BzzzManyElections
         expr: changes(bzzz_term[1h]) > 10
         labels: {severity: warning}
         annotations:
-          summary: More than ten terms in an hour, seen by {{ $labels.instance }}
-          runbook: "`bzzz leader --history` gives the reasons"
+          summary: "{{ $labels.instance }} saw more than ten elections in an hour"
+          runbook: "Run `bzzz leader --history` for the reasons"
       - alert: BzzzSessionsFail
         expr: |
           sum by (instance) (rate(bzzz_sessions_total{state="failed"}[15m]))
@@ -57,59 +78,73 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: More than 5 % of the sessions on {{ $labels.instance }} fail
-          runbook: "`bzzz session ls` there names them"
+          summary: "More than 5% of the sessions on {{ $labels.instance }} fail"
+          runbook: "Run `bzzz session ls` on the host to list them"
       - alert: BzzzRequestsRefused
         expr: increase(bzzz_sign_requests_dropped_total[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} refuses signatures because too many wait"
-          runbook: ask several hosts, or less often
+          summary: "{{ $labels.instance }} rejected signing requests because its queue was full"
+          runbook: Spread the requests over several hosts, or lower their rate
+      - alert: BzzzKeyOverdue
+        expr: bzzz_keys_overdue > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} refuses to sign with keys that are older than sessions.key_max_age"
+          runbook: "Run `bzzz status` on the host, then `bzzz key refresh NAME`"
+      # Both counters start at 0 and increase in turn, so their difference is the current state.
       - alert: BzzzFellBack
-        expr: increase(bzzz_fallback_events_total[15m]) > increase(bzzz_recovery_events_total[15m])
+        expr: |
+          bzzz_fallback_events_total > bzzz_recovery_events_total
+          unless on (job, instance, component) bzzz_backend{backend="mock"}
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.component }} of {{ $labels.instance }} gave up the network"
-          runbook: "`bzzz backend show` and `bzzz peers` there"
+          summary: "Component {{ $labels.component }} of {{ $labels.instance }} has fallen back to its local backend"
+          runbook: "Run `bzzz backend show` and `bzzz peers` on the host"
+      # bzzz_error_rate_real is an average since the daemon started, so it does not suit an alert.
       - alert: BzzzNetworkErrors
-        expr: bzzz_error_rate_real > 0.1
+        expr: rate(bzzz_real_errors_total[10m]) > 0.1 * rate(bzzz_real_requests_total[10m])
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: More than 10 % of the network requests of {{ $labels.component }} fail on {{ $labels.instance }}
-          runbook: "`bzzz peers` there shows the lines"
+          summary: "More than 10% of the network requests of {{ $labels.component }} fail on {{ $labels.instance }}"
+          runbook: "Run `bzzz peers` on the host to check its connections"
       - alert: BzzzSettingsDiffer
         expr: bzzz_settings_differing > 0
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: Hosts have different settings that should be the same
-          runbook: "`bzzz config diff` names them"
+          summary: Settings that should be the same on every host differ
+          runbook: "Run `bzzz config diff` to list them"
       - alert: BzzzStoreFull
         expr: bzzz_record_store_used_ratio > 0.8 or bzzz_audit_used_ratio > 0.9 or bzzz_version_room_used_ratio > 0.8
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: A store of {{ $labels.instance }} is nearly full
-          runbook: "`bzzz status` there names what fills it"
+          summary: "A store on {{ $labels.instance }} is nearly full"
+          runbook: "Run `bzzz status` on the host to see what fills it"
+      # An idle host loses no further rows, so the second condition covers a disk that is still failing.
       - alert: BzzzAuditLost
-        expr: increase(bzzz_audit_lost_total[15m]) > 0
+        expr: |
+          increase(bzzz_audit_lost_total[15m]) > 0
+          or (bzzz_audit_lost_total > 0 and bzzz_audit_waiting > 0)
         labels: {severity: critical}
         annotations:
-          summary: Acts on {{ $labels.instance }} did not reach its audit log
-          runbook: look at its disk
+          summary: "{{ $labels.instance }} could not write rows to its audit log"
+          runbook: Check the disk of the data directory
       - alert: BzzzDiskFull
         expr: bzzz_disk_free_bytes < 268435456
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Less than 256 MiB are free on {{ $labels.instance }}; below 16 MiB it is not ready
-          runbook: make room on the disk of the data directory
+          summary: "Less than 256 MiB is free on {{ $labels.instance }}; below 16 MiB it is not ready"
+          runbook: Free space on the disk of the data directory
       - alert: BzzzMemoryGrows
-        expr: process_resident_memory_bytes > 6e8 and on (instance, job) bzzz_info
+        expr: bzzz_process_resident_memory_bytes > 6e8
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: The daemon on {{ $labels.instance }} holds more than 600 MB
-          runbook: restart it, and report the output of `bzzz metrics`
+          summary: "The daemon on {{ $labels.instance }} uses more than 600 MB of memory"
+          runbook: "Restart it, and report the output of `bzzz metrics`"

@@ -54,6 +54,11 @@ export class BackendMeter extends RequestCounts {
     this.#hybrid = hybrid;
   }
 
+  /** Failed requests to the network since the start. */
+  networkErrors(): number {
+    return this.count('real').errors + (this.#hybrid().arms?.count('real').errors ?? 0);
+  }
+
   /** The current figures. Averages and rates cover all requests since the start. */
   metrics(): BackendMetrics {
     const { arms, fallbacks, recoveries } = this.#hybrid();

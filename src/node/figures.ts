@@ -5,6 +5,7 @@
  */
 import { readdirSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
+import { isOverdue } from '../mpc/policy/max-age.ts';
 import type { VersionFigures } from '../ucxl/versions/versions.ts';
 import { shortNameOf } from './net/members/reference.ts';
 import type { Node } from './node.ts';
@@ -43,8 +44,34 @@ const ofRoom = (
   read: (use: VersionFigures['room']['records']) => number,
 ): Samples => new Map(Object.entries(room).map(([kind, use]) => [kind, read(use)]));
 
+/**
+ * The standard process metrics of Prometheus. Each is also exported with the prefix `bzzz_`, because
+ * node_exporter uses the standard names for itself and rejects them in a text file.
+ */
+const PROCESS_FIGURES: readonly Figure[] = [
+  ofProcess('process_resident_memory_bytes', 'Resident memory', () => process.memoryUsage.rss()),
+  {
+    type: 'counter',
+    name: 'process_cpu_seconds_total',
+    help: 'User and system CPU time',
+    read() {
+      const { user, system } = process.cpuUsage();
+      return (user + system) / 1e6;
+    },
+  },
+  ofProcess('process_start_time_seconds', 'When the daemon started', () =>
+    Math.round(performance.timeOrigin / 1_000),
+  ),
+  ofProcess(
+    'process_open_fds',
+    'Open files and sockets',
+    () => readdirSync('/proc/self/fd').length,
+  ),
+];
+
 /** All names are a contract: dashboards and alert rules use them. */
 export const FIGURES: readonly Figure[] = [
+  gauge('up', 'Always 1; the textfile script writes 0 if the daemon does not answer', () => 1),
   gauge('uptime_seconds', 'Since the start of the daemon', ({ deps, startedAt }) =>
     seconds(Math.round(deps.clock.now() - startedAt)),
   ),
@@ -97,6 +124,12 @@ export const FIGURES: readonly Figure[] = [
     'Messages to all members that were refused or ignored',
     ({ network }) => counts(network.gossip.counters),
     'event',
+  ),
+  counter(
+    'real_errors_total',
+    'Failed requests to the network',
+    ({ backends }) => backends.networkErrors(),
+    'component',
   ),
   // Discovery and announcements
   counter(
@@ -222,6 +255,10 @@ export const FIGURES: readonly Figure[] = [
   gauge('oldest_share_age_seconds', 'Age of the oldest share of a key', ({ party }) =>
     seconds(Math.max(0, ...party.keyAges().map(({ ageMs }) => ageMs))),
   ),
+  gauge('keys_overdue', 'Keys that do not sign here because of sessions.key_max_age', (node) => {
+    const { keyMaxAge } = node.liveSettings.current;
+    return node.party.keyAges().filter(({ ageMs }) => isOverdue(ageMs, keyMaxAge)).length;
+  }),
   gauge(
     'key_shares',
     'Keys by the state of this node’s share',
@@ -277,22 +314,7 @@ export const FIGURES: readonly Figure[] = [
   counter('event_loop_busy_seconds_total', 'Time in which the event loop was not idle', () =>
     seconds(performance.eventLoopUtilization().active),
   ),
-  ofProcess('process_resident_memory_bytes', 'Resident memory', () => process.memoryUsage.rss()),
-  {
-    ...{ type: 'counter', name: 'process_cpu_seconds_total', help: 'Time on a processor' },
-    read() {
-      const { user, system } = process.cpuUsage();
-      return (user + system) / 1e6;
-    },
-  },
-  ofProcess('process_start_time_seconds', 'When the daemon started', () =>
-    Math.round(performance.timeOrigin / 1_000),
-  ),
-  ofProcess(
-    'process_open_fds',
-    'Open files and sockets',
-    () => readdirSync('/proc/self/fd').length,
-  ),
+  ...PROCESS_FIGURES.flatMap((figure) => [figure, { ...figure, name: `bzzz_${figure.name}` }]),
   ofProcess(
     'nodejs_heap_size_used_bytes',
     'Memory of live and dead objects',

@@ -80,7 +80,9 @@ describe('a whole cluster', () => {
       ...{ '/run/bzzz/control.sock': socketPath, '/var/lib/prometheus/node-exporter': home },
     });
     await type('cellar', exporter);
-    expect(readFileSync(join(home, 'bzzz.prom'), 'utf8')).toContain('bzzz_info');
+    const written = readFileSync(join(home, 'bzzz.prom'), 'utf8');
+    expect(written).toMatch(/^bzzz_up 1$/m);
+    expect(written).toMatch(/^bzzz_real_errors_total\{component="dht"\} \d+$/m);
   });
 
   it('says who leads, and hands over', async () => {

@@ -41,11 +41,11 @@ describe('the alert rules', () => {
     '%s',
     (_name, { expr, annotations }) => {
       const names = namesIn(expr);
-      expect(names.length).toBeGreaterThan(0);
+      expect(expr).toContain('bzzz');
       expect(names.filter((name) => !known.has(name))).toEqual([]);
       expect(annotations).toEqual({ summary: expect.any(String), runbook: expect.any(String) });
-      for (const [, label = ''] of expr.matchAll(/\{(\w+)=/g)) {
-        if (label !== 'job') expect(known.get(names[0] ?? '')?.labels).toContain(label);
+      for (const [, name = '', label] of expr.matchAll(/(bzzz_\w+)\{(\w+)/g)) {
+        expect(known.get(name)?.labels).toContain(label);
       }
     },
   );
@@ -66,6 +66,8 @@ describe('the dashboard', () => {
     for (const { expr, legendFormat } of queries) {
       const names = namesIn(expr);
       expect(names.filter((name) => !known.has(name))).toEqual([]);
+      // Behind the textfile collector, these names belong to node_exporter.
+      expect(names.filter((name) => name.startsWith('process_'))).toEqual([]);
       for (const [, label = ''] of legendFormat.matchAll(/\{\{(\w+)\}\}/g)) {
         if (label !== 'instance') expect(known.get(names[0] ?? '')?.labels).toContain(label);
       }

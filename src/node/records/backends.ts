@@ -59,6 +59,11 @@ export class Backends {
     return [...this.#components.values()].map(({ meter }) => meter.metrics());
   }
 
+  /** Failed requests to the network since the start, by component. */
+  networkErrors(): ReadonlyMap<string, number> {
+    return new Map([...this.#components].map(([name, { meter }]) => [name, meter.networkErrors()]));
+  }
+
   /** @throws NOT_FOUND, BAD_REQUEST. */
   set(component: string, choice: Choice, by: SwitchedBy = 'operator'): BackendDocument {
     return this.#apply(component, { kind: 'set', choice }, by);

@@ -147,12 +147,12 @@ const ROWS: readonly (readonly [title: string, panels: readonly Panel[]])[] = [
       {
         title: 'Resident memory',
         unit: 'bytes',
-        queries: [[of('process_resident_memory_bytes$'), HOST]],
+        queries: [[of('bzzz_process_resident_memory_bytes$'), HOST]],
       },
       {
         title: 'Processor',
         unit: 'percentunit',
-        queries: [[of('rate(process_cpu_seconds_total$[5m])'), HOST]],
+        queries: [[of('rate(bzzz_process_cpu_seconds_total$[5m])'), HOST]],
       },
       {
         title: 'Event loop busy',
