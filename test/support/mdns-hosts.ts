@@ -18,15 +18,27 @@ export class MdnsHost {
   readonly ready: Promise<void>;
   readonly #child: ChildProcess;
 
-  /** @param names its own, then those of the other members. */
-  constructor(lan: Lan, i: number, version: 'old' | 'new' | 'count', names: readonly string[]) {
-    const program = join(import.meta.dirname, 'mdns-host.ts');
+  /**
+   * @param names its own, then those of the other members.
+   * @param root the checkout whose code it runs.
+   */
+  constructor(
+    lan: Lan,
+    i: number,
+    version: 'old' | 'new' | 'count',
+    names: readonly string[],
+    root = join(import.meta.dirname, '../..'),
+  ) {
+    const program = join(root, 'test/support/mdns-host.ts');
     const args = [process.execPath, program, version, lan.address(i), names.join(',')];
     this.#child = spawn('ip', ['netns', 'exec', lan.namespace(i), ...args], {
       stdio: ['pipe', 'pipe', 'inherit'],
     });
-    const { promise, resolve } = Promise.withResolvers<void>();
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
     this.ready = promise;
+    this.#child.on('exit', (code) => {
+      if (code !== null) reject(new Error(`${program} exited with ${code}`));
+    });
     let rest = '';
     this.#child.stdout?.on('data', (chunk) => {
       const lines = `${rest}${chunk}`.split('\n');

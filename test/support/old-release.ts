@@ -32,11 +32,17 @@ export interface OldRelease {
   remove(): void;
 }
 
+/** Extracts a release, or some of its paths, into a temporary folder that the caller removes. */
+export function extractRelease(release: Release, ...paths: readonly string[]): string {
+  const root = mkdtempSync(join(tmpdir(), 'bzzz-old-'));
+  const archive = git('archive', '--format=tar', release, ...paths);
+  execFileSync('tar', ['-x', '-C', root], { input: archive });
+  return root;
+}
+
 /** Lays the old release into a folder of its own, with the dependencies that it asked for. */
 export function openOldRelease(release: Release = 'd395cbd'): OldRelease {
-  const root = mkdtempSync(join(tmpdir(), 'bzzz-old-'));
-  const archive = git('archive', '--format=tar', release);
-  execFileSync('tar', ['-x', '-C', root], { input: archive });
+  const root = extractRelease(release);
   if (hasPackagesOf(root)) {
     symlinkSync(join(projectRoot, 'node_modules'), join(root, 'node_modules'));
     // Bundling once costs less than loading the sources at every start.

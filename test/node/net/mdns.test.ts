@@ -35,7 +35,14 @@ describe('the links of a host', () => {
   });
 
   it('know which senders are near', () => {
-    const [link] = linksOf({ eth0: [info('192.168.1.2')] } as unknown as Interfaces);
+    const [link] = linksOf({
+      eth0: [info('192.168.1.2'), info('2001:db8::2'), info('fe80::2')],
+    } as unknown as Interfaces);
+    expect(['2001:db8::7', 'fe80::7%eth0', '2001:db8:1::7'].map((a) => link?.isNear(a))).toEqual([
+      true,
+      true,
+      false,
+    ]);
     expect(link?.isNear('192.168.1.77')).toBe(true);
     expect(link?.isNear('192.168.2.77')).toBe(false);
   });
@@ -104,7 +111,8 @@ describe('services on one link', () => {
   it('take no answer from another port', async () => {
     const ada = await start('ada', () => ({ missing: ['ben'], connected: [] }));
     const ben = await peerIdOf('ben');
-    const packet = answerPacket(SERVICE, ben, ['/ip4/127.0.0.1/tcp/1']) ?? new Uint8Array();
+    const packet =
+      answerPacket(SERVICE, { peer: ben, addrs: ['/ip4/127.0.0.1/tcp/1'] }) ?? new Uint8Array();
     const forger = createSocket({ type: 'udp4', reuseAddr: true });
     const send = () => new Promise((done) => forger.send(packet, PORT, '224.0.0.251', done));
     await new Promise<void>((done) => forger.bind(PORT + 1, '127.0.0.1', done));

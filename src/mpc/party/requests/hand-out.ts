@@ -183,7 +183,10 @@ export class HandOut {
     if (refusal?.code === 'REFUSED_BY_POLICY') {
       // Errors from other hosts arrive without a hint.
       const { code, message, details } = refusal;
-      return new BzzzError(code, message, { ...refusalHint(details.rule, this.#key.name), details });
+      return new BzzzError(code, message, {
+        ...refusalHint(details.rule, this.#key.name),
+        details,
+      });
     }
     if (refusal !== undefined) return refusal;
     const { tags } = this.#services.deps;

@@ -8,7 +8,7 @@
  * sent on a local one (RFC 6762, section 11). IPv6 sockets are bound to their interface.
  * @module
  */
-import { createSocket, type Socket } from 'node:dgram';
+import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
 import { BlockList } from 'node:net';
 import type { NetworkInterfaceInfo } from 'node:os';
 
@@ -26,7 +26,7 @@ export interface Link {
   readonly group: string;
   /** All addresses of the interface, of both families. */
   readonly addresses: readonly string[];
-  /** Whether an IPv4 address belongs to the interface's networks. */
+  /** Whether an address is in one of the interface's subnets. */
   readonly isNear: (address: string) => boolean;
 }
 
@@ -34,6 +34,11 @@ export interface Link {
 const LINKS = 32;
 const GROUPS = { IPv4: '224.0.0.251', IPv6: 'ff02::fb' } as const;
 const LINK_LOCAL = /^fe[89ab]/i;
+
+const familyOf = (address: string): 'ipv4' | 'ipv6' => (address.includes(':') ? 'ipv6' : 'ipv4');
+
+/** Removes the interface name that a link-local IPv6 sender has, as in `fe80::1%eth0`. */
+export const withoutZone = (address: string): string => address.split('%', 1)[0] ?? address;
 
 /**
  * All links of a host; loopback only if there is no other. An interface whose only IPv6 address is
@@ -50,9 +55,11 @@ function linksAt(name: string, infos: readonly NetworkInterfaceInfo[]): readonly
   const addresses = infos.map((info) => info.address);
   const near = new BlockList();
   for (const { family, address, cidr } of infos) {
-    if (family === 'IPv4') near.addSubnet(address, Number(cidr?.split('/')[1] ?? 32), 'ipv4');
+    const prefix = Number(cidr?.split('/')[1] ?? (family === 'IPv4' ? 32 : 128));
+    near.addSubnet(address, prefix, familyOf(address));
   }
-  const common = { name, addresses, isNear: (address: string) => near.check(address, 'ipv4') };
+  const isNear = (address: string) => near.check(withoutZone(address), familyOf(address));
+  const common = { name, addresses, isNear };
   const four = infos.find((info) => info.family === 'IPv4');
   const six = infos.some(
     (info) => info.family === 'IPv6' && !info.internal && !LINK_LOCAL.test(info.address),
@@ -70,9 +77,13 @@ function linksAt(name: string, infos: readonly NetworkInterfaceInfo[]): readonly
   return links;
 }
 
+export type Sender = Pick<RemoteInfo, 'address' | 'port'>;
+
 /** @property failed called when the socket cannot be used; it is closed then. */
 export interface LinkEvents {
   readonly heard: (bytes: Buffer, from: string) => void;
+  /** A packet from another port than that of mDNS. It can only be a one-shot query. */
+  readonly heardOneShot?: (bytes: Buffer, from: Sender) => void;
   readonly failed: (error: Error) => void;
 }
 
@@ -96,9 +107,10 @@ export class LinkSocket {
       events.failed(error);
     };
     this.#socket.on('error', fail);
-    this.#socket.on('message', (bytes, { address, port: from }) => {
-      // RFC 6762, section 6: what comes from another port is no answer.
-      if (from === port) events.heard(bytes, address);
+    this.#socket.on('message', (bytes, sender) => {
+      // RFC 6762, sections 6 and 6.7. Nothing can be sent to port 0.
+      if (sender.port === port) events.heard(bytes, sender.address);
+      else if (sender.port !== 0) events.heardOneShot?.(bytes, sender);
     });
     // Bound to the group, the socket gets nothing that was sent to this host alone.
     const address = process.platform === 'win32' ? undefined : link.group;
@@ -121,9 +133,10 @@ export class LinkSocket {
     this.#open = true;
   }
 
-  send(packet: Uint8Array): void {
+  /** @param to by default the multicast group. */
+  send(packet: Uint8Array, to?: Sender): void {
     if (!this.#open) return;
-    this.#socket.send(packet, this.#port, this.#link.group, () => {
+    this.#socket.send(packet, to?.port ?? this.#port, to?.address ?? this.#link.group, () => {
       // An interface may have lost its address a moment ago. The next packet goes another way.
     });
   }

@@ -7,9 +7,25 @@
 import { networkInterfaces } from 'node:os';
 import type { PeerId } from '../../../base/brands.ts';
 import type { Cancel, Clock, Logger } from '../../../base/ports.ts';
+import { type Rate, TokenBuckets } from '../../../base/token-buckets.ts';
 import { emptyMdns, type MdnsEffect, type MdnsEvent, type MdnsState, stepMdns } from './core.ts';
-import { type Interfaces, type Link, LinkSocket, linksOf } from './links.ts';
-import { answerPacket, instanceOf, questionPackets, readPacket } from './packets.ts';
+import {
+  type Interfaces,
+  type Link,
+  LinkSocket,
+  linksOf,
+  type Sender,
+  withoutZone,
+} from './links.ts';
+import {
+  type Advertised,
+  answerPacket,
+  asksForHost,
+  instanceOf,
+  questionPackets,
+  readPacket,
+  unicastPacket,
+} from './packets.ts';
 
 export interface MdnsOptions {
   readonly self: PeerId;
@@ -45,6 +61,8 @@ const SECOND_FAMILY_MS = 1_000;
 const BROKEN_MS = 60_000;
 /** For so long a question may come back to the host that sent it. */
 const ECHO_MS = 1_000;
+/** Unicast responses of this host, for all senders together, because a sender can be forged. */
+const UNICAST_RATE: Rate = { burst: 8, everyMs: 1_000 };
 
 /** Runs the effects of `stepMdns` on one socket for each link. */
 export class MdnsService {
@@ -56,6 +74,7 @@ export class MdnsService {
   readonly #broken = new Map<string, number>();
   /** Sent questions -> when. */
   readonly #sent = new Map<string, number>();
+  readonly #unicasts = new TokenBuckets(1);
   #own: ReadonlySet<string> = new Set();
   #state: MdnsState = emptyMdns;
   #wake: Cancel | undefined;
@@ -113,6 +132,7 @@ export class MdnsService {
   #open(link: Link): LinkSocket {
     return new LinkSocket(link, this.#port, {
       heard: (bytes, from) => this.#heard(link, bytes, from),
+      heardOneShot: (bytes, from) => this.#heardOneShot(link, bytes, from),
       failed: (error) => {
         this.#deps.log.debug({ link: link.id, error: error.message }, 'no mDNS on an interface');
         this.#links.delete(link.id);
@@ -143,20 +163,37 @@ export class MdnsService {
     if (this.#stopped || this.#isElsewhere(link, from) || this.#isEcho(bytes, from)) return;
     const packet = readPacket(this.#options.service, bytes);
     if (packet === undefined) return;
-    const { self } = this.#options;
+    const { self, service } = this.#options;
     if (packet.type === 'answer') {
-      if (packet.peer !== self) this.#deps.seen(packet.peer, packet.addrs);
+      for (const { peer, addrs } of packet.hosts) if (peer !== self) this.#deps.seen(peer, addrs);
       return;
     }
     const { asks, truncated, known } = packet;
-    const knowsMe = known.includes(instanceOf(self));
-    if (asks) {
+    // A known PTR record says nothing about this host's other records.
+    const isDirect = asksForHost(service, self, packet);
+    const knowsMe = !isDirect && known.includes(instanceOf(self));
+    if (asks || isDirect) {
       const mine = new Set([self, ...this.#deps.members().connected].map(instanceOf));
-      const same = known.every((instance) => mine.has(instance));
+      const same = asks && known.every((instance) => mine.has(instance));
       this.#step({ type: 'asked', link: link.id, from, knowsMe, same, truncated });
     } else if (knowsMe) {
       this.#step({ type: 'knows', link: link.id, from });
     }
+  }
+
+  /**
+   * Answers a one-shot query by unicast (RFC 6762, section 6.7). To be useless as a traffic
+   * amplifier, it answers only senders in the link's subnets, and only at a low rate.
+   */
+  #heardOneShot(link: Link, bytes: Buffer, from: Sender): void {
+    if (this.#stopped || !link.isNear(from.address)) return;
+    const { self, service } = this.#options;
+    const query = readPacket(service, bytes);
+    if (query?.type !== 'question') return;
+    if (!query.asks && !asksForHost(service, self, query)) return;
+    if (this.#unicasts.take('all', UNICAST_RATE, this.#deps.clock.now()) > 0) return;
+    const packet = unicastPacket(service, this.#advertised(link), query);
+    if (packet !== undefined) this.#links.get(link.id)?.socket.send(packet, from);
   }
 
   /** Whether the packet belongs to another link; see `links.ts`. */
@@ -168,7 +205,7 @@ export class MdnsService {
   /** Whether this host sent the question. Another daemon on this machine may ask the same later. */
   #isEcho(bytes: Buffer, from: string): boolean {
     const sentAt = this.#sent.get(bytes.toString('base64'));
-    const isOwn = this.#own.has(from.split('%', 1)[0] ?? from);
+    const isOwn = this.#own.has(withoutZone(from));
     return isOwn && sentAt !== undefined && this.#deps.clock.now() - sentAt < ECHO_MS;
   }
 
@@ -205,12 +242,15 @@ export class MdnsService {
     }
   }
 
-  /** The addresses of the link are enough; without one, all are sent, as behind a translation. */
   #answer(link: Link, socket: LinkSocket): void {
+    const packet = answerPacket(this.#options.service, this.#advertised(link));
+    if (packet !== undefined) socket.send(packet);
+  }
+
+  /** This host with its addresses on the link, or with all if it has none there, as behind a NAT. */
+  #advertised(link: Link): Advertised {
     const all = this.#deps.addrs();
     const near = all.filter((addr) => link.addresses.includes(addr.split('/')[2] ?? ''));
-    const { self, service } = this.#options;
-    const packet = answerPacket(service, self, near.length > 0 ? near : all);
-    if (packet !== undefined) socket.send(packet);
+    return { peer: this.#options.self, addrs: near.length > 0 ? near : all };
   }
 }
