@@ -1,5 +1,5 @@
 # The Debian package of `npm run deb` in an image. From the root of the checkout:
-# docker build --file deploy/Dockerfile --tag bzzz .
+# DOCKER_BUILDKIT=1 docker build --file deploy/Dockerfile --tag bzzz .
 FROM debian:12-slim
 ARG TARGETARCH
 

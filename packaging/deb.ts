@@ -1,6 +1,7 @@
 /**
  * Builds the Debian packages: `npm run deb -- [--out DIR] [--uncompressed] [amd64] [arm64]`.
  * Without arguments it makes both, in build/. The same sources give the same files.
+ * `--maintainer 'NAME <ADDRESS>'` names whoever distributes the packages.
  * @module
  */
 import { execFileSync } from 'node:child_process';
@@ -11,11 +12,11 @@ import { parseArgs } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import { buildProgram } from '../src/node/cli/run.ts';
 import { completionScript } from '../src/node/cli/terminal/completion.ts';
-import { manualPage } from './manual.ts';
-import { type Installed, licenceText, packagesBelow } from './packages.ts';
+import { gitManualPage, manualPage } from './manual.ts';
+import { type Installed, licenceText, packagesBelow, withoutApacheText } from './packages.ts';
 import { runtimeFor } from './runtime.ts';
 import { settingsFile } from './settings.ts';
-import { Stage } from './stage.ts';
+import { EPOCH, Stage } from './stage.ts';
 
 /** npm's names of the processors, by Debian's. */
 const CPUS: Readonly<Record<string, string>> = { amd64: 'x64', arm64: 'arm64' };
@@ -24,9 +25,13 @@ const { values: options, positionals: wanted } = parseArgs({
   allowPositionals: true,
   options: {
     out: { type: 'string', default: join(root, 'build') },
+    maintainer: { type: 'string', default: 'bzzz maintainers <root@localhost>' },
     uncompressed: { type: 'boolean', default: false },
   },
 });
+if (!/^[^<>\n]+ <[^<>@\s]+@[^<>@\s]+>$/.test(options.maintainer)) {
+  throw new Error(`--maintainer is "${options.maintainer}", but must be 'NAME <ADDRESS>'`);
+}
 const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 const read = (name: string): string => readFileSync(join(root, name), 'utf8');
 const PROGRAM = 'usr/lib/bzzz';
@@ -37,6 +42,8 @@ function isUsed(path: string, platform: string): boolean {
   const [top, binary] = path.split('/');
   if (top === 'prebuilds' && binary !== undefined && binary !== platform) return false;
   if (['deps', 'test', 'types', 'node_modules'].includes(top ?? '')) return false;
+  // These scripts of node-gyp-build only run during `npm install`, and would need a system Node.
+  if (['bin.js', 'build-test.js', 'optional.js'].includes(path)) return false;
   return /licen[cs]e/i.test(path) || !/\.(?:md|d\.[cm]?ts|cc|gyp|h|musl\.node)$/.test(path);
 }
 
@@ -64,6 +71,8 @@ function addGenerated(stage: Stage): void {
   const program = buildProgram(() => async () => undefined, io);
   const manual = manualPage(program, manifest.version);
   stage.write('usr/share/man/man1/bzzz.1.gz', gzipSync(manual, { level: 9 }));
+  const gitManual = gitManualPage(manifest.version);
+  stage.write('usr/share/man/man1/bzzz-git.1.gz', gzipSync(gitManual, { level: 9 }));
   const bash = completionScript(program, 'bash');
   stage.write('usr/share/bash-completion/completions/bzzz', bash);
   const zsh = completionScript(program, 'zsh');
@@ -77,31 +86,50 @@ function addGenerated(stage: Stage): void {
 function copyright(): string {
   const own = `bzzz ${manifest.version}: ${manifest.license}, at your choice.`;
   const others = packagesBelow(Object.keys(manifest.dependencies), root).map(
-    (one: Installed) => `${one.name} ${one.version} (${one.license})\n\n${licenceText(one)}`,
+    (one: Installed) =>
+      `${one.name} ${one.version} (${one.license})\n\n${withoutApacheText(licenceText(one))}`,
   );
   const node = `Node.js: see /${PROGRAM}/node_modules/node-linux-*/LICENSE`;
-  const parts = [own, read('LICENSE-MIT'), read('LICENSE-APACHE'), node, ...others];
+  const parts = [
+    own,
+    read('LICENSE-MIT'),
+    withoutApacheText(read('LICENSE-APACHE')),
+    node,
+    ...others,
+  ];
   return `${parts.join(`\n\n${'-'.repeat(72)}\n`)}\n`;
 }
 
+/** Debian's format, which the changelog of a package without a Debian revision must have. */
+const changelog = (): string => `bzzz (${manifest.version}) unstable; urgency=medium
+
+  * See /${DOCS}/CHANGELOG.md for the changes in each release.
+
+ -- ${options.maintainer}  ${new Date(EPOCH * 1_000).toUTCString().replace('GMT', '+0000')}
+`;
+
 function addDocuments(stage: Stage): void {
   stage.write(`${DOCS}/copyright`, copyright());
-  stage.write(`${DOCS}/changelog.gz`, gzipSync(read('CHANGELOG.md'), { level: 9 }));
-  for (const name of ['README.md', 'SECURITY.md']) stage.write(`${DOCS}/${name}`, read(name));
+  stage.write(`${DOCS}/changelog.gz`, gzipSync(changelog(), { level: 9 }));
+  for (const name of ['CHANGELOG.md', 'README.md', 'SECURITY.md'])
+    stage.write(`${DOCS}/${name}`, read(name));
   stage.copy(join(root, 'docs'), `${DOCS}/docs`);
 }
 
+/** `procps` has /bin/kill for the unit's reload, and `passwd` has useradd for postinst. */
 const control = (architecture: string, bytes: number): string => `Package: bzzz
 Version: ${manifest.version}
 Architecture: ${architecture}
-Maintainer: bzzz maintainers <root@localhost>
+Maintainer: ${options.maintainer}
 Installed-Size: ${Math.ceil(bytes / 1_024)}
-Depends: libc6 (>= 2.28), libstdc++6, libgcc-s1
+Depends: libc6 (>= 2.28), libstdc++6, libgcc-s1, passwd, procps
+Suggests: openssh-client
 Section: net
 Priority: optional
 Description: threshold signing without a coordinator
- A few hosts on a LAN make keys that exist nowhere in whole, and sign with them
- as long as enough of the hosts are up. Each host runs one daemon.
+ A few hosts on a LAN generate keys together, so that no host holds a full
+ private key. Signing works as long as enough of them are online. Each host runs
+ one daemon.
 `;
 
 /** @returns the path of the package. */
@@ -119,14 +147,14 @@ function build(architecture: string, scratch: string): string {
   for (const name of ['preinst', 'postinst', 'prerm', 'postrm']) {
     stage.write(`DEBIAN/${name}`, read(`packaging/${name}`), 0o755);
   }
-  const epoch = stage.settle();
+  stage.settle();
   mkdirSync(options.out, { recursive: true });
   const file = join(options.out, `bzzz_${manifest.version}_${architecture}.deb`);
   const compression = options.uncompressed ? '-Znone' : '-Zxz';
   execFileSync('dpkg-deb', ['--root-owner-group', compression, '--build', stage.dir, file], {
     stdio: ['ignore', 'ignore', 'inherit'],
     // With several threads the result depends on their number.
-    env: { ...process.env, SOURCE_DATE_EPOCH: `${epoch}`, DPKG_DEB_THREADS_MAX: '1' },
+    env: { ...process.env, SOURCE_DATE_EPOCH: `${EPOCH}`, DPKG_DEB_THREADS_MAX: '1' },
   });
   return file;
 }

@@ -89,3 +89,20 @@ ${FILES.map(([path, text]) => item(path, text)).join('')}.SH SEE ALSO
 has every command, exit code, document and setting in full.
 `;
 }
+
+/** @returns bzzz-git(1). */
+export const gitManualPage = (version: string): string => `.TH BZZZ\\-GIT 1 "" "bzzz ${version}"
+.SH NAME
+bzzz\\-git \\- sign git commits and tags with a threshold key
+.SH SYNOPSIS
+.B git config gpg.ssh.program bzzz\\-git
+.SH DESCRIPTION
+git runs this program in place of
+.BR ssh\\-keygen (1).
+It sends signing requests to the bzzz daemon together with the commit or tag, so that operators see
+its author and subject before they approve. All other calls are passed to ssh\\-keygen.
+.SH SEE ALSO
+.BR bzzz (1),
+.BR git\\-config (1),
+.I /usr/share/doc/bzzz/docs/ssh.md
+`;

@@ -47,3 +47,10 @@ export function licenceText({ dir, license }: Installed): string {
     .find((name) => /^licen[cs]e/i.test(name));
   return file === undefined ? license : readFileSync(join(dir, file), 'utf8').trim();
 }
+
+/** Replaces the text of the Apache License by a reference (Debian Policy, section 12.5). */
+export const withoutApacheText = (text: string): string =>
+  text.replaceAll(
+    /Apache License\s+Version 2\.0, January 2004[\s\S]*?END OF TERMS AND CONDITIONS/g,
+    'Apache License, Version 2.0: see /usr/share/common-licenses/Apache-2.0',
+  );

@@ -15,7 +15,7 @@ import {
 import { dirname, join } from 'node:path';
 
 /** The time of all files, in seconds since 1970: 2026-01-01. */
-const EPOCH = 1_767_225_600;
+export const EPOCH = 1_767_225_600;
 
 /** All names are relative to the root of the target system. */
 export class Stage {
@@ -60,11 +60,8 @@ export class Stage {
     return files.reduce((sum, { path }) => sum + statSync(path).size, 0);
   }
 
-  /**
-   * Gives everything the same time, and modes that do not depend on who builds.
-   * @returns that time, in seconds since 1970.
-   */
-  settle(): number {
+  /** Gives everything the same time, and modes that do not depend on who builds. */
+  settle(): void {
     for (const { entry, path } of this.#entries()) {
       if (entry.isDirectory()) chmodSync(path, 0o755);
       if (entry.isFile()) chmodSync(path, (statSync(path).mode & 0o100) === 0 ? 0o644 : 0o755);
@@ -72,6 +69,5 @@ export class Stage {
     }
     chmodSync(this.dir, 0o755);
     lutimesSync(this.dir, EPOCH, EPOCH);
-    return EPOCH;
   }
 }

@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { run, until } from '../support/cluster.ts';
 import { steps } from '../support/pages.ts';
@@ -57,6 +58,28 @@ describe.skipIf(!hasDpkg)('the files', () => {
       names.filter((name) => !/linux-|\.node$/.test(name));
     expect(common(arm64.names)).toEqual(common(amd64.names));
     expect(amd64.names).toContain('usr/lib/systemd/system/bzzz.service');
+  });
+
+  it('follow Debian policy on dependencies, documents and scripts', () => {
+    const dir = join(home, 'policy');
+    execFileSync('dpkg-deb', ['--raw-extract', packageOf(HERE), dir]);
+    const read = (name: string): Buffer => readFileSync(join(dir, name));
+    expect(`${read('DEBIAN/control')}`).toMatch(/^Depends: .*\bpasswd, procps\b/m);
+    for (const command of readdirSync(join(dir, 'usr/bin'))) {
+      expect(`${gunzipSync(read(`usr/share/man/man1/${command}.1.gz`))}`).toContain('.SH NAME');
+    }
+    const copyright = `${read('usr/share/doc/bzzz/copyright')}`;
+    expect(copyright).toContain('/usr/share/common-licenses/Apache-2.0');
+    expect(copyright).not.toContain('TERMS AND CONDITIONS FOR USE');
+    expect(`${gunzipSync(read('usr/share/doc/bzzz/changelog.gz'))}`).toMatch(
+      /^bzzz \(\S+\) unstable; .*\n -- .+ <.+> {2}\w{3}, \d\d \w{3} \d{4} [\d:]{8} \+0000\n$/s,
+    );
+    // The package does not depend on a system Node, so no script may need one.
+    const executables = readdirSync(dir, { recursive: true, encoding: 'utf8' }).filter(
+      (name) => /\.[cm]?js$/.test(name) && (statSync(join(dir, name)).mode & 0o100) !== 0,
+    );
+    expect(executables.filter((name) => statSync(join(dir, name)).isFile())).toEqual([]);
+    rmSync(dir, { recursive: true });
   });
 
   it('come out the same from the same sources, whoever builds', () => {
@@ -121,6 +144,11 @@ describe.skipIf(reason !== undefined)('the service', () => {
     await install();
     expect(await host.told()).toMatch(/try-restart bzzz\.service/);
     expect((await status()).peerId).toBe(peerId);
+    // An administrator's policy-rc.d can forbid the restart.
+    const policy = '/usr/sbin/policy-rc.d';
+    await host.sh(`printf '#!/bin/sh\\nexit 101\\n' >${policy}; chmod 755 ${policy}`);
+    await host.sh(`/var/lib/dpkg/info/bzzz.postinst configure 0.2.0; rm ${policy}`);
+    expect(await host.told()).not.toContain('restart');
 
     // From here on there is nothing that could be loaded.
     await host.sh('dpkg --remove bzzz');

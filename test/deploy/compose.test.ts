@@ -3,6 +3,7 @@
  */
 import { expect, it } from 'vitest';
 import { run } from '../support/cluster.ts';
+import { pages, readPage } from '../support/pages.ts';
 
 it('docker-compose accepts the compose file', async ({ skip }) => {
   const check = ['--file', 'deploy/compose.yaml', 'config', '--quiet'];
@@ -12,4 +13,13 @@ it('docker-compose accepts the compose file', async ({ skip }) => {
     skip();
   }
   expect(ran).toMatchObject({ code: 0, stderr: '' });
+});
+
+it('every documented image build enables BuildKit, which the Dockerfile needs', () => {
+  expect(readPage('deploy/Dockerfile')).toContain('RUN --mount');
+  const builds = [...pages(), 'deploy/Dockerfile'].flatMap(
+    (page) => readPage(page).match(/.*docker build.*/g) ?? [],
+  );
+  expect(builds).not.toEqual([]);
+  for (const line of builds) expect(line).toContain('DOCKER_BUILDKIT=1 docker build');
 });

@@ -10,10 +10,16 @@ import { loadConfig } from '../../src/node/config/load.ts';
 const load = createRequire(import.meta.url);
 const FOLDER = join(import.meta.dirname, '../../deploy/kubernetes');
 
+interface Container {
+  readonly image?: string;
+  readonly imagePullPolicy?: string;
+}
+
 interface PodSpec {
-  readonly containers: readonly {
+  readonly initContainers?: readonly Container[];
+  readonly containers: readonly (Container & {
     readonly envFrom: readonly { readonly configMapRef: { readonly name: string } }[];
-  }[];
+  })[];
   readonly volumes: readonly {
     readonly secret?: { readonly secretName: string; readonly items: readonly { key: string }[] };
   }[];
@@ -102,6 +108,15 @@ describe('the manifests for Kubernetes', () => {
     expect((await faults(wrong)).join()).toContain('spec/replicas');
     const mistyped = { ...party, spec: { ...party.spec, replica: 3 } };
     expect(await faults(mistyped)).toEqual(['unknown field /spec/replica']);
+  });
+
+  it('start from a local image, although the tag latest means a pull by default', () => {
+    const policies = [...all, ...manifestsIn('passphrase/parties.yaml')]
+      .flatMap(({ spec }) => spec?.template?.spec ?? [])
+      .flatMap(({ initContainers = [], containers }) => [...initContainers, ...containers])
+      .filter(({ image }) => image !== undefined)
+      .map(({ imagePullPolicy }) => imagePullPolicy);
+    expect(policies).toEqual(['IfNotPresent', 'IfNotPresent', 'IfNotPresent']);
   });
 
   it('select pods that there are', () => {

@@ -10,6 +10,7 @@ spec:
       initContainers:
         - name: passphrase
           image: bzzz
+          imagePullPolicy: IfNotPresent
           command: [install, --mode=0600, /secret/passphrase, /passphrase/passphrase]
           securityContext:
             allowPrivilegeEscalation: false
