@@ -5,7 +5,6 @@
  */
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
-import { reshareCommand } from './keys/key-age.ts';
 import type { Proposal } from './types.ts';
 
 /** How many holders a request needs, and how many are connected. */
@@ -51,7 +50,7 @@ const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
     'age',
     (key) =>
       `renew its shares with \`bzzz key refresh ${key}\`; if a holder is gone or not persistent, ` +
-      `use \`${reshareCommand({ name: key })}\``,
+      `use \`bzzz key reshare ${key} --threshold T --participants PEER,...\``,
   ],
   ['retired', () => 'make a new key'],
   ['approval', () => 'settle it with the operators who said no, then ask again'],
