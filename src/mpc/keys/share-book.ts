@@ -166,6 +166,10 @@ export class ShareBook {
         hint: `use that key, or end it first: \`bzzz key retire ${twin.key.name}\``,
       });
     }
+    await this.#eraseImportsOf(groupKey);
+  }
+
+  async #eraseImportsOf(groupKey: Uint8Array): Promise<void> {
     this.memory.eraseImportsOf(groupKey);
     await this.pending.eraseImportsOf(groupKey);
   }
@@ -326,9 +330,9 @@ export class ShareBook {
     }
     this.#linkOnDisk.set(keyId, sid);
     this.#note(key, now);
-    // Versions up to 0.2 kept the shares of failed attempts to import this key.
-    if (key.imported === true && (now === 'active' || now === 'stopped'))
-      await this.pending.eraseImportsOf(key.groupKey);
+    // Failed attempts to import this key, also those whose retry left this host out. A key that is
+    // lost here may itself be such an attempt, and must not erase the share of the retry.
+    if (key.imported === true && now !== 'lost') await this.#eraseImportsOf(key.groupKey);
     const left = await this.pending.eraseBefore(keyId, epoch);
     if (left.some((pending) => pending.epoch === epoch)) this.#rivals.add(keyId);
     else this.#rivals.delete(keyId);

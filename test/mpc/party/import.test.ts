@@ -275,13 +275,18 @@ describe('a key from elsewhere', () => {
   it('loses the share of an earlier attempt that was left on the disk', async () => {
     const { bring, key, nodeOf } = elsewhere('leftover', 'ed25519');
     for (const seat of [0, 1, 2]) await bring(seat);
-    const node = cluster.node(nodeOf(2));
+    // The last host holds no share of the key.
+    const nodes = [cluster.node(nodeOf(2)), cluster.node(3)];
     const attached = encode({ keyId: 'ab'.repeat(32), groupKey: key.groupKey });
     const share = { index: 3, signingShare: new Uint8Array(32).fill(1) };
     const sid = 'cd'.repeat(32) as SessionId;
-    await node.deps.keystore.putPending(sid, { share, epoch: 0, attached }, () => true);
-    await node.party.changeRules({ key: 'leftover', limits: { perMinute: 5 } }, forever());
-    await expect.poll(() => node.deps.keystore.pendingSessions()).toEqual([]);
+    for (const { deps } of nodes)
+      await deps.keystore.putPending(sid, { share, epoch: 0, attached }, () => true);
+    await cluster
+      .node(nodeOf(2))
+      .party.changeRules({ key: 'leftover', limits: { perMinute: 5 } }, forever());
+    for (const { deps } of nodes)
+      await expect.poll(() => deps.keystore.pendingSessions(), { timeout: 30_000 }).toEqual([]);
   });
 
   it('is refused by a holder that did not import it', async () => {
