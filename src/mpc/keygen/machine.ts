@@ -205,12 +205,12 @@ function start(draft: Draft): void {
   }
 }
 
-/** Runs `run`, and reports a BAD_MESSAGE error that it throws, at most once per sender. */
+/** Runs `run`, and reports an error in the peer's input, at most once per sender. */
 function reportingBadMessages(draft: Draft, from: KeygenDeps['self'], run: () => void): void {
   try {
     run();
   } catch (error) {
-    if (!(error instanceof BzzzError) || error.code !== 'BAD_MESSAGE') throw error;
+    if (!(error instanceof BzzzError) || error.code === 'INTERNAL') throw error;
     if (draft.state.reportedSenders.has(from)) return;
     draft.state.reportedSenders.add(from);
     event(draft, 'bad-message', { from, why: error.message });

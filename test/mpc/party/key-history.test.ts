@@ -2,7 +2,10 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { encode } from '../../../src/base/codec.ts';
 import { openLink } from '../../../src/mpc/certificate/link.ts';
+import { pack } from '../../../src/mpc/keygen/messages.ts';
 import { markKeysRestored } from '../../../src/mpc/keys/key-rows.ts';
+import { TOPICS, wire } from '../../../src/mpc/party/ports/wire.ts';
+import { planChange } from '../../../src/mpc/party/requests/plan-change.ts';
 import { termsOf, withTerms } from '../../../src/mpc/terms.ts';
 import { manyCertificates } from '../../support/many-keys.ts';
 import { memoryKeyValue, testRandom, testSigner } from '../../support/world.ts';
@@ -202,6 +205,41 @@ describe('a holder that withholds its statement', () => {
     await converged([a, b], 1);
     // The same proposer, although it may not start other key sessions.
     expect(openLink(entryAt(a).newest, clusterId).sealed.proposal.proposer).toBe(a.peerId);
+  });
+
+  it('cannot make a host run a session again that it attested and forgot', async () => {
+    scene = await Scene.start(3);
+    const [a, , faulty] = scene.nodes;
+    const { sealed, body } = planChange(
+      { key, timeoutMs: 60_000 },
+      entryAt(faulty),
+      { unfit: new Set(), away: new Set() },
+      { sessionTimeoutMs: 60_000, boot: 1 },
+      faulty.deps,
+    );
+    // All that is left of the first run once its records have been evicted.
+    const share = { index: 1, signingShare: new Uint8Array(32).fill(1) };
+    const attached = encode({ keyId: entryAt(a).key.keyId });
+    await a.deps.keystore.putPending(sealed.sid, { share, epoch: 1, attached }, () => true);
+    const answer = await faulty.deps.direct.request(a.peerId, TOPICS.propose, wire.propose(body));
+    expect(wire.readAnswer(answer)).toMatchObject({ code: 'CONFLICT' });
+    await faulty.deps.direct.request(a.peerId, TOPICS.cancel, wire.cancel(sealed.sid, 'no'));
+    expect(await pendingAt(a)).toEqual([sealed.sid]);
+  });
+
+  it('cannot crash a session with the certificate of another suite', async () => {
+    scene = await Scene.start(3);
+    const [a, , faulty] = scene.nodes;
+    const other = { name: 'other', suite: 'secp256k1', threshold: 2, parties: 3 };
+    await faulty.party.createKey(other, forever());
+    const packet = pack('certificate', faulty.deps.keyring.get('other').newest);
+    const { keystore } = faulty.deps;
+    const putPending = keystore.putPending.bind(keystore);
+    keystore.putPending = async (sid, ...rest) => {
+      await faulty.deps.direct.request(a.peerId, TOPICS.message, wire.message(sid, packet));
+      return putPending(sid, ...rest);
+    };
+    expect(await refresh(a)).toMatchObject({ epoch: 1 });
   });
 
   it('leaves no pending share behind after `key retire --wipe`', async () => {

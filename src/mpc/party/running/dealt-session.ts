@@ -95,6 +95,11 @@ export abstract class DealtSession<P extends DealtProposal> extends Session<Deal
     this.begin(step);
   }
 
+  override receive(from: PeerId, envelope: Uint8Array): void {
+    const takesPart = this.parties.includes(from) || from === this.sealed.proposal.proposer;
+    if (takesPart) super.receive(from, envelope);
+  }
+
   /** A certificate that arrived in another way. */
   certify(certificate: Uint8Array): void {
     this.feed({ type: 'certificate', certificate });

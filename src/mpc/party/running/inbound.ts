@@ -9,7 +9,14 @@ import { KeyQueue } from '../../../base/key-queue.ts';
 import { checkEpoch } from '../../reshare/rules.ts';
 import { isTerminal } from '../../sessions/fold.ts';
 import { openMeta } from '../../sessions/meta.ts';
-import { isKeygen, isRepair, isReshare, isSigning, openProposal } from '../../sessions/proposal.ts';
+import {
+  isDealt,
+  isKeygen,
+  isRepair,
+  isReshare,
+  isSigning,
+  openProposal,
+} from '../../sessions/proposal.ts';
 import type { SigningStart } from '../../signing/types.ts';
 import type { SealedProposal, SignProposal } from '../../types.ts';
 import { type ProposeBody, TOPICS, wire } from '../ports/wire.ts';
@@ -32,6 +39,7 @@ import {
   readLateInquiry,
 } from './late-messages.ts';
 import { servePieces } from './pieces.ts';
+import { hasAttested } from './recover.ts';
 import { offerLink } from './reshare-session.ts';
 import { bodyFor } from './send-proposal.ts';
 import type { Services } from './services.ts';
@@ -281,6 +289,12 @@ export class Inbound {
           ? 'this node refused it'
           : 'this node was restarted';
       throw new BzzzError('CONFLICT', `session ${sealed.sid} is known: ${why}`, {
+        hint: 'ask again with a new request',
+      });
+    }
+    // The records above can be evicted. A second run would erase the share that the first attested.
+    if (isDealt(sealed) && (await hasAttested(sealed.sid, this.#context))) {
+      throw new BzzzError('CONFLICT', `session ${sealed.sid} is known: this node attested it`, {
         hint: 'ask again with a new request',
       });
     }

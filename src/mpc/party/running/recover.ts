@@ -120,6 +120,13 @@ async function passed(sid: SessionId, host: Host): Promise<void> {
   else host.reports.add(sid, 'completed', { keyId: entry.key.keyId });
 }
 
+/** Whether the disk has a share or a consent of a session, so its statement may have been sent. */
+export async function hasAttested(sid: SessionId, { deps }: Pick<Host, 'deps'>): Promise<boolean> {
+  const { keystore, sessions } = deps;
+  if ((await sessions.consent(sid)) !== undefined) return true;
+  return (await keystore.pendingSessions()).includes(sid);
+}
+
 /** @throws SHARE_CORRUPT, BAD_MESSAGE. */
 async function attested(
   { sid, proposal }: SealedProposal<DealtProposal>,
