@@ -19,18 +19,23 @@
  * | pausing  | demote                       | idle     | -                              |
  * | pausing  | promote, of a later term     | running  | run                            |
  *
+ * The runner is also a watchdog. A run reports progress before each step, together with the time
+ * for which it is going to sleep or wait for a response. It counts as stalled only when the next
+ * report is `stallMs` later than that. Time in which the whole process was suspended is not counted.
+ *
  * A promotion that arrives late, after one or a demotion of the same or a higher term, is ignored.
  * @module
  */
 import { type Millis, millis, type Term } from '../base/brands.ts';
 import { type BzzzError, toBzzzError } from '../base/errors.ts';
+import { pause } from '../base/pause.ts';
 import type { Cancel, Clock, Logger } from '../base/ports.ts';
 
 /** All times are in ms. */
 export interface DutyBounds {
   /** Longest time from the start of a run to its first report of progress. */
   readonly startMs: number;
-  /** Longest time between two reports of progress. */
+  /** Longest time between two reports of progress, on top of the wait that the first declared. */
   readonly stallMs: number;
   /** Longest time from the abort to the end of a run. */
   readonly stopMs: number;
@@ -56,6 +61,7 @@ export type DutyState = Seen &
     | {
         readonly at: 'running';
         readonly term: Term;
+        /** The last report of progress plus the wait that it declared; at first, the start. */
         readonly progressAt: Millis;
         readonly started: boolean;
         readonly stalled: boolean;
@@ -73,7 +79,7 @@ export type DutyState = Seen &
 export type DutyInput =
   | { readonly type: 'promote'; readonly term: Term }
   | { readonly type: 'demote'; readonly term: Term }
-  | { readonly type: 'progress' }
+  | { readonly type: 'progress'; readonly waitMs?: number }
   | { readonly type: 'ended' }
   | { readonly type: 'tick' };
 
@@ -104,9 +110,11 @@ export function stepDuty(
       return input.term <= state.floor ? stay(state) : promote(state, input.term, now);
     case 'demote':
       return demote({ ...state, floor: higher(state.floor, input.term) }, input.term, now);
-    case 'progress':
+    case 'progress': {
       if (state.at !== 'running') return stay(state);
-      return stay({ ...state, progressAt: now, started: true, stalled: false });
+      const progressAt = millis(now + (input.waitMs ?? 0));
+      return stay({ ...state, progressAt, started: true, stalled: false });
+    }
     case 'ended':
       return ended(bounds, state, now);
     case 'tick':
@@ -184,6 +192,23 @@ export function dutyFault(state: DutyState): DutyFault | undefined {
 
 // -- running a duty
 
+/**
+ * Tells the watchdog that a run is alive.
+ * @param waitMs the longest time that the next step waits on purpose: a sleep, or a timeout.
+ */
+export type Progress = (waitMs?: number) => void;
+
+/** Sleeps inside a duty. Unlike a plain `pause`, this never counts as a stall. */
+export function rest(
+  clock: Clock,
+  ms: number,
+  signal: AbortSignal,
+  progress: Progress,
+): Promise<void> {
+  progress(ms);
+  return pause(clock, ms, signal);
+}
+
 /** A task that runs as long as this node is the leader. */
 export interface Duty {
   readonly name: string;
@@ -191,7 +216,7 @@ export interface Duty {
    * Runs until `signal` aborts, and must then end soon.
    * @param progress must be called regularly, or the run is reported as stalled.
    */
-  run(term: Term, signal: AbortSignal, progress: () => void): Promise<void>;
+  run(term: Term, signal: AbortSignal, progress: Progress): Promise<void>;
 }
 
 export interface DutyDeps {
@@ -217,6 +242,9 @@ export class DutyRunner {
   #state: DutyState = DUTY_IDLE;
   #controller = new AbortController();
   #cancel: Cancel | undefined;
+  /** The clock's last reading, and the time that the state machine was given for it. */
+  #readAt = 0;
+  #time = 0;
   #errors = 0;
   #failure: BzzzError | undefined;
   #idle: (() => void)[] = [];
@@ -256,8 +284,25 @@ export class DutyRunner {
     return `${this.#duty.name}: ${fault}${failure === undefined ? '' : `: ${failure.message}`}`;
   }
 
+  /** The shortest of the bounds. */
+  get #shortestMs(): number {
+    const { startMs, stallMs, stopMs, pauseMs } = this.#bounds;
+    return Math.min(startMs, stallMs, stopMs, pauseMs);
+  }
+
+  /**
+   * Monotonic time without suspensions. Ticks come four times per shortest bound, so a longer gap
+   * means that the process did not run, and the duty had no chance to report.
+   */
+  #now(): Millis {
+    const now = this.#deps.clock.now();
+    this.#time += Math.min(now - this.#readAt, this.#shortestMs);
+    this.#readAt = now;
+    return millis(this.#time);
+  }
+
   #feed(input: DutyInput): void {
-    const { state, effects } = stepDuty(this.#bounds, this.#state, input, this.#deps.clock.now());
+    const { state, effects } = stepDuty(this.#bounds, this.#state, input, this.#now());
     this.#state = state;
     for (const effect of effects) {
       if (effect.type === 'run') this.#run(effect.term);
@@ -274,8 +319,8 @@ export class DutyRunner {
     // Started in a later turn, after the state was set. It may have been aborted by then.
     const over = Promise.resolve().then(async () => {
       if (controller.signal.aborted) return;
-      await this.#duty.run(term, controller.signal, () => {
-        if (this.#controller === controller) this.#feed({ type: 'progress' });
+      await this.#duty.run(term, controller.signal, (waitMs = 0) => {
+        if (this.#controller === controller) this.#feed({ type: 'progress', waitMs });
       });
     });
     over.then(
@@ -311,8 +356,7 @@ export class DutyRunner {
       return;
     }
     if (this.#cancel !== undefined) return;
-    const { startMs, stallMs, stopMs, pauseMs } = this.#bounds;
-    const every = Math.max(1, Math.min(startMs, stallMs, stopMs, pauseMs) / 4);
+    const every = Math.max(1, this.#shortestMs / 4);
     this.#cancel = this.#deps.clock.after(every, () => {
       this.#cancel = undefined;
       this.#feed({ type: 'tick' });

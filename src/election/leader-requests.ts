@@ -44,6 +44,12 @@ export class LeaderRequests {
     this.#deps = deps;
   }
 
+  /** A transfer waits three times: for a leader, for its answer, and for the next leader. */
+  get longestMs(): number {
+    const { changeTimeoutMs, leaderWaitMs } = this.#deps;
+    return Math.max(changeTimeoutMs + LIMITS.directRequestMs, 3 * leaderWaitMs);
+  }
+
   /** The other voters to which this node has no stream. */
   missing(): readonly PeerId[] {
     const { self, roster, direct } = this.#deps;

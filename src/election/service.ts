@@ -286,7 +286,14 @@ export class ElectionService {
 
   /** Warnings for `bzzz status` that apply even with a leader, one sentence each. */
   warnings(): readonly string[] {
-    return this.#termProofs.unproven().map(unprovenTermWarning);
+    const { voters } = this.#deps.roster.view;
+    const unproven = this.#termProofs.unproven().filter((peer) => voters.includes(peer));
+    return unproven.map(unprovenTermWarning);
+  }
+
+  /** Longest time that a change of the roster or a transfer waits before it times out, in ms. */
+  get longestRequestMs(): number {
+    return this.#requests.longestMs;
   }
 
   #failureFacts(): FailureFacts {

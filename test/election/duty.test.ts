@@ -19,6 +19,7 @@ const promote = (n: number): DutyInput => ({ type: 'promote', term: term(n) });
 const demote = (n: number): DutyInput => ({ type: 'demote', term: term(n) });
 const ended: DutyInput = { type: 'ended' };
 const progress: DutyInput = { type: 'progress' };
+const wait: DutyInput = { type: 'progress', waitMs: 1_000 };
 const tick: DutyInput = { type: 'tick' };
 
 type Script = readonly (DutyInput | readonly [number, DutyInput])[];
@@ -71,6 +72,9 @@ const ROWS: readonly (readonly [string, Script, string, readonly string[]])[] = 
   ['slow start, told once', [promote(1), [100, tick], [300, tick]], 'running', []],
   ['stall, in time', [promote(1), [50, progress], [249, tick]], 'running', []],
   ['stall', [promote(1), [50, progress], [250, tick]], 'running', ['stalled']],
+  ['declared wait, in time', [promote(1), [50, wait], [1_249, tick]], 'running', []],
+  ['declared wait, overdue', [promote(1), [50, wait], [1_250, tick]], 'running', ['stalled']],
+  ['stall after a wait', [promote(1), wait, [50, progress], [250, tick]], 'running', ['stalled']],
   ['slow stop, in time', [promote(1), demote(1), [49, tick]], 'stopping', []],
   ['slow stop', [promote(1), demote(1), [50, tick]], 'stopping', ['late stop']],
   ['slow stop, told once', [promote(1), demote(1), [50, tick], [99, tick]], 'stopping', []],

@@ -9,6 +9,7 @@ import { type Millis, millis, type PeerId, type Term } from '../../base/brands.t
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { pause } from '../../base/pause.ts';
+import type { Progress } from '../duty.ts';
 import { type Call, callsUntil, WakeableTimer } from './calls.ts';
 import { emitJobEvent } from './job-events.ts';
 import type { PlanFacts } from './plan.ts';
@@ -94,11 +95,14 @@ export class JobLeader {
    * Works until the signal aborts.
    * @throws STALE_TERM: there is a newer leader.
    */
-  async run(progress: () => void): Promise<void> {
+  async run(progress: Progress): Promise<void> {
     try {
+      // The takeover waits for every connected member, and a frozen one only times out. Retries
+      // are not reported as progress: a leader whose voters keep refusing is stuck.
+      progress(LIMITS.directRequestMs);
       await this.#takeOver();
       while (!this.#signal.aborted) {
-        progress();
+        progress(this.#options.tickMs);
         await this.#turn();
         if (this.#pending.length === 0) await this.#alarm.sleep(this.#options.tickMs, this.#signal);
       }

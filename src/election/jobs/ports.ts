@@ -4,6 +4,7 @@
  * @module
  */
 import type { ClusterId, PeerId, Term } from '../../base/brands.ts';
+import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Direct, KeyValue, Logger, Random, Signer } from '../../base/ports.ts';
 import type { Submission } from './table.ts';
 import type { JobKind } from './types.ts';
@@ -84,3 +85,6 @@ export const JOB_DEFAULTS: JobOptions = {
   runMs: 600_000,
   concurrency: 4,
 };
+
+/** Longest time that a submission takes by default: its retries, and the last request's timeout. */
+export const LONGEST_SUBMIT_MS = JOB_DEFAULTS.submitMs + LIMITS.directRequestMs;

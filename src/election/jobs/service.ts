@@ -9,7 +9,13 @@ import { check } from '../../base/codec.ts';
 import { BzzzError, type ErrorCode, toBzzzError } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type { Service } from '../../base/ports.ts';
-import { DUTY_BOUNDS, type DutyBounds, type DutyHealth, DutyRunner } from '../duty.ts';
+import {
+  DUTY_BOUNDS,
+  type DutyBounds,
+  type DutyHealth,
+  DutyRunner,
+  type Progress,
+} from '../duty.ts';
 import { JobCalls } from './calls.ts';
 import { JobLeader } from './leader.ts';
 import { JOB_DEFAULTS, type JobDeps, type JobOptions } from './ports.ts';
@@ -47,7 +53,7 @@ export class JobService implements Service {
     this.#deps = deps;
     this.#options = { ...JOB_DEFAULTS, ...options };
     this.#board = new JobCalls(deps);
-    const run = (term: Term, signal: AbortSignal, progress: () => void): Promise<void> =>
+    const run = (term: Term, signal: AbortSignal, progress: Progress): Promise<void> =>
       this.#lead(term, signal, progress);
     this.#runner = new DutyRunner({ name: 'jobs', run }, deps, bounds);
   }
@@ -171,7 +177,7 @@ export class JobService implements Service {
     return leader;
   }
 
-  async #lead(term: Term, signal: AbortSignal, progress: () => void): Promise<void> {
+  async #lead(term: Term, signal: AbortSignal, progress: Progress): Promise<void> {
     const leader = new JobLeader(
       this.#options,
       { ...this.#deps, call: this.#board.call },

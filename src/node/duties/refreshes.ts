@@ -13,9 +13,9 @@
  */
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import { pause } from '../../base/pause.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
-import type { Duty } from '../../election/duty.ts';
+import { type Duty, rest } from '../../election/duty.ts';
+import { LONGEST_SUBMIT_MS } from '../../election/jobs/ports.ts';
 import type { Submission } from '../../election/jobs/table.ts';
 import type { KeyDocument } from '../../mpc/api/documents.ts';
 import { dueKeys, type KeyAge } from '../../mpc/keys/key-age.ts';
@@ -41,13 +41,16 @@ export function refreshDuty(largestAge: () => number | undefined, deps: RefreshD
     name: 'keys',
     async run(_term, signal, progress) {
       while (!signal.aborted) {
-        progress();
         const everyMs = largestAge();
         if (everyMs !== undefined) {
-          for (const key of dueKeys(deps.keys(), everyMs)) await order(key, everyMs, deps);
+          for (const key of dueKeys(deps.keys(), everyMs)) {
+            if (signal.aborted) return;
+            progress(LONGEST_SUBMIT_MS);
+            await order(key, everyMs, deps);
+          }
         }
         const soon = Math.max(1_000, (everyMs ?? LOOK_MS * SLOTS) / SLOTS);
-        await pause(clock, Math.min(LOOK_MS, soon), signal);
+        await rest(clock, Math.min(LOOK_MS, soon), signal, progress);
       }
     },
   };

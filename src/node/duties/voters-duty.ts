@@ -6,9 +6,8 @@
  */
 import { millis, type Term } from '../../base/brands.ts';
 import { toBzzzError } from '../../base/errors.ts';
-import { pause } from '../../base/pause.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
-import type { Duty } from '../../election/duty.ts';
+import { type Duty, type Progress, rest } from '../../election/duty.ts';
 import { type TransferWatch, transferTarget } from '../../election/machine/score.ts';
 import { planVoters } from '../../election/machine/voters.ts';
 import type { ElectionService } from '../../election/service.ts';
@@ -48,19 +47,19 @@ export function votersDuty(options: VotersDutyOptions, deps: VotersDutyDeps): Du
       let watch: TransferWatch = new Map();
       let hurryUntil = clock.now();
       while (!signal.aborted) {
-        progress();
-        const changed = options.autoPromote() && deps.settled() && (await arrangeVoters(deps));
+        const changed =
+          options.autoPromote() && deps.settled() && (await arrangeVoters(deps, progress));
         if (changed) hurryUntil = millis(clock.now() + HURRY_MS);
-        watch = await considerTransfer(watch, term, options.minTermMs, deps);
-        await pause(clock, clock.now() < hurryUntil ? SOON_MS : EVERY_MS, signal);
+        watch = await considerTransfer(watch, term, options.minTermMs, deps, progress);
+        await rest(clock, clock.now() < hurryUntil ? SOON_MS : EVERY_MS, signal, progress);
       }
     },
   };
 }
 
 /** @returns whether the voters changed. */
-async function arrangeVoters(deps: VotersDutyDeps): Promise<boolean> {
-  const { roster, network, logger } = deps;
+async function arrangeVoters(deps: VotersDutyDeps, progress: Progress): Promise<boolean> {
+  const { roster, network, election, logger } = deps;
   const { view, chain } = roster;
   const peers = new Map(network.peers().map((peer) => [peer.peerId, peer]));
   const connected = [...peers.values()].filter((peer) => peer.connected && peer.fresh);
@@ -75,6 +74,7 @@ async function arrangeVoters(deps: VotersDutyDeps): Promise<boolean> {
     maxVoters: chain.genesis.policy.maxVoters,
   });
   if (change === undefined) return false;
+  progress(election.longestRequestMs);
   try {
     await roster.propose(change);
     logger.info({ ...change }, 'changed the voters');
@@ -92,12 +92,14 @@ async function considerTransfer(
   term: Term,
   minTermMs: number,
   deps: VotersDutyDeps,
+  progress: Progress,
 ): Promise<TransferWatch> {
   const { roster, clock, ranking, election, logger } = deps;
   const scores = ranking.scores();
   const input = { self: roster.self, scores, term, now: clock.now(), minTermMs };
   const advice = transferTarget(watch, input);
   if (advice.target === undefined) return advice.watch;
+  progress(election.longestRequestMs);
   try {
     await election.transfer(advice.target);
     logger.info({ to: advice.target }, 'handed over to a better host');
