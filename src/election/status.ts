@@ -91,10 +91,14 @@ export function unprovenTermWarning(voter: PeerId): string {
 /** Warnings about the number of voters. */
 export function voterWarnings(voters: number): readonly string[] {
   if (voters === 1) {
-    return ['1 voter: without its host nobody can be admitted or removed; let two more hosts join'];
+    return [
+      '1 voter: without its host nobody can be admitted or removed; let two more hosts join, or promote two members',
+    ];
   }
   if (voters === 2) {
-    return ['2 voters: while one is away the roster cannot change; let a third host join'];
+    return [
+      '2 voters: while one is away the roster cannot change; let a third host join, or promote a member',
+    ];
   }
   if (voters === 4) {
     return ['4 voters: no more of them may fail than of 3; let a fifth host join, or demote one'];

@@ -12,7 +12,7 @@
  */
 import type { ClusterId, PeerId, Term } from '../../base/brands.ts';
 import { toHex } from '../../base/bytes.ts';
-import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { BzzzError, type ErrorCode, toBzzzError } from '../../base/errors.ts';
 import type { Logger } from '../../base/ports.ts';
 import { majority } from '../../roster/entry.ts';
 import type { Call } from './calls.ts';
@@ -45,6 +45,22 @@ export interface Takeover {
   readonly from: PeerId | undefined;
   /** Number of invalid manifests and chunks, by the member that sent them. */
   readonly damaged: ReadonlyMap<PeerId, number>;
+}
+
+/**
+ * Failures of a request that are part of normal operation: the member runs no election (it was
+ * restored), it is shutting down (the former leader, after a handover), or this term has ended.
+ */
+const EXPECTED: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'NOT_SUPPORTED',
+  'PEER_UNREACHABLE',
+  'DRAINING',
+  'LEADERSHIP_LOST',
+]);
+
+function logFailure(logger: Logger, peer: PeerId, err: BzzzError): void {
+  if (EXPECTED.has(err.code)) logger.debug({ peer, err }, 'a member has no list of jobs to give');
+  else logger.warn({ peer, err }, 'a voter did not give its list of jobs; another one is asked');
 }
 
 interface Holder {
@@ -118,10 +134,7 @@ async function askState(
     const error = toBzzzError(thrown);
     if (error.code === 'STALE_TERM') throw error;
     if (error.code === 'BAD_MESSAGE') count(damaged, peer);
-    logger.warn(
-      { peer, err: error },
-      'a voter did not give its list of jobs; another one is asked',
-    );
+    logFailure(logger, peer, error);
     return undefined;
   }
 }
@@ -170,10 +183,7 @@ async function fetchChunks(
   } catch (thrown) {
     const error = toBzzzError(thrown);
     if (error.code === 'STALE_TERM') throw error;
-    logger.warn(
-      { peer, err: error },
-      'a voter did not give its list of jobs; another one is asked',
-    );
+    logFailure(logger, peer, error);
   }
   return right;
 }

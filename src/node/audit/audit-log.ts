@@ -48,7 +48,7 @@ export interface AuditState {
   readonly waiting: number;
   /** Acts that were not written at all since the start. */
   readonly lost: number;
-  /** Rows that were dropped since the start because the room was full. */
+  /** Rows that were dropped because the room was full, since the start or the last archive. */
   readonly dropped: number;
 }
 
@@ -239,7 +239,11 @@ export class AuditLog {
    * @returns how many were deleted.
    */
   moveFloor(through: Head): Promise<number> {
-    return this.#inTurn(() => this.#moveFloor(through));
+    return this.#inTurn(async () => {
+      const deleted = await this.#moveFloor(through);
+      this.#dropped = 0;
+      return deleted;
+    });
   }
 
   /** Writes and seals what is left. Acts that come later are lost. */

@@ -45,7 +45,7 @@ export interface Posture {
   readonly oldMembers: number;
   /** Voters that are missing to tolerate the loss of one: 3 less their number. */
   readonly missingVoters: number;
-  /** Acts that the audit log lost or dropped since the start. */
+  /** Acts that the audit log lost since the start, or dropped since its last archive. */
   readonly lostActs: number;
 }
 

@@ -76,7 +76,10 @@ export class Echoes {
 
   get state(): EchoState {
     this.#settle();
-    return this.#state;
+    // A member that has gone will never answer, so its silence would be reported forever.
+    const candidates = this.#deps.candidates();
+    const silent = this.#state.silent.filter((peer) => candidates.includes(peer));
+    return { ...this.#state, silent };
   }
 
   #settle(): void {

@@ -2,7 +2,7 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { ClusterId, PeerId, Term } from '../../../src/base/brands.ts';
 import { encode } from '../../../src/base/codec.ts';
-import { BzzzError } from '../../../src/base/errors.ts';
+import { BzzzError, type ErrorCode } from '../../../src/base/errors.ts';
 import type { Signer } from '../../../src/base/ports.ts';
 import { type Snapshot, sealSnapshot } from '../../../src/election/jobs/snapshot.ts';
 import { TableDraft } from '../../../src/election/jobs/table.ts';
@@ -35,7 +35,7 @@ interface Fake {
   readonly snapshot?: Snapshot | undefined;
   /** In place of the manifest. */
   readonly manifest?: Uint8Array;
-  readonly fails?: 'PEER_UNREACHABLE' | 'STALE_TERM';
+  readonly fails?: ErrorCode;
   readonly chunks?: 'bent' | 'none' | 'down' | 'stale';
 }
 
@@ -43,6 +43,7 @@ interface Outcome {
   readonly found: Awaited<ReturnType<typeof takeOver>>;
   /** Who was asked for chunks, in order. */
   readonly asked: readonly PeerId[];
+  readonly warnings: readonly string[];
 }
 
 async function run(
@@ -72,8 +73,10 @@ async function run(
       });
     return wire.chunks.encode({ v: 1, chunks: fake.chunks === 'none' ? [] : chunks });
   };
-  const deps = { clusterId, call, voters, reachable, logger: quietLogger };
-  return { found: await takeOver(deps, 9 as Term), asked };
+  const warnings: string[] = [];
+  const logger = { ...quietLogger, warn: (_: object, text: string) => void warnings.push(text) };
+  const deps = { clusterId, call, voters, reachable, logger };
+  return { found: await takeOver(deps, 9 as Term), asked, warnings };
 }
 
 const fakes = (...pairs: readonly (readonly [PeerId, Fake])[]) => new Map(pairs);
@@ -159,4 +162,15 @@ describe('a new leader that takes over the jobs', () => {
       await expect(run([A, B, C], known, [A, B])).rejects.toMatchObject({ code: 'NO_QUORUM' });
     }
   });
+});
+
+it.each([
+  ['NOT_SUPPORTED', 0],
+  ['PEER_UNREACHABLE', 0],
+  ['DRAINING', 0],
+  ['DISK_FAILED', 1],
+  ['TIMEOUT', 1],
+] as const)('a member that fails with %s causes %i warnings', async (fails, count) => {
+  const { warnings } = await run([A, B, C], new Map([[C, { fails }]]));
+  expect(warnings).toHaveLength(count);
 });

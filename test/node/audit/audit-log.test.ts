@@ -176,6 +176,9 @@ describe('the audit log', () => {
     expect(await host.reader(log).verify()).toMatchObject({ valid: true, first: floor + 1 });
     const again = await host.open({ roomBytes: 64_000 });
     expect(again.state.used).toBeCloseTo(log.state.used, 1);
+    // The warning about dropped rows asks for an archive, and ends with it.
+    await log.moveFloor((await host.reader(log).part(host.clock.wallMs() + 1)).end);
+    expect(log.state.dropped).toBe(0);
   });
 });
 

@@ -60,3 +60,14 @@ it('does not count a member that left, and asks nobody where nobody is', () => {
   expect(echoes.state.missed).toBe(0);
   expect(echoes.ask(2)).toBeUndefined();
 });
+
+it('stops naming a silent member once it is gone', () => {
+  const { echoes, pass, leave } = world(['a']);
+  for (const seq of [1, 2]) {
+    echoes.ask(seq);
+    pass(5_000);
+  }
+  expect(echoes.state.silent).toEqual(['a', 'a']);
+  leave('a');
+  expect(echoes.state).toMatchObject({ silent: [], missed: 2 });
+});

@@ -47,7 +47,10 @@ export class HandlerCalls {
       const error = toBzzzError(thrown);
       const { code, message, hint } = error;
       const fields = { peer: this.#peer, topic: received.topic, code, message };
-      this.#deps.log.warn({ ...fields, hint }, 'a request of another host was refused');
+      // A restored voter, or a host with the election off, has no handlers for the leader's topics.
+      if (isTopic(received.topic) && !this.#deps.handlers.has(received.topic)) {
+        this.#deps.log.debug(fields, 'ignored a message for a service that is off');
+      } else this.#deps.log.warn({ ...fields, hint }, 'a request of another host was refused');
       this.#judge(received.topic, error);
     }
   }
