@@ -87,6 +87,7 @@ export const EXTENDED: Readonly<Record<string, string>> = {
   'cluster/election': 'daemons/roster',
   'cluster/failover': 'daemons/roster',
   'cluster/faulty-member': 'cluster/greedy-writer',
+  'cluster/health': 'cluster/backup',
   'cluster/key-life': 'cluster/faults-same-holders',
   'cluster/load': 'daemons/main-job',
   'cluster/older-disk': 'cluster/backup',

@@ -96,8 +96,8 @@ export async function assemble<N extends Assembled>(
   const silence = await silenceOf({
     ...{ store: store.root.sub('node'), roster, logger: logOf('roster') },
   });
-  const { config: asked } = deps.effective;
-  const config = silence === undefined ? asked : { ...asked, electionEnabled: false };
+  const { config } = deps.effective;
+  const isElecting = config.electionEnabled && silence === undefined;
   const invitations = new InvitationBook({
     ...{ store: store.root.sub('invitations'), roster, signer, random, clock },
   });
@@ -141,7 +141,7 @@ export async function assemble<N extends Assembled>(
       joinRefused: (reason) => {
         if (node !== undefined) node.joinRefusal = reason;
       },
-      ...(config.electionEnabled ? { election: lateElection(() => node) } : {}),
+      ...(isElecting ? { election: lateElection(() => node) } : {}),
     },
   );
   network.offences.watch((peer, what, reason) => recorder.violated(peer, what, reason));

@@ -4,28 +4,27 @@
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
-import { backupReminders } from './backup/last-backup.ts';
-import { outdatedElsewhere } from './backup/status.ts';
 import { bestOf, dial } from './doctor/dial.ts';
 import type { Dialled, MemberFacts, NodeFacts } from './doctor/types.ts';
 import { shortNameOf } from './net/members/reference.ts';
 import type { PeerStatus } from './net/peer-status.ts';
 import { addressesToDial } from './net/peering/dial-order.ts';
 import type { Node } from './node.ts';
+import { riskFacts } from './risk-facts.ts';
+import { risksOf } from './risks.ts';
 import { otherWarnings } from './warnings.ts';
 
 const DIAL_MS = 3_000;
 
 /** Takes as long as a dial, and a dial by another host. */
 export async function nodeFacts(node: Node): Promise<NodeFacts> {
-  const { network, roster, deps, joinRefusal, missingAddresses, fitness, party, backups } = node;
+  const { network, roster, deps, joinRefusal, missingAddresses, fitness } = node;
   const [electionStop] = node.leadership.ended();
   const { view, self } = roster;
   const troubles = new Map(fitness.troubles().map(({ with: what, reason }) => [what, reason]));
   const [disk, slowDisk] = [troubles.get('disk'), troubles.get('slow')];
   const peers = network.peers().filter(({ peerId }) => view.members.has(peerId));
   const givenName = network.names.of(self).name;
-  const elsewhere = outdatedElsewhere(node).map(({ name }) => name);
   return {
     ...{ peerId: self, version: deps.version, standing: roster.standing, missingAddresses },
     ...(givenName === undefined ? {} : { givenName }),
@@ -36,7 +35,7 @@ export async function nodeFacts(node: Node): Promise<NodeFacts> {
     ...(slowDisk === undefined ? {} : { slowDisk }),
     ...(electionStop === undefined ? {} : { electionStop }),
     members: await Promise.all(peers.map((peer) => memberFacts(node, peer))),
-    backups: backupReminders(party.keyAges(), backups.last, elsewhere),
+    risks: roster.standing === 'member' ? risksOf(riskFacts(node)) : [],
     warnings: otherWarnings(node, node.liveSettings.current),
   };
 }

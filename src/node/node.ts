@@ -27,6 +27,7 @@ import { refreshRivalShares } from './duties/rival-shares.ts';
 import { Fitness } from './fitness/fitness.ts';
 import { isBearable } from './fitness/troubles.ts';
 import type { Network } from './net/network.ts';
+import { outlooks } from './overview/key-outlook.ts';
 import type { Backends } from './records/backends.ts';
 import { publishRoster, type Records } from './records/records.ts';
 
@@ -63,6 +64,8 @@ export class Node {
   readonly dialBack: DialBack;
   /** Present on a voter that was restored from a backup: it must not vote. */
   readonly silence: Silence | undefined;
+  /** Computes which keys can sign, and caches the result for the warnings. */
+  readonly keyOutlooks = outlooks();
   /** Why this node will not be admitted: the final refusal of its request to join. */
   joinRefusal: BzzzError | undefined;
   /** Addresses to listen on that this host does not have yet. The start waits for them. */
@@ -176,10 +179,16 @@ export class Node {
       watchBackup({
         clock: deps.clock,
         keys: () => party.keyAges(),
-        last: () => this.backups.last,
-        tell: (backupOutdated) => network.announcer.update({ backupOutdated }),
+        backups: this.backups,
+        ignored: () => this.liveSettings.current.ignoreWarnings,
+        tell: (gap) =>
+          network.announcer.update({
+            backupOutdated: gap === 'outdated',
+            backupMissing: gap === 'missing',
+          }),
       }),
     );
+    this.silence?.onDemoted(() => this.#announce());
     const stopped = new AbortController();
     this.#ends.push(() => stopped.abort());
     void refreshRivalShares(
@@ -253,7 +262,8 @@ export class Node {
     const partyReady = this.takesWork();
     const { isEnabled } = this.leadership;
     const term = isEnabled ? { term: this.leadership.election.term } : {};
-    this.network.announcer.update({ partyReady, draining: this.#draining, ...term });
+    const restored = this.silence === undefined ? {} : { restored: this.silence.stage };
+    this.network.announcer.update({ partyReady, draining: this.#draining, ...term, ...restored });
   }
 
   #announceLater(): void {

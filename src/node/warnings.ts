@@ -13,38 +13,35 @@ import { keyReminders } from '../mpc/keys/key-age.ts';
 import { maxAgeWarnings } from '../mpc/policy/max-age.ts';
 import type { VersionFigures } from '../ucxl/versions/versions.ts';
 import type { AuditState } from './audit/audit-log.ts';
-import { backupReminders } from './backup/last-backup.ts';
-import { outdatedElsewhere } from './backup/status.ts';
 import type { Config } from './config/config.ts';
 import type { BackendDocument } from './control/schemas.ts';
 import type { LogLosses } from './log/lines.ts';
 import { shortNameOf } from './net/members/reference.ts';
 import { linkWarnings } from './net/warnings.ts';
 import type { Node } from './node.ts';
+import { riskFacts } from './risk-facts.ts';
+import { risksOf } from './risks.ts';
 import { settingWarnings } from './settings-everywhere.ts';
 
-/** Those for which `bzzz doctor` has no finding of their own. */
-export function otherWarnings(
-  node: Node,
-  { keyRefresh, keyMaxAge }: Config,
-  keys = node.party.keyAges(),
-): readonly string[] {
-  const { leadership, roster, records, audit } = node;
+/** The warnings for which `bzzz doctor` has no finding of their own. */
+export function otherWarnings(node: Node, { keyRefresh, keyMaxAge }: Config): readonly string[] {
+  const { leadership, roster, records, audit, party } = node;
   if (roster.standing !== 'member') return [];
   const names = node.network.names.list();
   const nameOf = (peer: PeerId): string => shortNameOf(names, peer);
   return [
+    ...(node.deps.access?.warnings() ?? []),
     ...settingWarnings(node),
     ...(process.env.NODE_ENV === 'production' ? localWarnings(node.backends.list()) : []),
     ...(leadership.isEnabled ? leadership.election.warnings() : []),
-    ...keyReminders(keys, keyRefresh, nameOf(roster.self)),
-    ...maxAgeWarnings(keys, keyMaxAge, keyRefresh),
-    ...node.party.historyWarnings(),
+    ...keyReminders(party.keyAges(), keyRefresh, nameOf(roster.self)),
+    ...maxAgeWarnings(party.keyAges(), keyMaxAge, keyRefresh),
+    ...party.historyWarnings(),
     ...roomWarnings(records.space),
-    ...records.olderDisks.warnings(nameOf),
     ...versionWarnings(records.versions.figures.room, nameOf),
     ...contentWarnings(roster.self, records.content.blocks),
     ...auditWarnings(audit.log.state),
+    ...recoveryWarnings(node),
   ];
 }
 
@@ -56,8 +53,7 @@ export function warningsOf(node: Node, config: Config, questions?: number): read
   const { leadership, party, roster } = node;
   const out = [...node.unready()];
   if (roster.standing !== 'member') return out;
-  if (node.silence !== undefined) out.push(node.silence.warning);
-  out.push(...(node.deps.access?.warnings() ?? []));
+  out.push(...risksOf(riskFacts(node)).map(({ text, remedy }) => `${text}: ${remedy}`));
   out.push(...questionWarnings(questions ?? party.questions));
   out.push(...linkWarnings(node.network));
   out.push(...voterWarnings(roster.view.voters.length));
@@ -66,10 +62,12 @@ export function warningsOf(node: Node, config: Config, questions?: number): read
     // `node.unready` has the reason of a failure.
     if (status === 'degraded' && reason !== undefined) out.push(reason);
   }
-  const keys = party.keyAges();
-  const elsewhere = outdatedElsewhere(node).map(({ name }) => name);
-  out.push(...otherWarnings(node, config, keys));
-  out.push(...backupReminders(keys, node.backups.last, elsewhere));
+  return [...out, ...otherWarnings(node, config)];
+}
+
+/** Warns about a `bzzz roster recover` that this host or others have yet to confirm. */
+function recoveryWarnings({ roster, leadership }: Node): readonly string[] {
+  const out: string[] = [];
   const refused = roster.refusedRecovery;
   if (refused !== undefined) {
     out.push(`not followed: ${refused.message}: ${refused.why}; ${refused.hint}`);
@@ -180,6 +178,9 @@ export function contentWarnings(
   return out;
 }
 
+/** The remedy for warnings that count losses since the start. */
+const CLEAR = 'once that is fixed, restart the daemon to clear this warning';
+
 /** Warns before the audit log gives up lines, and when it lacks some. */
 export function auditWarnings({
   used,
@@ -194,9 +195,11 @@ export function auditWarnings({
     out.push(`the audit log is ${percent(Math.min(1, used))} full, ${then}: ${archive}`);
   }
   if (dropped > 0) {
-    out.push(`the audit log was full and gave up ${dropped} lines since the start: ${archive}`);
+    out.push(`the audit log was full and gave up ${dropped} lines: ${archive}`);
   }
-  if (lost > 0) out.push(`the audit log lacks ${lost} acts since the start: the disk took none`);
+  if (lost > 0) {
+    out.push(`the audit log lacks ${lost} acts since the start: the disk took none; ${CLEAR}`);
+  }
   if (waiting > 0) out.push(`${waiting} acts wait for the audit log: the disk takes none`);
   return out;
 }
@@ -204,5 +207,7 @@ export function auditWarnings({
 /** The log may be unable to report its own lost lines, so `bzzz status` does too. */
 export function logWarnings({ lines, reason }: LogLosses): readonly string[] {
   if (lines === 0) return [];
-  return [`${lines} log lines were lost since the start: ${reason ?? 'the log takes none'}`];
+  return [
+    `${lines} log lines were lost since the start: ${reason ?? 'the log takes none'}; ${CLEAR}`,
+  ];
 }

@@ -32,6 +32,23 @@ interface Backups {
 const backupsOn = async (node: TestNode) =>
   (await node.get<{ backup: Backups }>('/v1/status')).backup;
 
+/** Waits until `status`, the web UI and `doctor` report these findings and no others. */
+async function reports(node: TestNode, ids: readonly string[], text = /^/): Promise<void> {
+  const look = async () => {
+    const { warnings } = await node.get<{ warnings: string[] }>('/v1/status');
+    const page = await node.get<{ warnings: unknown[] }>('/v1/overview');
+    const { findings } = await node.get<{ findings: { id: string }[] }>('/v1/doctor');
+    expect(
+      findings.map(({ id }) => id),
+      warnings.join('\n'),
+    ).toEqual(ids);
+    expect([warnings.length, page.warnings.length]).toEqual([ids.length, ids.length]);
+    expect(warnings.join('\n')).toMatch(text);
+    return true;
+  };
+  await until(`${node.name} reports ${ids.join()}`, look, 60_000, 250);
+}
+
 const TWO_HOURS_LATER = {
   NODE_OPTIONS: `--import ${join(projectRoot, 'test/support/clock-shift.mjs')}`,
   TEST_CLOCK_SHIFT_MS: '7200000',
@@ -42,6 +59,9 @@ describe('backup and restore', () => {
     const lost = cluster.node(2);
     await active('main');
     await active('spare');
+    await reports(lost, ['no-backup'], /shares of 2 keys and has no backup/);
+    await cluster.founder.json(['config', 'set', 'node.ignore_warnings', 'no-backup']);
+    await reports(cluster.founder, []);
     await lost.json(['key', 'stop', 'spare']);
     const made = await lost.json<{ peerId: string; shares: number }>([
       ...['backup', file('third.backup'), ...credentials()],
@@ -50,8 +70,10 @@ describe('backup and restore', () => {
     expect(statSync(file('third.backup')).mode & 0o777).toBe(0o600);
     const again = await lost.cli(['backup', file('third.backup'), ...credentials()]);
     expect(again.code).toBe(8);
+    await reports(lost, []);
     await lost.kill();
     rmSync(lost.dataDir, { recursive: true });
+    await reports(cluster.founder, ['member-away', 'key-no-spare'], /n3 is down.*\n2 keys/);
     const wrong = file('wrong');
     writeFileSync(wrong, 'five other words\n', { mode: 0o600 });
     const refused = await lost.cli(['restore', file('third.backup'), '--passphrase-file', wrong]);
@@ -85,14 +107,17 @@ describe('backup and restore', () => {
   it('E3: demoted once and started again, it votes as everybody does', async () => {
     const lost = cluster.node(2);
     await until('a leader', () => cluster.founder.get('/v1/leader').then(() => true));
+    const watchers = [cluster.founder, lost];
+    for (const node of watchers) await reports(node, ['restored'], /demote n3.*then restart/);
     await type(cluster.founder, steps('recovery:demote', 'docs/recovery.md', { attic: lost.name }));
     await until('it knows', () =>
       readFileSync(lost.logFile, 'utf8').includes('this node may vote again'),
     );
+    for (const node of watchers) await reports(node, ['restored'], /elections: restart/);
     await lost.kill('SIGTERM');
     await lost.start();
-    const { warnings } = await lost.get<{ warnings: string[] }>('/v1/status');
-    expect(warnings.join()).not.toContain('keeps silent');
+    for (const node of watchers) await reports(node, []);
+    expect(readFileSync(lost.logFile, 'utf8')).not.toContain('knows no messages');
   });
 
   it('is older than the shares after a refresh, and every host says so in time', async () => {

@@ -1,7 +1,7 @@
 /**
  * Remembers the last backup of this host and finds the keys whose shares are newer, for the
- * warnings and the `backup` field of `bzzz status`. The node also announces whether the backup is
- * outdated, because an operator may look at another host only.
+ * warnings and the `backup` field of `bzzz status`. The node also announces a missing or
+ * outdated backup, because an operator may look at another host only.
  * @module
  */
 import { z } from 'zod';
@@ -47,70 +47,54 @@ export const keysWithoutBackup = (
 ): readonly KeyAge[] =>
   keys.filter(({ keyId, epoch, stored }) => stored && (last?.epochs.get(keyId) ?? -1) < epoch);
 
-/** Time after a change of a key before a reminder, so that operators can finish their work. */
+/** Time after a change of a key before other hosts are told, so that operators can finish. */
 const GRACE_MS = 3_600_000;
 
-/**
- * Keys whose share has been newer than the last backup for an hour or more. A host without any
- * backup has none of these: its operator may rely on the other holders, who can rebuild its shares.
- */
-export const outdatedKeys = (
+/** `missing`: the host never made a backup. `outdated`: its last one lacks current shares. */
+export type BackupGap = 'missing' | 'outdated';
+
+/** The gap in this host's backup, if a share has been without a backup for an hour or more. */
+export function overdueBackup(
   keys: readonly KeyAge[],
   last: BackupRecord | undefined,
-): readonly KeyAge[] =>
-  last === undefined ? [] : keysWithoutBackup(keys, last).filter(({ ageMs }) => ageMs >= GRACE_MS);
-
-/** Names in one sentence; the rest is counted. */
-const NAMED = 3;
-
-/**
- * Reminders about outdated backups, one sentence each.
- * @param hosts names of other members that announce an outdated backup.
- */
-export function backupReminders(
-  keys: readonly KeyAge[],
-  last: BackupRecord | undefined,
-  hosts: readonly string[],
-): readonly string[] {
-  const own = outdatedKeys(keys, last).map(({ name }) => name);
-  const made = new Date(last?.createdAtMs ?? 0).toISOString();
-  const command = 'bzzz backup FILE --passphrase-file FILE';
-  return [
-    ...(own.length === 0
-      ? []
-      : [`the last backup, of ${made}, is older than the shares of ${someOf(own)}: ${command}`]),
-    ...(hosts.length === 0
-      ? []
-      : [`backups are older than the shares on ${someOf(hosts)}: run \`bzzz backup\` there`]),
-  ];
-}
-
-function someOf(names: readonly string[]): string {
-  const more = names.length - NAMED;
-  return names.slice(0, NAMED).join(', ') + (more > 0 ? ` and ${more} more` : '');
+): BackupGap | undefined {
+  if (!keysWithoutBackup(keys, last).some(({ ageMs }) => ageMs >= GRACE_MS)) return undefined;
+  return last === undefined ? 'missing' : 'outdated';
 }
 
 export interface WatchDeps {
   readonly clock: Clock;
   readonly keys: () => readonly KeyAge[];
-  readonly last: () => BackupRecord | undefined;
-  /** Called when the answer changes; it begins as false. */
-  readonly tell: (isOutdated: boolean) => void;
+  readonly backups: {
+    readonly last: BackupRecord | undefined;
+    onKept(listener: () => void): Cancel;
+  };
+  /** The setting `node.ignore_warnings`. A gap that is accepted here is not announced. */
+  readonly ignored: () => readonly string[];
+  /** Called when the gap changes; it begins as undefined. */
+  readonly tell: (gap: BackupGap | undefined) => void;
 }
 
 const LOOK_MS = 60_000;
 
-/** Checks now, and every minute until cancelled. */
-export function watchBackup({ clock, keys, last, tell }: WatchDeps): Cancel {
-  let told = false;
+/** Checks now, after each backup, and every minute until cancelled. */
+export function watchBackup({ clock, keys, backups, ignored, tell }: WatchDeps): Cancel {
+  let told: BackupGap | undefined;
   let next: Cancel = () => {};
   const look = (): void => {
-    const record = last();
-    const isOutdated = record !== undefined && outdatedKeys(keys(), record).length > 0;
-    if (isOutdated !== told) tell(isOutdated);
-    told = isOutdated;
+    const found = overdueBackup(keys(), backups.last);
+    const gap = ignored().includes(found === 'missing' ? 'no-backup' : 'backup')
+      ? undefined
+      : found;
+    if (gap !== told) tell(gap);
+    told = gap;
+    next();
     next = clock.after(LOOK_MS, look);
   };
+  const unsubscribe = backups.onKept(look);
   look();
-  return () => next();
+  return () => {
+    unsubscribe();
+    next();
+  };
 }

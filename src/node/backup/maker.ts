@@ -4,7 +4,7 @@
  * @module
  */
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import type { KeyValue, Logger, Random } from '../../base/ports.ts';
+import type { Cancel, KeyValue, Logger, Random } from '../../base/ports.ts';
 import { type CollectDeps, collect } from './collect.ts';
 import { type BackupItem, type BackupSummary, summaryOf } from './contents.ts';
 import { type SealedBackup, sealBackup } from './file.ts';
@@ -30,6 +30,7 @@ export class BackupMaker {
   readonly #deps: MakerDeps;
   readonly #node: KeyValue;
   readonly #made = new Map<number, BackupRecord>();
+  readonly #listeners = new Set<() => void>();
   #last: BackupRecord | undefined;
 
   private constructor(deps: MakerDeps, node: KeyValue, last: BackupRecord | undefined) {
@@ -92,6 +93,13 @@ export class BackupMaker {
     }
     await rememberBackup(this.#node, record);
     this.#last = record;
+    for (const listener of this.#listeners) listener();
+  }
+
+  /** Calls back after each confirmed backup. @returns a function that unsubscribes. */
+  onKept(listener: () => void): Cancel {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
   }
 
   #remember(record: BackupRecord): void {

@@ -19,6 +19,7 @@ import { decode, encode, field } from '../../base/codec.ts';
 import { BzzzError, type ErrorCode, textOf } from '../../base/errors.ts';
 import type { KeyValue, Logger } from '../../base/ports.ts';
 import type { RosterService } from '../../roster/service.ts';
+import type { RestoreStage } from '../net/announcement.ts';
 
 const MARK = 'restored';
 /** More runs than a node can have since its last backup. */
@@ -40,24 +41,30 @@ const mustAbstain = (voters: readonly string[], self: string): boolean =>
 /** The silence of a restored voter. It lasts until a restart after the demotion. */
 export class Silence {
   readonly #self: string;
-  #wasDemoted = false;
+  #stage: RestoreStage = 'voter';
+  #listener: () => void = () => {};
 
   constructor(self: string) {
     this.#self = self;
   }
 
-  /** Notes the demotion: the node may vote from its next start on. */
+  get stage(): RestoreStage {
+    return this.#stage;
+  }
+
+  /** Records the demotion: the node may vote from its next start on. */
   demoted(): void {
-    this.#wasDemoted = true;
+    this.#stage = 'demoted';
+    this.#listener();
+  }
+
+  /** Sets the only listener for the demotion. */
+  onDemoted(listener: () => void): void {
+    this.#listener = listener;
   }
 
   /** Why this host takes no part in elections, for `bzzz health`. */
   readonly reason = 'restored from a backup, this host keeps silent as a voter';
-
-  /** For `bzzz status`. */
-  get warning(): string {
-    return `${this.reason}: ${this.#remedy}`;
-  }
 
   /** The refusal of requests that need this host's vote. */
   error(code: ErrorCode): BzzzError {
@@ -68,7 +75,7 @@ export class Silence {
   }
 
   get #remedy(): string {
-    if (this.#wasDemoted) return 'restart it, and it may vote again';
+    if (this.#stage === 'demoted') return 'restart it, and it may vote again';
     const demote = `\`bzzz roster demote ${this.#self}\``;
     return `on another voter: ${demote}; then restart this host (all restored: docs/recovery.md)`;
   }

@@ -9,6 +9,10 @@ import type { LogOptions } from '../log/log.ts';
 import { H, optional, row, S } from './setting.ts';
 import * as is from './values.ts';
 
+/** Risks that an operator may take on purpose, by their ids in `bzzz doctor`. */
+const IGNORABLE_WARNINGS = ['key-needs-all', 'no-backup', 'backup'] as const;
+export type IgnorableWarning = (typeof IGNORABLE_WARNINGS)[number];
+
 /** Makes a valid name from the system's host name, which may contain other characters. */
 const plainHostName = (text: string): string =>
   text
@@ -144,6 +148,14 @@ export const HOST = {
     (w) => (w.terminal ? 'pretty' : 'json'),
     'form of the log on stderr',
     { defaultText: 'json (pretty on a terminal)' },
+  ),
+  ignoreWarnings: row(
+    'node.ignore_warnings',
+    'BZZZ_IGNORE_WARNINGS',
+    is.listOf(is.oneOf(IGNORABLE_WARNINGS), 16),
+    [],
+    `accepted risks that status and doctor do not report: ${IGNORABLE_WARNINGS.join(', ')}`,
+    { live: true },
   ),
   maxConnections: row(
     'node.max_connections',

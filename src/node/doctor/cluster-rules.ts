@@ -1,12 +1,12 @@
 /**
- * Causes that concern the cluster: identities, clocks, names, versions, voters, backups. Pure.
+ * Causes that concern the cluster: identities, clocks, names, versions, voters, keys, backups. Pure.
  * @module
  */
 import { apart } from '../../base/duration-text.ts';
 import { voterWarnings } from '../../election/status.ts';
 import { commonTime } from '../net/clocks.ts';
 import { one } from './start-rules.ts';
-import type { Advice, Facts, MemberFacts, NodeFacts, Rule } from './types.ts';
+import type { Advice, Facts, MemberFacts, NodeFacts, Risk, Rule } from './types.ts';
 
 const NONE: readonly Advice[] = [];
 /** Notes of the time are as late as the line and the load of both hosts make them. */
@@ -89,8 +89,18 @@ function adviceIn(warning: string): Advice {
   return { text: warning.slice(0, at), remedy: warning.slice(at + 2) };
 }
 
-/** What can wait; the most important first. */
+/** A rule that reports the risks with this id. For `member-away`, network-rules.ts finds the cause. */
+const risk = (id: Risk['id'], level: Rule['level']): Rule => ({
+  id,
+  level,
+  find: ofNode(({ risks }) => risks.filter((found) => found.id === id)),
+});
+
+/** Consequences of other findings, and what can wait; the most important first. */
 export const CLUSTER_RULES: readonly Rule[] = [
+  risk('key-cannot-sign', 'error'),
+  risk('key-no-spare', 'warning'),
+  risk('restored', 'warning'),
   {
     ...{ id: 'slow-disk', level: 'warning' },
     find: ofNode(({ slowDisk }) =>
@@ -138,12 +148,9 @@ export const CLUSTER_RULES: readonly Rule[] = [
       });
     }),
   },
-  {
-    ...{ id: 'backup', level: 'warning' },
-    find: ofNode(({ backups }) =>
-      backups.map((text) => ({ text, remedy: '`bzzz backup FILE --passphrase-file FILE`' })),
-    ),
-  },
+  risk('key-needs-all', 'warning'),
+  risk('no-backup', 'warning'),
+  risk('backup', 'warning'),
   {
     ...{ id: 'status', level: 'warning' },
     find: ofNode(({ warnings = [] }) => warnings.map(adviceIn)),

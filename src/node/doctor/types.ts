@@ -4,6 +4,7 @@
  * @module
  */
 import type { ErrorShape } from '../../base/errors.ts';
+import type { IgnorableWarning } from '../config/rows-host.ts';
 
 /**
  * How a fresh dial of an address ended, best first.
@@ -138,8 +139,7 @@ export interface NodeFacts {
   /** Why the election ended on this host, until the next start. */
   readonly electionStop?: string;
   readonly members: readonly MemberFacts[];
-  /** What to do about backups, one sentence each. */
-  readonly backups: readonly string[];
+  readonly risks: readonly Risk[];
   /** Other warnings of `bzzz status`, each with what helps at its end. */
   readonly warnings?: readonly string[];
 }
@@ -158,6 +158,12 @@ type Level = (typeof LEVELS)[number];
 export interface Advice {
   readonly text: string;
   readonly remedy: string;
+}
+
+/** A risk that `bzzz status` reports too; see ../risks.ts. */
+export interface Risk extends Advice {
+  /** The id of its finding. */
+  readonly id: 'member-away' | 'key-cannot-sign' | 'key-no-spare' | 'restored' | IgnorableWarning;
 }
 
 export interface Finding extends Advice {

@@ -131,6 +131,7 @@ export class Leadership {
     const { silence } = deps;
     if (silence !== undefined) {
       deps.roster.useCertifier(undefined, () => silence.error('NOT_SUPPORTED'));
+      return new Leadership(undefined, deps);
     }
     if (!deps.config.electionEnabled) return new Leadership(undefined, deps);
     const { config, roster, network, signer, store, clock, random, logOf, emit } = deps;

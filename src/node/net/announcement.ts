@@ -18,6 +18,9 @@ import type { Resources } from '../../election/machine/score.ts';
 import { ROLES, type Role } from '../../roster/types.ts';
 import type { SharedSetting } from '../config/shared.ts';
 
+/** `voter`: a restored voter has yet to be demoted. `demoted`: only its restart is left. */
+export type RestoreStage = 'voter' | 'demoted';
+
 export interface Announcement {
   readonly v: 1;
   readonly peerId: PeerId;
@@ -58,6 +61,10 @@ export interface Announcement {
   readonly echo?: PeerId;
   /** The host's shares are newer than its last backup. Sent only if all members read `wire/2`. */
   readonly backupOutdated?: true;
+  /** The host has shares and never made a backup. Sent as `backupOutdated`. */
+  readonly backupMissing?: true;
+  /** The host abstains from elections after a restore. Sent as `backupOutdated`. */
+  readonly restored?: RestoreStage;
 }
 
 const words = z.array(z.string().min(1).max(64)).max(32);
@@ -93,6 +100,8 @@ const schema = wireObject({
   settings: z.array(sharedSetting).max(32).exactOptional(),
   echo: field.peerId.exactOptional(),
   backupOutdated: z.literal(true).exactOptional(),
+  backupMissing: z.literal(true).exactOptional(),
+  restored: z.enum(['voter', 'demoted']).exactOptional(),
 });
 
 /**

@@ -22,6 +22,7 @@ import {
   boundedResources,
   type Entry,
   openAnnouncement,
+  type RestoreStage,
   sealAnnouncement,
 } from './announcement.ts';
 import { Echoes } from './echoes.ts';
@@ -40,6 +41,9 @@ export interface SelfState {
   readonly settings?: readonly SharedSetting[];
   /** @default false */
   readonly backupOutdated?: boolean;
+  /** @default false */
+  readonly backupMissing?: boolean;
+  readonly restored?: RestoreStage;
 }
 
 export interface AnnouncerOptions {
@@ -240,7 +244,7 @@ export class Announcer {
     const { signer, roster, addrs, resources, newFields } = this.#deps;
     const { boot, run, version, name } = this.#options;
     const { partyReady, draining, suites, protocols, load, term, configHash } = this.#state;
-    const { settings, backupOutdated = false } = this.#state;
+    const { settings, backupOutdated = false, backupMissing = false, restored } = this.#state;
     const isNewer = newFields();
     const view = roster();
     const places = addrs().slice(0, LIMITS.addressesPerPeer);
@@ -265,6 +269,8 @@ export class Announcer {
       ...(name === undefined || name === '' ? {} : { name: name.slice(0, LIMITS.nameBytes) }),
       ...(settings !== undefined && hasRoom && isNewer ? { settings } : {}),
       ...(backupOutdated && isNewer ? { backupOutdated } : {}),
+      ...(backupMissing && isNewer ? { backupMissing } : {}),
+      ...(restored !== undefined && isNewer ? { restored } : {}),
     };
   }
 

@@ -11,7 +11,8 @@ type HolderState = 'signs' | 'not ready' | 'away' | 'no share';
 /** Connected members, and whether they take part in signatures; this host is among them. */
 export type Present = ReadonlyMap<string, Extract<HolderState, 'signs' | 'not ready'>>;
 
-interface KeyOutlook {
+/** A key, and the state of each of its holders. */
+export interface KeyOutlook {
   readonly name: string;
   readonly keyId: string;
   readonly threshold: number;

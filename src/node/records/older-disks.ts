@@ -1,17 +1,18 @@
 /**
- * Members whose disks were replaced by older copies, or by empty ones, as those notice who followed
- * their versions further than that. No version is lost by it: the others bring back what they have.
- * But such a host may have forgotten votes that it gave.
+ * Detects members whose disk was replaced by an older copy or an empty one: their version feed is
+ * shorter than the part that was already replicated. No version is lost, because the other hosts
+ * send back what is missing. But a voter may have forgotten its votes, and should be demoted once.
  * @module
  */
 import { BoundedMap } from '../../base/bounded.ts';
 import type { Millis, PeerId } from '../../base/brands.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../base/ports.ts';
+import type { Change } from '../../roster/entry.ts';
 
-/** Until then `bzzz status` tells of it. */
-const TOLD_MS = 3_600_000;
-/** Several answers show the same. */
+/** A voter that is not demoted is reported for this long. */
+const REPORTED_MS = 3_600_000;
+/** Signs of a rollback within this time belong to the same rollback. */
 const SAME_MS = 60_000;
 
 export interface OlderDisksDeps {
@@ -20,11 +21,14 @@ export interface OlderDisksDeps {
   readonly voters: () => readonly PeerId[];
 }
 
-/** What this host noticed, for events and `bzzz status`. */
+type Times = BoundedMap<PeerId, Millis>;
+
+/** The rollbacks that this host noticed, for events and warnings. */
 export class OlderDisks {
   readonly #deps: OlderDisksDeps;
-  readonly #seen = new BoundedMap<PeerId, Millis>(LIMITS.rosterMembers);
-  readonly #peers = new Set<PeerId>();
+  readonly #noticed: Times = new BoundedMap(LIMITS.rosterMembers);
+  readonly #demoted: Times = new BoundedMap(LIMITS.rosterMembers);
+  readonly #voters = new Set<PeerId>();
 
   constructor(deps: OlderDisksDeps) {
     this.#deps = deps;
@@ -32,24 +36,35 @@ export class OlderDisks {
 
   noticed(peerId: PeerId): void {
     const { clock, emit } = this.#deps;
-    if (this.#since(peerId) < SAME_MS) return;
-    this.#seen.set(peerId, clock.now());
-    this.#peers.add(peerId);
+    if (this.#since(this.#noticed, peerId) < SAME_MS) return;
+    this.#noticed.set(peerId, clock.now());
+    // A host that was offline learns of the rollback and of the demotion in either order.
+    const wasDemoted = this.#since(this.#demoted, peerId) < SAME_MS;
+    if (this.#canBeDemoted(peerId) && !wasDemoted) this.#voters.add(peerId);
     emit('disk.older', { peerId });
   }
 
-  #since(peer: PeerId): number {
-    return this.#deps.clock.now() - (this.#seen.get(peer) ?? Number.NEGATIVE_INFINITY);
+  /** Ends the report for demoted and removed voters, even if they were promoted again since. */
+  rosterChanged(changes: readonly Change[]): void {
+    for (const change of changes) {
+      if (change.kind !== 'demote') continue;
+      this.#demoted.set(change.peer, this.#deps.clock.now());
+      this.#voters.delete(change.peer);
+    }
+    for (const peer of this.#voters) if (!this.#canBeDemoted(peer)) this.#voters.delete(peer);
   }
 
-  /** @param nameOf a member's name for operators. */
-  warnings(nameOf: (peer: PeerId) => string): readonly string[] {
-    for (const peer of this.#peers) if (this.#since(peer) > TOLD_MS) this.#peers.delete(peer);
+  /** Voters whose disk was rolled back within the last hour, and that were not demoted since. */
+  list(): readonly PeerId[] {
+    return [...this.#voters].filter((peer) => this.#since(this.#noticed, peer) <= REPORTED_MS);
+  }
+
+  #canBeDemoted(peer: PeerId): boolean {
     const voters = this.#deps.voters();
-    return [...this.#peers].map((peer) => {
-      const what = `${nameOf(peer)} runs on an older copy of its disk, and gets back what it lacks`;
-      if (voters.length < 2 || !voters.includes(peer)) return what;
-      return `${what}; it may have forgotten votes: \`bzzz roster demote ${nameOf(peer)}\``;
-    });
+    return voters.length > 1 && voters.includes(peer);
+  }
+
+  #since(times: Times, peer: PeerId): number {
+    return this.#deps.clock.now() - (times.get(peer) ?? Number.NEGATIVE_INFINITY);
   }
 }

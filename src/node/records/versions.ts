@@ -83,6 +83,7 @@ export function joinVersions(deps: VersionNetworkDeps) {
   const voters = () => roster.view.voters;
   const members = (): readonly PeerId[] => [...roster.view.members.keys()];
   const olderDisks = new OlderDisks({ clock, emit, voters });
+  roster.onChange((_view, added) => olderDisks.rosterChanged(added.map(({ body }) => body.change)));
   const exchange = new Exchange({
     ...{ ...rows, clusterId, direct, tags, roundTrip, clock, log, refused },
     ...{ signer, voters, members, verifyAhead: verifyVersions },

@@ -6,7 +6,11 @@ import { openSeal, sealHead } from '../../../src/node/audit/seal.ts';
 import * as witness from '../../../src/node/audit/witness.ts';
 import * as dialBack from '../../../src/node/doctor/dial-back.ts';
 import * as repairs from '../../../src/node/duties/repairs.ts';
-import { openAnnouncement, sealAnnouncement } from '../../../src/node/net/announcement.ts';
+import {
+  type Announcement,
+  openAnnouncement,
+  sealAnnouncement,
+} from '../../../src/node/net/announcement.ts';
 import { heardSchema, syncSchema } from '../../../src/node/net/announcer.ts';
 import { Clocks } from '../../../src/node/net/clocks.ts';
 import { decodeDirectFrame, encodeDirectFrame } from '../../../src/node/net/direct/wire.ts';
@@ -87,34 +91,40 @@ function roundTripMs(reply: Uint8Array): number | null {
   return pulse.rtt(peer);
 }
 
+const announcement: Announcement = {
+  v: 1,
+  peerId: self,
+  boot: 3,
+  seq: 4,
+  run: bytes(8),
+  addrs: ['/ip4/192.0.2.1/tcp/4750'],
+  role: 'persistent',
+  partyReady: true,
+  draining: false,
+  capabilities: { suites: ['ed25519'], protocols: ['wire/2'] },
+  load: 1,
+  term,
+  resources: { freeMemory: 0.5, cpus: 4, load1: 0.25 },
+  rosterEpoch: epoch,
+  configHash: 'ff',
+  version: '0.2.0',
+  name: 'host-a',
+  settings: [['dht.replication', '3']],
+  echo: peer,
+  backupOutdated: true,
+};
+
+const announced = (said: Announcement) =>
+  sample(
+    said,
+    (value) => sealAnnouncement(clusterId, ada, value),
+    (sealed) => openAnnouncement(clusterId, sealed),
+  );
+
 export const topics: Record<string, Samples> = {
   announce: {
-    message: sample(
-      {
-        v: 1,
-        peerId: self,
-        boot: 3,
-        seq: 4,
-        run: bytes(8),
-        addrs: ['/ip4/192.0.2.1/tcp/4750'],
-        role: 'persistent',
-        partyReady: true,
-        draining: false,
-        capabilities: { suites: ['ed25519'], protocols: ['wire/2'] },
-        load: 1,
-        term,
-        resources: { freeMemory: 0.5, cpus: 4, load1: 0.25 },
-        rosterEpoch: epoch,
-        configHash: 'ff',
-        version: '0.2.0',
-        name: 'host-a',
-        settings: [['dht.replication', '3']],
-        echo: peer,
-        backupOutdated: true,
-      },
-      (value) => sealAnnouncement(clusterId, ada, value),
-      (sealed) => openAnnouncement(clusterId, sealed),
-    ),
+    message: announced(announcement),
+    restored: announced({ ...announcement, backupMissing: true, restored: 'voter' }),
   },
   'announce/sync': { message: plain(syncSchema, [{ age: 20, sealed: bytes(9) }]) },
   'announce/heard': { message: plain(heardSchema, { seq: 4 }) },

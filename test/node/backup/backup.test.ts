@@ -210,21 +210,23 @@ describe('a restored voter', () => {
     await markRestored(store, 0);
     const silence = await look();
     const demote = `on another voter: \`bzzz roster demote ${self}\`; then restart this host`;
-    expect(silence?.warning).toContain(demote);
+    expect(silence?.stage).toBe('voter');
+    const stages: unknown[] = [];
+    silence?.onDemoted(() => stages.push(silence.stage));
     expect(silence?.error('NO_LEADER')).toMatchObject({
       code: 'NO_LEADER',
       hint: expect.stringContaining(demote),
     });
     const node = { silence, leadership: { isEnabled: false }, roster: { view: { voters: [] } } };
-    const { status, reason = '?' } = electionHealth(node as unknown as Node);
-    expect([status, silence?.warning]).toEqual(['degraded', expect.stringContaining(reason)]);
+    const { status, reason } = electionHealth(node as unknown as Node);
+    expect([status, reason]).toEqual(['degraded', expect.stringContaining('restored')]);
     change([other]);
     await new Promise((resolve) => setImmediate(resolve));
     change([self, other]);
-    for (const said of [silence?.warning, silence?.error('NO_LEADER').hint]) {
-      expect(said).toContain('restart it');
-      expect(said).not.toContain('demote');
-    }
+    expect(stages).toEqual(['demoted']);
+    const hint = silence?.error('NO_LEADER').hint;
+    expect(hint).toContain('restart it');
+    expect(hint).not.toContain('demote');
   });
 
   it('that votes alone, or votes not at all, goes on as it was', async () => {

@@ -9,10 +9,11 @@ import { Keystore } from '../../../src/mpc/keys/keystore.ts';
 import { collect } from '../../../src/node/backup/collect.ts';
 import { openBackup } from '../../../src/node/backup/file.ts';
 import {
+  type BackupGap,
   type BackupRecord,
-  backupReminders,
   keysWithoutBackup,
   lastBackup,
+  overdueBackup,
   watchBackup,
 } from '../../../src/node/backup/last-backup.ts';
 import { BackupMaker, type MakerDeps } from '../../../src/node/backup/maker.ts';
@@ -135,7 +136,10 @@ describe('the last backup', () => {
     expect(made).toEqual([backup.summary()]);
     expect(maker.last).toBeUndefined();
     const createdAtMs = Date.parse(backup.summary().createdAt);
+    const kept: unknown[] = [];
+    maker.onKept(() => kept.push(maker.last));
     await maker.keep(createdAtMs);
+    expect(kept).toEqual([maker.last]);
     expect(maker.last).toEqual({ createdAtMs, epochs: new Map([[keyId, 3]]) });
     expect((await BackupMaker.open(deps)).last).toEqual(maker.last);
     expect(await lastBackup(store.sub('node'))).toEqual(maker.last);
@@ -156,39 +160,48 @@ describe('the last backup', () => {
     expect(keysWithoutBackup([key()], undefined)).toHaveLength(1);
   });
 
-  it('reminds of itself when it is older than the shares for an hour, here and elsewhere', () => {
-    const newer = (names: string[], ageMs = HOUR) =>
-      names.map((name) => key({ name, epoch: 4, ageMs }));
-    expect(backupReminders([key()], last, [])).toEqual([]);
-    expect(backupReminders(newer(['a']), undefined, [])).toEqual([]);
-    expect(backupReminders(newer(['a'], HOUR - 1), last, [])).toEqual([]);
-    expect(backupReminders(newer(['a', 'b', 'c', 'd', 'e']), last, ['attic'])).toEqual([
-      expect.stringMatching(
-        /2026-01-01.* older than the shares of a, b, c and 2 more: bzzz backup/,
-      ),
-      expect.stringMatching(/attic.*there/),
-    ]);
+  it('is overdue when a share has been without a backup for an hour', () => {
+    const newer = (ageMs: number) => [key({ epoch: 4, ageMs })];
+    expect(overdueBackup([key()], last)).toBeUndefined();
+    expect(overdueBackup([], undefined)).toBeUndefined();
+    expect(overdueBackup(newer(HOUR - 1), last)).toBeUndefined();
+    expect(overdueBackup(newer(HOUR - 1), undefined)).toBeUndefined();
+    expect(overdueBackup(newer(HOUR), last)).toBe('outdated');
+    expect(overdueBackup(newer(HOUR), undefined)).toBe('missing');
   });
 
-  it('is looked at every minute, and others are told when that changes', () => {
+  it('is announced while it is overdue, until a backup is made or the risk is accepted', () => {
     const clock = testClock();
-    const told: boolean[] = [];
-    let record: BackupRecord | undefined;
+    const told: (BackupGap | undefined)[] = [];
+    let ignored: readonly string[] = [];
+    let kept = (): void => {};
+    const backups = {
+      last: undefined as BackupRecord | undefined,
+      onKept(listener: () => void) {
+        kept = listener;
+        return () => {};
+      },
+    };
     const end = watchBackup({
-      ...{ clock, keys: () => [key({ epoch: 4 })], last: () => record },
-      tell: (isOutdated) => told.push(isOutdated),
+      clock,
+      backups,
+      keys: () => [key({ epoch: 4 })],
+      ignored: () => ignored,
+      tell: (gap) => told.push(gap),
     });
+    expect(told.splice(0)).toEqual(['missing']);
+    ignored = ['no-backup'];
+    clock.advance(60_000);
+    expect(told.splice(0)).toEqual([undefined]);
+    backups.last = last;
+    clock.advance(180_000);
+    expect(told.splice(0)).toEqual(['outdated']);
+    backups.last = { ...last, epochs: new Map([[keyId, 4]]) };
+    kept();
+    expect(told.splice(0)).toEqual([undefined]);
+    end();
+    backups.last = last;
     clock.advance(60_000);
     expect(told).toEqual([]);
-    record = last;
-    clock.advance(180_000);
-    expect(told).toEqual([true]);
-    record = { ...last, epochs: new Map([[keyId, 4]]) };
-    clock.advance(60_000);
-    expect(told).toEqual([true, false]);
-    end();
-    record = last;
-    clock.advance(60_000);
-    expect(told).toEqual([true, false]);
   });
 });

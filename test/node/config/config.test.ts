@@ -65,6 +65,7 @@ const TABLE: { readonly [K in SettingKey]: readonly [set: string, becomes: unkno
     logFormat: ['pretty', 'pretty', 'xml'],
     maxConnections: ['12', 12, '-1'],
     auditReads: ['on', true, 'maybe'],
+    ignoreWarnings: ['no-backup,backup', ['no-backup', 'backup'], 'key-cannot-sign'],
     metricsEnabled: ['off', false, 'maybe'],
     mdnsEnabled: ['no', false, '2'],
     bootstrapNodes: [
@@ -172,6 +173,7 @@ describe('environment', () => {
       logFormat: 'json',
       maxConnections: 300,
       auditReads: false,
+      ignoreWarnings: [],
       metricsEnabled: true,
       mdnsEnabled: true,
       discoveryRefresh: 30_000,

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { badSettings, diagnose, RULES } from '../../../src/node/doctor/diagnose.ts';
-import type { Facts, Reach } from '../../../src/node/doctor/types.ts';
+import type { Facts, Reach, Risk } from '../../../src/node/doctor/types.ts';
 import { member, running, stopped } from './facts.ts';
 
 const at = (reach: Reach, address = '10.0.0.2:4750') => ({ address, reach });
@@ -20,6 +20,10 @@ const listed = (reach: Reach) => ({
 });
 const late = { standing: 'stranger', members: [], isVoter: false } as const;
 const refusal = { code: 'INVITATION_EXPIRED', message: 'expired' } as const;
+const atRisk = (id: Risk['id']): readonly [Facts, string] => [
+  running({ risks: [{ id, text: 'a risk', remedy: 'a remedy' }] }),
+  id,
+];
 
 /** What is wrong, and the findings, all of them. */
 const CASES: readonly (readonly [Facts, ...string[]])[] = [
@@ -57,12 +61,13 @@ const CASES: readonly (readonly [Facts, ...string[]])[] = [
   [running({ members: [member(2), away(3, 'refused')] }), 'member-away'],
   [running({ members: [member(2, { isDetour: true, there: at('silent') })] }), 'detour', 'voters'],
   [running({ members: [member(2), member(3, { there: at('silent') })] }), 'one-way'],
+  ...(['key-cannot-sign', 'key-no-spare', 'restored'] as const).map(atRisk),
   [running({ slowDisk: 'it is slow' }), 'slow-disk'],
   [running({ members: [member(2), member(3, { aheadMs: -60_000 })] }), 'clock-elsewhere'],
   [running({ members: [member(2), member(3, { givenName: 'n1' })] }), 'equal-names'],
   [running({ members: [member(2), member(3, { version: '1' })] }), 'versions'],
   [running({ members: [member(2)] }), 'voters'],
-  [running({ backups: ['the last backup is old'] }), 'backup'],
+  ...(['key-needs-all', 'no-backup', 'backup'] as const).map(atRisk),
   [running({ warnings: ['settings differ; see `bzzz config diff`'] }), 'status'],
 ];
 

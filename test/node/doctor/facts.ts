@@ -25,7 +25,7 @@ export const member = (host: number, changes: Partial<MemberFacts> = {}): Member
 
 const NODE: NodeFacts = {
   ...{ peerId: 'peer1', givenName: 'n1', version: '2', isVoter: true, standing: 'member' },
-  ...{ missingAddresses: [], copies: [], backups: [], members: [member(2), member(3)] },
+  ...{ missingAddresses: [], copies: [], risks: [], members: [member(2), member(3)] },
 };
 
 const DAEMON: DaemonFacts = { is: 'none', socket: '/data/control.sock', hasNode: true };

@@ -83,17 +83,22 @@ it('says nothing of it where nobody measures', () => {
   expect(announcerWith({}).announcer.self()).not.toHaveProperty('resources');
 });
 
-it('says that its backup is outdated, but not while a member knows no such field', async () => {
-  let areAllNew = false;
-  const { announcer, published } = announcerWith({ newFields: () => areAllNew });
-  await announcer.flush({ backupOutdated: true });
-  areAllNew = true;
-  await announcer.flush();
-  await announcer.flush({ backupOutdated: false });
-  await announcer.stop();
-  const said = published.map((body) => openAnnouncement(view.clusterId, body));
-  expect(said.map((word) => 'backupOutdated' in word)).toEqual([false, true, false]);
-});
+it.each([{ backupOutdated: true }, { backupMissing: true }, { restored: 'voter' }] as const)(
+  'announces %o, but not while a member would reject the field',
+  async (state) => {
+    let areAllNew = false;
+    const { announcer, published } = announcerWith({ newFields: () => areAllNew });
+    await announcer.flush(state);
+    areAllNew = true;
+    await announcer.flush();
+    await announcer.flush({ backupOutdated: false, backupMissing: false });
+    await announcer.stop();
+    const [first, second, last] = published.map((body) => openAnnouncement(view.clusterId, body));
+    expect(first).not.toMatchObject(state);
+    expect(second).toMatchObject(state);
+    expect(Object.keys(last ?? {}).filter((field) => field.startsWith('backup'))).toEqual([]);
+  },
+);
 
 describe('the word of a host with a newer version', () => {
   const newer = (more: object): Uint8Array => {

@@ -1,0 +1,228 @@
+/**
+ * The ordinary life of three hosts with default settings. At each stage, `health`, `status` and
+ * `doctor` on every host must report what is true and nothing else, and so must the logs.
+ *
+ * `TEST_IDLE_SECONDS` sets the length of the two idle stages. The default is longer than the longest
+ * sleep of a leader's duty.
+ */
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import type { DiagnosisDocument, StatusDocument } from '../../src/node/control/schemas.ts';
+import { Cluster, type TestNode, until } from '../support/cluster.ts';
+import { invitationIn } from '../support/lan-hosts.ts';
+import { steps } from '../support/pages.ts';
+import { agree, type } from '../support/typed.ts';
+
+const IDLE_MS = 1_000 * Number(process.env.TEST_IDLE_SECONDS ?? 70);
+const IDLE_TIMEOUT_MS = IDLE_MS + 300_000;
+/** A stage has settled when this many checks in a row, half a second apart, agree. */
+const STABLE_LOOKS = 8;
+
+let cluster: Cluster;
+let attic: TestNode;
+let cellar: TestNode;
+let shed: TestNode;
+
+beforeAll(async () => {
+  cluster = await Cluster.start(3);
+  [attic, cellar, shed] = [cluster.node(0), cluster.node(1), cluster.node(2)];
+});
+afterAll(() => cluster?.stop());
+
+/** What a host should report; by default nothing. */
+interface Truth {
+  /** The ids of `doctor`'s findings. */
+  readonly findings?: readonly string[];
+  /** The warnings of `status`, in their order. */
+  readonly warnings?: readonly RegExp[];
+  /** The components that `health` does not call healthy. */
+  readonly degraded?: readonly string[];
+  /** The only messages that its log may have gained at the levels warn and error. */
+  readonly logs?: readonly RegExp[];
+}
+
+const running = (): readonly TestNode[] => cluster.nodes.filter((node) => node.running);
+
+async function checkStatus(node: TestNode, truth: Truth): Promise<true> {
+  const { warnings, components } = await node.get<StatusDocument>('/v1/status');
+  const expected = (truth.warnings ?? []).map((text) => expect.stringMatching(text));
+  expect(warnings, node.name).toEqual(expected);
+  const degraded = components.filter(({ status }) => status !== 'healthy');
+  expect(
+    degraded.map(({ component }) => component),
+    JSON.stringify(degraded),
+  ).toEqual(truth.degraded ?? []);
+  return true;
+}
+
+/** Number of log lines of each host that earlier stages have checked. */
+const checked = new Map<TestNode, number>();
+
+function newComplaints(node: TestNode): readonly string[] {
+  const lines = readFileSync(node.logFile, 'utf8').split('\n').slice(0, -1);
+  const added = lines.slice(checked.get(node) ?? 0);
+  checked.set(node, lines.length);
+  return added.filter((line) => !/^\{"level":"(info|debug)"/.test(line));
+}
+
+/** Runs the three commands and checks their results. @returns a summary of their output. */
+async function checkCommands(node: TestNode, truth: Truth): Promise<readonly string[]> {
+  const [health, status, doctor] = await Promise.all([
+    node.cli(['health']),
+    node.cli(['status']),
+    node.cli(['doctor', '--json']),
+  ]);
+  const { findings } = JSON.parse(doctor.stdout) as DiagnosisDocument;
+  expect(
+    findings.map(({ id }) => id),
+    doctor.stdout,
+  ).toEqual(truth.findings ?? []);
+  expect([status.code, doctor.code]).toEqual([0, findings.length === 0 ? 0 : 1]);
+  const unhealthy = health.stdout.match(/^.*\b(degraded|failed)\b.*$/gm) ?? [];
+  const warnings = status.stdout.match(/^warning .*$/gm) ?? [];
+  expect([unhealthy.length, warnings.length], health.stdout + status.stdout).toEqual([
+    truth.degraded?.length ?? 0,
+    truth.warnings?.length ?? 0,
+  ]);
+  return [
+    `health (exit ${health.code}): ${unhealthy.join('; ') || 'all healthy'}`,
+    ...(warnings.length === 0 ? ['no warning'] : warnings).map((line) => `status: ${line}`),
+    `doctor (exit ${doctor.code}): ${findings.map(({ id }) => id).join(', ') || 'nothing found'}`,
+  ];
+}
+
+/** Waits until all hosts report the truth, checks their logs, and prints what they said. */
+async function stage(name: string, truthOf: (node: TestNode) => Truth = () => ({})): Promise<void> {
+  const settled = async () => {
+    // Components may change their state several times in the first seconds after a start.
+    for (let look = 0; look < STABLE_LOOKS; look++) {
+      if (look > 0) await sleep(500);
+      for (const node of running()) await checkStatus(node, truthOf(node));
+    }
+    return true;
+  };
+  await until(name, settled, 120_000, 250);
+  const report = [`== ${name}`];
+  for (const node of cluster.nodes) {
+    const truth = truthOf(node);
+    const said = node.running ? await checkCommands(node, truth) : [];
+    const logged = newComplaints(node);
+    const untrue = logged.filter((line) => !truth.logs?.some((allowed) => allowed.test(line)));
+    expect.soft(untrue, `the log of ${node.name}`).toEqual([]);
+    const lines = [...said, ...logged.map((line) => `log: ${line}`)];
+    report.push(...lines.map((line) => `${node.name} ${line.replaceAll(/ +/g, ' ')}`));
+  }
+  console.log(report.join('\n'));
+}
+
+/** No host may report anything at any time. */
+async function idle(name: string): Promise<void> {
+  const end = performance.now() + IDLE_MS;
+  while (performance.now() < end) {
+    for (const node of running()) await checkStatus(node, {});
+    await sleep(3_000);
+  }
+  await stage(`${name} for ${IDLE_MS / 1_000} s`);
+}
+
+async function backUp(node: TestNode, file: string): Promise<void> {
+  writeFileSync(join(node.home, 'pass'), 'five random words are better\n', { mode: 0o600 });
+  const filled = { '/media/usb/attic.backup': file, '/root/backup.pass': 'pass' };
+  await type(node, steps('backup:make', 'docs/backup.md', filled));
+}
+
+async function work(node: TestNode, message: string): Promise<void> {
+  await node.json(['sign', 'release', '--message', message]);
+  await node.json(['put', 'ucxl://shared:notes@lab:handbook/page.md', '-'], message);
+}
+
+const NO_BACKUP: Truth = { findings: ['no-backup'], warnings: [/has no backup/] };
+
+it(
+  'three idle hosts report nothing',
+  async () => {
+    await stage('init and join');
+    await idle('idle');
+  },
+  IDLE_TIMEOUT_MS,
+);
+
+it('the first key asks for a backup on each host, until that host has one', async () => {
+  await attic.json(['key', 'create', 'release', '--threshold', '2', '--parties', '3']);
+  await work(attic, 'first');
+  await stage('first key', () => NO_BACKUP);
+  for (const node of running()) await backUp(node, 'first.backup');
+  await stage('backup');
+});
+
+it('clean restarts leave no warning', async () => {
+  for (const node of running()) {
+    await node.kill('SIGTERM');
+    await node.start();
+    await cluster.meshed();
+  }
+  await work(shed, 'after restarts');
+  await stage('rolling restart');
+  await Promise.all(running().map((node) => node.kill('SIGTERM')));
+  await Promise.all(cluster.nodes.map((node) => node.start()));
+  await stage('restart of all hosts');
+});
+
+it('a restore causes one warning, which ends with its steps', async () => {
+  await shed.kill();
+  rmSync(shed.dataDir, { recursive: true });
+  await stage('disk lost', () => ({
+    findings: ['member-away', 'key-no-spare'],
+    warnings: [/^n3 is down/, /^key release has no spare holder: bring n3 back/],
+    degraded: ['discovery'],
+  }));
+  await type(shed, 'bzzz restore first.backup --passphrase-file pass');
+  await shed.start();
+  const restored = (remedy: RegExp) => (node: TestNode) => ({
+    findings: ['restored'],
+    warnings: [remedy],
+    degraded: node === shed ? ['election'] : [],
+    logs: node === shed ? [/restored from a backup/] : [],
+  });
+  await stage('restored', restored(/`bzzz roster demote n3` on another voter, then restart/));
+  // A new leader asks the restored host for jobs, which it does not have.
+  const { leader } = await attic.get<StatusDocument>('/v1/status');
+  const next = leader?.peerId === attic.peerId ? cellar : attic;
+  const transfer = () => attic.post('/v1/leader/transfer', { to: next.peerId });
+  await until('the minimum term is over', transfer, 60_000, 1_000);
+  await work(attic, 'after the restore');
+  await type(attic, steps('recovery:demote', 'docs/recovery.md', { attic: shed.name }));
+  await stage('demoted', restored(/elections: restart the daemon on (n3|this host)$/));
+  await shed.kill('SIGTERM');
+  await shed.start();
+  await stage('restarted');
+});
+
+it('a replaced host leaves no warning', async () => {
+  await shed.kill();
+  const remove = steps('recovery:remove', 'docs/recovery.md', { office: shed.name });
+  const invitation = invitationIn(await type(attic, remove));
+  await stage('removed', () => ({
+    findings: ['key-no-spare', 'voters', 'status'],
+    warnings: [/no spare holder/, /^2 voters/, /holders that were removed/],
+  }));
+  const office = await cluster.create();
+  await type(office, `INVITATION=${invitation}\n${steps('recovery:join', 'docs/recovery.md')}`);
+  await office.start();
+  await cluster.meshed();
+  const holders = { attic: attic.name, cellar: cellar.name, shed: office.name };
+  await Promise.all([
+    type(attic, steps('recovery:reshare', 'docs/recovery.md', holders)),
+    agree(cellar),
+  ]);
+  await stage('reshared', (node) =>
+    node === office ? NO_BACKUP : { findings: ['backup'], warnings: [/older than the shares/] },
+  );
+  for (const node of running()) await backUp(node, 'second.backup');
+  await work(office, 'after the replacement');
+  await stage('replaced');
+});
+
+it('three idle hosts with a key report nothing', () => idle('idle with a key'), IDLE_TIMEOUT_MS);

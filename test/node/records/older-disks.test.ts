@@ -1,0 +1,58 @@
+/** When the warning about a voter with a rolled-back disk begins and ends. */
+import { expect, it } from 'vitest';
+import type { PeerId } from '../../../src/base/brands.ts';
+import { OlderDisks } from '../../../src/node/records/older-disks.ts';
+import { testClock } from '../../support/world.ts';
+
+const [attic, cellar, shed] = ['attic', 'cellar', 'shed'] as PeerId[] as [PeerId, PeerId, PeerId];
+
+function setup(voters = [attic, cellar, shed]) {
+  const clock = testClock();
+  const roster = { voters };
+  const events: string[] = [];
+  const disks = new OlderDisks({
+    clock,
+    emit: (kind) => events.push(kind),
+    voters: () => roster.voters,
+  });
+  return { clock, roster, events, disks };
+}
+
+const DEMOTED_AND_PROMOTED = [
+  { kind: 'demote', peer: shed },
+  { kind: 'promote', peer: shed },
+] as const;
+
+it('ends with the demotion, even if the host is promoted again at once', () => {
+  const { disks } = setup();
+  disks.noticed(shed);
+  disks.rosterChanged([{ kind: 'demote', peer: cellar }]);
+  expect(disks.list()).toEqual([shed]);
+  disks.rosterChanged(DEMOTED_AND_PROMOTED);
+  expect(disks.list()).toEqual([]);
+});
+
+it('ends with the removal of the host', () => {
+  const { disks, roster } = setup();
+  disks.noticed(shed);
+  roster.voters = [attic, cellar];
+  disks.rosterChanged([{ kind: 'remove', peer: shed, reason: 'removed' }]);
+  expect(disks.list()).toEqual([]);
+});
+
+it('does not begin on a host that learns of the demotion first, but does at the next rollback', () => {
+  const { disks, clock } = setup();
+  disks.rosterChanged(DEMOTED_AND_PROMOTED);
+  disks.noticed(shed);
+  expect(disks.list()).toEqual([]);
+  clock.advance(120_000);
+  disks.noticed(shed);
+  expect(disks.list()).toEqual([shed]);
+});
+
+it.each([[[attic, cellar]], [[shed]]])('is only an event when the voters are %j', (voters) => {
+  const { disks, events, roster } = setup(voters);
+  disks.noticed(shed);
+  roster.voters = [attic, cellar, shed];
+  expect([disks.list(), events]).toEqual([[], ['disk.older']]);
+});
