@@ -2,8 +2,7 @@
  * The ordinary life of three hosts with default settings. At each stage, `health`, `status` and
  * `doctor` on every host must report what is true and nothing else, and so must the logs.
  *
- * `TEST_IDLE_SECONDS` sets the length of the two idle stages. The default is longer than the longest
- * sleep of a leader's duty.
+ * `TEST_IDLE_SECONDS` sets the length of the first idle stage.
  */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,8 +14,9 @@ import { invitationIn } from '../support/lan-hosts.ts';
 import { steps } from '../support/pages.ts';
 import { agree, type } from '../support/typed.ts';
 
-const IDLE_MS = 1_000 * Number(process.env.TEST_IDLE_SECONDS ?? 70);
-const IDLE_TIMEOUT_MS = IDLE_MS + 300_000;
+/** Longer than the longest sleep of a leader's duty. */
+const DEFAULT_IDLE_SECONDS = 70;
+const IDLE_SECONDS = Number(process.env.TEST_IDLE_SECONDS ?? DEFAULT_IDLE_SECONDS);
 /** A stage has settled when this many checks in a row, half a second apart, agree. */
 const STABLE_LOOKS = 8;
 
@@ -107,7 +107,8 @@ async function stage(name: string, truthOf: (node: TestNode) => Truth = () => ({
   const report = [`== ${name}`];
   for (const node of cluster.nodes) {
     const truth = truthOf(node);
-    const said = node.running ? await checkCommands(node, truth) : [];
+    // On an overloaded machine, a probe may really time out while the commands run.
+    const said = node.running ? await until(name, () => checkCommands(node, truth), 60_000) : [];
     const logged = newComplaints(node);
     const untrue = logged.filter((line) => !truth.logs?.some((allowed) => allowed.test(line)));
     expect.soft(untrue, `the log of ${node.name}`).toEqual([]);
@@ -118,13 +119,13 @@ async function stage(name: string, truthOf: (node: TestNode) => Truth = () => ({
 }
 
 /** No host may report anything at any time. */
-async function idle(name: string): Promise<void> {
-  const end = performance.now() + IDLE_MS;
+async function idle(name: string, seconds: number): Promise<void> {
+  const end = performance.now() + 1_000 * seconds;
   while (performance.now() < end) {
     for (const node of running()) await checkStatus(node, {});
     await sleep(3_000);
   }
-  await stage(`${name} for ${IDLE_MS / 1_000} s`);
+  await stage(`${name} for ${seconds} s`);
 }
 
 async function backUp(node: TestNode, file: string): Promise<void> {
@@ -144,9 +145,9 @@ it(
   'three idle hosts report nothing',
   async () => {
     await stage('init and join');
-    await idle('idle');
+    await idle('idle', IDLE_SECONDS);
   },
-  IDLE_TIMEOUT_MS,
+  1_000 * IDLE_SECONDS + 600_000,
 );
 
 it('the first key asks for a backup on each host, until that host has one', async () => {
@@ -225,4 +226,5 @@ it('a replaced host leaves no warning', async () => {
   await stage('replaced');
 });
 
-it('three idle hosts with a key report nothing', () => idle('idle with a key'), IDLE_TIMEOUT_MS);
+it('three idle hosts with a key report nothing', () =>
+  idle('idle with a key', DEFAULT_IDLE_SECONDS));

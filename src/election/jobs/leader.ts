@@ -9,7 +9,7 @@ import { type Millis, millis, type PeerId, type Term } from '../../base/brands.t
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { pause } from '../../base/pause.ts';
-import type { Progress } from '../duty.ts';
+import { type Progress, rest } from '../duty.ts';
 import { type Call, callsUntil, WakeableTimer } from './calls.ts';
 import { emitJobEvent } from './job-events.ts';
 import type { PlanFacts } from './plan.ts';
@@ -22,6 +22,9 @@ import { type JobChange, type Submission, TableDraft, type TableStep } from './t
 import { takeOver } from './takeover.ts';
 import { EMPTY_TABLE, type Job, type JobKind, type JobTable } from './types.ts';
 import { type AttemptRef, type HeldJob, type Report, TOPICS, wire } from './wire.ts';
+
+/** Time for the election to demote this node after a voter has named a newer term. */
+const DEMOTION_MS = 3_000;
 
 export interface LeaderDeps extends JobDeps {
   readonly call: Call;
@@ -93,9 +96,22 @@ export class JobLeader {
 
   /**
    * Works until the signal aborts.
-   * @throws STALE_TERM: there is a newer leader.
+   * @throws STALE_TERM: a voter knows a newer leader, and this node was not demoted soon after.
    */
   async run(progress: Progress): Promise<void> {
+    try {
+      await this.#work(progress);
+    } catch (thrown) {
+      // A request may reveal a newer term just before the election does. That is no fault.
+      if (toBzzzError(thrown).code === 'STALE_TERM') {
+        await rest(this.#deps.clock, DEMOTION_MS, this.#signal, progress);
+      }
+      // After the end of the term, an interrupted write is normal.
+      if (!this.#signal.aborted) throw thrown;
+    }
+  }
+
+  async #work(progress: Progress): Promise<void> {
     try {
       // The takeover waits for every connected member, and a frozen one only times out. Retries
       // are not reported as progress: a leader whose voters keep refusing is stuck.
@@ -106,11 +122,9 @@ export class JobLeader {
         await this.#turn();
         if (this.#pending.length === 0) await this.#alarm.sleep(this.#options.tickMs, this.#signal);
       }
-    } catch (thrown) {
-      // After the end of the term, an interrupted write is normal.
-      if (!this.#signal.aborted) throw thrown;
     } finally {
       this.#over = true;
+      this.#ready = false;
       for (const { reject } of [...this.#inProgress, ...this.#pending.splice(0)]) reject(lost());
     }
   }

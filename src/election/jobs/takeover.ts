@@ -49,14 +49,17 @@ export interface Takeover {
 
 /**
  * Failures of a request that are part of normal operation: the member runs no election (it was
- * restored), it is shutting down (the former leader, after a handover), or this term has ended.
+ * restored), or it is shutting down (the former leader, after a handover).
  */
 const EXPECTED: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'NOT_SUPPORTED',
   'PEER_UNREACHABLE',
   'DRAINING',
-  'LEADERSHIP_LOST',
 ]);
+
+/** Whether this node's term is over, so that the failure says nothing about the member. */
+const endsTerm = ({ code }: BzzzError): boolean =>
+  code === 'STALE_TERM' || code === 'LEADERSHIP_LOST';
 
 function logFailure(logger: Logger, peer: PeerId, err: BzzzError): void {
   if (EXPECTED.has(err.code)) logger.debug({ peer, err }, 'a member has no list of jobs to give');
@@ -71,7 +74,7 @@ interface Holder {
 /**
  * Makes one attempt.
  * @throws NO_QUORUM: too few voters gave a valid answer; the caller may try again.
- * STALE_TERM: a voter knows a newer leader.
+ * STALE_TERM: a voter knows a newer leader. LEADERSHIP_LOST: the term ended.
  */
 export async function takeOver(deps: TakeoverDeps, term: Term): Promise<Takeover> {
   const damaged = new Map<PeerId, number>();
@@ -95,7 +98,7 @@ export async function takeOver(deps: TakeoverDeps, term: Term): Promise<Takeover
       return { table, from: best.peer, damaged };
     } catch (thrown) {
       const error = toBzzzError(thrown);
-      if (error.code === 'STALE_TERM') throw error;
+      if (endsTerm(error)) throw error;
       deps.logger.warn(
         { peer: best.peer, err: error },
         'a voter gave an incomplete list of jobs; another one is asked',
@@ -132,7 +135,7 @@ async function askState(
     return { peer, signed: manifest === null ? null : openManifest(manifest, clusterId) };
   } catch (thrown) {
     const error = toBzzzError(thrown);
-    if (error.code === 'STALE_TERM') throw error;
+    if (endsTerm(error)) throw error;
     if (error.code === 'BAD_MESSAGE') count(damaged, peer);
     logFailure(logger, peer, error);
     return undefined;
@@ -182,7 +185,7 @@ async function fetchChunks(
     }
   } catch (thrown) {
     const error = toBzzzError(thrown);
-    if (error.code === 'STALE_TERM') throw error;
+    if (endsTerm(error)) throw error;
     logFailure(logger, peer, error);
   }
   return right;

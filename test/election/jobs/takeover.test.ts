@@ -36,7 +36,7 @@ interface Fake {
   /** In place of the manifest. */
   readonly manifest?: Uint8Array;
   readonly fails?: ErrorCode;
-  readonly chunks?: 'bent' | 'none' | 'down' | 'stale';
+  readonly chunks?: 'bent' | 'none' | 'down' | 'stale' | 'aborted';
 }
 
 interface Outcome {
@@ -62,6 +62,7 @@ async function run(
     asked.push(to);
     if (fake.chunks === 'down') throw new BzzzError('PEER_UNREACHABLE', `${to} fails`);
     if (fake.chunks === 'stale') throw new BzzzError('STALE_TERM', `${to} knows better`);
+    if (fake.chunks === 'aborted') throw new BzzzError('LEADERSHIP_LOST', 'the term ended');
     const { hashes } = wire.chunk.decode(body);
     const all = fake.snapshot?.chunks ?? new Map<string, Uint8Array>();
     const chunks = hashes
@@ -173,4 +174,9 @@ it.each([
 ] as const)('a member that fails with %s causes %i warnings', async (fails, count) => {
   const { warnings } = await run([A, B, C], new Map([[C, { fails }]]));
   expect(warnings).toHaveLength(count);
+});
+
+it('does not blame a voter for an incomplete list when the term ends during the transfer', async () => {
+  const fakes = new Map<PeerId, Fake>([[A, { snapshot: seal(3, 1), chunks: 'aborted' }]]);
+  await expect(run([A, B, C], fakes)).rejects.toMatchObject({ code: 'LEADERSHIP_LOST' });
 });

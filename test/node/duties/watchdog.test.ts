@@ -1,7 +1,7 @@
 /** The leader's real duties under their watchdog, with default bounds and a virtual clock. */
 import { describe, expect, it } from 'vitest';
 import { type ClusterId, millis, type PeerId, type Term } from '../../../src/base/brands.ts';
-import { BzzzError } from '../../../src/base/errors.ts';
+import { BzzzError, type ErrorCode } from '../../../src/base/errors.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
 import { pause } from '../../../src/base/pause.ts';
 import type { Clock } from '../../../src/base/ports.ts';
@@ -19,23 +19,23 @@ const MINUTE = 60_000;
 const [A, B, C] = ['a', 'b', 'c'] as PeerId[] as [PeerId, PeerId, PeerId];
 const never = (): Promise<never> => new Promise(() => {});
 
-async function timeOut(clock: Clock, ms: number): Promise<never> {
+async function failAfter(clock: Clock, ms: number, code: ErrorCode = 'TIMEOUT'): Promise<never> {
   await pause(clock, ms);
-  throw new BzzzError('TIMEOUT', 'no response');
+  throw new BzzzError(code, 'refused');
 }
 
 /** Runs a duty for three minutes. @returns the faults that it was reported for. */
 async function faultsOf(
   dutyOn: (clock: Clock) => Duty,
   clock: TestClock = testClock(),
-  eachStep: (ms: number) => void = () => {},
+  eachStep: (ms: number, runner: DutyRunner) => void = () => {},
 ): Promise<readonly string[]> {
   const runner = new DutyRunner(dutyOn(clock), { clock, logger: quietLogger });
   const faults = new Set<string>();
   runner.promote(1 as Term);
   for (let ms = 0; ms < 3 * MINUTE; ms += 250) {
     await new Promise(setImmediate);
-    eachStep(ms);
+    eachStep(ms, runner);
     clock.advance(250);
     const { reason } = runner.health();
     if (reason !== undefined) faults.add(reason);
@@ -70,7 +70,7 @@ describe('the duty that refreshes keys', () => {
   });
 
   it('is healthy while several submissions run into their timeout', async () => {
-    const submit = (clock: Clock) => timeOut(clock, JOB_DEFAULTS.submitMs);
+    const submit = (clock: Clock) => failAfter(clock, JOB_DEFAULTS.submitMs);
     expect(await faultsOf(duty(60 * MINUTE, submit))).toEqual([]);
   });
 
@@ -117,7 +117,7 @@ describe('the duty that arranges voters', () => {
   };
 
   it('is healthy while a change of the roster runs into its timeout', async () => {
-    expect(await faultsOf(duty((clock) => timeOut(clock, 15_000)))).toEqual([]);
+    expect(await faultsOf(duty((clock) => failAfter(clock, 15_000)))).toEqual([]);
   });
 
   it('is stalled when a change never ends', async () => {
@@ -128,33 +128,47 @@ describe('the duty that arranges voters', () => {
 describe('the duty that hands out jobs', async () => {
   const signer = await testSigner('leader');
   /** @param failing members whose requests fail after `afterMs`. */
-  const duty = (failing: readonly PeerId[], afterMs: number) => (clock: Clock) => {
-    const call: Call = async (to, topic) => {
-      if (failing.includes(to)) return timeOut(clock, afterMs);
-      return topic === TOPICS.state
-        ? wire.manifest.encode({ v: 1, manifest: null })
-        : wire.missing.encode({ v: 1, missing: [] });
+  const duty =
+    (failing: readonly PeerId[], afterMs: number, code?: ErrorCode) => (clock: Clock) => {
+      const call: Call = async (to, topic) => {
+        if (failing.includes(to)) return failAfter(clock, afterMs, code);
+        return topic === TOPICS.state
+          ? wire.manifest.encode({ v: 1, manifest: null })
+          : wire.missing.encode({ v: 1, missing: [] });
+      };
+      const deps = {
+        self: A,
+        clusterId: 'ab'.repeat(32) as ClusterId,
+        signer,
+        clock,
+        call,
+        logger: quietLogger,
+        emit: () => {},
+        direct: { connected: () => [B, C] },
+        voters: () => [A, B, C],
+        members: () => [A, B, C],
+        isReady: () => true,
+      } as unknown as ConstructorParameters<typeof JobLeader>[1];
+      const run: Duty['run'] = (term, signal, progress) =>
+        new JobLeader(JOB_DEFAULTS, deps, term, signal).run(progress);
+      return { name: 'jobs', run };
     };
-    const deps = {
-      self: A,
-      clusterId: 'ab'.repeat(32) as ClusterId,
-      signer,
-      clock,
-      call,
-      logger: quietLogger,
-      emit: () => {},
-      direct: { connected: () => [B, C] },
-      voters: () => [A, B, C],
-      members: () => [A, B, C],
-      isReady: () => true,
-    } as unknown as ConstructorParameters<typeof JobLeader>[1];
-    const run: Duty['run'] = (term, signal, progress) =>
-      new JobLeader(JOB_DEFAULTS, deps, term, signal).run(progress);
-    return { name: 'jobs', run };
-  };
 
   it('is healthy while its takeover waits for a frozen member', async () => {
     expect(await faultsOf(duty([C], LIMITS.directRequestMs + 500))).toEqual([]);
+  });
+
+  it('is healthy when a voter names a newer term just before the demotion', async () => {
+    const demote = (ms: number, runner: DutyRunner): void => {
+      if (ms === 1_000) void runner.demote(1 as Term);
+    };
+    expect(await faultsOf(duty([C], 100, 'STALE_TERM'), testClock(), demote)).toEqual([]);
+  });
+
+  it('is reported when a voter keeps naming a newer term and no demotion follows', async () => {
+    expect(await faultsOf(duty([C], 100, 'STALE_TERM'))).toEqual([
+      'jobs: ended by itself: refused',
+    ]);
   });
 
   it('is stalled when a majority of the voters keeps failing', async () => {
