@@ -130,20 +130,29 @@ const run = (floor: Term, term: Term, now: Millis): DutyStep => ({
   effects: [{ type: 'run', term }],
 });
 
-const abort = (floor: Term, term: Term, next: Term | null, now: Millis): DutyStep => ({
-  state: { at: 'stopping', floor, term, since: now, next, late: false },
+type Running = Extract<DutyState, { at: 'running' }>;
+
+/** A run that waits for a response cannot stop before its timeout, so `stopMs` counts from then. */
+const abort = (floor: Term, running: Running, next: Term | null, now: Millis): DutyStep => ({
+  state: {
+    at: 'stopping',
+    floor,
+    term: running.term,
+    since: millis(Math.max(now, running.progressAt)),
+    next,
+    late: false,
+  },
   effects: [{ type: 'abort' }],
 });
 
 function promote(state: DutyState, term: Term, now: Millis): DutyStep {
-  if (state.at === 'running') return abort(term, state.term, term, now);
+  if (state.at === 'running') return abort(term, state, term, now);
   if (state.at === 'stopping') return stay({ ...state, floor: term, next: term });
   return run(term, term, now);
 }
 
 function demote(state: DutyState, term: Term, now: Millis): DutyStep {
-  if (state.at === 'running' && state.term <= term)
-    return abort(state.floor, state.term, null, now);
+  if (state.at === 'running' && state.term <= term) return abort(state.floor, state, null, now);
   if (state.at === 'stopping' && state.next !== null && state.next <= term) {
     return stay({ ...state, next: null });
   }

@@ -13,7 +13,7 @@
 import { z } from 'zod';
 import type { PeerId } from '../../base/brands.ts';
 import { check, decode, encode, field, wireObject } from '../../base/codec.ts';
-import { BzzzError, textOf } from '../../base/errors.ts';
+import { BzzzError, type ErrorCode, textOf, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, Direct, Logger } from '../../base/ports.ts';
 import { REPAIR_TOPIC, type Repairer, type RepairReport } from '../../dht/repair.ts';
@@ -27,6 +27,11 @@ const PASS_MS = 300_000;
 /** A member that was disconnected for this long will not answer an earlier order. */
 const AWAY_MS = 10_000;
 const FRAME_BYTES = 4_096;
+/** A submission fails with these during an ordinary change of the leader. */
+const LEADER_CHANGED: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'LEADERSHIP_LOST',
+  'NOT_LEADER',
+]);
 
 const changedSchema = z.array(field.peerId).min(1).max(MAX_CHANGED).readonly();
 export const orderSchema = wireObject({ v: z.literal(1), changed: changedSchema }).readonly();
@@ -127,6 +132,10 @@ export class Repairs {
     for (let i = 0; i < changed.length; i += MAX_CHANGED) {
       const subject = subjectOf(changed.slice(i, i + MAX_CHANGED));
       this.#deps.submit(subject).catch((error: unknown) => {
+        if (LEADER_CHANGED.has(toBzzzError(error).code)) {
+          this.#deps.log.debug({ error: textOf(error) }, 'no repair was ordered: the term ended');
+          return;
+        }
         this.#deps.log.warn(
           { error: textOf(error) },
           'the copies of some records were not repaired; it is tried again',

@@ -120,6 +120,15 @@ describe('the duty that arranges voters', () => {
     expect(await faultsOf(duty((clock) => failAfter(clock, 15_000)))).toEqual([]);
   });
 
+  it('is late to stop after a demotion only if it outlasts that timeout', async () => {
+    const demote = (ms: number, runner: DutyRunner): void => {
+      if (ms === 1_000) void runner.demote(1 as Term);
+    };
+    const timesOut = duty((clock) => failAfter(clock, 15_000));
+    expect(await faultsOf(timesOut, testClock(), demote)).toEqual([]);
+    expect(await faultsOf(duty(never), testClock(), demote)).toEqual(['voters: late stop']);
+  });
+
   it('is stalled when a change never ends', async () => {
     expect(await faultsOf(duty(never))).toEqual(['voters: stalled']);
   });
