@@ -161,13 +161,24 @@ export async function readPrivateFile(
  * temporary file, renames it, and syncs the directory.
  * @param mode `create` refuses to replace a file. @throws CONFLICT then; DISK_FAILED.
  */
-export async function writePrivateFile(
+export const writePrivateFile = (
   path: string,
   bytes: Uint8Array,
   mode: 'create' | 'replace',
+): Promise<void> => writeDurably(path, bytes, mode, 0o600);
+
+/** Like {@link writePrivateFile}, for a new file that others may read if the umask allows it. */
+export const createPublicFile = (path: string, bytes: Uint8Array): Promise<void> =>
+  writeDurably(path, bytes, 'create', 'public');
+
+async function writeDurably(
+  path: string,
+  bytes: Uint8Array,
+  mode: 'create' | 'replace',
+  permissions: number | 'public',
 ): Promise<void> {
   try {
-    await writeWhole(path, bytes, 0o600, mode === 'create' ? renameWithoutReplacing : rename);
+    await writeWhole(path, bytes, permissions, mode === 'create' ? renameWithoutReplacing : rename);
     await syncDir(dirname(path));
   } catch (thrown) {
     if (mode === 'create' && systemCode(thrown) === 'EEXIST') {

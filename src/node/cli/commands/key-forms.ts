@@ -13,7 +13,12 @@ import type {
   ShareDocument,
 } from '../../../mpc/api/documents.ts';
 import type { ControlClient } from '../../control/client.ts';
-import { readPrivateFile, removePrivateFile, writePrivateFile } from '../../data/datadir.ts';
+import {
+  createPublicFile,
+  readPrivateFile,
+  removePrivateFile,
+  writePrivateFile,
+} from '../../data/datadir.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { commaList, oneOf, readInput } from '../terminal/input.ts';
@@ -47,7 +52,7 @@ async function exportKey(context: Context, name: string, o: ExportOptions): Prom
       () => text.trimEnd().split('\n'),
     );
   else {
-    await writePrivateFile(o.out, new TextEncoder().encode(text), 'create');
+    await createPublicFile(o.out, new TextEncoder().encode(text));
     context.result(
       { format: done.format, file: o.out },
       ({ file }) => `written to ${file}\n`,
@@ -212,7 +217,7 @@ export function addKeyForms(key: Command, act: Act): void {
     .argument('<name>')
     .option('--format <format>', 'pem, ssh, minisign, signify, openpgp or zf-json', 'pem')
     .option('--share', 'this node’s share, in plain text, as zf-json')
-    .option('--out <file>', 'a new file, mode 0600')
+    .option('--out <file>', 'a new file; mode 0600 for a share')
     .action(act<ExportOptions>((context, o, [name = '']) => exportKey(context, name, o)));
   key
     .command('share')

@@ -82,9 +82,6 @@ export async function mustBeOfKind(
   await answered(context, undefined, question(path, found));
 }
 
-/** Everybody may read what is written for other tools. */
-const NEW_MODE = 0o644;
-
 /**
  * Writes a file in one step, so that nobody finds half of it. Keeps the mode of one that is there,
  * and of a symbolic link the target is replaced.
@@ -95,7 +92,7 @@ export async function writeInOneStep(path: string, bytes: Uint8Array, hint: stri
     const found = await stat(path).catch((thrown: unknown) => {
       if (systemCode(thrown) !== 'ENOENT') throw thrown;
     });
-    if (found === undefined) await writeWhole(path, bytes, NEW_MODE);
+    if (found === undefined) await writeWhole(path, bytes, 'public');
     else if (found.isFile()) {
       await access(path, constants.W_OK);
       await writeWhole(await realpath(path), bytes, found.mode & 0o777);
