@@ -36,6 +36,7 @@ export const CI: readonly string[] = [
   'election/jobs/failover',
   'election/service',
   'mpc/byzantine/table',
+  'mpc/forms/files/differential',
   'mpc/forms/files/files',
   'mpc/forms/mutations',
   'mpc/party/answers',

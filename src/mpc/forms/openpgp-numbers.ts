@@ -4,11 +4,27 @@
  */
 
 export const PACKET = {
-  ...{ signature: 2, publicKey: 6, userId: 13, publicSubkey: 14 },
+  signature: 2,
+  secretKey: 5,
+  publicKey: 6,
+  marker: 10,
+  trust: 12,
+  userId: 13,
+  publicSubkey: 14,
+  padding: 21,
 } as const;
 
 export const SUBPACKET = {
-  ...{ created: 2, expires: 3, keyExpires: 9, keyId: 16, keyFlags: 27, embedded: 32, issuer: 33 },
+  created: 2,
+  expires: 3,
+  keyExpires: 9,
+  revoker: 12,
+  keyId: 16,
+  primaryUserId: 25,
+  keyFlags: 27,
+  reason: 29,
+  embedded: 32,
+  issuer: 33,
 } as const;
 
 /** Subpackets that state preferred ciphers, hashes, compression, key servers and features. */

@@ -1,11 +1,12 @@
 /** `sign --format` and `verify --key`: where signatures go, and what is never lost. */
-import { generateKeyPairSync, sign } from 'node:crypto';
+import { generateKeyPairSync, sign, verify } from 'node:crypto';
 import { once } from 'node:events';
 import {
   mkdtempSync,
   readdirSync,
   readFileSync,
   rmSync,
+  statSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
@@ -13,6 +14,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { minisignKeyText } from '../../../src/mpc/forms/files/minisign.ts';
+import { FILE_FORMATS } from '../../../src/mpc/forms/files/types.ts';
 import { KEY, SIGNED } from '../control/fake-services.ts';
 import { Harness } from '../control/harness.ts';
 import { inProcess, type Ran } from './harness.ts';
@@ -26,6 +28,7 @@ beforeAll(async () => {
   h = await Harness.start();
   const key = { ...KEY, suite: 'ed25519' as const, publicKey: point.toString('hex') };
   h.node.set('key', () => key);
+  h.node.set('verify', (_, message, signature) => verify(null, message, publicKey, signature));
   h.node.set('sign', async ({ message }) => {
     if (!(message instanceof Uint8Array)) throw new Error('the message is too long for this test');
     return { ...SIGNED, signature: sign(null, message, privateKey).toString('hex') };
@@ -127,6 +130,103 @@ it.each(['ssh', 'minisign', 'signify', 'openpgp'])(
     expect(good).toMatchObject({ code: 0, stdout: expect.stringMatching(/^valid: key release /) });
     const bad = await run([...args, '--message', 'other']);
     expect(bad).toMatchObject({ code: 1, stdout: expect.stringMatching(/^NOT valid: .*changed/) });
+  },
+);
+
+describe('verify reads what people save', () => {
+  const exitCodes = async (key: readonly string[], signature: string | Uint8Array) => {
+    writeFileSync(path('saved'), signature);
+    const args = ['verify', ...key, '--signature-file', path('saved'), '--message'];
+    return [(await run([...args, 'hello'])).code, (await run([...args, 'other'])).code];
+  };
+  const raw = sign(null, Buffer.from('hello'), privateKey);
+  const savedKey = (text: string): readonly string[] => {
+    writeFileSync(path('saved.pub'), text);
+    return ['--key', path('saved.pub')];
+  };
+
+  it('a signature in hex or base64, or the output of sign', async () => {
+    for (const text of [
+      `0x${raw.toString('hex').toUpperCase()}\r\n`,
+      `${raw.toString('base64').replace(/.{76}/, '$&\n')}\n`,
+      raw.toString('base64url'),
+      (await signApp()).stdout,
+      Buffer.from(`\ufeff${(await signApp('--json')).stdout}`, 'utf16le'),
+    ]) {
+      for (const key of [['--key', path('key.pub')], ['release']]) {
+        expect(await exitCodes(key, text), `${key} ${text}`).toEqual([0, 1]);
+      }
+    }
+  });
+
+  it('a key in hex or base64, or the output of key show', async () => {
+    for (const text of [
+      `${point.toString('hex')}\n`,
+      point.toString('base64'),
+      (await run(['key', 'show', 'release'])).stdout,
+      (await run(['key', 'show', 'release', '--json'])).stdout,
+    ]) {
+      expect(await exitCodes(savedKey(text), raw), text).toEqual([0, 1]);
+    }
+  });
+
+  it('and does not judge keys and signatures of other suites', async () => {
+    const [key, hex] = [point.toString('hex'), raw.toString('hex')];
+    expect(await exitCodes(savedKey(`02${key}`), raw)).toEqual([2, 2]);
+    expect(await exitCodes(savedKey(`suite  secp256k1-tr\npublic key  ${key}`), raw)).toEqual([
+      2, 2,
+    ]);
+    expect(await exitCodes(savedKey(key), `signature  ${hex}\nsuite  secp256k1-tr`)).toEqual([
+      2, 2,
+    ]);
+  });
+
+  it.each(['ssh', 'minisign', 'signify', 'openpgp'])(
+    'a quoted %s signature by a named key',
+    async (format) => {
+      const { stdout } = await signApp('--format', format, '--out', '-');
+      const mail = `\ufeffAda wrote:\n${stdout.replace(/^/gm, '> ')}`;
+      expect(await exitCodes(['release'], Buffer.from(mail, 'utf16le'))).toEqual([0, 1]);
+    },
+  );
+
+  it('a binary OpenPGP signature by a named key', async () => {
+    const { stdout } = await signApp('--format', 'openpgp', '--out', '-');
+    const binary = Buffer.from(stdout.replace(/^[-=].*/gm, ''), 'base64');
+    expect(await exitCodes(['release'], binary)).toEqual([0, 1]);
+  });
+
+  it('but no altered cleartext, even with the original file', async () => {
+    const { stdout } = await signApp('--format', 'openpgp', '--clearsign', '--out', '-');
+    expect(await exitCodes(['release'], stdout)).toEqual([0, 1]);
+    expect(await exitCodes(['release'], stdout.replace('hello', 'other'))).toEqual([1, 1]);
+  });
+});
+
+it.each([0o000, 0o022, 0o027, 0o077])(
+  'public files get 0644 under umask %o, secrets 0600',
+  async (umask) => {
+    const signing = ['sign', 'release', '--file', path('app'), '--format'];
+    const exporting = ['key', 'export', 'release', '--format'];
+    const commands: readonly (readonly [mode: number, ...args: string[]])[] = [
+      ...FILE_FORMATS.map((format) => [0o644, ...signing, format] as const),
+      ...['pem', 'ssh', 'minisign', 'signify', 'openpgp', 'zf-json'].map(
+        (format) => [0o644, ...exporting, format] as const,
+      ),
+      [0o644, 'token', 'certificate'],
+      [0o600, ...exporting, 'zf-json', '--share'],
+      [0o600, 'token', 'create', '--may', 'read'],
+    ];
+    const before = process.umask(umask);
+    try {
+      for (const [i, [mode, ...args]] of commands.entries()) {
+        const ran = await run([...args, '--out', path(`out${i}`)]);
+        expect(ran.code, `${args.join(' ')}: ${ran.stderr}`).toBe(0);
+        expect(statSync(path(`out${i}`)).mode & 0o777, args.join(' ')).toBe(mode & ~umask);
+      }
+    } finally {
+      process.umask(before);
+    }
   },
 );
 

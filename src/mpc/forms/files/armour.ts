@@ -1,7 +1,8 @@
 /**
- * Bytes as lines of base64 between two marks, as PEM, OpenSSH and OpenPGP write them.
+ * ASCII armour: base64 between a BEGIN and an END line, as PEM, OpenSSH and OpenPGP write it.
  * @module
  */
+import { unquoted } from './pasted-text.ts';
 
 /** @returns undefined unless `text` is base64 of whole bytes; blanks do not count. */
 export function fromBase64(text: string): Uint8Array | undefined {
@@ -17,10 +18,55 @@ export const toBase64 = (bytes: Uint8Array): string => Buffer.from(bytes).toStri
 export const base64Lines = (bytes: Uint8Array, width: number): string =>
   toBase64(bytes).replace(new RegExp(`.{1,${width}}`, 'g'), '$&\n');
 
-/** What stands between the marks of `label`; undefined without them. */
-export function between(text: string, label: string): string | undefined {
-  const begin = `-----BEGIN ${label}-----`;
-  const from = text.indexOf(begin);
-  const to = text.indexOf(`\n-----END ${label}-----`, from);
-  return from < 0 || to < 0 ? undefined : text.slice(from + begin.length, to);
+/** The CRC-24 of OpenPGP armour, in base64 (RFC 9580 §6.1.1). */
+export function armourChecksum(bytes: Uint8Array): string {
+  let crc = 0xb704ce;
+  for (const byte of bytes) {
+    crc ^= byte << 16;
+    for (let i = 0; i < 8; i++) crc = (crc << 1) ^ (crc & 0x800000 ? 0x1864cfb : 0);
+  }
+  return toBase64(Uint8Array.of(crc >> 16, crc >> 8, crc));
+}
+
+export interface Block {
+  readonly label: string;
+  /** undefined if the block lacks its BEGIN or END line, or has bad base64 or a wrong checksum. */
+  readonly bytes: Uint8Array | undefined;
+}
+
+export interface Armoured {
+  readonly blocks: readonly Block[];
+  /** The text around the blocks. */
+  readonly outside: string;
+}
+
+/** Finds all blocks in a text, also indented and quoted ones. */
+export function readArmour(text: string): Armoured {
+  const blocks: Block[] = [];
+  const outside: string[] = [];
+  let open: string | undefined;
+  let from = 0;
+  for (const marker of text.matchAll(/-----(BEGIN|END) ([A-Z\d ]{1,40})-----/g)) {
+    const [whole, edge, label = ''] = marker;
+    const before = text.slice(from, marker.index);
+    from = marker.index + whole.length;
+    if (open === undefined) outside.push(before);
+    const isClosed = edge === 'END' && label === open;
+    if (open !== undefined)
+      blocks.push({ label: open, bytes: isClosed ? decode(before) : undefined });
+    if (edge === 'END' && !isClosed) blocks.push({ label, bytes: undefined });
+    open = edge === 'BEGIN' ? label : undefined;
+  }
+  if (open === undefined) outside.push(text.slice(from));
+  else blocks.push({ label: open, bytes: undefined });
+  return { blocks, outside: outside.join('\n') };
+}
+
+function decode(body: string): Uint8Array | undefined {
+  // Only header lines have a colon.
+  const lines = body.split('\n').filter((line) => !line.includes(':'));
+  const packed = lines.map(unquoted).join('').replace(/\s/g, '');
+  if (packed.at(-5) !== '=') return fromBase64(packed);
+  const bytes = fromBase64(packed.slice(0, -5));
+  return bytes && armourChecksum(bytes) === packed.slice(-4) ? bytes : undefined;
 }

@@ -5,6 +5,7 @@
  * @module
  */
 import { BzzzError } from '../../../base/errors.ts';
+import { readArmour } from './armour.ts';
 
 /** A run of blanks that is longer counts as content, so that memory stays small. */
 const MOST_BLANKS = 65_536;
@@ -64,6 +65,38 @@ const ESCAPED_DASH = /(^|\n)- /g;
 const LINE_BYTES = 19_990;
 
 /**
+ * Detects texts on which verifiers disagree. sqv takes a lone CR for a line ending, and GnuPG does
+ * not. GnuPG drops NULs at the end of a line, and refuses long lines.
+ */
+export class AmbiguousText {
+  readonly #pattern: RegExp;
+  /** The unfinished last line. */
+  #line = '';
+  #isFound = false;
+
+  /** @param isInline sqv has no say in a cleartext signature, so a lone CR is no problem there. */
+  constructor(isInline: boolean) {
+    this.#pattern = isInline ? /\0\r?$/ : /\r[\s\S]|\0\r?$/;
+  }
+
+  push(piece: Uint8Array): void {
+    if (this.#isFound) return;
+    const lines = (this.#line + Buffer.from(piece).toString('latin1')).split('\n');
+    this.#line = lines.pop() ?? '';
+    this.#isFound = this.#line.length > LINE_BYTES || lines.some((line) => this.#isOdd(line));
+  }
+
+  /** Call after the last piece. */
+  get isFound(): boolean {
+    return this.#isFound || this.#isOdd(`${this.#line}\r`);
+  }
+
+  #isOdd(line: string): boolean {
+    return line.length > LINE_BYTES + 1 || this.#pattern.test(line);
+  }
+}
+
+/**
  * One file with a text and its signature. Lines that begin with a dash get another one.
  * @throws TOO_LARGE for a line that other programs do not take.
  */
@@ -82,17 +115,30 @@ export function inlineSigned(text: Uint8Array, signature: string): Uint8Array {
 
 /** Nothing else may stand between the first line and the text: it is not signed, and looks so. */
 const HEADERS = /^[ \t]*(?:\r?\nHash: ?[A-Z\d]+(?:, ?[A-Z\d]+)*[ \t]*)*$/;
-/** What is behind the signature is not signed either. */
-const END = /\n-----END PGP SIGNATURE-----\s*$/;
 
-/** The text in such a file, and its signature; undefined for other files. */
-export function splitInline(file: string): { text: string; signature: string } | undefined {
+/** The parts of a cleartext-signed file (RFC 9580 §7). */
+interface Inline {
+  readonly text: string;
+  readonly signature: string;
+  /** The names in the `Hash` headers, in lower case. */
+  readonly hashes: readonly string[];
+}
+
+/** Whether a file has a cleartext-signed message anywhere. */
+export const hasInline = (file: string): boolean => file.includes(BEGIN);
+
+/** @returns undefined for other files, and for files with unsigned text around the message. */
+export function splitInline(file: string): Inline | undefined {
   const start = file.indexOf(BEGIN);
   const end = file.indexOf(`\n${SIGNATURE}`, start);
   const body = /\r?\n[ \t]*\r?\n/.exec(file.slice(start, end + 1));
   if (start < 0 || file.slice(0, start).trim() !== '' || end < 0 || body === null) return undefined;
   const headers = file.slice(start + BEGIN.length, start + body.index);
-  if (!HEADERS.test(headers) || !END.test(file)) return undefined;
+  const signature = file.slice(end + 1);
+  const { blocks, outside } = readArmour(signature);
+  const isAlone = outside.trim() === '' && blocks.every(({ label }) => label === 'PGP SIGNATURE');
+  if (headers.length > LINE_BYTES || !HEADERS.test(headers) || !isAlone) return undefined;
   const text = file.slice(start + body.index + body[0].length, end + 1);
-  return { text: text.replace(ESCAPED_DASH, '$1'), signature: file.slice(end + 1) };
+  const hashes = headers.toLowerCase().match(/sha\d+/g) ?? [];
+  return { text: text.replace(ESCAPED_DASH, '$1'), signature, hashes };
 }

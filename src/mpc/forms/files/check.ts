@@ -1,11 +1,13 @@
 /**
- * Checks a file against a signature and a public key from other tools' files.
+ * Checks a file against a signature and the keys of a key file.
  * @module
  */
 import { createHash } from 'node:crypto';
 import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
+import { fileText } from '../../../base/file-text.ts';
 import { encodeSshSig } from '../ssh-sig.ts';
+import { signerStatus } from './allowed-signers.ts';
 import { encodeMinisignComment } from './minisign.ts';
 import { checkOpenPgp } from './openpgp-check.ts';
 import { plainCheck, signs } from './plain-check.ts';
@@ -13,86 +15,128 @@ import type {
   FileCheck,
   KeyFile,
   MinisignSignature,
+  Outcome,
   PlainKey,
   PlainSignature,
   SignatureFile,
   SshSignature,
   Verdict,
 } from './types.ts';
+import { cannotJudge, OTHER_KEY, settled } from './verdicts.ts';
 
-const OTHER_KEY: Verdict = { valid: false, why: 'another key made the signature' };
-const OTHER_FILE: Verdict = {
-  valid: false,
-  why: 'the file or the signature was changed, or they do not belong together',
-};
+const CHANGED = 'the file or the signature was changed, or they do not belong together';
 
-/** A check that needs no file. */
-const settled = (verdict: Verdict): FileCheck => ({ update: () => {}, finish: () => verdict });
+/** The file is hashed once for each key that the signature could belong to. */
+const MAX_CANDIDATES = 64;
 
-/** What a check needs to know beside the files. */
 export interface Expected {
-  /** What an SSH signature has to be made for. */
+  /** The namespace that an SSH signature must have. */
   readonly namespace: string;
-  /** In ms since 1970: OpenPGP signatures and keys may expire. */
+  /** In ms since 1970. */
   readonly now: number;
 }
 
-/** @throws BAD_USAGE if one of both is of OpenPGP and the other one is not. */
-export function checkFile(key: KeyFile, signature: SignatureFile, expected: Expected): FileCheck {
-  if (key.form === 'openpgp' && signature.form === 'openpgp') {
-    return checkOpenPgp(key, signature, expected.now);
-  }
-  if (key.form !== 'openpgp' && signature.form !== 'openpgp') {
-    return checkPlain(key, signature, expected.namespace);
-  }
-  const isKey = key.form === 'openpgp';
-  throw new BzzzError('BAD_USAGE', 'the key and the signature are for different tools', {
-    why: `only the ${isKey ? 'key' : 'signature'} is one of OpenPGP`,
-    hint: 'get the key in the other form with `bzzz key export NAME --format F --out FILE`',
-  });
-}
-
-function checkPlain(key: PlainKey, signature: PlainSignature, namespace: string): FileCheck {
-  if (signature.form === 'ssh') return checkSsh(key, signature, namespace);
-  if (signature.form !== 'raw' && key.keyId && !equalBytes(key.keyId, signature.keyId)) {
-    return settled(OTHER_KEY);
-  }
-  if (signature.form === 'minisign' && signature.isHashed) return checkHashed(key, signature);
-  const check = plainCheck(key.publicKey, signature.signature);
+/**
+ * `finish` throws NOT_SUPPORTED if bzzz cannot judge the signature.
+ * @throws BAD_USAGE if no key is of the signature's format.
+ */
+export function checkFile(
+  keys: KeyFile,
+  signature: SignatureFile,
+  expected: Expected,
+): FileCheck<Verdict> {
+  const check = checkOf(keys, signature, expected.namespace, Math.floor(expected.now / 1_000));
   return {
     update: (piece) => check.update(piece),
     finish() {
-      if (!check.isValid()) return OTHER_FILE;
-      return signature.form === 'minisign' ? checkComment(key, signature) : { valid: true };
+      const outcome = check.finish();
+      if ('unsupported' in outcome) throw cannotJudge(outcome);
+      if (!outcome.valid && 'hasMore' in signature && signature.hasMore) {
+        const unsupported = `the file has several signatures, and only the first is read: ${outcome.why}`;
+        throw cannotJudge({ unsupported });
+      }
+      return outcome;
     },
   };
 }
 
-function checkSsh(key: PlainKey, signature: SshSignature, namespace: string): FileCheck {
-  if (!equalBytes(key.publicKey, signature.publicKey)) return settled(OTHER_KEY);
-  if (signature.namespace !== namespace) {
-    const [is, must] = [signature.namespace, namespace].map((name) => JSON.stringify(name));
+function checkOf(
+  keys: KeyFile,
+  signature: SignatureFile,
+  namespace: string,
+  now: number,
+): FileCheck {
+  const isOpenPgp = signature.form === 'openpgp';
+  // The limits on a line of allowed_signers can be applied only to SSH signatures.
+  const plain = keys.plain.filter(({ signer }) => signature.form === 'ssh' || !signer);
+  if ((isOpenPgp ? keys.openPgp : plain).length === 0) {
+    const keyFormat = keys.openPgp.length > 0 ? 'an OpenPGP key' : 'a list of SSH signers';
+    throw new BzzzError('BAD_USAGE', 'the key and the signature are for different tools', {
+      why: isOpenPgp ? 'only the signature is in OpenPGP format' : `the key file is ${keyFormat}`,
+      hint: 'get the key in the other form with `bzzz key export NAME --format F --out FILE`',
+    });
+  }
+  if (isOpenPgp) return checkOpenPgp(keys.openPgp, signature, now);
+  if (signature.form === 'ssh') return checkSsh(plain, signature, namespace, now);
+  const candidates = plain.filter(
+    ({ keyId }) => signature.form === 'raw' || !keyId || equalBytes(keyId, signature.keyId),
+  );
+  if (candidates.length > MAX_CANDIDATES) {
+    return settled({ unsupported: `more than ${MAX_CANDIDATES} keys could have made it` });
+  }
+  const checks = candidates.map((key) => checkPlain(key, signature));
+  return {
+    update(piece) {
+      for (const check of checks) check.update(piece);
+    },
+    finish: () => best(checks.map((check) => check.finish())),
+  };
+}
+
+/** One key that accepts the signature is enough. */
+const best = (outcomes: readonly Outcome[]): Outcome =>
+  outcomes.find(({ valid }) => valid) ?? outcomes[0] ?? OTHER_KEY;
+
+function checkSsh(
+  keys: readonly PlainKey[],
+  { publicKey, namespace, hash: algorithm, signature }: SshSignature,
+  expected: string,
+  now: number,
+): FileCheck {
+  const lines = keys.filter((key) => equalBytes(key.publicKey, publicKey));
+  if (lines.length > 0 && namespace !== expected) {
+    const [is, must] = [namespace, expected].map((name) => JSON.stringify(name));
     return settled({ valid: false, why: `it was made for ${is}, not ${must}` });
   }
-  const hash = createHash(signature.hash);
+  const allowed = best(lines.map((key) => signerStatus(key, namespace, now)));
+  if (!allowed.valid) return settled(allowed);
+  const hash = createHash(algorithm);
   return {
     update: (piece) => hash.update(piece),
     finish() {
-      const digest = hash.digest();
-      const signed = encodeSshSig({ namespace, hash: signature.hash, digest });
-      return signs(key.publicKey, signed, signature.signature) ? { valid: true } : OTHER_FILE;
+      const signed = encodeSshSig({ namespace, hash: algorithm, digest: hash.digest() });
+      return signs(publicKey, signed, signature) ? allowed : { valid: false, why: CHANGED };
     },
   };
 }
 
-function checkHashed(key: PlainKey, signature: MinisignSignature): FileCheck {
-  const hash = createHash('blake2b512');
+function checkPlain(key: PlainKey, signature: Exclude<PlainSignature, SshSignature>): FileCheck {
+  const check = plainCheck(key.publicKey, signature.signature);
+  const isHashed = signature.form === 'minisign' && signature.isHashed;
+  const hash = isHashed ? createHash('blake2b512') : undefined;
   return {
-    update: (piece) => hash.update(piece),
-    finish: () =>
-      signs(key.publicKey, hash.digest(), signature.signature)
-        ? checkComment(key, signature)
-        : OTHER_FILE,
+    update: (piece) => (hash ?? check).update(piece),
+    finish() {
+      if (hash !== undefined) check.update(hash.digest());
+      if (!check.isValid()) {
+        const mayBeOtherSuite = key.isBare && signature.form === 'raw';
+        return {
+          valid: false,
+          why: mayBeOtherSuite ? `${CHANGED}, or the key is not an Ed25519 key` : CHANGED,
+        };
+      }
+      return signature.form === 'minisign' ? checkComment(key, signature) : { valid: true };
+    },
   };
 }
 
@@ -101,6 +145,6 @@ function checkComment(
   { signature, comment, commentSignature }: MinisignSignature,
 ): Verdict {
   return signs(publicKey, encodeMinisignComment(signature, comment), commentSignature)
-    ? { valid: true, told: comment }
+    ? { valid: true, told: fileText(comment) }
     : { valid: false, why: 'its comment was changed' };
 }

@@ -9,7 +9,7 @@ const KINDS: readonly (readonly [RegExp, string])[] = [
   [/^-----BEGIN PUBLIC KEY/, 'a public key in PEM'],
   [/^-----BEGIN CERTIFICATE/, 'a certificate'],
   [/^-----BEGIN SSH SIGNATURE/, 'a signature of ssh-keygen'],
-  [/^-----BEGIN PGP PUBLIC KEY/, 'an OpenPGP key'],
+  [/^-----BEGIN PGP PUBLIC KEY/, 'an OpenPGP public key'],
   [/^-----BEGIN PGP SIGNATURE/, 'an OpenPGP signature'],
   [/^-----BEGIN PGP SIGNED MESSAGE/, 'a text with its OpenPGP signature'],
   [/^(ssh-|ecdsa-|sk-)\S+ AAAA/, 'a public key of SSH'],
@@ -27,6 +27,8 @@ const KINDS: readonly (readonly [RegExp, string])[] = [
 /** Such as `a signature of minisign`. @param text of the file. @param size in bytes. */
 export function fileKind(text: string, size: number): string {
   if (size === 0) return 'an empty file';
-  const known = KINDS.find(([pattern]) => pattern.test(text.trimStart()))?.[1];
+  // Some patterns take quadratic time.
+  const head = text.trimStart().slice(0, 4_096);
+  const known = KINDS.find(([pattern]) => pattern.test(head))?.[1];
   return known ?? (size === 64 ? 'a signature of 64 bytes' : 'of no form that bzzz knows');
 }

@@ -6,9 +6,10 @@
  */
 import { sha256, toHex } from '../../../base/bytes.ts';
 import { fromBase64, toBase64 } from './armour.ts';
+import { unquoted } from './pasted-text.ts';
 import type { MinisignSignature, PlainKey, SignifySignature } from './types.ts';
 
-const UNTRUSTED = 'untrusted comment: ';
+export const UNTRUSTED = 'untrusted comment: ';
 const TRUSTED = 'trusted comment: ';
 /** In keys, and in signatures of whole files. */
 const PLAIN = Buffer.from('Ed');
@@ -25,7 +26,8 @@ const keyIdText = (keyId: Uint8Array): string =>
 
 /** A key as its public key file says it. */
 export const minisignKey = (publicKey: Uint8Array): PlainKey => ({
-  ...{ form: 'minisign', publicKey, keyId: keyIdOf(publicKey) },
+  publicKey,
+  keyId: keyIdOf(publicKey),
 });
 
 /** The public key file for `minisign -p` and `signify -p`. */
@@ -36,8 +38,10 @@ export function minisignKeyText(publicKey: Uint8Array): string {
 }
 
 /** The bytes to sign for the global signature. */
-export const encodeMinisignComment = (signature: Uint8Array, comment: string): Uint8Array =>
-  new Uint8Array(Buffer.concat([signature, Buffer.from(comment)]));
+export const encodeMinisignComment = (
+  signature: Uint8Array,
+  comment: string | Uint8Array,
+): Uint8Array => new Uint8Array(Buffer.concat([signature, Buffer.from(comment)]));
 
 /**
  * The file that `minisign -V` reads.
@@ -64,39 +68,64 @@ export function signifyText(publicKey: Uint8Array, signature: Uint8Array, commen
   return `${UNTRUSTED}${comment}\n${line}\n`;
 }
 
-/** Whether a text begins as all files of both tools do. */
-export const isOfMinisign = (text: string): boolean => text.startsWith(UNTRUSTED);
-
-/** The second line: an algorithm, the id of a key, and a key or signature. */
-function body(line: string | undefined, length: number) {
-  const bytes = fromBase64(line ?? '');
+/** Decodes a line with an algorithm, a key id, and a key or signature of `length` bytes. */
+function body(line: string, length: number) {
+  const bytes = fromBase64(line);
   if (bytes?.length !== 2 + ID_BYTES + length) return undefined;
   const algorithm = Buffer.from(bytes.subarray(0, 2));
   return { algorithm, keyId: bytes.subarray(2, 10), rest: bytes.subarray(10) };
 }
 
-const linesOf = (text: string): readonly string[] => text.trimEnd().split(/\r?\n/);
+const KEY_IN_TEXT = /(?<![A-Za-z\d+/])RW[A-Za-z\d+/]{54}(?![A-Za-z\d+/=])/g;
 
-/** @returns undefined for anything but a public key. */
-export function readMinisignKey(text: string): PlainKey | undefined {
-  const [, line, ...more] = linesOf(text);
-  const { algorithm, keyId, rest: publicKey } = body(line, 32) ?? {};
-  if (more.length > 0 || !algorithm?.equals(PLAIN) || !publicKey || !keyId) return undefined;
-  return { form: 'minisign', publicKey, keyId };
+/**
+ * Reads the keys that are on lines of their own, with or without their comment line. If there are
+ * none, a single key inside a sentence or a `minisign -P` command counts.
+ */
+export function readMinisignKeys(text: string): readonly PlainKey[] {
+  const lines = text
+    .split('\n')
+    .map(unquoted)
+    .filter((line) => line.includes('RW') && !line.startsWith(UNTRUSTED) && !line.startsWith('#'));
+  const keysIn = (words: readonly string[]): readonly PlainKey[] =>
+    words.flatMap((word) => {
+      const key = body(word, 32);
+      return key?.algorithm.equals(PLAIN) ? { publicKey: key.rest, keyId: key.keyId } : [];
+    });
+  const keys = keysIn(lines);
+  if (keys.length > 0) return keys;
+  const mentioned = new Set(lines.flatMap((line) => line.match(KEY_IN_TEXT) ?? []));
+  return mentioned.size === 1 ? keysIn([...mentioned]) : [];
 }
 
-/** @returns undefined for anything but a signature. */
+/** Reads the first signature, as both tools do. @returns undefined if it is missing or damaged. */
 export function readMinisignSignature(
   text: string,
 ): MinisignSignature | SignifySignature | undefined {
-  const [, line, comment, last, ...more] = linesOf(text);
-  const { algorithm, keyId, rest: signature } = body(line, 64) ?? {};
-  if (!algorithm || !keyId || !signature || more.length > 0) return undefined;
+  const raw = text.split('\n');
+  const lines = raw.flatMap((line, number) =>
+    unquoted(line) === '' ? [] : { number, text: unquoted(line) },
+  );
+  const [first, ...others] = lines.flatMap((line, at) => {
+    const found = lines[at - 1]?.text.startsWith(UNTRUSTED) ? body(line.text, 64) : undefined;
+    return found ? { ...found, at, number: line.number } : [];
+  });
+  if (first === undefined) return undefined;
+  const { algorithm, keyId, rest: signature, at } = first;
   const isHashed = algorithm.equals(HASHED);
   if (!isHashed && !algorithm.equals(PLAIN)) return undefined;
-  if (comment === undefined) return isHashed ? undefined : { form: 'signify', keyId, signature };
-  const commentSignature = fromBase64(last ?? '');
-  if (!comment.startsWith(TRUSTED) || commentSignature?.length !== 64) return undefined;
-  const told = { comment: comment.slice(TRUSTED.length), commentSignature };
-  return { form: 'minisign', keyId, isHashed, signature, ...told };
+  const common = { keyId, signature, hasMore: others.length > 0 };
+  const third = lines[at + 1]?.text ?? '';
+  const commentSignature = fromBase64(lines[at + 2]?.text ?? '');
+  const hasComment = third.startsWith(TRUSTED);
+  const hasGlobalSignature = commentSignature?.length === 64;
+  if (hasComment && hasGlobalSignature) {
+    const comment = Buffer.from(third.slice(TRUSTED.length), 'latin1');
+    return { form: 'minisign', ...common, isHashed, comment, commentSignature };
+  }
+  if (isHashed || hasComment || hasGlobalSignature) return undefined;
+  // `signify -e` appends the message. With unsigned text in front, the file is not one of these.
+  if (third === '' || at > 1) return { form: 'signify', ...common };
+  const message = Buffer.from(raw.slice(first.number + 1).join('\n'), 'latin1');
+  return { form: 'signify', ...common, text: message };
 }

@@ -3,82 +3,127 @@
  * @module
  */
 import { createHash } from 'node:crypto';
-import { equalBytes } from '../../../base/bytes.ts';
 import { encodeOpenPgpEnd, OPENPGP_TYPE } from '../openpgp.ts';
 import { SUBPACKET } from '../openpgp-numbers.ts';
-import { CanonicalText } from './canonical-text.ts';
-import { isSignedBy, type OpenPgpKey } from './openpgp-key.ts';
-import { type ParsedSignature, secondsOf } from './openpgp-packets.ts';
-import type { FileCheck, OpenPgpKeyFile, OpenPgpSignatureFile, Verdict } from './types.ts';
+import { AmbiguousText, CanonicalText } from './canonical-text.ts';
+import {
+  algorithmName,
+  createdAt,
+  expiresAt,
+  isSignedBy,
+  namesIssuer,
+  type ParsedSignature,
+  timeText,
+} from './openpgp-packets.ts';
+import type { FileCheck, OpenPgpKey, OpenPgpSignatureFile, Outcome } from './types.ts';
+import { OTHER_KEY, settled } from './verdicts.ts';
 
-/** Signatures from hosts whose clock is ahead by less are taken. */
-const CLOCKS_DIFFER_S = 1_800;
-
-/** By its fingerprint, or by the end of it in older signatures. */
-function isBy({ signed, unsigned }: ParsedSignature, { fingerprint }: OpenPgpKey): boolean {
-  const issuer = signed.get(SUBPACKET.issuer) ?? unsigned.get(SUBPACKET.issuer);
-  if (issuer !== undefined) return equalBytes(issuer.subarray(1), fingerprint);
-  const keyId = signed.get(SUBPACKET.keyId) ?? unsigned.get(SUBPACKET.keyId);
-  return keyId === undefined || equalBytes(keyId, fingerprint.subarray(-8));
+interface Finding {
+  readonly outcome: Outcome;
+  /** The file is refused even if another of its signatures is valid, as gpgv does. */
+  readonly isFatal: boolean;
 }
 
-/** Why a signature does not count though its numbers are right. */
-function untimely(signature: ParsedSignature, key: OpenPgpKey, now: number): string | undefined {
-  const made = secondsOf(signature, SUBPACKET.created);
-  if (made === undefined) return 'it does not say when it was made';
-  const lasts = secondsOf(signature, SUBPACKET.expires) ?? 0;
-  if (lasts > 0 && made + lasts < now) return 'the signature has expired';
-  if (made > now + CLOCKS_DIFFER_S) return 'it was made in the future, by the clock of this host';
-  return made < key.created || made >= key.expires
-    ? 'the key was not valid when the signature was made'
-    : undefined;
-}
+const fatal = (outcome: Outcome): Finding => ({ outcome, isFatal: true });
+const nonFatal = (outcome: Outcome): Finding => ({ outcome, isFatal: false });
 
-/** @param now in ms since 1970. */
+/** Bounds the work for a ring in which many certificates claim the same subkey. */
+const MAX_ISSUERS = 4;
+
+/**
+ * A file is valid if one signature is valid and none is bad. Signatures by unknown, unsupported,
+ * expired and revoked keys are skipped.
+ * @param now in seconds since 1970.
+ */
 export function checkOpenPgp(
-  { keys }: OpenPgpKeyFile,
-  { signatures, text }: OpenPgpSignatureFile,
+  keys: readonly OpenPgpKey[],
+  file: OpenPgpSignatureFile,
   now: number,
 ): FileCheck {
-  const checks = signatures.flatMap((signature) =>
-    keys
-      .filter((key) => isBy(signature, key))
-      .map((key) => checkOne(key, signature, text !== undefined, now / 1_000)),
+  const checks = file.signatures.map((signature) =>
+    'unsupported' in signature
+      ? settled(nonFatal(signature))
+      : checkOne(keys, signature, file, now),
   );
   return {
     update(piece) {
       for (const check of checks) check.update(piece);
     },
     finish() {
-      const verdicts = checks.map((check) => check.finish());
+      const findings = checks.map((check) => check.finish());
+      const outcomes = findings.map(({ outcome }) => outcome);
       return (
-        verdicts.find(({ valid }) => valid) ??
-        verdicts[0] ?? { valid: false, why: 'another key made the signature' }
+        findings.find(({ isFatal }) => isFatal)?.outcome ??
+        outcomes.find(({ valid }) => valid) ??
+        outcomes.find((outcome) => 'unsupported' in outcome) ??
+        outcomes.find((outcome) => outcome !== OTHER_KEY) ??
+        OTHER_KEY
       );
     },
   };
 }
 
 function checkOne(
-  key: OpenPgpKey,
+  keys: readonly OpenPgpKey[],
   signature: ParsedSignature,
-  isInline: boolean,
+  { hashes }: OpenPgpSignatureFile,
   now: number,
-): FileCheck {
+): FileCheck<Finding> {
+  if (namesIssuer(signature, new Uint8Array()) === undefined) {
+    return settled(nonFatal({ unsupported: 'it does not name the key that made it' }));
+  }
+  const issuers = keys.filter(({ fingerprint }) => namesIssuer(signature, fingerprint));
+  const [issuer] = issuers;
+  if (issuer === undefined) return settled(nonFatal(OTHER_KEY));
+  const { publicKey, algorithm } = issuer;
+  if (publicKey === undefined) {
+    const unsupported = `it was made by a key of the type ${algorithmName(algorithm)}`;
+    return settled(nonFatal({ unsupported }));
+  }
+  if (signature.hash === undefined) return settled(fatal({ unsupported: `it ${signature.flaw}` }));
+  const isInline = hashes !== undefined;
+  const isText = signature.type === OPENPGP_TYPE.text;
+  const text = isText || isInline ? new CanonicalText(isInline) : undefined;
+  const ambiguous = text && new AmbiguousText(isInline);
   const hash = createHash(signature.hash);
-  const text = signature.type === OPENPGP_TYPE.text ? new CanonicalText(isInline) : undefined;
+  const copies = issuers.filter(
+    (key) => key.publicKey && Buffer.compare(key.publicKey, publicKey) === 0,
+  );
   return {
-    update: (piece) => hash.update(text?.push(piece) ?? piece),
-    finish(): Verdict {
+    update(piece) {
+      ambiguous?.push(piece);
+      hash.update(text?.push(piece) ?? piece);
+    },
+    finish() {
+      if (ambiguous?.isFound) {
+        const unsupported =
+          'it is a text signature, and the file has a lone CR, a NUL or a very long line';
+        return fatal({ unsupported });
+      }
       if (text !== undefined) hash.update(text.end());
       const digest = hash.update(encodeOpenPgpEnd(signature.hashed)).digest();
-      if (!isSignedBy(key.publicKey, signature, digest)) {
-        return { valid: false, why: 'the file or the signature was changed' };
+      if (!isSignedBy(publicKey, signature, digest)) {
+        return fatal({ valid: false, why: 'the file or the signature was changed' });
       }
-      const why = untimely(signature, key, now);
-      if (why !== undefined) return { valid: false, why };
-      const made = new Date((secondsOf(signature, SUBPACKET.created) ?? 0) * 1_000);
-      return { valid: true, told: made.toISOString() };
+      if (signature.flaw !== undefined) return fatal({ unsupported: `it ${signature.flaw}` });
+      if (isInline && !hashes.includes(signature.hash ?? '')) {
+        return fatal({ valid: false, why: `its Hash header does not name ${signature.hash}` });
+      }
+      const findings = copies.slice(0, MAX_ISSUERS).map((key) => judge(signature, key, now));
+      return findings.reduce((best, next) => (next.outcome.valid ? next : best));
     },
   };
+}
+
+/** Checks the times and the key of a signature that is cryptographically correct. */
+function judge(signature: ParsedSignature, key: OpenPgpKey, now: number): Finding {
+  const invalid = (why: string): Finding => fatal({ valid: false, why });
+  if (!signature.signed.has(SUBPACKET.created)) return invalid('it does not say when it was made');
+  const made = createdAt(signature);
+  if (expiresAt(signature) <= now) return invalid('the signature has expired');
+  if (made > now) return invalid(`it is dated ${timeText(made)}, later than this host's clock`);
+  if (made < key.created) return invalid('the signature is older than the key');
+  const { isRetired = false, ...status } = key.status(made, now);
+  if (status.valid) return nonFatal({ ...status, told: timeText(made) });
+  return isRetired || 'unsupported' in status ? nonFatal(status) : fatal(status);
 }

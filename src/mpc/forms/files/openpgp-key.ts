@@ -1,144 +1,338 @@
 /**
- * Reads OpenPGP public keys of version 4 with Ed25519: which of their keys may sign documents, by
- * the signatures that the primary key made over the others and over its user ids (RFC 9580 §10.1).
+ * Decides whether an OpenPGP key could sign at a given time, from its self-signatures and
+ * revocations. Sequoia (sqv) looks at the key as it was when the signature was made, and GnuPG
+ * (gpgv) at the key as it is now. A key must pass both.
  * @module
  */
 import { createHash } from 'node:crypto';
 import { equalBytes } from '../../../base/bytes.ts';
 import { encodeOpenPgpEnd, encodeOpenPgpKey, hashedKey, hashedUserId } from '../openpgp.ts';
-import { PACKET, SUBPACKET } from '../openpgp-numbers.ts';
+import { HASHES, PACKET, SUBPACKET } from '../openpgp-numbers.ts';
 import {
-  ed25519Signature,
+  algorithmName,
+  createdAt,
+  endOf,
+  expiresAt,
+  isSignedBy,
+  namesIssuer,
   type Packet,
   type ParsedSignature,
   parseSignature,
   secondsOf,
+  subpacketOf,
+  timeText,
 } from './openpgp-packets.ts';
+import { type Certificate, type Component, KEY_SIGNATURE, type Ring } from './openpgp-ring.ts';
 import { fingerprintOf, KEY_CREATED } from './openpgp-write.ts';
-import { signs } from './plain-check.ts';
+import type { KeyStatus, OpenPgpKey, Outcome } from './types.ts';
 
-/** A key that may sign documents. */
-export interface OpenPgpKey {
-  readonly publicKey: Uint8Array;
-  readonly fingerprint: Uint8Array;
-  /** In seconds since 1970. */
-  readonly created: number;
-  readonly expires: number;
-}
+/** The key that `key export` writes for a key of the cluster. */
+export const exportedKey = (publicKey: Uint8Array): OpenPgpKey =>
+  keyOf(Buffer.from(encodeOpenPgpKey(publicKey, KEY_CREATED)), () => ({ valid: true }));
 
-/** What `key export` writes for a key of the cluster, for hosts that know its public key. */
-export const exportedKey = (publicKey: Uint8Array): OpenPgpKey => ({
-  ...{ publicKey, fingerprint: fingerprintOf(encodeOpenPgpKey(publicKey, KEY_CREATED)) },
-  ...{ created: KEY_CREATED, expires: Number.POSITIVE_INFINITY },
+/** Lists the keys of a ring. Self-signatures are verified only when `status` is called. */
+export const keysIn = ({ certificates, revocations }: Ring): readonly OpenPgpKey[] =>
+  certificates.flatMap((certificate) =>
+    [certificate.primary, ...certificate.subkeys.values()]
+      .filter(({ packet: { body } }) => body[0] === 4 && body.length > 6)
+      .map((key) =>
+        keyOf(key.packet.body, (made, now) => statusOf(certificate, key, revocations, made, now)),
+      ),
+  );
+
+const keyOf = (body: Buffer, status: OpenPgpKey['status']): OpenPgpKey => ({
+  fingerprint: fingerprintOf(body),
+  algorithm: body.readUInt8(5),
+  publicKey: pointOf(body),
+  created: body.readUInt32BE(1),
+  status,
 });
 
-const MAY_SIGN = 0x02;
-
-const TYPE = {
-  ...{ direct: 0x1f, subkey: 0x18, back: 0x19, revoked: 0x20, subkeyRevoked: 0x28 },
-} as const;
-const CERTIFIES: ReadonlySet<number> = new Set([0x10, 0x11, 0x12, 0x13, TYPE.direct]);
-
-/** Whether a signature is over these parts, and by this key. */
-export function isSignedBy(
-  publicKey: Uint8Array,
-  parsed: ParsedSignature,
-  digest: Uint8Array,
-): boolean {
-  const signature = ed25519Signature(parsed);
-  if (signature === undefined || !parsed.start.equals(digest.subarray(0, 2))) return false;
-  return signs(publicKey, digest, signature);
-}
-
-interface Part {
-  readonly packet: Packet;
-  readonly signatures: readonly ParsedSignature[];
-}
-
-const hashedForm = ({ tag, body }: Packet): Uint8Array =>
-  tag === PACKET.userId ? hashedUserId(body) : hashedKey(body);
-
-const digestOf = (parsed: ParsedSignature, ...parts: readonly Packet[]): Uint8Array => {
-  const hash = createHash(parsed.hash);
-  for (const part of parts) hash.update(hashedForm(part));
-  return hash.update(encodeOpenPgpEnd(parsed.hashed)).digest();
-};
-
-/** The key, if it is one of version 4 with Ed25519. */
-function pointOf({ body }: Packet): Uint8Array | undefined {
+/** Returns the Ed25519 key in the body of a key packet; undefined for any other key. */
+function pointOf(body: Buffer): Uint8Array | undefined {
   const point = body.subarray(-32);
   const isIt = body.length > 32 && equalBytes(encodeOpenPgpKey(point, body.readUInt32BE(1)), body);
   return isIt ? point : undefined;
 }
 
-/** Each key in a file, with what follows it up to the next one. */
-function partsOf(packets: readonly Packet[]): readonly (readonly Part[])[] {
-  const keys: { packet: Packet; signatures: ParsedSignature[] }[][] = [];
-  for (const packet of packets) {
-    if (packet.tag === PACKET.publicKey) keys.push([]);
-    if (packet.tag !== PACKET.signature) keys.at(-1)?.push({ packet, signatures: [] });
-    const parsed = packet.tag === PACKET.signature ? parseSignature(packet.body) : undefined;
-    if (parsed !== undefined) keys.at(-1)?.at(-1)?.signatures.push(parsed);
+function verifies(signer: Packet, signature: ParsedSignature, over: readonly Packet[]): boolean {
+  const publicKey = pointOf(signer.body);
+  if (publicKey === undefined || signature.hash === undefined) return false;
+  const hash = createHash(signature.hash);
+  for (const { tag, body } of over) {
+    hash.update(tag === PACKET.userId ? hashedUserId(body) : hashedKey(body));
   }
-  return keys;
+  return isSignedBy(publicKey, signature, hash.update(encodeOpenPgpEnd(signature.hashed)).digest());
 }
 
-/** The keys in a file that may sign documents. */
-export const signingKeys = (packets: readonly Packet[]): readonly OpenPgpKey[] =>
-  partsOf(packets).flatMap(keysOf);
+/** A component with the signatures that the primary key really made over it, newest first. */
+interface Verified {
+  readonly packet: Packet;
+  readonly bindings: readonly ParsedSignature[];
+  readonly revocations: readonly ParsedSignature[];
+}
 
-function keysOf([primary, ...others]: readonly Part[]): readonly OpenPgpKey[] {
-  const point = primary && pointOf(primary.packet);
-  if (primary === undefined || point === undefined) return [];
-  const own = (part: Part, types: ReadonlySet<number>): readonly ParsedSignature[] => {
-    const over = part === primary ? [primary.packet] : [primary.packet, part.packet];
-    return part.signatures
-      .filter((one) => types.has(one.type) && isSignedBy(point, one, digestOf(one, ...over)))
-      .sort((a, b) => createdAt(b) - createdAt(a));
+interface VerifiedKey {
+  readonly primary: Verified;
+  readonly userIds: readonly Verified[];
+  /** undefined if the primary key is the signer. */
+  readonly subkey: Verified | undefined;
+}
+
+/** Bounds the work for one key. Each verification takes a few milliseconds. */
+const MAX_SELF_SIGNATURES = 1_000;
+
+function statusOf(
+  { primary, userIds }: Certificate,
+  signer: Component,
+  revocations: readonly ParsedSignature[],
+  made: number,
+  now: number,
+): KeyStatus {
+  const { body } = primary.packet;
+  if (pointOf(body) === undefined) {
+    return { unsupported: `the primary key is of the type ${algorithmName(body[5] ?? 0)}` };
+  }
+  const fingerprint = fingerprintOf(body);
+  const own = (signatures: readonly ParsedSignature[]): readonly ParsedSignature[] =>
+    signatures.filter((signature) => namesIssuer(signature, fingerprint) !== false);
+  const components = [...new Set([primary, signer]), ...userIds.values()];
+  const ownRevocations = revocations.filter((one) => namesIssuer(one, fingerprint));
+  const count = components.flatMap(({ signatures }) => own(signatures)).length;
+  if (count + ownRevocations.length > MAX_SELF_SIGNATURES) {
+    return { unsupported: `the key has more than ${MAX_SELF_SIGNATURES} self-signatures` };
+  }
+  const verified = (
+    { packet, signatures }: Component,
+    binding: readonly number[],
+    revocation: readonly number[],
+  ): Verified => {
+    const over = packet === primary.packet ? [packet] : [primary.packet, packet];
+    const ofType = (types: readonly number[]): readonly ParsedSignature[] =>
+      [...own(signatures), ...(packet.tag === PACKET.userId ? [] : ownRevocations)]
+        .filter((one) => types.includes(one.type) && verifies(primary.packet, one, over))
+        .sort(newestFirst);
+    const keys = over.filter(({ tag }) => tag !== PACKET.userId);
+    const bindings = ofType(binding)
+      .filter((one) => keys.every((key) => createdAt(one) >= key.body.readUInt32BE(1)))
+      // GnuPG recognises a self-signature only by its key id.
+      .map((one) =>
+        subpacketOf(one, SUBPACKET.keyId) ? one : { ...one, flaw: 'has no issuer key id' },
+      );
+    return { packet, bindings, revocations: ofType(revocation) };
   };
-  if (own(primary, new Set([TYPE.revoked])).length > 0) return [];
-  const ids = others.filter(({ packet }) => packet.tag === PACKET.userId);
-  const [self] = [primary, ...ids]
-    .flatMap((part) => own(part, CERTIFIES))
-    .sort((a, b) => createdAt(b) - createdAt(a));
-  if (self === undefined) return [];
-  const subkeys = others.flatMap((part) => {
-    const [binding] = own(part, new Set([TYPE.subkey]));
-    const isRevoked = own(part, new Set([TYPE.subkeyRevoked])).length > 0;
-    const isBound = binding !== undefined && !isRevoked && agrees(primary, part, binding);
-    return isBound ? keyOf(part.packet, binding) : [];
-  });
-  // A subkey is valid only while its primary key is, even if the primary key cannot sign.
-  const end = expiryOf(primary.packet, self);
-  return [
-    ...keyOf(primary.packet, self),
-    ...subkeys.map((key) => ({ ...key, expires: Math.min(key.expires, end) })),
-  ];
+  const { direct, keyRevocation, userId, userIdRevocation, subkey, subkeyRevocation } =
+    KEY_SIGNATURE;
+  const key: VerifiedKey = {
+    primary: verified(primary, direct, keyRevocation),
+    userIds: [...userIds.values()].map((id) => verified(id, userId, userIdRevocation)),
+    subkey: signer === primary ? undefined : verified(signer, subkey, subkeyRevocation),
+  };
+  const status = judge(key, made, now);
+  const isInDoubt = revocations.some((one) => mayRevoke(one, key, fingerprint));
+  return status.valid && isInDoubt
+    ? { unsupported: 'the key file has a revocation that bzzz cannot verify' }
+    : status;
 }
 
-const createdAt = (parsed: ParsedSignature): number => secondsOf(parsed, SUBPACKET.created) ?? 0;
+/** Whether a revocation has an unknown hash or issuer, or is by a designated revoker (§5.2.3.23). */
+function mayRevoke(
+  revocation: ParsedSignature,
+  key: VerifiedKey,
+  fingerprint: Uint8Array,
+): boolean {
+  const isOwn = namesIssuer(revocation, fingerprint);
+  if (isOwn !== false) return isOwn === undefined || revocation.hash === undefined;
+  return [key.primary, ...key.userIds].some(({ bindings }) =>
+    bindings.some(({ signed }) => {
+      const revoker = signed.get(SUBPACKET.revoker);
+      return revoker !== undefined && namesIssuer(revocation, revoker.subarray(2)) === true;
+    }),
+  );
+}
 
-/** A key that signs documents has to state that it belongs to the primary key (§5.2.1.9). */
-function agrees(primary: Part, { packet }: Part, { signed, unsigned }: ParsedSignature): boolean {
-  const embedded = signed.get(SUBPACKET.embedded) ?? unsigned.get(SUBPACKET.embedded);
+function judge(key: VerifiedKey, made: number, now: number): KeyStatus {
+  const revoked = revocationAt(key, made);
+  if (revoked !== undefined) return { valid: false, why: revoked, isRetired: true };
+  const then = stateAt(key, made);
+  if (then === undefined) return whyUnbound(key, made);
+  // Sequoia skips a self-signature with a weak hash, but may act on one with another flaw.
+  const flaw = [key.primary, ...key.userIds, key.subkey]
+    .map((part) => part?.bindings.find((one) => hasStrongHash(one) && isInForce(one, made))?.flaw)
+    .find(Boolean);
+  if (flaw !== undefined) return { unsupported: `a self-signature of the key ${flaw}` };
+  if (then.expires <= made) {
+    const why = 'the key was not valid when the signature was made';
+    return { valid: false, why, isRetired: true };
+  }
+  const current = currentBinding(key, now);
+  if (key.subkey !== undefined && current === undefined) return EXPIRED_BINDING;
+  if (maySign(then.flags) === false || maySign(current) === false) {
+    return { valid: false, why: 'the key is not marked for signing' };
+  }
+  if (then.flags === undefined) return { unsupported: 'the key has no usage flags' };
+  const back =
+    backSignatureProblem(key, then.binding, made) ??
+    (current && backSignatureProblem(key, current, now));
+  if (back !== undefined) return back;
+  const { expires } = stateAt(key, now) ?? then;
+  const expired = expires <= now ? `the key expired at ${timeText(expires)}` : undefined;
+  const since = revocationAt(key, now) ?? expired;
+  return since === undefined
+    ? { valid: true }
+    : { valid: true, warning: `${since}; the signature is dated earlier` };
+}
+
+/** The self-signature that is in force at `time`. */
+const bindingAt = ({ bindings }: Verified, time: number): ParsedSignature | undefined =>
+  bindings.find((one) => one.flaw === undefined && isInForce(one, time));
+
+const isInForce = (signature: ParsedSignature, time: number): boolean =>
+  signature.signed.has(SUBPACKET.created) &&
+  createdAt(signature) <= time &&
+  time < expiresAt(signature);
+
+/**
+ * The self-signatures that describe the primary key, by precedence: that of the primary user id,
+ * then the direct-key signature. Ranks user ids as Sequoia does.
+ */
+function primaryBindingsAt({ primary, userIds }: VerifiedKey, time: number) {
+  const [best] = userIds
+    .flatMap((id) => {
+      const binding = bindingAt(id, time);
+      if (binding === undefined) return [];
+      const isRevoked = id.revocations.some((one) => overrides(one, binding, time));
+      const isPrimary = Boolean(binding.signed.get(SUBPACKET.primaryUserId)?.[0]);
+      return { name: id.packet.body, binding, rank: (isRevoked ? 0 : 2) + (isPrimary ? 1 : 0) };
+    })
+    .sort(
+      (a, b) =>
+        b.rank - a.rank || createdAt(b.binding) - createdAt(a.binding) || a.name.compare(b.name),
+    );
+  return [best?.binding, bindingAt(primary, time)].filter((one) => one !== undefined);
+}
+
+/** The key as Sequoia sees it at `time`; undefined if it or its primary key is not self-signed. */
+function stateAt(key: VerifiedKey, time: number) {
+  const { primary, subkey } = key;
+  const ofPrimary = primaryBindingsAt(key, time);
+  const binding = subkey === undefined ? ofPrimary[0] : bindingAt(subkey, time);
+  if (ofPrimary.length === 0 || binding === undefined) return undefined;
+  const ofSigner = subkey === undefined ? ofPrimary : [binding];
+  const expiry = ({ packet }: Verified, bindings: readonly ParsedSignature[]): number => {
+    const stating = bindings.find(({ signed }) => signed.has(SUBPACKET.keyExpires));
+    return endOf(packet.body.readUInt32BE(1), stating && secondsOf(stating, SUBPACKET.keyExpires));
+  };
+  return {
+    binding,
+    flags: ofSigner.find(hasFlags),
+    // A subkey expires with its primary key.
+    expires: Math.min(expiry(primary, ofPrimary), expiry(subkey ?? primary, ofSigner)),
+  };
+}
+
+/**
+ * The self-signature from which GnuPG takes the usage of the key. Unlike Sequoia, it accepts SHA-1,
+ * prefers the direct-key signature, and otherwise takes the most recently signed user id.
+ */
+function currentBinding({ primary, userIds, subkey }: VerifiedKey, now: number) {
+  const accepted = ({ bindings }: Verified): readonly ParsedSignature[] =>
+    bindings.filter(
+      ({ flaw, hash }) => flaw === undefined || hash === 'sha1' || hash === 'ripemd160',
+    );
+  const own = accepted(subkey ?? primary).find((one) => now < expiresAt(one));
+  if (subkey !== undefined || (own !== undefined && hasFlags(own))) return own;
+  return userIds
+    .flatMap((id) => {
+      const [newest] = accepted(id);
+      if (newest === undefined || expiresAt(newest) <= now || !hasFlags(newest)) return [];
+      return id.revocations.some((one) => createdAt(one) >= createdAt(newest)) ? [] : newest;
+    })
+    .sort(newestFirst)[0];
+}
+
+const newestFirst = (a: ParsedSignature, b: ParsedSignature): number => createdAt(b) - createdAt(a);
+
+const hasStrongHash = ({ hash = '' }: ParsedSignature): boolean =>
+  [...HASHES.values()].includes(hash);
+
+const hasFlags = ({ signed }: ParsedSignature): boolean => signed.has(SUBPACKET.keyFlags);
+
+const SIGN_FLAG = 0x02;
+
+/** @returns undefined if the self-signature has no key flags. */
+function maySign(binding: ParsedSignature | undefined): boolean | undefined {
+  const flags = binding?.signed.get(SUBPACKET.keyFlags);
+  return flags && ((flags[0] ?? 0) & SIGN_FLAG) !== 0;
+}
+
+/** A signing subkey must sign its primary key, or anybody could claim it (§5.2.1.9). */
+function backSignatureProblem(
+  { primary, subkey }: VerifiedKey,
+  binding: ParsedSignature,
+  time: number,
+): Outcome | undefined {
+  if (subkey === undefined) return undefined;
+  const embedded = subpacketOf(binding, SUBPACKET.embedded);
   const back = embedded && parseSignature(embedded);
-  const point = pointOf(packet);
-  if (back?.type !== TYPE.back || point === undefined) return false;
-  return isSignedBy(point, back, digestOf(back, primary.packet, packet));
+  if (back?.flaw) return { unsupported: `the back signature of the subkey ${back.flaw}` };
+  const isValid =
+    back?.type === KEY_SIGNATURE.back[0] &&
+    isInForce(back, time) &&
+    verifies(subkey.packet, back, [primary.packet, subkey.packet]);
+  return isValid ? undefined : { valid: false, why: 'the subkey has no valid back signature' };
 }
 
-/** Nothing for a key that may not sign. */
-function keyOf(packet: Packet, by: ParsedSignature): readonly OpenPgpKey[] {
-  const publicKey = pointOf(packet);
-  const flags = by.signed.get(SUBPACKET.keyFlags)?.[0] ?? MAY_SIGN;
-  if (publicKey === undefined || (flags & MAY_SIGN) === 0) return [];
-  const created = packet.body.readUInt32BE(1);
-  const expires = expiryOf(packet, by);
-  return [{ publicKey, fingerprint: fingerprintOf(packet.body), created, expires }];
+const EXPIRED_BINDING: Outcome = { valid: false, why: 'a self-signature of the key has expired' };
+
+/** Explains why no self-signature is in force. */
+function whyUnbound(key: VerifiedKey, made: number): Outcome {
+  const isSubkey = key.subkey !== undefined && primaryBindingsAt(key, made).length > 0;
+  const components = isSubkey ? [key.subkey] : [key.primary, ...key.userIds];
+  const bindings = components.flatMap((component) => component.bindings);
+  const name = isSubkey ? 'binding signature of the subkey' : 'self-signature of the key';
+  if (bindings.length === 0) return { valid: false, why: `there is no valid ${name}` };
+  const flaw = bindings.find((one) => one.flaw !== undefined)?.flaw;
+  if (flaw !== undefined) return { unsupported: `the ${name} ${flaw}` };
+  // GnuPG drops the old self-signature when it extends a key.
+  if (bindings.every((one) => createdAt(one) > made)) {
+    return { unsupported: `it is older than the ${name}; append an earlier export of the key` };
+  }
+  return EXPIRED_BINDING;
 }
 
-/** When a key expires according to a self-signature or binding, in seconds since 1970. */
-function expiryOf({ body }: Packet, by: ParsedSignature): number {
-  const lasts = secondsOf(by, SUBPACKET.keyExpires) ?? 0;
-  return lasts === 0 ? Number.POSITIVE_INFINITY : body.readUInt32BE(1) + lasts;
+/** Reasons that leave earlier signatures valid (§5.2.3.31). All others, and none, void them. */
+const SOFT_REASONS: ReadonlyMap<number | undefined, string> = new Map([
+  [1, 'superseded'],
+  [3, 'retired'],
+  [32, 'no longer valid'],
+]);
+
+/** Whether a soft revocation is in force: a newer self-signature undoes it. */
+const overrides = (
+  revocation: ParsedSignature,
+  binding: ParsedSignature | undefined,
+  time: number,
+): boolean =>
+  isInForce(revocation, time) && (!binding || createdAt(revocation) >= createdAt(binding));
+
+/** Describes the revocation that voids a signature made at `time`. */
+function revocationAt(key: VerifiedKey, time: number): string | undefined {
+  const describe = (name: string, { revocations }: Verified, binding?: ParsedSignature) => {
+    for (const revocation of revocations) {
+      const reason = revocation.signed.get(SUBPACKET.reason)?.[0];
+      const soft = SOFT_REASONS.get(reason);
+      if (soft === undefined)
+        return `the ${name} was revoked${reason === 2 ? ' as compromised' : ''}`;
+      if (overrides(revocation, binding, time)) {
+        return `the ${name} was revoked as ${soft} at ${timeText(createdAt(revocation))}`;
+      }
+    }
+    return undefined;
+  };
+  const { primary, subkey } = key;
+  return (
+    describe('key', primary, primaryBindingsAt(key, time).sort(newestFirst)[0]) ??
+    (subkey && describe('subkey', subkey, bindingAt(subkey, time)))
+  );
 }

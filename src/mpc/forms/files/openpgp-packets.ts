@@ -1,8 +1,10 @@
 /**
- * Takes OpenPGP files apart: packets (RFC 9580 §4.2), and signatures of version 4 (§5.2.3).
+ * Parses OpenPGP packets (RFC 9580 §4.2) and version 4 signatures (§5.2.3).
  * @module
  */
+import { equalBytes } from '../../../base/bytes.ts';
 import { ED25519_LEGACY, HASHES, SUBPACKET } from '../openpgp-numbers.ts';
+import { signs } from './plain-check.ts';
 
 export interface Packet {
   readonly tag: number;
@@ -26,7 +28,8 @@ function headerAt(all: Buffer, at: number) {
   const first = all[at] ?? 0;
   if ((first & 0x80) === 0) return undefined;
   if ((first & 0x40) !== 0) {
-    const size = sizeAt(all, at + 1);
+    // From 224 to 254 a packet has a partial length, which keys and signatures never use.
+    const size = sizeAt(all, at + 1, 224);
     return size && { tag: first & 0x3f, ...size };
   }
   const bytes = [1, 2, 4][first & 3];
@@ -35,11 +38,15 @@ function headerAt(all: Buffer, at: number) {
   return { tag: (first >> 2) & 0x0f, length, from: at + 1 + bytes };
 }
 
-/** A length in one, two or five bytes, as new packets and subpackets have it. */
-function sizeAt(all: Buffer, at: number): { length: number; from: number } | undefined {
+/** Reads a length of one, two or five bytes. Two-byte lengths start with a byte below `limit`. */
+function sizeAt(
+  all: Buffer,
+  at: number,
+  limit: number,
+): { length: number; from: number } | undefined {
   const [first = 0, second = 0] = all.subarray(at, at + 2);
   if (first < 192) return { length: first, from: at + 1 };
-  if (first < 224) return { length: ((first - 192) << 8) + second + 192, from: at + 2 };
+  if (first < limit) return { length: ((first - 192) << 8) + second + 192, from: at + 2 };
   if (first !== 255 || at + 5 > all.length) return undefined;
   return { length: all.readUInt32BE(at + 1), from: at + 5 };
 }
@@ -56,67 +63,157 @@ function numbersIn(bytes: Buffer, count: number): readonly Buffer[] | undefined 
   return at === bytes.length && found.length === count ? found : undefined;
 }
 
-/** A signature of version 4. */
+/** A version 4 signature. */
 export interface ParsedSignature {
   readonly type: number;
   readonly algorithm: number;
-  /** Name of the hash for node:crypto. */
-  readonly hash: string;
-  /** The part that is hashed too. */
+  /** The name of the hash in node:crypto; undefined for an unknown one. */
+  readonly hash: string | undefined;
+  /** The start of the packet, which is hashed after the signed data. */
   readonly hashed: Buffer;
+  /** The hashed subpackets, by type. */
   readonly signed: ReadonlyMap<number, Buffer>;
   readonly unsigned: ReadonlyMap<number, Buffer>;
-  /** The first two bytes of the hash. */
+  /** Why the signature must not be relied on even if it verifies, such as `uses the hash sha1`. */
+  readonly flaw: string | undefined;
+  /** The first two bytes of the digest. */
   readonly start: Buffer;
   readonly numbers: Buffer;
 }
 
-/** What this program checks, or may leave out. A critical one beyond these says something else. */
-const KNOWN: ReadonlySet<number> = new Set(Object.values(SUBPACKET));
+/** Hashes that are good enough for a revocation, but for no other signature. */
+const OTHER_HASHES: ReadonlyMap<number, string> = new Map([
+  [1, 'md5'],
+  [2, 'sha1'],
+  [3, 'ripemd160'],
+  [12, 'sha3-256'],
+  [14, 'sha3-512'],
+]);
 
-/** By type, the last of each. undefined if broken, or if one must not be left out. */
-function subpacketsIn(area: Buffer): ReadonlyMap<number, Buffer> | undefined {
+/** The subpacket types that both GnuPG and Sequoia accept with the critical bit. */
+const MAY_BE_CRITICAL: ReadonlySet<number> = new Set([
+  2, 3, 4, 5, 6, 7, 9, 11, 12, 16, 21, 22, 24, 25, 26, 27, 29, 30, 32, 33,
+]);
+
+/** Subpackets that decide validity. Of two, GnuPG reads the first and Sequoia the last. */
+const SINGLE: ReadonlySet<number> = new Set([
+  SUBPACKET.created,
+  SUBPACKET.expires,
+  SUBPACKET.keyExpires,
+  SUBPACKET.keyFlags,
+]);
+
+const TIMES: ReadonlySet<number> = new Set([
+  SUBPACKET.created,
+  SUBPACKET.expires,
+  SUBPACKET.keyExpires,
+]);
+
+/** GnuPG refuses a larger subpacket area. */
+const MAX_AREA_BYTES = 10_000;
+
+/** @returns undefined if the area is malformed. */
+function subpacketsIn(area: Buffer) {
   const found = new Map<number, Buffer>();
+  let flaw = area.length > MAX_AREA_BYTES ? `has ${area.length} bytes of subpackets` : undefined;
   for (let at = 0; at < area.length; ) {
-    const size = sizeAt(area, at);
+    const size = sizeAt(area, at, 255);
     if (size === undefined || size.length === 0 || size.from + size.length > area.length) {
       return undefined;
     }
-    const type = area[size.from] ?? 0;
-    if (type >= 0x80 && !KNOWN.has(type & 0x7f)) return undefined;
-    found.set(type & 0x7f, area.subarray(size.from + 1, size.from + size.length));
     at = size.from + size.length;
+    const first = area[size.from] ?? 0;
+    const type = first & 0x7f;
+    const body = area.subarray(size.from + 1, at);
+    if (TIMES.has(type) && body.length !== 4) return undefined;
+    if (first >= 0x80 && !MAY_BE_CRITICAL.has(type)) {
+      flaw = `has a critical subpacket of type ${type}`;
+    }
+    if (SINGLE.has(type) && found.get(type)?.equals(body) === false) {
+      flaw = `has conflicting subpackets of type ${type}`;
+    }
+    found.set(type, body);
   }
-  return found;
+  return { found, flaw };
 }
 
-/** @returns undefined for another version, an old hash, or a broken signature. */
+/** @returns undefined for another version or a malformed signature. */
 export function parseSignature(body: Buffer): ParsedSignature | undefined {
   const [version, type = 0, algorithm = 0, hashId = 0] = body;
-  const hash = HASHES.get(hashId);
-  if (version !== 4 || hash === undefined || body.length < 12) return undefined;
+  if (version !== 4 || body.length < 12) return undefined;
   const middle = 6 + body.readUInt16BE(4);
   if (middle + 2 > body.length) return undefined;
   const end = middle + 2 + body.readUInt16BE(middle);
   const signed = subpacketsIn(body.subarray(6, middle));
   const unsigned = subpacketsIn(body.subarray(middle + 2, end));
   if (end + 2 > body.length || signed === undefined || unsigned === undefined) return undefined;
+  const hash = HASHES.get(hashId) ?? OTHER_HASHES.get(hashId);
   return {
-    ...{ type, algorithm, hash, signed, unsigned, hashed: body.subarray(0, middle) },
-    ...{ start: body.subarray(end, end + 2), numbers: body.subarray(end + 2) },
+    type,
+    algorithm,
+    hash,
+    hashed: body.subarray(0, middle),
+    signed: signed.found,
+    unsigned: unsigned.found,
+    flaw: HASHES.has(hashId) ? (signed.flaw ?? unsigned.flaw) : `uses the hash ${hash ?? hashId}`,
+    start: body.subarray(end, end + 2),
+    numbers: body.subarray(end + 2),
   };
 }
 
-/** The signature of an Ed25519 key: 64 bytes, of which the numbers have lost leading zeros. */
-export function ed25519Signature(parsed: ParsedSignature): Uint8Array | undefined {
-  if (parsed.algorithm !== ED25519_LEGACY) return undefined;
-  const numbers = numbersIn(parsed.numbers, 2);
-  if (numbers === undefined || numbers.some(({ length }) => length > 32)) return undefined;
-  return Buffer.concat(numbers.flatMap((part) => [Buffer.alloc(32 - part.length), part]));
+/** Whether `signature` is an Ed25519 signature of `digest` by this key. */
+export function isSignedBy(
+  publicKey: Uint8Array,
+  signature: ParsedSignature,
+  digest: Uint8Array,
+): boolean {
+  const { algorithm, start } = signature;
+  if (algorithm !== ED25519_LEGACY || !start.equals(digest.subarray(0, 2))) return false;
+  const numbers = numbersIn(signature.numbers, 2);
+  if (numbers === undefined || numbers.some(({ length }) => length > 32)) return false;
+  // R and S are stored without their leading zeros.
+  const padded = numbers.flatMap((part) => [Buffer.alloc(32 - part.length), part]);
+  return signs(publicKey, digest, Buffer.concat(padded));
 }
 
-/** A time or duration in seconds. */
-export const secondsOf = ({ signed }: ParsedSignature, type: number): number | undefined => {
-  const body = signed.get(type);
-  return body?.length === 4 ? body.readUInt32BE() : undefined;
-};
+/** Returns a subpacket that need not be signed, because it is only a hint or verifies by itself. */
+export const subpacketOf = ({ signed, unsigned }: ParsedSignature, type: number) =>
+  signed.get(type) ?? unsigned.get(type);
+
+/** Whether the signature names this key as its issuer; undefined if it names none. */
+export function namesIssuer(signature: ParsedSignature, fingerprint: Uint8Array) {
+  const issuer = subpacketOf(signature, SUBPACKET.issuer);
+  if (issuer !== undefined) return equalBytes(issuer.subarray(1), fingerprint);
+  const keyId = subpacketOf(signature, SUBPACKET.keyId);
+  return keyId && equalBytes(keyId, fingerprint.subarray(-8));
+}
+
+/** A signed time or duration, in seconds. */
+export const secondsOf = ({ signed }: ParsedSignature, type: number): number | undefined =>
+  signed.get(type)?.readUInt32BE();
+
+export const createdAt = (signature: ParsedSignature): number =>
+  secondsOf(signature, SUBPACKET.created) ?? 0;
+
+/** The end of a period that starts at `from`. A missing period, or one of 0, never ends. */
+export const endOf = (from: number, period: number | undefined): number =>
+  period ? from + period : Number.POSITIVE_INFINITY;
+
+export const expiresAt = (signature: ParsedSignature): number =>
+  endOf(createdAt(signature), secondsOf(signature, SUBPACKET.expires));
+
+export const timeText = (seconds: number): string => new Date(seconds * 1_000).toISOString();
+
+const ALGORITHMS: ReadonlyMap<number, string> = new Map([
+  [1, 'RSA'],
+  [3, 'RSA'],
+  [17, 'DSA'],
+  [19, 'ECDSA'],
+  [22, 'EdDSA on another curve than Ed25519'],
+  [27, 'Ed25519 of RFC 9580'],
+  [28, 'Ed448'],
+]);
+
+/** Names a public-key algorithm that bzzz does not verify. */
+export const algorithmName = (id: number): string =>
+  ALGORITHMS.get(id) ?? `OpenPGP algorithm ${id}`;

@@ -1,61 +1,117 @@
 /**
- * Reads the files of OpenPGP: armoured or binary, keys and signatures.
+ * Reads OpenPGP key rings and signature files, armoured or binary.
  * @module
  */
 import { OPENPGP_TYPE } from '../openpgp.ts';
-import { ED25519_LEGACY, PACKET } from '../openpgp-numbers.ts';
-import { between } from './armour.ts';
-import { splitInline } from './canonical-text.ts';
-import { signingKeys } from './openpgp-key.ts';
-import { type Packet, packetsIn, parseSignature } from './openpgp-packets.ts';
-import type { OpenPgpKeyFile, OpenPgpSignatureFile } from './types.ts';
+import { PACKET } from '../openpgp-numbers.ts';
+import { type Block, readArmour } from './armour.ts';
+import { hasInline, splitInline } from './canonical-text.ts';
+import { keysIn } from './openpgp-key.ts';
+import {
+  algorithmName,
+  type Packet,
+  type ParsedSignature,
+  packetsIn,
+  parseSignature,
+} from './openpgp-packets.ts';
+import { readRing } from './openpgp-ring.ts';
+import { dedented } from './pasted-text.ts';
+import type { OpenPgpKey, OpenPgpSignatureFile, Unsupported } from './types.ts';
 
-/** More signatures of one file would each take their time. */
-const MOST_SIGNATURES = 16;
+/** The file is hashed once for each signature. */
+const MAX_SIGNATURES = 16;
 
-/** Packets from a file that is armoured or not. */
-function packetsOf(bytes: Uint8Array, text: string, label: string): readonly Packet[] {
-  const body = between(text, label);
-  if (body === undefined) return packetsIn(bytes) ?? [];
-  // Headers have a colon; the last line, which begins with =, is a checksum.
-  const lines = body.split(/\r?\n/).filter((line) => !/:|^=/.test(line));
-  return packetsIn(Buffer.from(lines.join(''), 'base64')) ?? [];
+/** Packets without meaning, which may appear anywhere. */
+const IGNORED: readonly number[] = [PACKET.marker, PACKET.trust, PACKET.padding];
+
+/** @returns undefined if any part is damaged, because that part could be a revocation. */
+function packetsOf(parts: readonly (Uint8Array | undefined)[]): readonly Packet[] | undefined {
+  const lists = parts.map((bytes) => bytes && packetsIn(bytes));
+  if (lists.includes(undefined)) return undefined;
+  return lists.flatMap((list) => list ?? []).filter(({ tag }) => !IGNORED.includes(tag));
 }
 
-const ALGORITHMS: ReadonlyMap<number, string> = new Map([
-  [1, 'RSA'],
-  [17, 'DSA'],
-  [19, 'ECDSA'],
-  [27, 'Ed25519 of RFC 9580'],
-]);
+const labelled = (blocks: readonly Block[], ...labels: readonly string[]) =>
+  blocks.filter(({ label }) => labels.includes(label)).map(({ bytes }) => bytes);
 
-/** Keys that may sign; the type of key if it is another one; undefined for any other file. */
-export function readOpenPgpKey(
-  bytes: Uint8Array,
-  text: string,
-): OpenPgpKeyFile | string | undefined {
-  const packets = packetsOf(bytes, text, 'PGP PUBLIC KEY BLOCK');
-  const [first] = packets;
-  if (first?.tag !== PACKET.publicKey) return undefined;
-  const keys = signingKeys(packets);
-  if (keys.length > 0) return { form: 'openpgp', keys };
-  const [version, , , , , algorithm = 0] = first.body;
-  if (version !== 4) return `OpenPGP, version ${version}`;
-  return algorithm === ED25519_LEGACY ? undefined : ALGORITHMS.get(algorithm);
+export interface OpenPgpKeys {
+  readonly keys: readonly OpenPgpKey[];
+  /** The type of the first key, if the file has no Ed25519 key. */
+  readonly otherType: string | undefined;
+  readonly hasRevocation: boolean;
 }
 
-/** Signatures of a document; undefined for any other file. */
-export function readOpenPgpSignature(
+/** @param source a binary file, or the blocks of a text. @returns undefined if it is damaged. */
+export function readOpenPgpKeys(source: Uint8Array | readonly Block[]): OpenPgpKeys | undefined {
+  // Some tools label a revocation certificate as a signature.
+  const packets = packetsOf(
+    source instanceof Uint8Array
+      ? [source]
+      : labelled(source, 'PGP PUBLIC KEY BLOCK', 'PGP SIGNATURE', 'PGP ARMORED FILE'),
+  );
+  if (packets === undefined) return undefined;
+  const ring = readRing(packets);
+  const keys = keysIn(ring);
+  const first = ring.certificates[0]?.primary.packet.body;
+  const type = first?.[0] === 4 ? algorithmName(first[5] ?? 0) : `OpenPGP, version ${first?.[0]}`;
+  const isUsable = first === undefined || keys.some(({ publicKey }) => publicKey !== undefined);
+  return {
+    keys,
+    otherType: isUsable ? undefined : type,
+    hasRevocation: ring.revocations.length > 0,
+  };
+}
+
+const EMBEDDED: Unsupported = {
+  unsupported: 'it is an OpenPGP message (gpg --sign), not a detached or cleartext signature',
+};
+
+/** The first byte of a one-pass signature or compressed data packet, in both header formats. */
+const MESSAGE_STARTS: readonly (number | undefined)[] = [0x90, 0xc4, 0xa0, 0xa1, 0xa3, 0xc8];
+
+/** @returns undefined for any other file, and for a damaged one. */
+export const readBinaryOpenPgpSignature = (
   bytes: Uint8Array,
+): OpenPgpSignatureFile | Unsupported | undefined =>
+  MESSAGE_STARTS.includes(bytes[0]) && bytes.includes(0) ? EMBEDDED : signaturesIn([bytes]);
+
+/** @returns undefined for any other file, and for a damaged one. */
+export function readArmouredOpenPgpSignature(
   text: string,
-): OpenPgpSignatureFile | undefined {
-  const inline = splitInline(Buffer.from(bytes).toString('latin1'));
-  const packets = packetsOf(bytes, inline?.signature ?? text, 'PGP SIGNATURE');
-  const signatures = packets
-    .filter(({ tag }) => tag === PACKET.signature)
-    .flatMap(({ body }) => parseSignature(body) ?? [])
-    .filter(({ type }) => type === OPENPGP_TYPE.binary || type === OPENPGP_TYPE.text);
-  if (signatures.length === 0 || signatures.length > MOST_SIGNATURES) return undefined;
-  const signed = inline && { text: Buffer.from(inline.text, 'latin1') };
-  return { form: 'openpgp', signatures, ...signed };
+): OpenPgpSignatureFile | Unsupported | undefined {
+  if (!hasInline(text)) {
+    const { blocks } = readArmour(text);
+    const isMessage = labelled(blocks, 'PGP MESSAGE').length > 0;
+    return signaturesIn(labelled(blocks, 'PGP SIGNATURE')) ?? (isMessage ? EMBEDDED : undefined);
+  }
+  const inline = splitInline(dedented(text));
+  if (inline === undefined) {
+    if (!text.includes('-----END PGP SIGNATURE-----')) return undefined;
+    return { unsupported: 'the file has unsigned text around the signed message; remove it' };
+  }
+  const file = signaturesIn(labelled(readArmour(inline.signature).blocks, 'PGP SIGNATURE'));
+  if (file === undefined || 'unsupported' in file) return file;
+  return { ...file, text: Buffer.from(inline.text, 'latin1'), hashes: inline.hashes };
+}
+
+function signaturesIn(
+  parts: readonly (Uint8Array | undefined)[],
+): OpenPgpSignatureFile | Unsupported | undefined {
+  const packets = packetsOf(parts) ?? [];
+  const signatures = packets.flatMap((packet) => documentSignature(packet) ?? []);
+  if (packets.length === 0 || signatures.length < packets.length) return undefined;
+  if (signatures.length > MAX_SIGNATURES) {
+    return { unsupported: `the file has more than ${MAX_SIGNATURES} signatures` };
+  }
+  return { form: 'openpgp', signatures };
+}
+
+function documentSignature({ tag, body }: Packet): ParsedSignature | Unsupported | undefined {
+  const [version] = body;
+  if (tag !== PACKET.signature || version === undefined) return undefined;
+  if (version !== 4) return { unsupported: `it is an OpenPGP signature of version ${version}` };
+  const signature = parseSignature(body);
+  const isOfDocument =
+    signature?.type === OPENPGP_TYPE.binary || signature?.type === OPENPGP_TYPE.text;
+  return isOfDocument ? signature : undefined;
 }

@@ -19,7 +19,7 @@ import {
   type OpenPgpSignature,
 } from '../openpgp.ts';
 import { PACKET, SUBPACKET } from '../openpgp-numbers.ts';
-import { base64Lines, toBase64 } from './armour.ts';
+import { armourChecksum, base64Lines } from './armour.ts';
 
 /** In seconds since 1970. */
 export const KEY_CREATED = Date.UTC(2025, 0, 1) / 1_000;
@@ -99,19 +99,10 @@ function signaturePacket(
   );
 }
 
-/** RFC 9580 §6.1.1. Some tools of before 2024 refuse files without it. */
-function checksum(bytes: Uint8Array): Uint8Array {
-  let crc = 0xb704ce;
-  for (const byte of bytes) {
-    crc ^= byte << 16;
-    for (let i = 0; i < 8; i++) crc = (crc << 1) ^ (crc & 0x800000 ? 0x1864cfb : 0);
-  }
-  return Uint8Array.of(crc >> 16, crc >> 8, crc);
-}
-
+/** The checksum is optional, but some tools from before 2024 refuse files without it. */
 const armoured = (label: string, bytes: Uint8Array, comment?: string): string =>
   `-----BEGIN PGP ${label}-----\n${comment === undefined ? '' : `Comment: ${comment}\n`}\n` +
-  `${base64Lines(bytes, LINE)}=${toBase64(checksum(bytes))}\n-----END PGP ${label}-----\n`;
+  `${base64Lines(bytes, LINE)}=${armourChecksum(bytes)}\n-----END PGP ${label}-----\n`;
 
 /**
  * The file that `gpg --verify` reads.

@@ -1,64 +1,84 @@
 /**
- * Reads public keys from the files of other tools.
+ * Reads all public keys in a file, whichever tool wrote them.
  * @module
  */
 import { createPublicKey } from 'node:crypto';
 import { BzzzError } from '../../../base/errors.ts';
-import { fileText } from '../../../base/file-text.ts';
-import { between, fromBase64 } from './armour.ts';
+import { readSshKeys } from './allowed-signers.ts';
+import { readArmour } from './armour.ts';
+import { readBareValue } from './bare-value.ts';
 import { fileKind } from './file-kind.ts';
-import { isOfMinisign, readMinisignKey } from './minisign.ts';
-import { readOpenPgpKey } from './openpgp-read.ts';
-import { readSshKey } from './ssh.ts';
+import { readMinisignKeys } from './minisign.ts';
+import { readOpenPgpKeys } from './openpgp-read.ts';
+import { dedented, pastedText } from './pasted-text.ts';
 import type { KeyFile, PlainKey } from './types.ts';
 
-const EXPORT = 'give the file that `bzzz key export NAME --format F --out FILE` writes';
+const DAMAGED = 'it is damaged or incomplete';
 
-/** @param path names the file in errors. @throws BAD_USAGE for anything but a public key. */
+/**
+ * @param path names the file in errors.
+ * @throws NOT_SUPPORTED if the file has only keys of other types; BAD_USAGE if it has none.
+ */
 export function readKeyFile(bytes: Uint8Array, path: string): KeyFile {
-  const text = fileText(bytes);
-  const pem = between(text, 'PUBLIC KEY');
-  const key =
-    readOpenPgpKey(bytes, text) ??
-    (isOfMinisign(text)
-      ? readMinisignKey(text)
-      : pem === undefined
-        ? readSshFile(text)
-        : readPem(pem));
-  if (typeof key === 'object') return key;
-  if (key !== undefined) {
-    throw new BzzzError('NOT_SUPPORTED', `${path} is a key of the type ${key}`, {
+  const noKey = (why: string): BzzzError =>
+    new BzzzError('BAD_USAGE', `${path} is no public key`, {
+      why,
+      hint: 'give the file that `bzzz key export NAME --format F --out FILE` writes',
+    });
+  const text = pastedText(bytes);
+  if (Buffer.from(bytes.subarray(8, 12)).toString() === 'KBXf') {
+    throw new BzzzError('NOT_SUPPORTED', `${path} is a GnuPG keybox`, {
+      hint: 'write its keys to a file with `gpg --export`',
+    });
+  }
+  // Every OpenPGP signature has a NUL, so a binary revocation is never mistaken for loose text.
+  const isBinary = text.includes('\0');
+  const { blocks, outside } = readArmour(isBinary ? '' : text);
+  const openPgp = readOpenPgpKeys(isBinary ? bytes : blocks);
+  if (openPgp === undefined && text.includes('-----BEGIN PGP')) {
+    throw noKey(isBinary ? 'it mixes armoured and binary data, or two encodings' : DAMAGED);
+  }
+  const found = [
+    ...blocks.flatMap(({ label, bytes }) => (label === 'PUBLIC KEY' && readPem(bytes)) || []),
+    ...readMinisignKeys(outside),
+    ...readSshKeys(outside),
+  ];
+  if (found.length === 0 && blocks.length === 0) found.push(...readBare(outside));
+  const plain = found.filter((key) => typeof key === 'object');
+  const keys = openPgp?.keys ?? [];
+  if (plain.length > 0 || (keys.length > 0 && !openPgp?.otherType)) return { plain, openPgp: keys };
+  const type = openPgp?.otherType ?? found.find((key) => typeof key === 'string');
+  if (type !== undefined) {
+    throw new BzzzError('NOT_SUPPORTED', `${path} is a key of the type ${type}`, {
       why: 'bzzz verifies signatures of Ed25519 keys',
       hint: 'use the tool that made the key',
     });
   }
-  const kind = fileKind(text, bytes.length);
-  throw new BzzzError('BAD_USAGE', `${path} is no public key`, {
-    why: kind.includes('public key') ? 'it is damaged or incomplete' : `it is ${kind}`,
-    hint: EXPORT,
-  });
+  if (openPgp?.hasRevocation) throw noKey('it is a revocation certificate; append it to the key');
+  const kind = fileKind(dedented(text), bytes.length);
+  throw noKey(/public key|list of signers/.test(kind) ? DAMAGED : `it is ${kind}`);
 }
 
-const SSH_TYPE = /^(ssh|ecdsa|sk)-\S+$/;
-
-/** Comments and empty lines do not count; with several keys nobody could say which is meant. */
-function readSshFile(text: string): PlainKey | string | undefined {
-  const lines = text.split('\n').filter((line) => /^\s*[^#\s]/.test(line));
-  const key = lines.length === 1 ? readSshKey(lines[0] ?? '') : undefined;
-  return typeof key !== 'string' || SSH_TYPE.test(key) ? key : undefined;
+/** @returns a key, the type of another key, or nothing. */
+function readBare(text: string): readonly (PlainKey | string)[] {
+  const { bytes, suite } = readBareValue(text, 'publicKey') ?? {};
+  if (suite !== undefined && suite !== 'ed25519') return [suite];
+  if (bytes?.length === 33 && [2, 3].includes(bytes[0] ?? 0)) return ['secp256k1 or p256'];
+  return bytes?.length === 32 ? [{ publicKey: bytes, isBare: suite === undefined }] : [];
 }
 
-function readPem(base64: string): PlainKey | string | undefined {
+/** @returns a key, the type of another key, or undefined if it is damaged. */
+function readPem(bytes: Uint8Array = new Uint8Array()): PlainKey | string | undefined {
   try {
-    const der = Buffer.from(fromBase64(base64) ?? []);
+    const der = Buffer.from(bytes);
     const key = createPublicKey({ key: der, format: 'der', type: 'spki' });
     if (key.asymmetricKeyType !== 'ed25519') return key.asymmetricKeyType;
-    // Bytes behind the key are not read.
+    // OpenSSL ignores bytes after the key.
     if (!key.export({ format: 'der', type: 'spki' }).equals(der)) return undefined;
     const { x = '' } = key.export({ format: 'jwk' });
-    return { form: 'pem', publicKey: new Uint8Array(Buffer.from(x, 'base64url')) };
+    return { publicKey: new Uint8Array(Buffer.from(x, 'base64url')) };
   } catch {
-    // The caller says that it is damaged.
+    // The caller reports the damage.
     return undefined;
   }
 }

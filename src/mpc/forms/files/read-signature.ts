@@ -1,41 +1,58 @@
 /**
- * Reads signatures from the files of other tools.
+ * Reads a signature file, whichever tool wrote it.
  * @module
  */
-import { fromHex } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import { fileText } from '../../../base/file-text.ts';
+import { readBareValue } from './bare-value.ts';
 import { fileKind } from './file-kind.ts';
-import { isOfMinisign, readMinisignSignature } from './minisign.ts';
-import { readOpenPgpSignature } from './openpgp-read.ts';
+import { readMinisignSignature, UNTRUSTED } from './minisign.ts';
+import { readArmouredOpenPgpSignature, readBinaryOpenPgpSignature } from './openpgp-read.ts';
+import { dedented, pastedText } from './pasted-text.ts';
 import { readSshSignature } from './ssh.ts';
-import type { PlainSignature, SignatureFile } from './types.ts';
+import type { SignatureFile, Unsupported } from './types.ts';
+import { cannotJudge } from './verdicts.ts';
 
 const SIGNATURE_BYTES = 64;
 
-/** @param path names the file in errors. @throws BAD_USAGE for anything but a signature. */
+type Found = SignatureFile | Unsupported | undefined;
+
+const READERS: readonly (readonly [marker: string, read: (text: string) => Found])[] = [
+  [UNTRUSTED, readMinisignSignature],
+  ['-----BEGIN PGP ', readArmouredOpenPgpSignature],
+  ['-----BEGIN SSH SIGNATURE', readSshSignature],
+];
+
+/**
+ * @param path names the file in errors.
+ * @throws NOT_SUPPORTED for a signature that bzzz cannot check; BAD_USAGE for any other file.
+ */
 export function readSignatureFile(bytes: Uint8Array, path: string): SignatureFile {
   if (bytes.length === SIGNATURE_BYTES) return { form: 'raw', signature: bytes };
-  const text = fileText(bytes);
-  const signature = isOfMinisign(text)
-    ? readMinisignSignature(text)
-    : (readHex(text) ?? readOpenPgpSignature(bytes, text) ?? readSshSignature(text.trimStart()));
-  if (typeof signature === 'object') return signature;
-  if (signature !== undefined) {
-    throw new BzzzError('NOT_SUPPORTED', `${path} was made by a key of the type ${signature}`, {
-      why: 'bzzz verifies signatures of Ed25519 keys',
-      hint: 'use `ssh-keygen -Y verify`',
-    });
-  }
-  const kind = fileKind(text, bytes.length);
+  const text = pastedText(bytes);
+  const found = readBinaryOpenPgpSignature(bytes) ?? readText(text);
+  if (found !== undefined && 'unsupported' in found) throw cannotJudge(found);
+  if (found !== undefined) return found;
+  const kind = fileKind(dedented(text), bytes.length);
   throw new BzzzError('BAD_USAGE', `${path} is no signature`, {
     why: kind.includes('signature') ? 'it is damaged or incomplete' : `it is ${kind}`,
     hint: 'name the file that `bzzz sign NAME --file F --out FILE` or another tool wrote',
   });
 }
 
-/** As `sign --quiet` prints it. */
-function readHex(text: string): PlainSignature | undefined {
-  const signature = fromHex(text.trim());
-  return signature?.length === SIGNATURE_BYTES ? { form: 'raw', signature } : undefined;
+function readText(text: string): Found {
+  if (text.startsWith('\x1f\x8b') && text.startsWith(UNTRUSTED, 10)) {
+    return { unsupported: 'it is a gzip file that `signify -z` signed' };
+  }
+  // A signed text may quote a signature in another format, so the first marker decides.
+  const readers = READERS.filter(([marker]) => text.includes(marker));
+  readers.sort(([a], [b]) => text.indexOf(a) - text.indexOf(b));
+  for (const [, read] of readers) {
+    const found = read(text);
+    if (found !== undefined) return found;
+  }
+  const { bytes, suite = 'ed25519' } = readBareValue(text, 'signature') ?? {};
+  if (suite !== 'ed25519') {
+    return { unsupported: `it was made by a ${suite} key; give the key's name instead of --key` };
+  }
+  return bytes?.length === SIGNATURE_BYTES ? { form: 'raw', signature: bytes } : undefined;
 }

@@ -5,8 +5,8 @@
  */
 import { sshKeyBlob } from '../ssh-key.ts';
 import { SshReader, SshWriter } from '../ssh-wire.ts';
-import { base64Lines, between, fromBase64 } from './armour.ts';
-import type { PlainKey, SshSignature } from './types.ts';
+import { base64Lines, fromBase64, readArmour } from './armour.ts';
+import type { PlainKey, SshSignature, Unsupported } from './types.ts';
 
 const LABEL = 'SSH SIGNATURE';
 const MAGIC = 'SSHSIG';
@@ -45,22 +45,25 @@ function typed(blob: Uint8Array): { type: string; bytes: Uint8Array | undefined 
   return { type, bytes: reader.complete ? bytes : undefined };
 }
 
-/** A signature, the type of key that made it if that is another one, or undefined if broken. */
-export function readSshSignature(text: string): SshSignature | string | undefined {
-  const reader = new SshReader(fromBase64(between(text, LABEL) ?? '') ?? new Uint8Array());
-  const isOne = Buffer.from(reader.raw(MAGIC.length)).toString() === MAGIC;
-  if (!isOne || reader.u32() !== VERSION) return undefined;
+/** Reads the first signature, as ssh-keygen does. @returns undefined if it is missing or damaged. */
+export function readSshSignature(text: string): SshSignature | Unsupported | undefined {
+  const [first, ...others] = readArmour(text).blocks.filter(({ label }) => label === LABEL);
+  const reader = new SshReader(first?.bytes ?? new Uint8Array());
+  if (Buffer.from(reader.raw(MAGIC.length)).toString() !== MAGIC) return undefined;
+  const version = reader.u32();
+  if (version !== VERSION) return { unsupported: `it is an SSH signature of version ${version}` };
   const key = typed(reader.string());
   const namespace = reader.text();
   reader.string();
   const hash = reader.text();
   const signed = typed(reader.string());
   if (!reader.complete || key.type === '') return undefined;
-  if (key.type !== KEY_TYPE) return key.type;
+  if (key.type !== KEY_TYPE) return { unsupported: `it was made by a key of the type ${key.type}` };
   const [publicKey, signature] = [key.bytes, signed.bytes];
   const isWhole = publicKey?.length === 32 && signature?.length === 64 && signed.type === KEY_TYPE;
-  if (!isWhole || (hash !== 'sha512' && hash !== 'sha256')) return undefined;
-  return { form: 'ssh', publicKey, namespace, hash, signature };
+  if (!isWhole || namespace === '') return undefined;
+  if (hash !== 'sha512' && hash !== 'sha256') return { unsupported: `it uses the hash ${hash}` };
+  return { form: 'ssh', publicKey, namespace, hash, signature, hasMore: others.length > 0 };
 }
 
 /** A line such as `ssh-ed25519 AAAA… comment`; the type of another key; undefined if broken. */
@@ -68,5 +71,5 @@ export function readSshKey(line: string): PlainKey | string | undefined {
   const [type = '', base64 = ''] = line.trim().split(/[ \t]+/);
   if (type !== KEY_TYPE) return type;
   const { type: stated, bytes: publicKey } = typed(fromBase64(base64) ?? new Uint8Array());
-  return stated === KEY_TYPE && publicKey?.length === 32 ? { form: 'ssh', publicKey } : undefined;
+  return stated === KEY_TYPE && publicKey?.length === 32 ? { publicKey } : undefined;
 }

@@ -76,11 +76,11 @@ it('an OpenPGP key counts only with its own signature under its name', () => {
   const { shown, text } = openPgpKey(point, userIdOf('a..b.', 'my_lab-'));
   const digest = createHash('sha512').update(shown).digest();
   const signature = sign(null, digest, privateKey);
-  expect(readKeyFile(Buffer.from(text(signature)), 'F')).toMatchObject({
-    ...{ form: 'openpgp', keys: [{ publicKey: point }] },
-  });
+  const now = Date.now() / 1_000;
+  const status = () => readKeyFile(Buffer.from(text(signature)), 'F').openPgp[0]?.status(now, now);
+  expect(status()).toEqual({ valid: true });
   signature[40] = (signature[40] ?? 0) ^ 1;
-  expect(() => readKeyFile(Buffer.from(text(signature)), 'F')).toThrow('F is no public key');
+  expect(status()).toEqual({ valid: false, why: 'there is no valid self-signature of the key' });
   expect(Buffer.from(shown).toString('latin1')).toContain('a..b. <a-.b-@my-lab>');
 });
 
@@ -151,7 +151,6 @@ describe('a file of the wrong kind is named', () => {
     [signature, 'it is a signature of minisign'],
     [ssh?.signature, 'it is a signature of ssh-keygen'],
     ['-----BEGIN OPENSSH PRIVATE KEY-----\nb3', 'it is a secret key'],
-    [`me@lab ${ssh?.key}`, 'it is a list of signers or authorized keys'],
     [key.slice(0, -9), 'it is damaged or incomplete'],
     ['', 'it is an empty file'],
     ['hello', 'it is of no form that bzzz knows'],

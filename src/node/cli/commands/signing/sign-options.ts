@@ -37,3 +37,6 @@ export function checkOptions(format: FileFormat, o: FileOptions): void {
     });
   }
 }
+
+/** The largest key ring or signature file that `verify` reads. A signature may include its text. */
+export const VERIFY_FILE_BYTES = 4 * 1_048_576;

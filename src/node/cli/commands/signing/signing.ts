@@ -5,13 +5,15 @@
 import { writeFile } from 'node:fs/promises';
 import type { Command } from 'commander';
 import { BzzzError } from '../../../../base/errors.ts';
-import { fileText } from '../../../../base/file-text.ts';
 import { LIMITS } from '../../../../base/limits.ts';
 import type { KeyDocument, VerifyDocument } from '../../../../mpc/api/documents.ts';
 import { checkMeta } from '../../../../mpc/api/meta-text.ts';
+import { readBareValue } from '../../../../mpc/forms/files/bare-value.ts';
+import { pastedText } from '../../../../mpc/forms/files/pasted-text.ts';
 import { FILE_FORMATS, type FileFormat } from '../../../../mpc/forms/files/types.ts';
 import { SIGNATURE_BYTES } from '../../../../mpc/suites/sizes.ts';
 import type { ControlClient } from '../../../control/client.ts';
+import { PUBLIC_MODE } from '../../../host/whole-file.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
 import {
@@ -27,10 +29,11 @@ import { type Found, mayReplace } from '../../terminal/replacing.ts';
 import { fields } from '../../terminal/text.ts';
 import { whileSlow } from '../../terminal/while-waiting.ts';
 import { askToSign, signTimes } from './ask-to-sign.ts';
-import { checkOptions, type FileOptions } from './sign-options.ts';
+import { checkOptions, type FileOptions, VERIFY_FILE_BYTES } from './sign-options.ts';
 import type { CheckOptions } from './verify-file.ts';
 
-const isSignature = ({ size }: Found): boolean => Object.values(SIGNATURE_BYTES).includes(size);
+const isRawSize = (size: number): boolean => Object.values(SIGNATURE_BYTES).includes(size);
+const isSignature = ({ size }: Found): boolean => isRawSize(size);
 
 interface SignOptions extends MessageOptions, FileOptions {
   readonly format: FileFormat;
@@ -84,7 +87,7 @@ async function sign(
 
 async function writeOut(path: string, bytes: Uint8Array): Promise<void> {
   try {
-    await writeFile(path, bytes);
+    await writeFile(path, bytes, { mode: PUBLIC_MODE });
   } catch (cause) {
     throw new BzzzError('DISK_FAILED', `cannot write ${path}`, {
       cause,
@@ -97,11 +100,15 @@ interface VerifyOptions extends CheckOptions {
   readonly key?: string;
 }
 
-/** Whether another tool reads the file, as `sign --format` writes it. */
-const isOfTool = (file: Uint8Array): boolean =>
-  /^(?:-----BEGIN |untrusted comment: )/.test(Buffer.from(file.subarray(0, 32)).toString('latin1'));
+/** Whether the file has another tool's format: a marker, or a binary OpenPGP signature packet. */
+function isOfTool(file: Uint8Array): boolean {
+  if (isRawSize(file.length)) return false;
+  const isPacket =
+    [0x88, 0x89, 0xc2].includes(file[0] ?? 0) && file.length > SIGNATURE_BYTES.ed25519;
+  return isPacket || /-----BEGIN |untrusted comment: /.test(pastedText(file));
+}
 
-/** Reads the signature from hex, or from a file with its raw bytes, its hex or a tool's form. */
+/** Returns a raw signature, or the whole file if it has another tool's format. */
 async function signatureOf(o: VerifyOptions): Promise<Uint8Array> {
   const given = [o.signature, o.signatureFile].filter((s) => s !== undefined);
   if (given.length !== 1) {
@@ -119,12 +126,12 @@ async function signatureOf(o: VerifyOptions): Promise<Uint8Array> {
       hint: 'name the file that `sign --out` wrote',
     });
   const path = o.signatureFile ?? '';
-  const bytes = await readInput(path, LIMITS.signMessageBytes, tooLarge);
+  const bytes = await readInput(path, VERIFY_FILE_BYTES, tooLarge);
   if (isOfTool(bytes)) return bytes;
-  if (bytes.length > 512) throw tooLarge(path);
-  // `sign --quiet > FILE` writes hex.
-  const text = fileText(bytes).trim();
-  return text.length >= 128 && /^[0-9a-f]+$/i.test(text) ? hexBytes('the file', text) : bytes;
+  const bare = readBareValue(pastedText(bytes), 'signature')?.bytes;
+  const signature = bare !== undefined && bare.length >= SIGNATURE_BYTES.ed25519 ? bare : bytes;
+  if (signature.length > 512) throw tooLarge(path);
+  return signature;
 }
 
 /** Only a daemon knows which key a name means. */

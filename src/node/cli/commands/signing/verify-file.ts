@@ -10,10 +10,11 @@ import { exportedKey } from '../../../../mpc/forms/files/openpgp-key.ts';
 import { readKeyFile } from '../../../../mpc/forms/files/read-key.ts';
 import { readSignatureFile } from '../../../../mpc/forms/files/read-signature.ts';
 import { NAMESPACE } from '../../../../mpc/forms/files/ssh.ts';
-import type { KeyFile, SignatureFile } from '../../../../mpc/forms/files/types.ts';
+import type { KeyFile, SignatureFile, Verdict } from '../../../../mpc/forms/files/types.ts';
 import type { Context } from '../../terminal/context.ts';
 import { eachPiece, hexBytes, type MessageOptions, readInput } from '../../terminal/input.ts';
 import { visible } from '../../terminal/text.ts';
+import { VERIFY_FILE_BYTES } from './sign-options.ts';
 
 export interface CheckOptions extends MessageOptions {
   readonly signature?: string;
@@ -21,11 +22,8 @@ export interface CheckOptions extends MessageOptions {
   readonly namespace?: string;
 }
 
-/** Room for a text that stands in one file with its signature, and for a ring of keys. */
-const MOST_BYTES = 1_048_576;
-
 const read = (path: string, what: string): Promise<Uint8Array> =>
-  readInput(path, MOST_BYTES, () => {
+  readInput(path, VERIFY_FILE_BYTES, () => {
     return new BzzzError('TOO_LARGE', `${path} is no ${what}`, {
       why: 'it is too long for one',
       hint: `name the file with the ${what}`,
@@ -77,10 +75,7 @@ export async function verifyNamed(
     });
   }
   const point = Buffer.from(publicKey, 'hex');
-  const key: KeyFile =
-    signature.form === 'openpgp'
-      ? { form: 'openpgp', keys: [exportedKey(point)] }
-      : minisignKey(point);
+  const key = { plain: [minisignKey(point)], openPgp: [exportedKey(point)] };
   return verifyWith(context, { key, named: `key ${name}`, signature }, dash, o);
 }
 
@@ -98,17 +93,27 @@ async function verifyWith(
   o: CheckOptions,
 ): Promise<number> {
   const expected = { namespace: o.namespace ?? NAMESPACE, now: Date.now() };
-  const check = checkFile(key, signature, expected);
   const text = 'text' in signature ? signature.text : undefined;
   const isAlone = [o.file, o.message, o.hex, dash].every((source) => source === undefined);
-  if (text !== undefined && isAlone) check.update(text);
-  else await eachPiece(o, dash, context.io.stdin, (piece) => check.update(piece));
-  const verdict = check.finish();
+  let verdict: Verdict | undefined;
+  // A cleartext-signed file must be intact even if the text is also given separately. signify
+  // ignores what follows the signature when it is given a file.
+  if (text !== undefined && (isAlone || signature.form === 'openpgp')) {
+    const check = checkFile(key, signature, expected);
+    check.update(text);
+    verdict = check.finish();
+  }
+  if (verdict === undefined || (verdict.valid && !isAlone)) {
+    const check = checkFile(key, signature, expected);
+    await eachPiece(o, dash, context.io.stdin, (piece) => check.update(piece));
+    verdict = check.finish();
+  }
   context.result({ ...verdict, form: signature.form }, () => {
     if (!verdict.valid) return `NOT valid: ${visible(verdict.why)}\n`;
     const told =
       verdict.told === undefined ? '' : ` (${visible(verdict.told.replaceAll('\t', ' '))})`;
-    return `valid: ${named} signed this${told}\n`;
+    const warning = verdict.warning === undefined ? '' : `warning: ${verdict.warning}\n`;
+    return `valid: ${named} signed this${told}\n${warning}`;
   });
   return verdict.valid ? 0 : 1;
 }

@@ -1,0 +1,50 @@
+/**
+ * Reads a key or signature that has no container format: hex, base64, or a field in the output of
+ * `bzzz sign` or `bzzz key show`, with or without `--json`.
+ * @module
+ */
+import { fromHex } from '../../../base/bytes.ts';
+import { fromBase64 } from './armour.ts';
+import { unquoted } from './pasted-text.ts';
+
+export interface BareValue {
+  readonly bytes: Uint8Array;
+  /** Only the output of a command names the suite. */
+  readonly suite: string | undefined;
+}
+
+const LABELS = { signature: 'signature', publicKey: 'public key', suite: 'suite' } as const;
+
+/** @returns undefined for any other text. The caller checks the length. */
+export function readBareValue(
+  text: string,
+  name: 'signature' | 'publicKey',
+): BareValue | undefined {
+  const lines = text.split('\n').map((line) => unquoted(line).trim());
+  const whole = lines.join('');
+  const json = parseObject(whole);
+  const field = (key: keyof typeof LABELS): string | undefined => {
+    const pattern = new RegExp(`^${LABELS[key]}:? +(\\S+)$`);
+    const value = json?.[key] ?? lines.map((line) => pattern.exec(line)?.[1]).find(Boolean);
+    return typeof value === 'string' ? value : undefined;
+  };
+  const bytes = decode(field(name) ?? whole);
+  return bytes?.length ? { bytes, suite: field('suite') } : undefined;
+}
+
+function parseObject(text: string): Readonly<Record<string, unknown>> | undefined {
+  try {
+    return text.startsWith('{') ? JSON.parse(text) : undefined;
+  } catch {
+    // The caller reports a file that has no value.
+    return undefined;
+  }
+}
+
+function decode(text: string): Uint8Array | undefined {
+  const base64 = text.replaceAll('-', '+').replaceAll('_', '/');
+  return (
+    fromHex(text.replace(/^0x|[ :]/g, '').toLowerCase()) ??
+    fromBase64(base64.padEnd(Math.ceil(base64.length / 4) * 4, '='))
+  );
+}

@@ -1,0 +1,91 @@
+/**
+ * Compares `bzzz verify --key` with sqv, gpgv, minisign, signify and ssh-keygen. bzzz may say
+ * "valid" only if every tool for the format does. If they all do, it must say "valid" or "unsupported".
+ *
+ * TEST_HISTORIES and TEST_SEED choose the random OpenPGP key histories.
+ */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, expect, it } from 'vitest';
+import { inProcess } from '../../../node/cli/harness.ts';
+import { isMissing } from '../../../support/signing-tools.ts';
+import {
+  type Answer,
+  type Case,
+  minisignTool,
+  openPgpTools,
+  type Reference,
+  signifyTool,
+  sshTool,
+  Workshop,
+} from './differential/case.ts';
+import { gnupgCases } from './differential/gnupg-cases.ts';
+import { packetCases, randomCases } from './differential/packet-cases.ts';
+import { minisignCases, signifyCases, sshCases } from './differential/plain-cases.ts';
+
+const root = mkdtempSync(join(tmpdir(), 'bzzz-diff-'));
+let total = 0;
+afterAll(() => {
+  rmSync(root, { recursive: true, force: true });
+  console.log(`differential test: ${total} cases in all`);
+});
+
+async function askBzzz(shop: Workshop, one: Case): Promise<{ answer: Answer; output: string }> {
+  shop.lay(one);
+  const path = (name: string): string => join(shop.dir, name);
+  const args = ['verify', '--key', path('key'), '--signature-file', path('signature')];
+  if (one.file !== null) args.push('--file', path('message'));
+  if (one.namespace !== undefined) args.push('--namespace', one.namespace);
+  const { code, stdout, stderr } = await inProcess(args, { home: shop.dir });
+  const output = stdout + stderr;
+  if (code === 0 || code === 1) {
+    expect(stdout, `${one.name}: ${stderr}`).toMatch(code === 0 ? /^valid/ : /^NOT valid/);
+    return { answer: code === 0 ? 'valid' : 'invalid', output };
+  }
+  expect(code, `${one.name}: ${output}`).toBe(2);
+  return { answer: stderr.includes('NOT_SUPPORTED') ? 'unsupported' : 'unreadable', output };
+}
+
+function compare(
+  title: string,
+  programs: readonly string[],
+  reference: Reference,
+  generate: (shop: Workshop) => readonly Case[],
+): void {
+  it.skipIf(programs.some(isMissing))(`verify agrees with ${title}`, async () => {
+    const cases = generate(new Workshop(root));
+    const shop = new Workshop(root);
+    const problems: string[] = [];
+    const counts = { valid: 0, invalid: 0, unsupported: 0, unreadable: 0 };
+    for (const one of cases) {
+      const { answer, output } = await askBzzz(shop, one);
+      const original = { ...one, ...one.original };
+      shop.lay(original);
+      const verdicts = reference(shop, original);
+      const isAccepted = Object.values(verdicts).every(Boolean);
+      const agrees = answer === 'unsupported' || isAccepted === (answer === 'valid');
+      const isExpected = answer === (one.expected ?? answer) && one.says?.test(output) !== false;
+      if (!agrees || !isExpected) {
+        problems.push(`${one.name}: ${JSON.stringify(verdicts)}, bzzz ${answer}: ${output}`);
+      }
+      counts[answer]++;
+    }
+    total += cases.length;
+    console.log(
+      `${title}: ${cases.length} cases, ${JSON.stringify(counts)}, ${problems.length} disagree`,
+    );
+    expect(problems).toEqual([]);
+    expect(Math.min(counts.valid, counts.invalid)).toBeGreaterThan(0);
+  });
+}
+
+const OPENPGP = ['gpg', 'gpgv', 'sqv'];
+compare('minisign', ['minisign'], minisignTool, minisignCases);
+compare('signify', ['signify-openbsd'], signifyTool, signifyCases);
+compare('ssh-keygen', ['ssh-keygen'], sshTool, sshCases);
+compare('sqv and gpgv on files from GnuPG', OPENPGP, openPgpTools, gnupgCases);
+compare('sqv and gpgv on crafted packets', OPENPGP, openPgpTools, packetCases);
+compare('sqv and gpgv on random key histories', OPENPGP, openPgpTools, () =>
+  randomCases(Number(process.env.TEST_HISTORIES ?? 60), Number(process.env.TEST_SEED ?? 1)),
+);

@@ -1,0 +1,109 @@
+/** A case of the differential test, and the reference tools that judge it. */
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+export type Content = string | Uint8Array;
+
+export interface Files {
+  readonly key: Content;
+  readonly signature: Content;
+  /** null if the signature file contains the message. Default: {@link MESSAGE}. */
+  readonly file?: Content | null;
+  readonly namespace?: string;
+}
+
+/** Exit code 0, 1, 2 with NOT_SUPPORTED, and 2 with BAD_USAGE. */
+export type Answer = 'valid' | 'invalid' | 'unsupported' | 'unreadable';
+
+export interface Case extends Files {
+  readonly name: string;
+  /** Absent in random cases. */
+  readonly expected?: Answer;
+  /** Must match the output of bzzz. */
+  readonly says?: RegExp;
+  /** What the tools get instead, if they cannot read the files in this shape. */
+  readonly original?: Partial<Files>;
+}
+
+export const MESSAGE = 'release 1.2\nsecond line\n';
+
+export const concat = (...parts: readonly Content[]): Buffer =>
+  Buffer.concat(parts.map((part) => Buffer.from(part)));
+
+/** A directory in which tools run. It is also their home directory. */
+export class Workshop {
+  readonly dir: string;
+
+  constructor(parent: string) {
+    this.dir = mkdtempSync(join(parent, 'w'));
+    this.write('file', MESSAGE);
+  }
+
+  write(name: string, content: Content): string {
+    writeFileSync(join(this.dir, name), content);
+    return join(this.dir, name);
+  }
+
+  read(name: string): string {
+    return readFileSync(join(this.dir, name), 'utf8');
+  }
+
+  run([program = '', ...args]: readonly string[], input: Content = '') {
+    const env = { ...process.env, HOME: this.dir, GNUPGHOME: this.dir, LC_ALL: 'C' };
+    return spawnSync(program, args, { cwd: this.dir, env, input });
+  }
+
+  /** @returns the standard output. @throws if the command fails. */
+  must(command: readonly string[], input?: Content): Buffer {
+    const { status, stdout, stderr } = this.run(command, input);
+    if (status !== 0) throw new Error(`${command.join(' ')} exited with ${status}: ${stderr}`);
+    return stdout;
+  }
+
+  /** Writes the files of a case as `key`, `signature` and `message`. */
+  lay({ key, signature, file }: Files): void {
+    this.write('key', key);
+    this.write('signature', signature);
+    this.write('message', file ?? MESSAGE);
+  }
+}
+
+/** Whether each tool accepts the files, which `lay` has written. */
+export type Reference = (shop: Workshop, files: Files) => Readonly<Record<string, boolean>>;
+
+export const openPgpTools: Reference = (shop, { key, file }) => {
+  const isArmoured = Buffer.from(key).includes('-----BEGIN');
+  const ring = shop.write('ring', isArmoured ? shop.run(['gpg', '--dearmor'], key).stdout : key);
+  const paths = file === null ? ['signature'] : ['signature', 'message'];
+  const { status, stdout } = shop.run(['gpgv', '--status-fd', '1', '--keyring', ring, ...paths]);
+  // gpgv exits with 2 if it lacks the key of any signature. Like apt, accept a good one beside it.
+  const said = stdout.toString();
+  const lacksOnlyKeys = /NO_PUBKEY/.test(said) && /VALIDSIG/.test(said) && !/BADSIG/.test(said);
+  const gpgv = status === 0 || lacksOnlyKeys;
+  // sqv 1.1 reads only detached signatures.
+  if (file === null) return { gpgv };
+  return { gpgv, sqv: shop.run(['sqv', '--keyring', 'key', ...paths]).status === 0 };
+};
+
+export const minisignTool: Reference = (shop) => ({
+  minisign:
+    shop.run(['minisign', '-V', '-p', 'key', '-x', 'signature', '-m', 'message']).status === 0,
+});
+
+export const signifyTool: Reference = (shop, { file }) => {
+  const args = ['-p', 'key', '-x', 'signature', '-m', 'message', ...(file === null ? ['-e'] : [])];
+  return { signify: shop.run(['signify-openbsd', '-V', ...args]).status === 0 };
+};
+
+/** A line without principals gets the principal `ada`, which all cases use. */
+export const sshTool: Reference = (shop, { key, file, namespace = 'file' }) => {
+  shop.write(
+    'signers',
+    Buffer.from(key)
+      .toString()
+      .replace(/^(?=ssh-|ecdsa-)/gm, 'ada '),
+  );
+  const args = ['-f', 'signers', '-I', 'ada', '-n', namespace, '-s', 'signature'];
+  return { ssh: shop.run(['ssh-keygen', '-Y', 'verify', ...args], file ?? MESSAGE).status === 0 };
+};

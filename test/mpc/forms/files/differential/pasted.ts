@@ -1,0 +1,57 @@
+/** The shapes that keys and signatures take in editors, mails and web pages. */
+import type { Case, Content } from './case.ts';
+
+const prefixed = (prefix: string) => (text: string) =>
+  text.replace(/^.*\n/gm, (line) => (line === '\n' ? `${prefix.trimEnd()}\n` : prefix + line));
+const crlf = (text: string): string => text.replaceAll('\n', '\r\n');
+const utf16 = (text: string): Buffer => Buffer.from(text, 'utf16le');
+
+const SHAPES: Readonly<Record<string, (text: string) => Content>> = {
+  'a byte order mark': (text) => `\ufeff${text}`,
+  'CR LF': crlf,
+  'CR only': (text) => text.replaceAll('\n', '\r'),
+  'UTF-16': (text) => utf16(`\ufeff${crlf(text)}`),
+  'UTF-16 without a mark': utf16,
+  'big-endian UTF-16': (text) => utf16(`\ufeff${text}`).swap16(),
+  'no final newline': (text) => text.trimEnd(),
+  'blank lines around it': (text) => `\n \n${text}\n\n`,
+  indentation: prefixed('    '),
+  tabs: prefixed('\t'),
+  'no-break spaces': prefixed('\u00a0\u00a0'),
+  'mail quoting': prefixed('> '),
+  'nested mail quoting': (text) => crlf(prefixed('> > ')(text)),
+};
+
+/** These would change a signed text that is in the same file. */
+const DETACHED_SHAPES: typeof SHAPES = {
+  'double spacing': (text) => text.replaceAll('\n', '\n\n'),
+  'no blank lines': (text) => text.replaceAll('\n\n', '\n'),
+  'a code fence': (text) => `# Releases\n\n\`\`\`\n${text}\`\`\`\n`,
+  'a mail around it': (text) => `From: Ada\n\nHi Jörg,\n\n${text}\nRegards\n-- \nAda\n`,
+};
+
+/** Every shape of the key and of the signature, and each once more for a changed message. */
+export function pasted(base: Case & { key: string; signature: string }): readonly Case[] {
+  const original = { key: base.key, signature: base.signature };
+  const isInline = base.file === null;
+  return Object.entries({ ...SHAPES, ...(isInline ? {} : DETACHED_SHAPES) }).flatMap(
+    ([shape, change]): readonly Case[] => {
+      const [key, signature] = [change(base.key), change(base.signature)];
+      const changed = base.signature.replace('release', 'Release');
+      const forged = isInline
+        ? { signature: change(changed), original: { ...original, signature: changed } }
+        : { signature, file: 'other', original };
+      return [
+        { ...base, name: `${base.name}, key with ${shape}`, key, original },
+        { ...base, name: `${base.name}, signature with ${shape}`, signature, original },
+        {
+          ...base,
+          name: `${base.name}, changed, with ${shape}`,
+          key,
+          ...forged,
+          expected: 'invalid',
+        },
+      ];
+    },
+  );
+}
