@@ -72,8 +72,8 @@ export class Calls {
   readonly #options: CallsOptions;
   readonly #deps: CallsDeps;
   readonly #loads: HostLoad[];
-  /** The BUSY error of each host whose latest call ended with one. */
-  readonly #busy = new Map<number, BzzzError>();
+  /** For each host, the error of its latest call, if that failed. */
+  readonly #errors: (BzzzError | undefined)[] = [];
 
   constructor(options: CallsOptions, deps: CallsDeps) {
     this.#options = options;
@@ -91,7 +91,7 @@ export class Calls {
 
   /** The error of a host that was running but busy when it was last asked. */
   get busy(): BzzzError | undefined {
-    return this.#busy.values().next().value;
+    return this.#errors.find((error) => error?.code === 'BUSY');
   }
 
   get loads(): readonly HostLoad[] {
@@ -170,11 +170,11 @@ export class Calls {
       if ('value' in tried) return { ...tried, areAllShut: false };
       const { error: last } = tried;
       // What a host answered says more than that another one did not.
-      const hidesBusy = error.code === 'BUSY' && last.code === 'DAEMON_UNREACHABLE';
-      if (!isUnfit(last) || (isUnfit(error) && !hidesBusy)) error = last;
+      if (!isUnfit(last) || isUnfit(error)) error = last;
       areAllShut &&= last.code === 'DAEMON_UNREACHABLE' && last.details.sent === false;
       if (!goesOn(kind, last)) return { error: last, areAllShut };
     }
+    if (error.code === 'DAEMON_UNREACHABLE') error = this.busy ?? error;
     return { error, areAllShut };
   }
 
@@ -202,7 +202,7 @@ export class Calls {
         await connecting;
         how = 'left';
       } catch (thrown) {
-        this.#noteError(place, toBzzzError(thrown));
+        this.#errors[place] = toBzzzError(thrown);
         throw thrown;
       } finally {
         this.#set(place, (load) => finished(load, how, 0, clock.now()));
@@ -216,10 +216,7 @@ export class Calls {
       track,
     }).then(
       (value) => ({ value }),
-      (thrown) => {
-        const error = toBzzzError(thrown);
-        return { error: error.code === 'DAEMON_UNREACHABLE' ? (this.busy ?? error) : error };
-      },
+      (thrown) => ({ error: toBzzzError(thrown) }),
     );
   }
 
@@ -248,11 +245,11 @@ export class Calls {
     try {
       const reading = this.#send(call, host, abort);
       const value = await Promise.race([reading, left]);
-      this.#busy.delete(place);
+      this.#errors[place] = undefined;
       return { value };
     } catch (thrown) {
       const error = ending ?? toBzzzError(thrown);
-      this.#noteError(place, error);
+      this.#errors[place] = error;
       how =
         error.code === 'INTERRUPTED' ? 'left' : isUnfit(error) || isAway(error) ? 'failed' : how;
       return { error };
@@ -310,11 +307,6 @@ export class Calls {
       over.abort();
       cancel();
     };
-  }
-
-  #noteError(place: number, error: BzzzError): void {
-    if (error.code === 'BUSY') this.#busy.set(place, error);
-    else if (error.code !== 'INTERRUPTED') this.#busy.delete(place);
   }
 
   #set(place: number, change: (load: HostLoad) => HostLoad): void {

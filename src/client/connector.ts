@@ -240,8 +240,8 @@ const JSON_TYPE = { 'content-type': 'application/json' };
 
 const nobody = (): BzzzError =>
   new BzzzError('DAEMON_UNREACHABLE', 'no daemon answers', {
-    why: 'all endpoints were tried, and are tried again every 2 s',
-    hint: '`bzzz status` shows whether the daemon is down or stalled; the option `endpoints` adds other hosts',
+    why: 'all endpoints are tried every 2 s',
+    hint: 'see `bzzz status`, or the option `endpoints`',
     details: { sent: false },
   });
 

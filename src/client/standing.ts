@@ -88,8 +88,9 @@ export class Standing {
     const away = loads.filter((load) => load.failures > 0 || isResting(load, now)).length;
     const isGone = this.#presence.at === 'gone';
     const status = isGone && this.#backend === 'real' ? 'failed' : 'degraded';
-    const silence = isGone ? 'no daemon answers' : `${away} of ${loads.length} hosts do not answer`;
-    const reason = busy !== undefined && (isGone || away === 1) ? `busy: ${busy}` : silence;
+    const reason = isGone
+      ? (busy ?? 'no daemon answers')
+      : `${away} of ${loads.length} hosts do not answer`;
     return {
       ...{ component: 'connector', backend: this.#backend },
       status: isGone || away > 0 ? status : 'healthy',

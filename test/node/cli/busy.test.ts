@@ -16,7 +16,9 @@ import { inProcess, type Ran } from './harness.ts';
 
 const ABSENT = /no daemon|does not run|was killed|bzzz daemon|start (it|a|the)\b|UNREACHABLE/;
 
-const LISTEN = `require('node:net').createServer().listen({ path: 'control.sock', backlog: 1 }, ready)`;
+const listen = (backlog: number): string =>
+  `require('node:net').createServer().listen({ path: 'control.sock', backlog: ${backlog} }, ready)`;
+const LISTEN = listen(511);
 const USE_ALL_FILES = `try { for (;;) require('node:fs').openSync('/dev/null') } catch {}`;
 const LOCK_STORE = `
   const { Level } = require(${JSON.stringify(join(import.meta.dirname, '../../../node_modules/level'))});
@@ -44,7 +46,7 @@ class Host {
   }
 
   async suspend(): Promise<void> {
-    await this.start(LISTEN);
+    await this.start(listen(8));
     this.#child?.kill('SIGSTOP');
   }
 
@@ -150,7 +152,7 @@ describe.each(CASES)('a daemon that %s', (name, reason, prepare) => {
         why: expect.stringMatching(reason),
       });
     }
-    expect(bzzz.health().reason).toMatch(/^busy: /);
+    expect(bzzz.health().reason).toMatch(/\bbusy\b/);
   });
 
   if (name.includes('starting')) return;
