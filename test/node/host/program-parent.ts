@@ -6,4 +6,4 @@ const input = inputBytes === undefined ? {} : { input: Buffer.alloc(inputBytes) 
 for (const script of scripts)
   await Program.run('/bin/sh', ['-c', script], { ...options, ...input });
 process.stdout.write('done\n');
-if (options.leftovers === 'adopt') setInterval(() => undefined, 1_000);
+if (options.leftovers === 'adopt') setTimeout(() => undefined, 60_000);
