@@ -16,10 +16,8 @@ import { BzzzError } from './errors.ts';
 export function requireExactAddress(text: string): void {
   const position = text.search(/#|\/$/);
   if (position === -1) return;
-  const found = text[position];
-  const allowed = 'no "#", and no "/" at the end';
-  throw new BzzzError('INVALID_ADDRESS', `the address of a write must have ${allowed}`, {
-    why: `it would go to ${JSON.stringify(text.slice(0, position))} instead`,
-    details: { part: found === '#' ? 'fragment' : 'path', position, found, allowed },
+  // Kept short, because the size of the library for browsers is limited.
+  throw new BzzzError('INVALID_ADDRESS', 'cannot write to an address with "#" or a trailing "/"', {
+    why: `it would go to ${JSON.stringify(text.slice(0, position))}`,
   });
 }

@@ -7,7 +7,6 @@
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Clock } from '../base/ports.ts';
-import { requireExactAddress } from '../base/write-address.ts';
 import { agentOf, base32 } from './agents.ts';
 import { toHex } from './hex.ts';
 import type { Host, HostAnswer, HostRequest } from './host.ts';
@@ -125,10 +124,14 @@ export class MockHost implements Host {
   }
 
   async #write(given: string, query: Query, content: Uint8Array | undefined): Promise<Put> {
-    requireExactAddress(given);
     const own = await agentOf(PEER);
     const address = placeOf(isOwn(given) ? ownedBy(own, given) : given);
-    if (address === undefined || !CONCRETE.test(address) || address.length > LIMITS.addressBytes) {
+    if (
+      address === undefined ||
+      given.endsWith('/') ||
+      !CONCRETE.test(address) ||
+      address.length > LIMITS.addressBytes
+    ) {
       throw new BzzzError('INVALID_ADDRESS', `${given} is no address`);
     }
     const writer = writerOf(address);
