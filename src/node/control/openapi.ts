@@ -4,24 +4,77 @@
  * @module
  */
 import { z } from 'zod';
+import type { Scope } from '../access/scope.ts';
 import { TYPE_HEADER } from './body.ts';
 import { eventQuery } from './event-filter.ts';
-import type { Route } from './route.ts';
-import { failure } from './schemas.ts';
+import { flagParam, type Route } from './route.ts';
+import { failure, readiness } from './schemas.ts';
 
-const schemaOf = (schema: z.ZodType, io: 'input' | 'output'): object => {
+function schemaOf(schema: z.ZodType, io: 'input' | 'output'): object {
   const { $schema: _, ...rest } = z.toJSONSchema(schema, { io, unrepresentable: 'any' });
-  return rest;
-};
+  // Many generators cannot read `items: false` in tuples. `maxItems` says the same.
+  return JSON.parse(JSON.stringify(rest), (_key, value) =>
+    value?.items === false ? { ...value, items: tupleItems(value.prefixItems) } : value,
+  );
+}
+
+/** The schema that all members of a tuple fit. */
+function tupleItems(members: readonly object[]): object {
+  const [only = {}, ...others] = new Map(members.map((one) => [JSON.stringify(one), one])).values();
+  return others.length === 0 ? only : { anyOf: [only, ...others] };
+}
 
 const content = (schema: object): object => ({ 'application/json': { schema } });
 
 /** `/v1/keys/:name` as OpenAPI writes it: `/v1/keys/{name}`. */
 const templateOf = (path: string): string => path.replaceAll(/:(\w+)/g, '{$1}');
 
+/**
+ * Generators name their functions after it, so it must stay the same for a released route:
+ * `postKeysByNameRefresh` for `POST /v1/keys/:name/refresh`.
+ */
+const operationIdOf = ({ method, path }: Route): string =>
+  method.toLowerCase() +
+  path
+    .replace(/^\/v1/, '')
+    .replaceAll(':', 'by-')
+    .replaceAll(/[/-](\w)/g, (_, first: string) => first.toUpperCase());
+
+const SECURITY_SCHEMES = {
+  token: {
+    type: 'http',
+    scheme: 'bearer',
+    description:
+      'The line that `bzzz token create` prints. `x-scope` names the permission that an operation ' +
+      'needs. The unix control socket takes no token, and only it serves the scope `owner`.',
+  },
+};
+const WITH_TOKEN = { token: [] };
+
+/** The fields that say who may call an operation. An empty requirement makes the token optional. */
+const accessOf = (scope: Scope): object => ({
+  'x-scope': scope,
+  security: scope === 'open' ? [{}, WITH_TOKEN] : [WITH_TOKEN],
+});
+
+const refused = {
+  description: 'refused',
+  headers: {
+    'Retry-After': {
+      description: 'seconds to wait, with the code BUSY',
+      schema: { type: 'integer' },
+    },
+  },
+  content: content({ $ref: '#/components/schemas/Failure' }),
+};
+
 const idempotencyKey = {
-  ...{ name: 'Idempotency-Key', in: 'header', required: false },
-  description: 'text of up to 255 bytes by which the call can be repeated, on any host',
+  name: 'Idempotency-Key',
+  in: 'header',
+  required: false,
+  description:
+    'text of up to 255 bytes by which the call can be repeated, on any host; ' +
+    'reusing it for a different write gives 409, which a retry does not change',
   schema: { type: 'string' },
 };
 
@@ -57,8 +110,9 @@ function responseOf(route: Route): object {
 function operationOf(route: Route): object {
   const octets = { 'application/octet-stream': { schema: { type: 'string', format: 'binary' } } };
   return {
+    operationId: operationIdOf(route),
     summary: route.doc,
-    'x-scope': route.scope,
+    ...accessOf(route.scope),
     parameters: parametersOf(route),
     ...(route.body === undefined
       ? {}
@@ -79,17 +133,15 @@ function operationOf(route: Route): object {
           ...(route.stream === undefined ? {} : octets),
         },
       },
-      default: {
-        description: 'refused',
-        content: content({ $ref: '#/components/schemas/Failure' }),
-      },
+      default: refused,
     },
   };
 }
 
 const stream = {
+  operationId: 'getEvents',
   summary: 'Events of this node, as server-sent events; resume with Last-Event-ID',
-  'x-scope': 'read',
+  ...accessOf('read'),
   parameters: [
     { name: 'Last-Event-ID', in: 'header', required: false, schema: { type: 'string' } },
     { name: 'after', in: 'query', required: false, schema: { type: 'string' } },
@@ -103,12 +155,14 @@ const stream = {
       description: 'a stream',
       content: { 'text/event-stream': { schema: { type: 'string' } } },
     },
+    default: refused,
   },
 };
 
 const watch = {
+  operationId: 'getRecordsWatch',
   summary: 'New versions of the addresses that match, as server-sent events; resume as /v1/events',
-  'x-scope': 'read',
+  ...accessOf('read'),
   parameters: [
     { name: 'Last-Event-ID', in: 'header', required: false, schema: { type: 'string' } },
     { name: 'address', in: 'query', required: true, schema: { type: 'string' } },
@@ -118,9 +172,13 @@ const watch = {
 };
 
 const contentOctets = {
+  operationId: 'getRecordsContent',
   summary: 'The content at an address, of any size',
-  'x-scope': 'read',
-  parameters: [{ name: 'address', in: 'query', required: true, schema: { type: 'string' } }],
+  ...accessOf('read'),
+  parameters: [
+    { name: 'address', in: 'query', required: true, schema: { type: 'string' } },
+    { name: 'fast', in: 'query', required: false, schema: schemaOf(flagParam, 'input') },
+  ],
   responses: {
     200: {
       description: 'the content; a connection that breaks off left it incomplete',
@@ -129,22 +187,35 @@ const contentOctets = {
       },
       content: { 'application/octet-stream': { schema: { type: 'string', format: 'binary' } } },
     },
+    default: refused,
   },
 };
 
-const readiness = {
+const readinessProbe = {
+  operationId: 'getReadyz',
   summary: 'Whether this node takes part in sessions',
-  'x-scope': 'open',
+  ...accessOf('open'),
   parameters: [{ name: 'verbose', in: 'query', required: false, schema: { type: 'string' } }],
-  responses: { 200: { description: 'ready' }, 503: { description: 'not ready, with reasons' } },
+  responses: {
+    200: { description: 'ready', content: content(schemaOf(readiness, 'output')) },
+    503: {
+      description: 'not ready, with reasons; or refused',
+      content: content({
+        anyOf: [schemaOf(readiness, 'output'), { $ref: '#/components/schemas/Failure' }],
+      }),
+    },
+    default: refused,
+  },
 };
 
 const prometheus = {
+  operationId: 'getPrometheusMetrics',
   summary: 'Metrics in the text format of Prometheus',
-  'x-scope': 'read',
+  ...accessOf('read'),
   responses: {
     200: { description: 'metrics', content: { 'text/plain': { schema: { type: 'string' } } } },
-    404: { description: 'metrics are switched off' },
+    404: { ...refused, description: 'metrics are switched off' },
+    default: refused,
   },
 };
 
@@ -154,7 +225,7 @@ export function openApiDocument(routes: readonly Route[], version: string): obje
     '/v1/events': { get: stream },
     '/v1/records/watch': { get: watch },
     '/v1/records/content': { get: contentOctets },
-    '/readyz': { get: readiness },
+    '/readyz': { get: readinessProbe },
     '/metrics': { get: prometheus },
   };
   for (const route of routes) {
@@ -164,7 +235,11 @@ export function openApiDocument(routes: readonly Route[], version: string): obje
   return {
     openapi: '3.1.0',
     info: { title: 'bzzz control API', version },
+    security: [WITH_TOKEN],
     paths,
-    components: { schemas: { Failure: schemaOf(failure, 'output') } },
+    components: {
+      securitySchemes: SECURITY_SCHEMES,
+      schemas: { Failure: schemaOf(failure, 'output') },
+    },
   };
 }

@@ -255,6 +255,7 @@ export type InvitedDocument = DocumentOf<typeof invited>;
 export const invitation = z.strictObject({
   id: z.string(),
   role,
+  noVoter: z.boolean(),
   expiresAt: time,
   state: z.enum(['open', 'used', 'expired', 'revoked']),
   usedBy: peerId.optional(),
@@ -448,6 +449,14 @@ export const backendRequest = z.strictObject({
 });
 /** Without `component` it applies to the component that was changed last. */
 export const rollbackRequest = z.strictObject({ component: reference.optional() });
+
+/** The answer of `/readyz`. Clients without a token get only `ready`. */
+export const readiness = z.strictObject({
+  ready: z.boolean(),
+  reasons: z.array(z.string()).optional(),
+  components: z.array(healthStatus).optional().meta({ description: 'only with `verbose`' }),
+});
+export type ReadinessDocument = DocumentOf<typeof readiness>;
 
 /** The answer to every request that fails. */
 export const failure = z.strictObject({

@@ -338,7 +338,9 @@ export function fakeNode(): FakeNode {
     leave: async () => note('leave', [], { epoch: 3 }),
     invite: async (request) =>
       note('invite', [request], { invitation: 'bzzz1abc', expiresAt: TIME }),
-    invitations: async () => [{ id: 'aa', role: 'persistent', expiresAt: TIME, state: 'open' }],
+    invitations: async () => [
+      { id: 'aa', role: 'persistent', noVoter: false, expiresAt: TIME, state: 'open' },
+    ],
     revokeInvitation: async (id) => note('revokeInvitation', [id], undefined),
     createKey: async (request) => note('createKey', [request], KEY),
     changeKey: async (request) => note('changeKey', [request], KEY),

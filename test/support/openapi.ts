@@ -1,0 +1,36 @@
+/** Checks responses against the OpenAPI document, with a JSON Schema validator other than zod. */
+import { Ajv2020 } from 'ajv/dist/2020.js';
+
+interface Operation {
+  readonly operationId: string;
+  readonly 'x-scope': string;
+  readonly security: readonly object[];
+  readonly responses: Readonly<
+    Record<string, { readonly content?: Readonly<Record<string, { readonly schema: object }>> }>
+  >;
+}
+
+export interface OpenApi {
+  readonly paths: Readonly<Record<string, Readonly<Record<string, Operation>>>>;
+  readonly components: { readonly securitySchemes: object };
+}
+
+const ajv = new Ajv2020({ strict: false, allErrors: true, validateFormats: false });
+
+/**
+ * @param route such as `GET /v1/keys/{name}`.
+ * @returns how a JSON response differs from the document, one line for each difference.
+ */
+export function mismatches(api: OpenApi, route: string, status: number, body: unknown): string[] {
+  const [method = '', path = ''] = route.split(' ');
+  const responses = api.paths[path]?.[method.toLowerCase()]?.responses;
+  const response = responses?.[status] ?? (status >= 400 ? responses?.default : undefined);
+  const schema = response?.content?.['application/json']?.schema;
+  if (schema === undefined) return [`${route}: no schema for status ${status}`];
+  const validate = ajv.compile({ ...schema, components: api.components });
+  validate(body);
+  return (validate.errors ?? []).map(
+    ({ instancePath, message, params }) =>
+      `${route} ${status}: ${instancePath} ${message} ${JSON.stringify(params)}`,
+  );
+}
