@@ -1,15 +1,24 @@
 /** What docs/access.md says, typed as it stands there. */
 import { execFileSync } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Cluster } from '../support/cluster.ts';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { Cluster, projectRoot } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
+import { bareProxy, lacksNginx, type Nginx, startNginx } from '../support/nginx.ts';
+import { mismatches, type OpenApi } from '../support/openapi.ts';
 import { steps } from '../support/pages.ts';
 import { type } from '../support/typed.ts';
 
 let cluster: Cluster;
 let place: Record<string, string>;
+/** The daemon's address, for plain HTTP. */
+let daemon: string;
+/** With a token that has every permission. */
+let headers: Record<string, string>;
+
+const PAGE = 'ucxl://shared:notes@lab:handbook/page.md';
+const OCTETS = { 'content-type': 'application/octet-stream' };
 
 beforeAll(async () => {
   const port = await freePort();
@@ -23,6 +32,10 @@ beforeAll(async () => {
   writeFileSync(join(attic.home, 'app.tar.gz'), Buffer.alloc(100_000, 1));
   await type(attic, 'bzzz key create release --threshold 2 --parties 3');
   await type(attic, steps('access:token', 'docs/access.md'));
+  await type(attic, 'bzzz token create --may operate,approve,sign,write --out all.token');
+  daemon = `http://127.0.0.1:${port}`;
+  const token = readFileSync(join(attic.home, 'all.token'), 'utf8');
+  headers = { authorization: `Bearer ${token.trim()}` };
 });
 afterAll(() => cluster?.stop());
 
@@ -46,4 +59,171 @@ describe('a program with a token signs the same', () => {
   it('with curl', () => signs(steps('access:curl', 'docs/access.md', place)));
   it('with Python', () => signs(steps('access:python', 'docs/access.md', place)));
   it.skipIf(!hasGo)('with Go', () => signs(steps('access:go', 'docs/access.md', place)));
+});
+
+const put = (base: string, body: Uint8Array<ArrayBuffer> | string): Promise<Response> =>
+  fetch(`${base}/v1/records/put?address=${PAGE}`, {
+    method: 'POST',
+    headers: { ...headers, ...OCTETS },
+    body,
+  });
+
+describe('the status of a large upload that is refused reaches', () => {
+  const PYTHON = `import http.client, sys
+connection = http.client.HTTPConnection(sys.argv[1])
+connection.request('POST', '/v1/sign?key=release', bytes(40_000_000))
+print(connection.getresponse().status)`;
+
+  it('Python, which reads only after sending', async () => {
+    const attic = cluster.node(0);
+    writeFileSync(join(attic.home, 'upload.py'), PYTHON);
+    expect(await type(attic, `python3 upload.py ${new URL(daemon).host}`)).toBe('401\n');
+  });
+
+  it.each(['Expect: 100-continue', 'Expect:'])('curl with "%s"', async (header) => {
+    const curl = `curl -sS -o /dev/null -w '%{http_code}' -H '${header}' -X POST -T - ${daemon}/v1/sign`;
+    expect(await type(cluster.node(0), `head -c 40000000 /dev/zero | ${curl}`)).toBe('401');
+  });
+
+  it('fetch', async () => {
+    const response = await put(daemon, new Uint8Array(70_000_000));
+    expect([response.status, await response.text()]).toEqual([
+      413,
+      expect.stringContaining('TOO_LARGE'),
+    ]);
+  });
+});
+
+describe('the OpenAPI document', () => {
+  const PROGRAM = `
+import { readFileSync } from 'node:fs';
+import { Api } from './api.ts';
+
+const token = readFileSync('all.token', 'utf8').trim();
+const { v1, readyz } = new Api({
+  baseUrl: process.argv[2],
+  securityWorker: () => ({ headers: { Authorization: 'Bearer ' + token } }),
+});
+const address = '${PAGE}';
+await v1.postRecordsPut({ address, bytes: 'generated', encoding: 'utf8' });
+const signed = await v1.postSign({ key: 'release', message: 'abcd' });
+const { signature } = signed.data;
+console.log(JSON.stringify([
+  (await readyz.getReadyz()).data.ready,
+  (await v1.postKeysByNameVerify('release', { message: 'abcd', signature })).data.valid,
+  (await v1.getRecordsGet({ address })).data.response.data.size,
+  await v1.getKeysByName('missing').catch(({ error }) => error.error.code),
+]));
+`;
+
+  it('gives a generated client that works', async () => {
+    const attic = cluster.node(0);
+    const generator = join(projectRoot, 'node_modules/.bin/swagger-typescript-api');
+    const node = `'${process.execPath}' --no-warnings --experimental-transform-types`;
+    const filled = { ...place, 'npx swagger-typescript-api': `${node} '${generator}'` };
+    await type(attic, steps('access:generate', 'docs/access.md', filled));
+    writeFileSync(join(attic.home, 'program.mjs'), PROGRAM);
+    const printed = await type(attic, `${node} program.mjs ${daemon}`);
+    expect(JSON.parse(printed)).toEqual([true, true, 9, 'NOT_FOUND']);
+  });
+
+  it('has schemas that fit the responses of a daemon', async () => {
+    const api = (await (await fetch(`${daemon}/openapi.json`, { headers })).json()) as OpenApi;
+    const found: string[] = [];
+    const refused: string[] = [];
+    const call = async (route: string, query = '', body?: object, id = ''): Promise<unknown> => {
+      const [method = '', template = ''] = route.split(' ');
+      const path = template.replace('{name}', 'release').replace('{id}', id);
+      const response = await fetch(daemon + path + query, {
+        method,
+        headers: { ...headers, 'content-type': 'application/json' },
+        body: body === undefined ? null : JSON.stringify(body),
+      });
+      const json: unknown = await response.json();
+      found.push(...mismatches(api, route, response.status, json));
+      if (!response.ok) refused.push(route);
+      return json;
+    };
+    const at = `?address=${PAGE}`;
+    await call('POST /v1/invitations', '', {});
+    await call('POST /v1/records/put', '', { address: PAGE, bytes: 'abcd' });
+    await call('POST /v1/records/announce', '', { address: PAGE });
+    await call('POST /v1/keys/{name}/stop');
+    await call('POST /v1/keys/{name}/start');
+    const signed = await call('POST /v1/sign', '', { key: 'release', message: 'ab', fresh: true });
+    const queries: Record<string, string> = {
+      '/readyz': '?verbose',
+      '/v1/keys/{name}/export': '?format=ssh',
+      '/v1/records/contents': '',
+    };
+    for (const [path, { get }] of Object.entries(api.paths)) {
+      const isJson = get?.responses[200]?.content?.['application/json'] !== undefined;
+      if (!isJson || get['x-scope'] === 'owner') continue;
+      const query = queries[path] ?? (path.startsWith('/v1/records/') ? at : '');
+      await call(`GET ${path}`, query, undefined, (signed as { sessionId: string }).sessionId);
+    }
+    await call('DELETE /v1/records', at);
+    await call('GET /v1/records/content');
+    expect(found).toEqual([]);
+    // The message of a finished session is not kept for long.
+    const unexpected = refused.filter((route) => !/\/(?:message|review)$/.test(route));
+    expect(unexpected).toEqual(['GET /v1/records/content']);
+  });
+});
+
+describe.skipIf(lacksNginx('a reverse proxy'))('behind nginx', () => {
+  let bare: Nginx;
+  let proxy: string;
+  beforeAll(async () => {
+    bare = await startNginx(bareProxy(daemon));
+    proxy = `http://127.0.0.1:${bare.port}`;
+  });
+  afterAll(() => bare?.stop());
+
+  it.each([
+    ['/v1/events', 'retry: '],
+    [`/v1/records/watch?address=${PAGE}`, 'event: put'],
+  ])('with its defaults, %s is not buffered', async (path, wanted) => {
+    const { body } = await fetch(proxy + path, { headers, signal: AbortSignal.timeout(30_000) });
+    expect((await put(proxy, path)).status).toBe(201);
+    let text = '';
+    for await (const part of body ?? []) {
+      text += Buffer.from(part);
+      if (text.includes(wanted)) break;
+    }
+    expect(text).toContain(wanted);
+  });
+
+  it('with its defaults, a download has a length, so that a broken one is noticed', async () => {
+    await put(daemon, new Uint8Array(3_000_000));
+    const response = await fetch(`${proxy}/v1/records/content?address=${PAGE}`, { headers });
+    expect(response.headers.get('content-length')).toBe('3000000');
+    expect((await response.arrayBuffer()).byteLength).toBe(3_000_000);
+  });
+
+  it('with the documented configuration, a large file is signed', async () => {
+    const attic = cluster.node(0);
+    const [certificate, key] = [join(attic.home, 'proxy.crt'), join(attic.home, 'proxy.key')];
+    await type(
+      attic,
+      `openssl req -x509 -newkey ed25519 -nodes -subj /CN=localhost -keyout proxy.key -out proxy.crt
+      head -c 3000000 /dev/urandom > large.bin`,
+    );
+    const documented = await startNginx((listen) =>
+      steps('access:nginx', 'docs/access.md', {
+        '443': listen,
+        'http://127.0.0.1:8750': daemon,
+        'bzzz.example.org': 'localhost',
+        '/etc/nginx/bzzz.crt': certificate,
+        '/etc/nginx/bzzz.key': key,
+      }),
+    );
+    onTestFinished(() => documented.stop());
+    const origin = `https://localhost:${documented.port}`;
+    const curl = `curl -sS --cacert proxy.crt --data-binary @large.bin -H 'Origin: ${origin}' \\
+      -H 'Content-Type: application/octet-stream' '${origin}/v1/sign?key=release'`;
+    const signed = await type(attic, `${curl} -H "Authorization: Bearer $(cat ci.token)"`);
+    expect(JSON.parse(signed)).toHaveProperty('signature');
+    expect(JSON.parse(await type(attic, curl)).error.code).toBe('NO_TOKEN');
+  });
 });

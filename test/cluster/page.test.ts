@@ -9,6 +9,7 @@ import { serveUi } from '../../src/node/cli/ui/server.ts';
 import { lacksBrowser, servePage, startBrowser } from '../support/browser.ts';
 import { Cluster, until } from '../support/cluster.ts';
 import { holdKeys } from '../support/held-keys.ts';
+import { bareProxy, lacksNginx, startNginx } from '../support/nginx.ts';
 import { userCertificate } from '../support/ssh-bytes.ts';
 import { type } from '../support/typed.ts';
 
@@ -22,6 +23,7 @@ let url: string;
 async function open(
   may: string,
   options: Parameters<Browser['newContext']>[0] = {},
+  at = url,
 ): Promise<Page> {
   const { token } = await cluster.founder.json<{ token: string }>([
     'token',
@@ -32,7 +34,7 @@ async function open(
   const context = await browser.newContext({ ignoreHTTPSErrors: true, ...options });
   const page = await context.newPage();
   page.setDefaultTimeout(60_000);
-  await page.goto(url);
+  await page.goto(at);
   await page.getByLabel(/A token of this host/).fill(token);
   await page.getByRole('button', { name: 'Open' }).click();
   await page.getByRole('heading', { name: 'lab' }).waitFor();
@@ -103,6 +105,21 @@ describe.skipIf(lacksBrowser('the page'))('the page of a host', () => {
       .first()
       .waitFor();
   });
+
+  it.skipIf(lacksNginx('the page behind a proxy'))(
+    'takes an approval behind nginx with default settings',
+    async () => {
+      const nginx = await startNginx(bareProxy(`http://${new URL(url).host}`));
+      onTestFinished(() => nginx.stop());
+      const page = await open('read,approve', {}, `http://localhost:${nginx.port}/`);
+      const sign = ['sign', 'release', '--message', 'proxied', '--timeout', '5m'];
+      const signed = cluster.node(1).json<{ signature: string }>(sign);
+      await page.getByText('"proxied", 7 bytes').first().waitFor();
+      await page.getByRole('button', { name: 'Yes, sign', disabled: false }).click();
+      expect((await signed).signature).toMatch(/^[0-9a-f]{128}$/);
+      await page.close();
+    },
+  );
 
   it('shows every field of a request, and every difference of a key change', async () => {
     const page = await open('read,approve');

@@ -118,6 +118,7 @@ export interface ClusterRoutes {
     result: {
       id: string;
       role: 'persistent' | 'delegate' | 'temporary' | 'observer';
+      noVoter: boolean;
       expiresAt: string;
       state: 'open' | 'used' | 'expired' | 'revoked';
       usedBy?: string;

@@ -1,5 +1,21 @@
 /** Made from /openapi.json by `npm run client-types`. @module */
 export interface NodeRoutes {
+  'GET /readyz': {
+    query: { verbose?: string };
+    result: {
+      ready: boolean;
+      reasons?: string[];
+      components?: {
+        component: string;
+        backend: 'mock' | 'real' | 'hybrid';
+        status: 'healthy' | 'degraded' | 'failed';
+        last_check: string;
+        error_count: number;
+        latency_ms: number;
+        reason?: string;
+      }[];
+    };
+  };
   'GET /v1/status': {
     result:
       | {

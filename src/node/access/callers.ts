@@ -4,13 +4,15 @@
  * and bounds what one token has going on at a time.
  * @module
  */
-import type { IncomingMessage } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
 import { QUEUED_BY_HEADER } from '../../base/token-text.ts';
+import { bearerIn } from './authorization.ts';
 import { checkCalled, type HostNames } from './host-names.ts';
 import type { HttpListener } from './listener.ts';
+import { type RequestKind, RequestSlots } from './request-slots.ts';
 import type { Grant, TokenGrant } from './scope.ts';
 import type { Strangers } from './strangers.ts';
 
@@ -20,7 +22,7 @@ export type Entry = 'owner' | 'group' | 'network';
 export interface NetworkCallers {
   readonly names: HostNames;
   readonly strangers: Strangers;
-  readonly listener: Pick<HttpListener, 'authenticated'>;
+  readonly listener: Pick<HttpListener, 'connections'>;
   /** What the holder of a bearer may do; undefined if it is not valid. */
   readonly check: (bearer: string, queuedBy: readonly string[]) => Promise<TokenGrant | undefined>;
 }
@@ -39,8 +41,6 @@ function lowered(entry: 'owner' | 'group', scopes: readonly PlainScope[] | undef
 }
 const NEVER = new AbortController().signal;
 
-/** Running requests of one token, and how many of them may be streams. */
-const MOST = { request: 64, stream: 16 } as const;
 const NOTHING_TO_END = (): void => {};
 
 /** Knows by which entry each connection came. */
@@ -50,17 +50,29 @@ export class Callers {
   readonly #restricted = new WeakMap<Socket, readonly PlainScope[]>();
   readonly #clock: Clock;
   readonly #network: NetworkCallers | undefined;
-  /** Running requests by token and kind. */
-  readonly #running = new Map<string, number>();
+  readonly #slots: RequestSlots;
+  /** Connections that exceeded the limit of their unix socket. */
+  readonly #surplus = new WeakSet<Socket>();
 
   constructor(clock: Clock, network?: NetworkCallers) {
     this.#clock = clock;
     this.#network = network;
+    this.#slots = new RequestSlots(clock);
   }
 
-  /** To be called before the HTTP server gets the connection. The first call counts. */
-  came(connection: Socket, by: Entry): void {
-    if (!this.#entries.has(connection)) this.#entries.set(connection, by);
+  /**
+   * To be called before the HTTP server gets the connection. The first call counts.
+   * @returns whether this was the first.
+   */
+  came(connection: Socket, by: Entry): boolean {
+    const isFirst = !this.#entries.has(connection);
+    if (isFirst) this.#entries.set(connection, by);
+    return isFirst;
+  }
+
+  /** Has the first request on a connection to a unix socket answered with BUSY. */
+  turnAway(connection: Socket): void {
+    this.#surplus.add(connection);
   }
 
   /**
@@ -83,46 +95,62 @@ export class Callers {
   /**
    * What the client may do; `anyone` without a token.
    * @throws UNAUTHORISED if the request was not meant for this host; NO_TOKEN if its token is not
-   * valid.
+   * valid; BUSY if its connection exceeds a limit.
    */
-  async grantOf({ socket, headers }: IncomingMessage): Promise<Grant> {
+  async grantOf(incoming: IncomingMessage, outgoing: ServerResponse): Promise<Grant> {
+    try {
+      return await this.#grantOf(incoming, outgoing);
+    } catch (thrown) {
+      if (thrown instanceof BzzzError && thrown.code === 'BUSY') outgoing.shouldKeepAlive = false;
+      throw thrown;
+    }
+  }
+
+  /**
+   * Counts a request until the returned function is called. It may have to wait for its turn.
+   * @throws BUSY if the token has too many.
+   */
+  async begin(granted: Grant, kind: RequestKind): Promise<() => void> {
+    return typeof granted === 'string' ? NOTHING_TO_END : this.#slots.take(granted.token, kind);
+  }
+
+  async #grantOf(incoming: IncomingMessage, outgoing: ServerResponse): Promise<Grant> {
+    const { socket } = incoming;
+    if (this.#surplus.has(socket)) {
+      throw new BzzzError('BUSY', 'the daemon has too many connections on its control socket', {
+        hint: 'retry in a second, or close programs that keep connections open',
+      });
+    }
     const entry = this.#entries.get(socket);
     if (entry === 'owner' || entry === 'group') return lowered(entry, this.#restricted.get(socket));
     const network = this.#network;
     if (network === undefined) return 'anyone';
-    checkCalled(headers, network.names.list);
-    const { authorization } = headers;
-    if (authorization === undefined) return 'anyone';
-    const [, bearer = ''] = /^Bearer +(\S+)$/i.exec(authorization) ?? [];
-    const granted = await network.check(bearer, String(headers[QUEUED_BY_HEADER] ?? '').split(','));
-    if (granted === undefined) {
-      throw new BzzzError('NO_TOKEN', 'the token of this request is not valid here', {
-        why: 'it was revoked, has expired, or belongs to another host',
-      });
+    const { connections } = network.listener;
+    let granted: TokenGrant | undefined;
+    try {
+      granted = await tokenOf(incoming, network);
+    } finally {
+      // Also for a wrong token. Above the rate limit, BUSY replaces its error.
+      if (granted === undefined) connections.anonymous(socket);
     }
+    if (granted === undefined) return 'anyone';
     network.strangers.welcome(socket.remoteAddress ?? '', this.#clock.now());
-    network.listener.authenticated(socket, granted);
+    if (!connections.authenticated(socket, granted)) outgoing.shouldKeepAlive = false;
     return granted;
   }
+}
 
-  /**
-   * Counts a request until the returned function is called.
-   * @throws BUSY if the token has too many.
-   */
-  begin(granted: Grant, kind: keyof typeof MOST): () => void {
-    if (typeof granted === 'string') return NOTHING_TO_END;
-    const key = `${kind} ${granted.token}`;
-    const count = (this.#running.get(key) ?? 0) + 1;
-    if (count > MOST[kind]) {
-      throw new BzzzError('BUSY', `the token ${granted.token} has ${MOST[kind]} ${kind}s running`, {
-        hint: 'wait for some of them, or use a token for each program',
-      });
-    }
-    this.#running.set(key, count);
-    return () => {
-      const left = (this.#running.get(key) ?? 1) - 1;
-      if (left === 0) this.#running.delete(key);
-      else this.#running.set(key, left);
-    };
-  }
+/** @returns undefined for a request without a token. @throws UNAUTHORISED, NO_TOKEN. */
+async function tokenOf(
+  incoming: IncomingMessage,
+  network: NetworkCallers,
+): Promise<TokenGrant | undefined> {
+  checkCalled(incoming, network.names.list);
+  const { authorization, [QUEUED_BY_HEADER]: queuedBy = '' } = incoming.headers;
+  if (authorization === undefined) return undefined;
+  const granted = await network.check(bearerIn(authorization), String(queuedBy).split(','));
+  if (granted !== undefined) return granted;
+  throw new BzzzError('NO_TOKEN', 'the token of this request is not valid here', {
+    why: 'it was revoked, has expired, or belongs to another host',
+  });
 }

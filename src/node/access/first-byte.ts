@@ -5,6 +5,7 @@
  * @module
  */
 import type { Socket } from 'node:net';
+import { connectionPoolSize } from '../host/open-files.ts';
 
 export type Speech = 'peer' | 'tls' | 'http';
 
@@ -15,17 +16,22 @@ const speechOf = (first: number): Speech | undefined => {
 };
 
 const FIRST_BYTE_MS = 5_000;
-/** Connections that have sent nothing yet. The oldest goes first: a client speaks at once. */
-const SILENT = 128;
 
 /** One for each port. */
 export class FirstBytes {
+  /** Connections that have sent nothing yet. The oldest is evicted first: clients speak at once. */
   readonly #silent = new Set<Socket>();
+  readonly #limit = connectionPoolSize();
+
+  /** Closes the connections that have sent nothing yet. */
+  close(): void {
+    for (const socket of this.#silent) socket.destroy();
+  }
 
   /** @param take gets the connection with all its bytes; others are closed. */
   sort(socket: Socket, take: (speech: Speech) => void): void {
     const [oldest] = this.#silent;
-    if (oldest !== undefined && this.#silent.size >= SILENT) {
+    if (oldest !== undefined && this.#silent.size >= this.#limit) {
       this.#silent.delete(oldest);
       oldest.destroy();
     }

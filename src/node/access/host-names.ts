@@ -3,6 +3,7 @@
  * from a web page that had its own name lead here, so it is refused.
  * @module
  */
+import type { IncomingHttpHeaders } from 'node:http';
 import { hostname, networkInterfaces } from 'node:os';
 import { BzzzError } from '../../base/errors.ts';
 
@@ -50,16 +51,20 @@ function nameOf(host: string): string | undefined {
   return url?.hostname.replace(/^\[|\]$/g, '');
 }
 
-export interface CallHeaders {
-  readonly host?: string | undefined;
-  readonly origin?: string | undefined;
+export interface CallHead {
+  readonly httpVersion: string;
+  readonly headers: IncomingHttpHeaders;
 }
+
+/** Headers that reverse proxies add. A page of another origin cannot send them. */
+const PROXY_HEADERS = ['forwarded', 'via', 'x-forwarded-for', 'x-forwarded-host'];
 
 /**
  * @throws UNAUTHORISED for another host, and for a request by a page of another origin. The port in
  * `Host` is free, because tunnels and containers change it.
  */
-export function checkCalled({ host = '', origin }: CallHeaders, names: readonly string[]): void {
+export function checkCalled(head: CallHead, names: readonly string[]): void {
+  const { host = '', origin } = head.headers;
   const name = nameOf(host);
   if (name === undefined || !names.some((own) => isCalled(own, name))) {
     throw new BzzzError('UNAUTHORISED', `this host is not called ${host || 'nothing'}`, {
@@ -67,11 +72,28 @@ export function checkCalled({ host = '', origin }: CallHeaders, names: readonly 
       hint: 'use its address, or add the name to BZZZ_HTTP_NAMES on the host',
     });
   }
-  if (origin === undefined || URL.parse(origin)?.host === host.toLowerCase()) return;
+  if (origin === undefined || isOwnPage(head, names)) return;
   throw new BzzzError('UNAUTHORISED', `pages of ${origin} may not call this host`, {
     why: 'browsers may use the page that this host serves itself',
-    hint: 'call it from a program, or open the page of this host',
+    hint: "open the page of this host; behind a reverse proxy, add the proxy's name to BZZZ_HTTP_NAMES",
   });
+}
+
+/**
+ * Whether a browser sent the request for a page that this host served. A reverse proxy may have
+ * replaced `Host`. Then the browser's own `Sec-Fetch-Site` decides, which pages cannot set. Browsers
+ * omit it over plain HTTP, and in that case the origin must have one of the host's names.
+ */
+function isOwnPage({ httpVersion, headers }: CallHead, names: readonly string[]): boolean {
+  const origin = URL.parse(headers.origin ?? '');
+  if (origin === null) return false;
+  if (origin.host === headers.host?.toLowerCase()) return true;
+  const site = headers['sec-fetch-site'];
+  if (site !== undefined) return site === 'same-origin';
+  // Browsers never speak HTTP/1.0. nginx does by default, and adds no header.
+  const isProxied = httpVersion === '1.0' || PROXY_HEADERS.some((header) => header in headers);
+  const name = nameOf(origin.host);
+  return isProxied && name !== undefined && names.some((own) => isCalled(own, name));
 }
 
 /** A certificate may have `*.home.arpa` for all names with one more part. */

@@ -8,9 +8,11 @@ import { createServer as createTlsServer, type Server as TlsServer } from 'node:
 import { systemCode, textOf } from '../../base/errors.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
 import { type HttpPlace, isLoopback } from '../config/http-place.ts';
+import { linger } from '../control/lingering-close.ts';
+import { connectionPoolSize, LISTEN_BACKLOG } from '../host/open-files.ts';
+import { Connections } from './connections.ts';
 import { FirstBytes, type Speech } from './first-byte.ts';
 import type { HostNames } from './host-names.ts';
-import type { TokenGrant } from './scope.ts';
 import type { Strangers } from './strangers.ts';
 import type { TlsIdentity } from './tls-identity.ts';
 
@@ -18,8 +20,6 @@ export interface ListenerOptions {
   readonly place: HttpPlace;
   /** Whether peers listen on the same port, and bring the connections of programs. */
   readonly isShared: boolean;
-  /** @default 256 */
-  readonly maxConnections?: number;
 }
 
 export interface ListenerDeps {
@@ -30,10 +30,6 @@ export interface ListenerDeps {
   readonly log: Logger;
 }
 
-/** Apart from those of the unix sockets. */
-const MAX_CONNECTIONS = 256;
-/** Connections that one token can protect from eviction: one for each request and stream. */
-const PROTECTED_PER_TOKEN = 80;
 const HANDSHAKE_MS = 5_000;
 /** An address may come late, and a program leave the port. */
 const LISTEN_AGAIN_MS = 5_000;
@@ -45,21 +41,6 @@ const NO_TLS =
   'HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Type: text/plain\r\n\r\n' +
   'this port speaks https to other hosts\n';
 
-/** From where a connection came, and when. */
-interface Visit {
-  readonly from: string;
-  readonly beganMs: number;
-  /** Its addresses and ports, by which the TLS socket on top of it is recognized. */
-  readonly ends: string;
-  /** The token that protects it from eviction, until that token is revoked or expires. */
-  grant?: Pick<TokenGrant, 'token' | 'ended'>;
-}
-
-const endsOf = (socket: Socket): string =>
-  `${socket.remoteAddress} ${socket.remotePort} ${socket.localAddress} ${socket.localPort}`;
-
-const isProtected = ({ grant }: Visit): boolean => grant?.ended.aborted === false;
-
 /** For what a certificate was made, and when by the wall clock. */
 interface Made {
   readonly identity: TlsIdentity;
@@ -69,10 +50,10 @@ interface Made {
 
 /** Listens from `start` to `stop`. */
 export class HttpListener {
+  readonly connections: Connections;
   readonly #options: ListenerOptions;
   readonly #deps: ListenerDeps;
   readonly #firstBytes = new FirstBytes();
-  readonly #open = new Map<Socket, Visit>();
   readonly #server: Server;
   readonly #tls: TlsServer;
   #accept: ((connection: Socket) => void) | undefined;
@@ -84,10 +65,10 @@ export class HttpListener {
   constructor(options: ListenerOptions, deps: ListenerDeps) {
     this.#options = options;
     this.#deps = deps;
-    this.#server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
-      if (this.#admits(socket))
-        this.#firstBytes.sort(socket, (speech) => this.#take(socket, speech));
-    });
+    this.connections = new Connections(connectionPoolSize(), deps);
+    this.#server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
+      this.#firstBytes.sort(socket, (speech) => this.#take(socket, speech)),
+    );
     this.#tls = createTlsServer({ handshakeTimeout: HANDSHAKE_MS }, (socket) => this.#give(socket));
     this.#tls.on('tlsClientError', (error: Error, socket) => {
       deps.log.debug({ error: error.message }, 'a program gave up the TLS handshake');
@@ -126,7 +107,7 @@ export class HttpListener {
     const listening = Promise.withResolvers<void>();
     this.#server.once('error', listening.reject);
     const host = place.host === '' ? {} : { host: place.host };
-    this.#server.listen({ ...host, port: place.port }, listening.resolve);
+    this.#server.listen({ ...host, port: place.port, backlog: LISTEN_BACKLOG }, listening.resolve);
     try {
       await listening.promise;
       this.#server.off('error', listening.reject);
@@ -147,7 +128,9 @@ export class HttpListener {
     this.#accept = undefined;
     this.#listenAgain?.();
     this.#server.close();
-    const open = [...this.#open.keys()];
+    this.#firstBytes.close();
+    this.connections.stop();
+    const open = this.connections.sockets;
     const closed = open.map((socket) => new Promise<void>((done) => socket.once('close', done)));
     const late = setTimeout(() => {
       for (const socket of open) socket.destroy();
@@ -160,52 +143,8 @@ export class HttpListener {
   bring(socket: Socket, speech: Exclude<Speech, 'peer'>): void {
     const { host } = this.#options.place;
     const isMeant = host === '' || isSameAddress(socket.localAddress ?? '', host);
-    if (isMeant && this.#admits(socket)) this.#take(socket, speech);
+    if (isMeant) this.#take(socket, speech);
     else socket.destroy();
-  }
-
-  /** Protects a connection from eviction, because a request on it had a valid token. */
-  authenticated(connection: Socket, grant: TokenGrant): void {
-    const ends = endsOf(connection);
-    const visits = [...this.#open.values()];
-    const visit = visits.findLast((one) => one.ends === ends);
-    if (visit === undefined || isProtected(visit)) return;
-    const held = visits.filter((one) => isProtected(one) && one.grant?.token === grant.token);
-    if (held.length < PROTECTED_PER_TOKEN) visit.grant = grant;
-  }
-
-  /** Whether it may go on; if not, it is closed. */
-  #admits(socket: Socket): boolean {
-    const from = socket.remoteAddress ?? '';
-    const beganMs = this.#deps.clock.now();
-    if (!this.#deps.strangers.admits(from, beganMs) || !this.#hasPlace()) {
-      socket.destroy();
-      return false;
-    }
-    this.#open.set(socket, { from, beganMs, ends: endsOf(socket) });
-    socket.once('close', () => this.#open.delete(socket));
-    // Without a listener, a connection that breaks off would end the process.
-    socket.on('error', () => socket.destroy());
-    return true;
-  }
-
-  /**
-   * If the listener is full, evicts a connection that no token protects. A client that is still in
-   * its handshake has not shown its token yet, so the victim is the oldest of the largest group:
-   * each address that recently sent a valid token is a group, and all others together are one.
-   */
-  #hasPlace(): boolean {
-    if (this.#open.size < (this.#options.maxConnections ?? MAX_CONNECTIONS)) return true;
-    const groups = Map.groupBy(
-      [...this.#open].filter(([, visit]) => !isProtected(visit)),
-      ([, { from, beganMs }]) => (this.#deps.strangers.knows(from, beganMs) ? from : ''),
-    );
-    const [largest] = [...groups.values()].sort((a, b) => b.length - a.length);
-    const [first] = largest?.[0] ?? [];
-    if (first === undefined) return false;
-    this.#open.delete(first);
-    first.destroy();
-    return true;
   }
 
   #give(socket: Socket): void {
@@ -214,12 +153,21 @@ export class HttpListener {
   }
 
   #take(socket: Socket, speech: Speech): void {
+    // Without a listener, a connection that breaks off would end the process.
+    socket.on('error', () => socket.destroy());
+    if (speech === 'peer') socket.destroy();
+    else this.connections.add(socket, speech === 'tls', () => this.#serve(socket, speech));
+  }
+
+  #serve(socket: Socket, speech: Exclude<Speech, 'peer'>): void {
     if (speech === 'tls') {
       this.#renew();
       this.#tls.emit('connection', socket);
-    } else if (speech === 'http' && this.#mayBePlain(socket)) this.#give(socket);
-    else if (speech === 'http') socket.end(NO_TLS, () => socket.destroy());
-    else socket.destroy();
+    } else if (this.#mayBePlain(socket)) this.#give(socket);
+    else {
+      socket.write(NO_TLS);
+      linger(socket.resume());
+    }
   }
 
   #mayBePlain(socket: Socket): boolean {

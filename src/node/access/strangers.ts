@@ -17,8 +17,11 @@ export interface StrangerLimits {
   readonly knownMs: number;
 }
 
-const STRANGERS: StrangerLimits = {
-  ...{ burst: 20, perSecond: 5, allBurst: 100, allPerSecond: 50 },
+export const STRANGERS: StrangerLimits = {
+  burst: 20,
+  perSecond: 5,
+  allBurst: 100,
+  allPerSecond: 50,
   knownMs: 60_000,
 };
 

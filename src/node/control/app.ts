@@ -22,8 +22,9 @@ import { bodyOfParts, bodyParts, messageBody, partsUntil, readBody, TYPE_HEADER 
 import { actOfCall, namesKeyInBody } from './call-acts.ts';
 import { type EventQuery, eventFilter, eventFor, eventQuery } from './event-filter.ts';
 import { eventStream, parseEventId } from './event-stream.ts';
-import { type FailureContext, failureDocument, ucxiDocument } from './failure.ts';
+import { type FailureContext, failureDocument, failureHeaders, ucxiDocument } from './failure.ts';
 import { IDEMPOTENCY_HEADER } from './idempotency-key.ts';
+import { closeIfUnread } from './lingering-close.ts';
 import { openApiDocument } from './openapi.ts';
 import { PAGE_PATHS, pageFile } from './page-files.ts';
 import { actOfRead, READ_ROUTES } from './read-acts.ts';
@@ -40,7 +41,9 @@ import { rosterRoutes } from './routes-roster.ts';
 import { sessionRoutes } from './routes-sessions.ts';
 import { setupRoutes } from './routes-setup.ts';
 import { tokenRoutes } from './routes-tokens.ts';
+import type { ReadinessDocument } from './schemas.ts';
 import type { NodeServices } from './services.ts';
+import { SSE_HEADERS } from './sse-body.ts';
 import { Turns } from './turns.ts';
 import { watchQuery, watchStream } from './watch-stream.ts';
 
@@ -102,13 +105,18 @@ const isUcxi = (name: string): boolean =>
   name === 'GET /v1/records/content' ||
   ROUTES.some((route) => route.name === name && route.wrapping === 'ucxi');
 
-const STREAM = { 'content-type': 'text/event-stream', 'cache-control': 'no-store' };
 const REFUSED_BODY_MS = 500;
 const METRICS_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
 
 /** A server needs one application, because event ids contain a random number that is made here. */
 export function createApp(deps: AppDependencies): Hono<Env> {
   const app = new Hono<Env>();
+  app.use(async (c, next) => {
+    await next();
+    closeIfUnread(c.env.incoming, c.env.outgoing);
+    // Hono answers HEAD with the route for GET, and drops the body without releasing its source.
+    if (c.env.incoming.method === 'HEAD') await c.res.body?.cancel();
+  });
   for (const [name, action] of Object.entries(READ_ROUTES)) {
     app.get(name.slice('GET '.length), (c, next) => auditRead(deps, action, c, next));
   }
@@ -150,7 +158,11 @@ export function createApp(deps: AppDependencies): Hono<Env> {
   const document = openApiDocument(ROUTES, deps.version);
   on('GET /openapi.json', (c) => c.json(document));
   const notFound: Handler = (c) => {
+    // Releases answer a wrong method with 404, so it cannot become 405.
+    const allowed = methodsAt(c.req.path).join(', ');
+    if (allowed !== '') c.header('allow', allowed);
     const error = new BzzzError('NOT_FOUND', `no route ${c.req.method} ${c.req.path}`, {
+      ...(allowed === '' ? {} : { why: `this path only takes ${allowed}` }),
       hint: 'GET /openapi.json lists all routes',
     });
     return refuse(deps, c, error, contextOf(deps, c, false));
@@ -158,6 +170,21 @@ export function createApp(deps: AppDependencies): Hono<Env> {
   app.notFound((c) => dispatch('unknown routes', UNKNOWN_BUDGET, c, notFound));
   app.onError((thrown, c) => refuse(deps, c, toBzzzError(thrown), contextOf(deps, c, false)));
   return app;
+}
+
+/** The methods for which a path has a route. */
+function methodsAt(path: string): readonly string[] {
+  const segments = path.split('/');
+  const methods = Object.keys(ROUTE_BUDGETS).flatMap((name) => {
+    const [method = '', template = ''] = name.split(' ');
+    const wanted = template.split('/');
+    const fits =
+      wanted.length === segments.length &&
+      wanted.every((part, i) => (part.startsWith(':') ? segments[i] !== '' : part === segments[i]));
+    if (!fits) return [];
+    return method === 'GET' ? ['GET', 'HEAD'] : [method];
+  });
+  return [...new Set(methods)].sort();
 }
 
 /** Strangers are told apart by their address, so that none can use up the budget of a probe. */
@@ -170,15 +197,17 @@ function senderOf(c: Ctx): string {
 /** Finds out who asks. Strangers get to nothing but what is open, not even to `no route`. */
 async function admit(deps: AppDependencies, c: Ctx, next: Next): Promise<void> {
   const { incoming, outgoing } = c.env;
-  const granted = await deps.callers.grantOf(incoming);
+  const granted = await deps.callers.grantOf(incoming, outgoing);
   c.set('granted', granted);
   const { path } = c.req;
   const scope = FURTHER.get(path);
   if (scope !== undefined) checkScope(scope, granted, `${c.req.method} ${path}`);
   else if (path !== '/livez') checkScope('read', granted === 'anyone' ? granted : 'owner', path);
-  const end = deps.callers.begin(granted, STREAMS.has(path) ? 'stream' : 'request');
+  const end = await deps.callers.begin(granted, STREAMS.has(path) ? 'stream' : 'request');
   if (outgoing.destroyed) end();
   else outgoing.once('close', end);
+  // The token may have ended while the request waited for its turn.
+  if (typeof granted !== 'string') granted.ended.throwIfAborted();
   await next();
 }
 
@@ -297,9 +326,8 @@ function refuse(deps: AppDependencies, c: Ctx, error: BzzzError, at: FailureCont
     const { hint, message } = error;
     deps.log.warn({ ...fields, hint }, `a request failed: ${message}`);
   } else deps.log.debug(fields, 'request refused');
-  // The rest of the unread body would be parsed as the next request.
-  if (error.code === 'TOO_LARGE') c.header('connection', 'close');
-  return c.json(failureDocument(error, at), error.http as 400);
+  const headers = failureHeaders(error, c.req.header('authorization'));
+  return c.json(failureDocument(error, at), error.http as 400, headers);
 }
 
 /** Hono ignores everything after a `#`, and all values of a parameter but the first. */
@@ -435,6 +463,9 @@ async function serveContent(deps: AppDependencies, turns: Turns, c: Ctx): Promis
     const signal = signalOf(c);
     const parts = await turns.run(signal, () => services.read(address, signal, { fast }));
     if (parts.type !== undefined) c.header(TYPE_HEADER, parts.type);
+    // HTTP/1.0 has no chunks. Without the length, a proxy would take a broken download for whole.
+    const needsLength = c.env.incoming.httpVersion === '1.0' || c.env.incoming.method === 'HEAD';
+    if (needsLength && parts.size !== undefined) c.header('content-length', String(parts.size));
     return octetsOf(c, parts);
   } catch (thrown) {
     return refuse(deps, c, toBzzzError(thrown), at);
@@ -454,7 +485,7 @@ async function serveEvents(deps: AppDependencies, run: string, c: Ctx): Promise<
     follow: c.req.query('follow') !== '0',
     signal,
   });
-  return c.body(body, 200, STREAM);
+  return c.body(body, 200, SSE_HEADERS);
 }
 
 async function serveWatch(deps: AppDependencies, c: Ctx): Promise<Response> {
@@ -463,7 +494,7 @@ async function serveWatch(deps: AppDependencies, c: Ctx): Promise<Response> {
     const services = await deps.services();
     const signal = streamSignal(deps, c);
     const watch = services.watch(address, signal, c.req.header('last-event-id') ?? from);
-    return c.body(watchStream(watch, deps.heartbeatMs), 200, STREAM);
+    return c.body(watchStream(watch, deps.heartbeatMs), 200, SSE_HEADERS);
   } catch (thrown) {
     return refuse(deps, c, toBzzzError(thrown), contextOf(deps, c, true));
   }
@@ -485,7 +516,7 @@ async function serveReadiness(deps: AppDependencies, c: Ctx): Promise<Response> 
   const reasons = services.unready();
   const isKnown = c.get('granted') !== 'anyone';
   const verbose = isKnown && c.req.query('verbose') !== undefined;
-  const document = {
+  const document: ReadinessDocument = {
     ready: reasons.length === 0,
     ...(isKnown ? { reasons } : {}),
     ...(verbose ? { components: await services.health() } : {}),

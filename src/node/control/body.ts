@@ -7,9 +7,27 @@ import type { IncomingMessage } from 'node:http';
 import { BzzzError, contentTooLarge } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { Portions } from '../../base/portions.ts';
+import { isDiscarded } from './lingering-close.ts';
 
 /** Response header with the media type of a content. The type of the answer is always octets. */
 export const TYPE_HEADER = 'bzzz-media-type';
+
+const beforeReading = new WeakMap<IncomingMessage, () => void>();
+
+/**
+ * For requests with `Expect: 100-continue`. Calls `invite` when the body is about to be read, so
+ * that a request that is refused earlier is never uploaded.
+ */
+export function onFirstRead(incoming: IncomingMessage, invite: () => void): void {
+  beforeReading.set(incoming, invite);
+}
+
+/** @throws INTERRUPTED if the client has disconnected while the request waited. */
+function beginReading(incoming: IncomingMessage): void {
+  if (incoming.destroyed) throw disconnected();
+  beforeReading.get(incoming)?.();
+  beforeReading.delete(incoming);
+}
 
 /**
  * Reads a whole body.
@@ -19,6 +37,7 @@ export const TYPE_HEADER = 'bzzz-media-type';
 export async function readBody(incoming: IncomingMessage, maxBytes: number): Promise<Uint8Array> {
   const declared = Number(incoming.headers['content-length'] ?? 0);
   if (declared > maxBytes) throw tooLarge(maxBytes);
+  beginReading(incoming);
   const chunks: Buffer[] = [];
   let length = 0;
   return new Promise((done, fail) => {
@@ -82,6 +101,7 @@ export async function* bodyParts(
 ): AsyncGenerator<Uint8Array> {
   const declared = Number(incoming.headers['content-length'] ?? 0);
   if (declared > maxBytes) throw tooLong();
+  beginReading(incoming);
   let length = 0;
   try {
     // If the reader stops early, the socket must stay open for the answer.
@@ -94,7 +114,7 @@ export async function* bodyParts(
     if (thrown instanceof BzzzError) throw thrown;
     throw disconnected(thrown);
   }
-  if (!incoming.complete) throw disconnected();
+  if (!incoming.complete || isDiscarded(incoming)) throw disconnected();
 }
 
 /** The same parts, until `ended` aborts. @throws its reason then, also at the end. */

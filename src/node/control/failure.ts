@@ -3,6 +3,7 @@
  * @module
  */
 import type { BzzzError } from '../../base/errors.ts';
+import { challengeFor } from '../access/authorization.ts';
 
 /** Where and when a request failed. */
 export interface FailureContext {
@@ -39,6 +40,20 @@ export function failureDocument(error: BzzzError, at: FailureContext): { error: 
       ...(hint === undefined ? {} : { try: hint }),
     },
   };
+}
+
+/**
+ * The headers that the status of an error calls for (RFC 9110, sections 11.6.1 and 10.2.3).
+ * @param authorization that header of the request.
+ */
+export function failureHeaders(
+  { http, code, details }: BzzzError,
+  authorization: string | undefined,
+): Record<string, string> {
+  if (http === 401) return { 'www-authenticate': challengeFor(authorization) };
+  if (code !== 'BUSY') return {};
+  const waitMs = typeof details.waitMs === 'number' ? details.waitMs : 0;
+  return { 'retry-after': String(Math.max(1, Math.ceil(waitMs / 1_000))) };
 }
 
 /** Wraps a result in the UCXI envelope. */

@@ -3,16 +3,22 @@
  * network, where the latter two are set. One HTTP server has the connections of all.
  * @module
  */
-import { createServer, type Server } from 'node:http';
-import { createServer as createEntry, type Server as Entry } from 'node:net';
-import type { Duplex } from 'node:stream';
+import { randomUUID } from 'node:crypto';
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { createServer as createEntry, type Server as Entry, type Socket } from 'node:net';
 import { getRequestListener } from '@hono/node-server';
+import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Logger, Service } from '../../base/ports.ts';
+import { blankTrailingReturns } from '../access/authorization.ts';
 import { Callers, type NetworkCallers } from '../access/callers.ts';
 import { Knocks } from '../access/knocks.ts';
 import type { HttpListener } from '../access/listener.ts';
+import { connectionPoolSize } from '../host/open-files.ts';
 import { type AppDependencies, createApp } from './app.ts';
+import { onFirstRead } from './body.ts';
+import { failureDocument } from './failure.ts';
+import { isLingering, type LingerLimits, linger, lingerIfUnread } from './lingering-close.ts';
 import type { NodeServices } from './services.ts';
 import { watchBody } from './slow-clients.ts';
 import { listenAt, type SocketPlace } from './socket.ts';
@@ -28,8 +34,10 @@ export interface ControlOptions {
   readonly bodyMs?: number;
   /** Interval of comments on an idle event stream. @default 15,000 */
   readonly heartbeatMs?: number;
-  /** Further connections to a socket are closed at once. @default 256 */
+  /** Further connections to a socket are answered with BUSY. @default 256 */
   readonly maxConnections?: number;
+  /** Limits for discarding the body of a refused request. */
+  readonly linger?: LingerLimits;
   /** Time for running requests to end after `stop`. @default 1,000 */
   readonly graceMs?: number;
 }
@@ -46,7 +54,7 @@ export interface ControlDependencies {
 }
 
 interface NetworkEntry extends NetworkCallers {
-  readonly listener: Pick<HttpListener, 'start' | 'stop' | 'authenticated'>;
+  readonly listener: Pick<HttpListener, 'start' | 'stop' | 'connections'>;
 }
 
 const MAX_HEADER_BYTES = 16_384;
@@ -71,12 +79,37 @@ export function createControlServer(options: ControlOptions, deps: ControlDepend
   const headerMs = options.headerMs ?? LIMITS.controlHeaderMs;
   const bodyMs = options.bodyMs ?? LIMITS.controlBodyMs;
   const listener = getRequestListener(app.fetch, {
-    ...{ overrideGlobalObjects: false, hostname: 'bzzz' },
+    overrideGlobalObjects: false,
+    hostname: 'bzzz',
+    // Hono would reset a connection whose body is still arriving 500 ms after the response.
+    autoCleanupIncoming: false,
   });
   const knocks = network && new Knocks(network.strangers, () => deps.clock.now());
-  const refuse = (error: NodeJS.ErrnoException, socket: Duplex): void =>
+  const refuse = (error: NodeJS.ErrnoException, socket: Socket): void =>
     // Strangers could fill the log.
-    refuseConnection(deps.log, callers.isFromAfar(socket) ? 'debug' : 'warn', error, socket);
+    refuseConnection(deps, callers.isFromAfar(socket) ? 'debug' : 'warn', error, socket);
+  /** Connections whose first request was repaired. A second one could not be. */
+  const singleUse = new WeakSet<Socket>();
+  const serve = (incoming: IncomingMessage, outgoing: ServerResponse, expects = false): void => {
+    const { socket } = incoming;
+    if (isLingering(socket)) return;
+    callers.restrict(incoming);
+    if (callers.isFromAfar(socket) && knocks?.admits(incoming, outgoing) === false) return;
+    if (singleUse.has(socket)) outgoing.shouldKeepAlive = false;
+    lingerIfUnread(incoming, outgoing, options.linger);
+    const watch = (): void =>
+      watchBody(incoming, outgoing, bodyMs, () => {
+        if (outgoing.headersSent) socket.destroy();
+        else refuse(TOO_SLOW, socket);
+      });
+    if (expects) {
+      onFirstRead(incoming, () => {
+        outgoing.writeContinue();
+        watch();
+      });
+    } else if (!incoming.complete) watch();
+    void listener(incoming, outgoing);
+  };
   const server = createServer(
     {
       headersTimeout: headerMs,
@@ -85,35 +118,22 @@ export function createControlServer(options: ControlOptions, deps: ControlDepend
       connectionsCheckingInterval: Math.max(50, Math.floor(headerMs / 5)),
       maxHeaderSize: MAX_HEADER_BYTES,
     },
-    (incoming, outgoing) => {
-      const { socket } = incoming;
-      callers.restrict(incoming);
-      if (callers.isFromAfar(socket) && knocks?.admits(incoming, outgoing) === false) return;
-      if (!incoming.complete) {
-        watchBody(incoming, outgoing, bodyMs, () => {
-          if (outgoing.headersSent) socket.destroy();
-          else refuse(TOO_SLOW, socket);
-        });
-      }
-      return listener(incoming, outgoing);
-    },
+    serve,
   );
-  // All other connections were noted before the server got them.
-  server.on('connection', (socket) => callers.came(socket, 'owner'));
+  server.on('checkContinue', (incoming, outgoing) => serve(incoming, outgoing, true));
+  server.on('clientError', (error, socket) => refuse(error, socket as Socket));
   const group = createEntry({ allowHalfOpen: true, noDelay: true }, (socket) => {
     callers.came(socket, 'group');
+    limitGroup(socket);
     server.emit('connection', socket);
   });
-  for (const entry of [server, group]) {
-    entry.maxConnections = options.maxConnections ?? MAX_CONNECTIONS;
-    entry.on('drop', () =>
-      deps.log.warn(
-        { hint: 'see which programs keep connections open' },
-        'a program was turned away at the control socket: too many are connected',
-      ),
-    );
-  }
-  server.on('clientError', refuse);
+  const most = options.maxConnections ?? MAX_CONNECTIONS;
+  const limitOwner = limitConnections(server, most, callers, deps.log);
+  const limitGroup = limitConnections(group, most, callers, deps.log);
+  server.on('connection', (socket) => {
+    // All other connections were noted before the server got them.
+    if (callers.came(socket, 'owner')) limitOwner(socket);
+  });
   const { socketPath, groupSocketPath } = options;
   return {
     name: 'control',
@@ -122,10 +142,13 @@ export function createControlServer(options: ControlOptions, deps: ControlDepend
       if (groupSocketPath !== undefined) {
         await open(group, { path: groupSocketPath, access: 'group' }, deps.log);
       }
-      await network?.listener.start((connection) => {
-        callers.came(connection, 'network');
-        server.emit('connection', connection);
-      });
+      await network?.listener.start((connection) =>
+        peek(connection, headerMs, (bytes) => {
+          if (blankTrailingReturns(bytes)) singleUse.add(connection);
+          callers.came(connection, 'network');
+          server.emit('connection', connection);
+        }),
+      );
     },
     async stop() {
       stopping.abort();
@@ -135,13 +158,62 @@ export function createControlServer(options: ControlOptions, deps: ControlDepend
   };
 }
 
+/**
+ * Limits the connections to a unix socket. Those above `most` are answered with BUSY. Only if they
+ * pile up as well are further ones dropped.
+ * @returns the function to call with each new connection.
+ */
+function limitConnections(
+  entry: Entry,
+  most: number,
+  callers: Callers,
+  log: Logger,
+): (socket: Socket) => void {
+  const warn = (): void =>
+    log.warn(
+      { hint: 'see which programs keep connections open' },
+      'a program was turned away at the control socket: too many are connected',
+    );
+  entry.maxConnections = most + connectionPoolSize();
+  entry.on('drop', warn);
+  let served = 0;
+  return (socket) => {
+    if (served < most) {
+      served++;
+      socket.once('close', () => served--);
+    } else {
+      callers.turnAway(socket);
+      warn();
+    }
+  };
+}
+
+/** Shows the first bytes of a connection without consuming them. Closes it if none come in time. */
+function peek(socket: Socket, limitMs: number, look: (bytes: Buffer) => void): void {
+  const close = (): void => void socket.destroy();
+  const late = setTimeout(close, limitMs);
+  const read = (): void => {
+    const bytes: Buffer | null = socket.read();
+    if (bytes === null) return;
+    clearTimeout(late);
+    socket.off('readable', read).off('end', close);
+    socket.unshift(bytes);
+    look(bytes);
+  };
+  socket.on('readable', read).on('end', close).on('error', close);
+  socket.once('close', () => clearTimeout(late));
+  read();
+}
+
 /** Closes a connection whose request is slow, too large in its headers, or not HTTP. */
 function refuseConnection(
-  log: Logger,
+  { log, clock }: Pick<ControlDependencies, 'log' | 'clock'>,
   level: 'warn' | 'debug',
   error: NodeJS.ErrnoException,
-  socket: Duplex,
+  socket: Socket,
 ): void {
+  // The parser reports its error again for each piece that is discarded.
+  if (isLingering(socket)) return;
   log[level](
     { code: error.code ?? error.name },
     'a program sent something to the control socket that is not HTTP',
@@ -156,9 +228,21 @@ function refuseConnection(
     socket.destroy();
     return;
   }
-  const answer = `HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`;
-  // Without `destroy`, a slow client could keep its half of the connection open.
-  socket.end(answer, () => socket.destroy());
+  const head = `HTTP/1.1 ${status}\r\nConnection: close\r\n`;
+  if (error.code === TOO_SLOW.code) {
+    // Without `destroy`, a slow client could keep its half of the connection open.
+    socket.end(`${head}Content-Length: 0\r\n\r\n`, () => socket.destroy());
+    return;
+  }
+  const refusal = new BzzzError('BAD_REQUEST', 'the request is not valid HTTP', {
+    why: error.message,
+    hint: 'check the headers: they must not contain line breaks, or exceed 16 KiB together',
+  });
+  const at = { path: '', requestId: randomUUID(), wallMs: clock.wallMs(), ucxi: false };
+  const body = JSON.stringify(failureDocument(refusal, at));
+  const length = Buffer.byteLength(body);
+  socket.write(`${head}Content-Type: application/json\r\nContent-Length: ${length}\r\n\r\n${body}`);
+  linger(socket);
 }
 
 async function open(entry: Entry, place: SocketPlace, log: Logger): Promise<void> {

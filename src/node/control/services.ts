@@ -166,6 +166,8 @@ export interface WriteRequest {
 /** Content with its media type, where that is known. It can be read once. */
 export interface ContentStream extends AsyncIterable<Uint8Array> {
   readonly type?: string;
+  /** Its length in bytes. */
+  readonly size?: number;
 }
 
 export interface PutRequest extends WriteRequest {

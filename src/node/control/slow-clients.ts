@@ -5,6 +5,7 @@
  * @module
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { isLingering } from './lingering-close.ts';
 
 /** Bytes that restart the time limit, so that a byte now and then does not. */
 const PROGRESS_BYTES = 65_536;
@@ -27,7 +28,7 @@ export function watchBody(
   let waits = 0;
   // Checks are counted instead of time: while this process is blocked, it receives nothing.
   const timer = setInterval(() => {
-    if (incoming.complete || socket.destroyed) {
+    if (incoming.complete || socket.destroyed || isLingering(socket)) {
       clearInterval(timer);
       return;
     }

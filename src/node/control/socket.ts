@@ -11,6 +11,7 @@ import { BzzzError, systemCode, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { makeDirs } from '../../client/node/make-dirs.ts';
 import { checkPrivateDir, exists } from '../data/datadir.ts';
+import { LISTEN_BACKLOG } from '../host/open-files.ts';
 
 /** If neither a connection nor an error comes within this time, the daemon counts as running. */
 const PROBE_MS = 1_000;
@@ -37,7 +38,7 @@ export async function listenAt(server: Server, place: SocketPlace): Promise<void
   await claimSocketPath(place);
   await new Promise<void>((done, fail) => {
     server.once('error', fail);
-    server.listen(path, () => {
+    server.listen({ path, backlog: LISTEN_BACKLOG }, () => {
       server.off('error', fail);
       done();
     });

@@ -17,6 +17,13 @@ export interface SseSource<T> {
   readonly end: () => void;
 }
 
+/** The headers of an event stream. The last one keeps nginx from buffering it. */
+export const SSE_HEADERS = {
+  'content-type': 'text/event-stream',
+  'cache-control': 'no-store',
+  'x-accel-buffering': 'no',
+} as const;
+
 /** A comment, which clients ignore. */
 const ALIVE = ': alive\n\n';
 

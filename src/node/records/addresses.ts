@@ -47,10 +47,10 @@ export function addressServices(
     async read(address, signal, how) {
       const found = await open(address, how);
       const bytes = found.read(signal);
-      if (found.version !== null) return typed(found.type, bytes);
+      if (found.version !== null) return typed(found.type, found.size, bytes);
       const portions = new Portions(bytes);
       const type = await sealed.typeOf(found.address, portions);
-      return typed(type ?? found.type, portions.rest());
+      return typed(type ?? found.type, found.size, portions.rest());
     },
     async get(address, how) {
       const found = await open(address, how);
@@ -137,8 +137,9 @@ export function addressServices(
   };
 }
 
-const typed = (type: string, parts: AsyncIterable<Uint8Array>): ContentStream => ({
+const typed = (type: string, size: number, parts: AsyncIterable<Uint8Array>): ContentStream => ({
   type,
+  size,
   [Symbol.asyncIterator]: () => parts[Symbol.asyncIterator](),
 });
 

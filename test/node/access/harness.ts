@@ -1,6 +1,6 @@
 /** A control server that programs reach over HTTP, with real tokens. */
 import { mkdtemp, rm } from 'node:fs/promises';
-import { type RequestOptions, request } from 'node:http';
+import { type IncomingHttpHeaders, type RequestOptions, request } from 'node:http';
 import { request as requestTls } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -23,6 +23,7 @@ const MANY: StrangerLimits = {
 
 export interface Reply {
   readonly status: number;
+  readonly headers: IncomingHttpHeaders;
   readonly text: string;
   readonly code: string | undefined;
 }
@@ -95,6 +96,11 @@ export class NetworkHarness {
     return Number(this.access.listener.endpoints[0]?.split(':').at(-1));
   }
 
+  /** For plain HTTP. */
+  get url(): string {
+    return `http://127.0.0.1:${this.port}`;
+  }
+
   /** A bearer. */
   async token(name: string, may: readonly Permission[], ttlMs = 3_600_000): Promise<string> {
     return bearerOf(await this.book.create({ name, may, ttlMs }));
@@ -129,7 +135,7 @@ export class NetworkHarness {
         response.on('close', () => {
           const isJson = /json/.test(response.headers['content-type'] ?? '');
           const code = isJson ? JSON.parse(text).error?.code : undefined;
-          done({ status: response.statusCode ?? 0, text, code });
+          done({ status: response.statusCode ?? 0, headers: response.headers, text, code });
         });
       });
       outgoing.on('error', fail);

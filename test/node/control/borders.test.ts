@@ -268,17 +268,14 @@ describe('hostile clients, while others are served', () => {
     expect(h.node.calls).toEqual([]);
   });
 
-  it('more connections than allowed are closed, and those inside go on', async () => {
-    const h = await start({ maxConnections: 3 });
+  it('more connections than allowed get BUSY, and those inside go on', async () => {
+    const h = await start({ maxConnections: 2 });
     const inside = [await h.raw(), await h.raw()];
-    const outside = await Promise.all([h.raw(), h.raw(), h.raw()]);
-    const ended = outside.map(untilClosed);
-    await Promise.race(ended);
+    expect((await h.get('/livez')).json.error.code).toBe('BUSY');
     const request = 'GET /livez HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n';
     const answers = inside.map(untilClosed);
     for (const socket of inside) socket.write(request);
     for (const text of await Promise.all(answers)) expect(text).toMatch(/^HTTP\/1\.1 200/);
-    for (const socket of outside) socket.destroy();
     expect(h.logged.some(({ message }) => /too many are connected/.test(message))).toBe(true);
   });
 

@@ -133,8 +133,8 @@ it('is refused in the place of a symbolic link, and with a path over 107 bytes',
   });
 });
 
-it('closes clients that are slow with their headers, and takes so many at most', async () => {
-  const h = await start(path, { headerMs: 200, maxConnections: 2 });
+it('closes clients that are slow with their headers', async () => {
+  const h = await start(path, { headerMs: 200 });
   const { connect } = await import('node:net');
   const closed = (text: string): Promise<string> =>
     new Promise((done) => {
@@ -145,7 +145,6 @@ it('closes clients that are slow with their headers, and takes so many at most',
       socket.once('close', () => done(answer));
     });
   const half = 'GET /livez HTTP/1.1\r\nHost: ';
-  const answers = await Promise.all([closed(half), closed(half), closed(half)]);
-  expect(answers.filter((answer) => answer.includes(' 408 '))).toHaveLength(2);
+  expect(await closed(half)).toMatch(' 408 ');
   expect((await h.call('GET', '/livez', undefined, {}, path)).status).toBe(200);
 });

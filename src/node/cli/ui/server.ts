@@ -12,8 +12,11 @@ import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { bearerOf, formatToken, type TokenText } from '../../../base/token-text.ts';
 import { busyError, isConnectError } from '../../../client/node/busy-daemon.ts';
+import { bearerIn } from '../../access/authorization.ts';
 import { checkCalled } from '../../access/host-names.ts';
 import { readBody } from '../../control/body.ts';
+import { failureHeaders } from '../../control/failure.ts';
+import { isLingering, lingerIfUnread } from '../../control/lingering-close.ts';
 import { PAGE_PATHS, pageFile } from '../../control/page-files.ts';
 
 export interface UiServer {
@@ -33,6 +36,8 @@ export interface CodeListener {
 const NAMES = ['127.0.0.1', 'localhost'];
 /** What the page may do; the daemon sees to it. The rest is typed. */
 const MAY = 'read,approve';
+/** The daemon's response headers that are passed on. */
+const RESPONSE_HEADERS = ['content-type', 'retry-after', 'x-accel-buffering'];
 
 const isSame = (a: string, b: string): boolean =>
   timingSafeEqual(sha256(utf8Bytes(a)), sha256(utf8Bytes(b)));
@@ -54,23 +59,31 @@ export async function serveUi(
     pin: Buffer.alloc(32).toString('base64'),
   };
   const server = createServer((incoming, outgoing) => {
+    if (isLingering(incoming.socket)) return;
+    lingerIfUnread(incoming, outgoing);
     answer(incoming, outgoing).catch((thrown: unknown) => {
-      const { http, message, code: error } = toBzzzError(thrown);
+      const failure = toBzzzError(thrown);
+      const { http, message, code: error } = failure;
       if (outgoing.headersSent) return outgoing.destroy();
       // The rest of the body may be unread, so the connection is not reused.
-      outgoing.writeHead(http, { 'content-type': 'application/json', connection: 'close' });
+      outgoing.writeHead(http, {
+        'content-type': 'application/json',
+        connection: 'close',
+        ...failureHeaders(failure, incoming.headers.authorization),
+      });
       outgoing.end(JSON.stringify({ error: { code: error, message } }));
     });
   });
 
   async function answer(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
-    checkCalled(incoming.headers, NAMES);
+    checkCalled(incoming, NAMES);
+    const { authorization } = incoming.headers;
     const { pathname } = new URL(incoming.url ?? '/', 'http://localhost');
     if (PAGE_PATHS.some((known) => known === pathname)) {
       const { bytes, headers } = await pageFile(pathname, incoming.headers['accept-encoding']);
       outgoing.writeHead(200, headers).end(bytes);
     } else if (pathname === '/session') await beginSession(incoming, outgoing);
-    else if (isSame(incoming.headers.authorization ?? '', `Bearer ${bearerOf(own)}`)) {
+    else if (authorization !== undefined && isSame(bearerIn(authorization), bearerOf(own))) {
       await forward(incoming, outgoing, socketPath);
     } else throw new BzzzError('NO_TOKEN', 'open the link that `bzzz ui` printed last');
   }
@@ -140,8 +153,11 @@ async function forward(
   };
   await new Promise<void>((done, fail) => {
     const forwarded = request({ socketPath, method, path, headers, agent: false }, (answer) => {
-      const type = answer.headers['content-type'] ?? 'application/json';
-      outgoing.writeHead(answer.statusCode ?? 502, { 'content-type': type });
+      for (const name of RESPONSE_HEADERS) {
+        const value = answer.headers[name];
+        if (value !== undefined) outgoing.setHeader(name, value);
+      }
+      outgoing.writeHead(answer.statusCode ?? 502);
       answer.pipe(outgoing);
       answer.once('error', () => outgoing.destroy());
       answer.once('end', done);

@@ -1,0 +1,56 @@
+/**
+ * Reads the header `Authorization` (RFC 6750, section 2.1). It may contain a whole token, as it
+ * stands in a token file, or only the part `<id>.<secret>`. Pure.
+ * @module
+ */
+import { BzzzError } from '../../base/errors.ts';
+import { bearerOf, parseBearer } from '../../base/token-text.ts';
+
+const PREFIX = 'bzzz-token1.';
+/** A byte order mark of UTF-8. Node decodes headers as Latin-1. */
+const BYTE_ORDER_MARK = /^\xef\xbb\xbf/;
+const HINT = 'send `Authorization: Bearer TOKEN` with the line that `bzzz token create` printed';
+
+/**
+ * @returns `<id>.<secret>`.
+ * @throws NO_TOKEN that names what is wrong with the header, and repeats nothing of it.
+ */
+export function bearerIn(authorization: string): string {
+  const [scheme = '', credentials = '', ...more] = authorization.trim().split(/\s+/);
+  const text = credentials.replace(BYTE_ORDER_MARK, '');
+  if (scheme.toLowerCase() !== 'bearer') throw malformed('it does not begin with "Bearer "');
+  if (text === '') throw malformed('there is no token after "Bearer"');
+  if (more.length > 0) throw malformed('it has several tokens, or white space within the token');
+  if (/^["']/.test(text)) throw malformed('the token is in quotes');
+  // The pin and the addresses of a whole token only matter to the client.
+  const isWhole = text.startsWith(PREFIX);
+  const parsed = parseBearer(isWhole ? text.split('.').slice(1, 3).join('.') : text);
+  if (parsed !== undefined) return bearerOf(parsed);
+  throw malformed(
+    isWhole
+      ? 'the token is truncated or damaged'
+      : `the token neither begins with "${PREFIX}" nor has the form ID.SECRET`,
+  );
+}
+
+const malformed = (why: string): BzzzError =>
+  new BzzzError('NO_TOKEN', 'the Authorization header is malformed', { why, hint: HINT });
+
+/** The value of `WWW-Authenticate` for a response with status 401 (RFC 6750, section 3). */
+export const challengeFor = (authorization = ''): string =>
+  `Bearer realm="bzzz"${/^bearer\s/i.test(authorization) ? ', error="invalid_token"' : ''}`;
+
+/**
+ * Replaces carriage returns at the end of the header's value with spaces, as RFC 9112, section 2.2
+ * allows. `$(cat FILE)` leaves one there if the file has CRLF line endings, and Node's parser
+ * rejects it. No line boundary moves, so this cannot be used to smuggle a request.
+ * @param bytes the beginning of a request, which is changed in place.
+ * @returns whether there were any.
+ */
+export function blankTrailingReturns(bytes: Buffer): boolean {
+  const end = bytes.indexOf('\r\n\r\n');
+  const head = bytes.toString('latin1', 0, end < 0 ? bytes.length : end + 2);
+  const [from, to] = /\r\nauthorization:[^\r\n]*(\r+)\r\n/di.exec(head)?.indices?.[1] ?? [];
+  if (from !== undefined) bytes.fill(' ', from, to);
+  return from !== undefined;
+}

@@ -1,0 +1,70 @@
+/**
+ * Concurrency limits for the requests and streams of each token. Requests above the limit wait in a
+ * bounded queue, so that a short burst succeeds. Streams do not, because they rarely end soon.
+ * @module
+ */
+import { BzzzError } from '../../base/errors.ts';
+import type { Clock } from '../../base/ports.ts';
+
+const LIMITS = {
+  request: { running: 64, waiting: 1_024 },
+  stream: { running: 16, waiting: 0 },
+} as const;
+/** Shorter than the time after which the client library tries another host. */
+export const QUEUE_MS = 3_000;
+
+export type RequestKind = keyof typeof LIMITS;
+
+interface Slots {
+  running: number;
+  /** The functions that start the waiting requests, the oldest first. */
+  readonly waiting: Set<() => void>;
+}
+
+/** One for each server. */
+export class RequestSlots {
+  readonly #clock: Clock;
+  /** By kind and token. */
+  readonly #slots = new Map<string, Slots>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /**
+   * Takes a slot, and waits for one if necessary.
+   * @returns the function that releases it.
+   * @throws BUSY if none became free in time.
+   */
+  async take(token: string, kind: RequestKind): Promise<() => void> {
+    const key = `${kind} ${token}`;
+    const slots = this.#slots.get(key) ?? { running: 0, waiting: new Set() };
+    this.#slots.set(key, slots);
+    const { running, waiting } = LIMITS[kind];
+    if (slots.running < running) slots.running++;
+    else if (slots.waiting.size >= waiting || !(await this.#wait(slots))) {
+      throw new BzzzError('BUSY', `the token ${token} has ${running} ${kind}s running`, {
+        hint: 'wait for some of them, or use a token for each program',
+      });
+    }
+    return () => {
+      const [next] = slots.waiting;
+      if (next !== undefined) next();
+      else if (--slots.running === 0) this.#slots.delete(key);
+    };
+  }
+
+  /** @returns whether another request handed its slot over. */
+  #wait({ waiting }: Slots): Promise<boolean> {
+    return new Promise((resolve) => {
+      const end = (hasSlot: boolean): void => {
+        waiting.delete(start);
+        cancel();
+        resolve(hasSlot);
+      };
+      const start = (): void => end(true);
+      const cancel = this.#clock.after(QUEUE_MS, () => end(false));
+      waiting.add(start);
+    });
+  }
+}
