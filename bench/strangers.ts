@@ -20,12 +20,14 @@ const ADDRESSES = 8;
 /** Connections that one address tries at a time. */
 const AT_A_TIME = 8;
 const READS = 500;
+/** The daemon lets a handshake above the rate limit wait. A flood would not wait with it. */
+const GIVE_UP_MS = 50;
 
 const read = (options: RequestOptions): Promise<number> =>
   new Promise((done) => {
     const outgoing = request({ rejectUnauthorized: false, path: '/v1/status', ...options });
     outgoing.on('response', (response) => {
-      response.resume().once('end', () => done(response.statusCode ?? 0));
+      response.resume().once('close', () => done(response.statusCode ?? 0));
     });
     // A connection that was closed without an answer.
     outgoing.once('error', () => done(0));
@@ -39,7 +41,15 @@ async function floodFrom(localAddress: string, port: number, count: number): Pro
     while (seen.length < count) {
       seen.push(0);
       const at = seen.length - 1;
-      seen[at] = await read({ host: '127.0.0.1', port, localAddress, headers, agent: false });
+      const signal = AbortSignal.timeout(GIVE_UP_MS);
+      seen[at] = await read({
+        host: '127.0.0.1',
+        port,
+        localAddress,
+        headers,
+        signal,
+        agent: false,
+      });
     }
   };
   await Promise.all(Array.from({ length: AT_A_TIME }, one));

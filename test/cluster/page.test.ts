@@ -111,7 +111,7 @@ describe.skipIf(lacksBrowser('the page'))('the page of a host', () => {
     async () => {
       const nginx = await startNginx(bareProxy(`http://${new URL(url).host}`));
       onTestFinished(() => nginx.stop());
-      const page = await open('read,approve', {}, `http://localhost:${nginx.port}/`);
+      const page = await open('read,approve', {}, `http://127.0.0.1:${nginx.port}/`);
       const sign = ['sign', 'release', '--message', 'proxied', '--timeout', '5m'];
       const signed = cluster.node(1).json<{ signature: string }>(sign);
       await page.getByText('"proxied", 7 bytes').first().waitFor();

@@ -22,6 +22,12 @@ export class FirstBytes {
   /** Connections that have sent nothing yet. The oldest is evicted first: clients speak at once. */
   readonly #silent = new Set<Socket>();
   readonly #limit = connectionPoolSize();
+  readonly #limitMs: number;
+
+  /** @param limitMs the time after which a silent connection is closed. */
+  constructor(limitMs = FIRST_BYTE_MS) {
+    this.#limitMs = limitMs;
+  }
 
   /** Closes the connections that have sent nothing yet. */
   close(): void {
@@ -37,7 +43,7 @@ export class FirstBytes {
     }
     this.#silent.add(socket);
     const close = (): void => void socket.destroy();
-    const late = setTimeout(close, FIRST_BYTE_MS);
+    const late = setTimeout(close, this.#limitMs);
     let isSorted = false;
     const settle = (): void => {
       if (isSorted) return;

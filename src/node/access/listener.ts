@@ -20,6 +20,8 @@ export interface ListenerOptions {
   readonly place: HttpPlace;
   /** Whether peers listen on the same port, and bring the connections of programs. */
   readonly isShared: boolean;
+  /** Time limit for the first byte, and for the TLS handshake. @default 15,000 */
+  readonly setupMs?: number | undefined;
 }
 
 export interface ListenerDeps {
@@ -30,7 +32,11 @@ export interface ListenerDeps {
   readonly log: Logger;
 }
 
-const HANDSHAKE_MS = 5_000;
+/**
+ * Time limit for each step before the first request. It is generous, because a client with one
+ * thread that opens hundreds of connections takes seconds to get back to each.
+ */
+export const SETUP_MS = 15_000;
 /** An address may come late, and a program leave the port. */
 const LISTEN_AGAIN_MS = 5_000;
 /** After the first programs connect, the certificate may lack new names for so long. */
@@ -53,7 +59,7 @@ export class HttpListener {
   readonly connections: Connections;
   readonly #options: ListenerOptions;
   readonly #deps: ListenerDeps;
-  readonly #firstBytes = new FirstBytes();
+  readonly #firstBytes: FirstBytes;
   readonly #server: Server;
   readonly #tls: TlsServer;
   #accept: ((connection: Socket) => void) | undefined;
@@ -65,11 +71,13 @@ export class HttpListener {
   constructor(options: ListenerOptions, deps: ListenerDeps) {
     this.#options = options;
     this.#deps = deps;
+    const { setupMs = SETUP_MS } = options;
+    this.#firstBytes = new FirstBytes(setupMs);
     this.connections = new Connections(connectionPoolSize(), deps);
     this.#server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
       this.#firstBytes.sort(socket, (speech) => this.#take(socket, speech)),
     );
-    this.#tls = createTlsServer({ handshakeTimeout: HANDSHAKE_MS }, (socket) => this.#give(socket));
+    this.#tls = createTlsServer({ handshakeTimeout: setupMs }, (socket) => this.#give(socket));
     this.#tls.on('tlsClientError', (error: Error, socket) => {
       deps.log.debug({ error: error.message }, 'a program gave up the TLS handshake');
       // After a handshake that is late, Node leaves that to the server.

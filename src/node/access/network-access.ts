@@ -32,6 +32,7 @@ export interface NetworkAccessDeps {
   /** What the holder of a bearer may do. */
   readonly check: NetworkAccess['check'];
   readonly limits?: StrangerLimits;
+  readonly setupMs?: number | undefined;
 }
 
 /**
@@ -43,7 +44,7 @@ export async function openNetworkAccess(
     Config,
     'dataDir' | 'httpListen' | 'httpNames' | 'httpCertificate' | 'httpKey' | 'listen'
   >,
-  { clock, log, check, limits }: NetworkAccessDeps,
+  { clock, log, check, limits, setupMs }: NetworkAccessDeps,
 ): Promise<NetworkAccess | undefined> {
   const place = readPlace(config.httpListen);
   if (place === undefined) return undefined;
@@ -62,7 +63,7 @@ export async function openNetworkAccess(
   const strangers = new Strangers(limits);
   const isShared = sharesPort(place, config.listen);
   const listener = new HttpListener(
-    { place, isShared },
+    { place, isShared, setupMs },
     { identity, names, strangers, clock, log },
   );
   const visitors: NetworkAccess['visitors'] = (connection, speech) =>

@@ -13,7 +13,7 @@ import type { Clock, Logger, Service } from '../../base/ports.ts';
 import { blankTrailingReturns } from '../access/authorization.ts';
 import { Callers, type NetworkCallers } from '../access/callers.ts';
 import { Knocks } from '../access/knocks.ts';
-import type { HttpListener } from '../access/listener.ts';
+import { type HttpListener, SETUP_MS } from '../access/listener.ts';
 import { connectionPoolSize } from '../host/open-files.ts';
 import { type AppDependencies, createApp } from './app.ts';
 import { onFirstRead } from './body.ts';
@@ -143,7 +143,7 @@ export function createControlServer(options: ControlOptions, deps: ControlDepend
         await open(group, { path: groupSocketPath, access: 'group' }, deps.log);
       }
       await network?.listener.start((connection) =>
-        peek(connection, headerMs, (bytes) => {
+        peek(connection, Math.max(headerMs, SETUP_MS), (bytes) => {
           if (blankTrailingReturns(bytes)) singleUse.add(connection);
           callers.came(connection, 'network');
           server.emit('connection', connection);

@@ -64,7 +64,7 @@ export class NetworkHarness {
 
   static async start(
     limits = MANY,
-    options: Partial<ControlOptions> = {},
+    { setupMs, ...options }: Partial<ControlOptions> & { readonly setupMs?: number } = {},
   ): Promise<NetworkHarness> {
     const dir = await mkdtemp(join(tmpdir(), 'bzzz-http-'));
     const warnings: string[] = [];
@@ -78,7 +78,7 @@ export class NetworkHarness {
         ...{ dataDir: dir, httpListen: '127.0.0.1:0', httpNames: ['attic.home.arpa'], listen: [] },
         ...{ httpCertificate: undefined, httpKey: undefined },
       },
-      { clock: systemClock, log, limits, check: async (...asked) => book.check(...asked) },
+      { clock: systemClock, log, limits, setupMs, check: async (...asked) => book.check(...asked) },
     );
     if (access === undefined) throw new Error('it is off');
     const harness = new NetworkHarness(dir, book, access, { log, warnings }, options);

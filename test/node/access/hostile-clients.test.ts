@@ -50,11 +50,21 @@ const head = (line: string, bearer: string, ...more: readonly string[]): string 
   );
 
 describe('a client without a token', () => {
-  it('that stops in the middle of the handshake is disconnected', async () => {
-    const socket = knock(TLS_BEGIN);
-    const late = sleep(20_000, 'still there', { ref: false });
-    expect(await Promise.race([closed(socket).then(() => 'gone'), late])).toBe('gone');
-  }, 30_000);
+  it.each([
+    ['before its first byte', ''],
+    ['in the middle of the handshake', TLS_BEGIN],
+  ])(
+    'that stops %s is disconnected',
+    async (_when, first) => {
+      const strict = await NetworkHarness.start(undefined, { setupMs: 200 });
+      const socket = connect(strict.port, '127.0.0.1').on('error', () => undefined);
+      socket.resume().write(first);
+      const late = sleep(10_000, 'still there', { ref: false });
+      expect(await Promise.race([closed(socket).then(() => 'gone'), late])).toBe('gone');
+      await strict.stop();
+    },
+    30_000,
+  );
 
   it.each([
     ['say nothing', '', 150],
