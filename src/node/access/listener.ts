@@ -8,11 +8,11 @@ import { createServer as createTlsServer, type Server as TlsServer } from 'node:
 import { systemCode, textOf } from '../../base/errors.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
 import { type HttpPlace, isLoopback } from '../config/http-place.ts';
-import { linger } from '../control/lingering-close.ts';
 import { connectionPoolSize, LISTEN_BACKLOG } from '../host/open-files.ts';
 import { Connections } from './connections.ts';
 import { FirstBytes, type Speech } from './first-byte.ts';
 import type { HostNames } from './host-names.ts';
+import { linger } from './lingering-close.ts';
 import type { Strangers } from './strangers.ts';
 import type { TlsIdentity } from './tls-identity.ts';
 

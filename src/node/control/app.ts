@@ -13,6 +13,7 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import { wantedBy } from '../../base/schema-words.ts';
 import type { Callers } from '../access/callers.ts';
+import { closeIfUnread } from '../access/lingering-close.ts';
 import { checkScope, checkTarget, type Grant, type Scope } from '../access/scope.ts';
 import type { Act } from '../audit/row.ts';
 import { excessOf, measureJson } from '../limits/measure.ts';
@@ -24,7 +25,6 @@ import { type EventQuery, eventFilter, eventFor, eventQuery } from './event-filt
 import { eventStream, parseEventId } from './event-stream.ts';
 import { type FailureContext, failureDocument, failureHeaders, ucxiDocument } from './failure.ts';
 import { IDEMPOTENCY_HEADER } from './idempotency-key.ts';
-import { closeIfUnread } from './lingering-close.ts';
 import { openApiDocument } from './openapi.ts';
 import { PAGE_PATHS, pageFile } from './page-files.ts';
 import { actOfRead, READ_ROUTES } from './read-acts.ts';

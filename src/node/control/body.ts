@@ -7,7 +7,7 @@ import type { IncomingMessage } from 'node:http';
 import { BzzzError, contentTooLarge } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { Portions } from '../../base/portions.ts';
-import { isDiscarded } from './lingering-close.ts';
+import { isDiscarded } from '../access/lingering-close.ts';
 
 /** Response header with the media type of a content. The type of the answer is always octets. */
 export const TYPE_HEADER = 'bzzz-media-type';

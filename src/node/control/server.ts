@@ -13,12 +13,17 @@ import type { Clock, Logger, Service } from '../../base/ports.ts';
 import { blankTrailingReturns } from '../access/authorization.ts';
 import { Callers, type NetworkCallers } from '../access/callers.ts';
 import { Knocks } from '../access/knocks.ts';
+import {
+  isLingering,
+  type LingerLimits,
+  linger,
+  lingerIfUnread,
+} from '../access/lingering-close.ts';
 import { type HttpListener, SETUP_MS } from '../access/listener.ts';
 import { connectionPoolSize } from '../host/open-files.ts';
 import { type AppDependencies, createApp } from './app.ts';
 import { onFirstRead } from './body.ts';
 import { failureDocument } from './failure.ts';
-import { isLingering, type LingerLimits, linger, lingerIfUnread } from './lingering-close.ts';
 import type { NodeServices } from './services.ts';
 import { watchBody } from './slow-clients.ts';
 import { listenAt, type SocketPlace } from './socket.ts';

@@ -5,7 +5,7 @@
  * @module
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { isLingering } from './lingering-close.ts';
+import { isLingering } from '../access/lingering-close.ts';
 
 /** Bytes that restart the time limit, so that a byte now and then does not. */
 const PROGRESS_BYTES = 65_536;

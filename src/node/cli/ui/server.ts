@@ -14,9 +14,9 @@ import { bearerOf, formatToken, type TokenText } from '../../../base/token-text.
 import { busyError, isConnectError } from '../../../client/node/busy-daemon.ts';
 import { bearerIn } from '../../access/authorization.ts';
 import { checkCalled } from '../../access/host-names.ts';
+import { isLingering, lingerIfUnread } from '../../access/lingering-close.ts';
 import { readBody } from '../../control/body.ts';
 import { failureHeaders } from '../../control/failure.ts';
-import { isLingering, lingerIfUnread } from '../../control/lingering-close.ts';
 import { PAGE_PATHS, pageFile } from '../../control/page-files.ts';
 
 export interface UiServer {
