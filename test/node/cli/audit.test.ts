@@ -45,6 +45,23 @@ it('shows one act a line, with control characters made visible', async () => {
   expect(JSON.parse((await bzzz('audit', '--json')).stdout)).toEqual({ rows: [row], next: 7 });
 });
 
+it('quotes text from a client that would pass for further details', async () => {
+  const row: AuditRow = {
+    seq: 7,
+    prev: HASH,
+    time: '2026-01-01T00:00:00.000Z',
+    actor: 'token ci',
+    action: 'key.sign',
+    key: 'test  cached=true',
+    outcome: 'ok',
+    details: { meta: 'x" messageHash=00', reason: '"a', purpose: 'two words', messageHash: 'ff' },
+  };
+  h.node.set('audit', { ...audit, page: async () => ({ rows: [row], next: 7 }) });
+  expect((await bzzz('audit', '--full')).stdout).toContain(
+    String.raw`"test  cached=true"  meta="x\" messageHash=00" reason="\"a" purpose=two words messageHash=ff`,
+  );
+});
+
 it('asks for what the options say, and finds members by name', async () => {
   const times = ['--since', '2026-01-01', '--until', '2026-01-02T08:00:00Z'];
   const about = ['--peer', 'shelf', '--action', 'key.', '--outcome', 'ok', '--limit', '5'];

@@ -82,14 +82,17 @@ const cellsOf = (
     called(row.actor),
     row.action,
     row.outcome,
-    row.key ?? (row.peer === undefined ? (row.address ?? '') : called(row.peer)),
+    delimited(row.key ?? (row.peer === undefined ? (row.address ?? '') : called(row.peer))),
     ...(context.full ? [detailsText(row)] : []),
   ]);
 
 const detailsText = ({ details = {} }: AuditRow): string =>
   Object.entries(details)
-    .map(([name, value]) => `${name}=${String(value)}`)
+    .map(([name, value]) => `${name}=${delimited(String(value))}`)
     .join(' ');
+
+/** Quotes a text that could pass for further details. Clients choose some, such as `meta`. */
+const delimited = (text: string): string => (/^"|\s.*=/s.test(text) ? JSON.stringify(text) : text);
 
 /** Checks a file without a daemon, or the log of the daemon. */
 async function verify(
