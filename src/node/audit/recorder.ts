@@ -41,8 +41,10 @@ export const AUDIT_ROWS = {
   cached: 1_000,
   /** Operators' answers that a session reports after the control call, which has its own row. */
   answers: 10_000,
-  /** `READ_ACTIONS` with any outcome. */
+  /** Successful `READ_ACTIONS`. */
   reads: 10_000,
+  /** Refused and failed ones. Any token can cause them, with an address of its choice. */
+  failedReads: 100,
   other: 100,
   /** For each action and outcome, even when the sender has used up the rest. */
   reserved: 5,
@@ -110,7 +112,9 @@ type Limit = Exclude<keyof typeof AUDIT_ROWS, 'reserved'>;
 /** The allowance that a row counts against; undefined if the row is always written. */
 function limitOf(act: Act, sender: string): Limit | undefined {
   const { action, outcome, details } = act;
-  if (READ_ACTIONS.some((read) => read === action)) return 'reads';
+  if (READ_ACTIONS.some((read) => read === action)) {
+    return outcome === 'ok' ? 'reads' : 'failedReads';
+  }
   if (sender === OWNER || LOCAL.has(action)) return undefined;
   if (outcome !== 'ok') return 'other';
   if (details?.cached === true) return 'cached';
@@ -165,6 +169,7 @@ export class Recorder {
       cached: allowance(AUDIT_ROWS.cached),
       answers: allowance(AUDIT_ROWS.answers),
       reads: allowance(AUDIT_ROWS.reads),
+      failedReads: allowance(AUDIT_ROWS.failedReads),
       other: allowance(AUDIT_ROWS.other),
     };
     events.beforeEach((kind, data) => this.#event(kind, data));

@@ -233,7 +233,7 @@ describe('the recorder', () => {
     const read = { actor: sender, action: 'record.get' };
     runAs(sender, () => {
       for (let i = 0; i < 6_000; i++) {
-        recorder.record({ ...read, outcome: 'failed' });
+        recorder.record({ ...read, action: 'record.history', outcome: 'ok' });
         recorder.record({ ...read, outcome: 'ok' });
       }
       expect(acts.length).toBe(AUDIT_ROWS.reads);
@@ -245,6 +245,22 @@ describe('the recorder', () => {
     clock.advance(PAUSE_MS);
     expect(acts.slice(-2).map(({ act }) => act.details?.omitted)).toEqual([999, 999]);
   });
+
+  it.each(['refused', 'failed'] as const)(
+    'lets %s reads neither flood the log nor hide other rows',
+    (outcome) => {
+      const { recorder, acts, attach } = world();
+      attach();
+      const read = { actor: 'token ci', action: 'record.get' };
+      for (let i = 0; i < AUDIT_ROWS.reads; i++) recorder.record({ ...read, outcome });
+      expect(acts.length).toBe(100);
+      for (let i = 0; i < 50; i++) {
+        recorder.record({ ...read, outcome: 'ok' });
+        recorder.record({ ...read, action: 'key.sign', outcome: 'refused' });
+      }
+      expect(acts.length).toBe(200);
+    },
+  );
 
   it('limits cached signatures, and records every new one', () => {
     const { recorder, acts, attach } = world();
