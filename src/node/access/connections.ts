@@ -167,8 +167,8 @@ export class Connections {
       this.#strangers.knows(from, beganMs) ? from : '',
     );
     const [largest = []] = [...groups.values()].sort((a, b) => b.length - a.length);
-    // A waiting connection has cost nothing yet, and the others may be about to show a token.
-    const victim = largest.find((connection) => this.#waiting.has(connection)) ?? largest[0];
+    // Connections above the rate go first, with or without TLS: a flood consists of those.
+    const victim = largest.find((one) => one.needsToken || this.#waiting.has(one)) ?? largest[0];
     if (victim === undefined) return;
     this.#open.delete(victim.ends);
     this.#waiting.delete(victim);

@@ -20,7 +20,7 @@ beforeEach(() => {
   served = 0;
 });
 
-function open(remoteAddress: string): Socket {
+function open(remoteAddress: string, isTls = true): Socket {
   const socket = Object.assign(new EventEmitter(), {
     remoteAddress,
     remotePort: ports++,
@@ -30,7 +30,7 @@ function open(remoteAddress: string): Socket {
       socket.emit('close');
     },
   });
-  connections.add(socket as unknown as Socket, true, () => served++);
+  connections.add(socket as unknown as Socket, isTls, () => served++);
   return socket as unknown as Socket;
 }
 
@@ -64,6 +64,14 @@ it('evicts new connections of strangers before those of a known address', () => 
   const flood = openMany(10 * POOL, '10.0.0.1');
   expect(known.destroyed).toBe(false);
   expect(flood.filter(({ destroyed }) => !destroyed)).toHaveLength(POOL - 1);
+});
+
+it('evicts a flood without TLS before the waiting handshakes of another address', () => {
+  connections = new Connections(128, { strangers, clock });
+  for (let i = 0; i < 128; i++) open('10.0.0.1', false);
+  const burst = openMany(2 * STRANGERS.burst, '10.0.0.7');
+  expect(burst.filter(({ destroyed }) => destroyed)).toHaveLength(0);
+  expect(connections.sockets).toHaveLength(128);
 });
 
 it('limits the connections of each token and of all tokens, and evicts none of them', () => {
