@@ -166,7 +166,12 @@ function fromFile(
     const label = `file ${file.path}: ${full}`;
     const key = byPath.get(path);
     if (key === undefined || (inRoot !== undefined && ROOTS.get(inRoot)?.(path) !== true)) {
-      problems.push(unknown(label, path, byPath.keys()));
+      const meant = [...byPath].find(([, known]) => SETTINGS[known].env === path)?.[0];
+      problems.push(
+        meant === undefined
+          ? unknown(label, path, byPath.keys())
+          : `${label} is an environment variable; in the file it is called ${meant}`,
+      );
     } else if (given.has(key)) {
       problems.push(`${label} contradicts ${given.get(key)?.origin.label}: give it once`);
     } else {
@@ -178,7 +183,12 @@ function fromFile(
   };
   const walk = (prefix: string, inRoot: string | undefined, node: unknown): void => {
     if (!(node instanceof Map)) {
-      problems.push(`file ${file.path}: ${inRoot ?? prefix} must be a mapping`);
+      const name = prefix === '' ? inRoot : prefix;
+      problems.push(
+        name === undefined
+          ? `file ${file.path} must have lines of the form "key: value", with a space after the colon`
+          : `file ${file.path}: ${name} must be a mapping`,
+      );
       return;
     }
     for (const [word, child] of node) {

@@ -303,6 +303,14 @@ describe('what is wrong is named, with its source and the nearest known key', ()
     expect(error.message).toContain('dht.fallback.enabled');
   });
 
+  it.each([
+    ['audit.reads=true\n', 'c.yaml must have lines of the form "key: value"'],
+    ['audit.reads:true\n', 'c.yaml must have lines of the form "key: value"'],
+    ['BZZZ_AUDIT_READS: true\n', 'in the file it is called audit.reads'],
+  ])('a file with the line %j, and how to write it', async (text, advice) => {
+    expect((await refusal(loadFile(text))).message).toContain(advice);
+  });
+
   it('every problem at once', async () => {
     const error = await refusal(load({ BZZZ_LOG_LEVEL: 'x', BZZZ_CACHE_TTL: 'y', BZZZ_Q: 'z' }));
     expect(error.details.problems).toHaveLength(3);

@@ -6,6 +6,7 @@
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Command } from 'commander';
+import { counted } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { shellWord } from '../../../base/shell-word.ts';
 import { type Config, describeConfig, type Effective, SETTINGS } from '../../config/config.ts';
@@ -55,15 +56,16 @@ async function checkConfig(context: Context): Promise<void> {
     ...(ignored.length === 0 ? {} : { ignored }),
     ...(warnings.length === 0 ? {} : { warnings }),
   };
-  const verdict = warnings.length === 0 ? 'good' : 'valid, but not fit for production';
+  const all = [...ignored, ...warnings];
+  const verdict =
+    all.length === 0 ? 'is good' : `has ${counted(all.length, 'warning')}; the daemon would start`;
   const source = (await exists(configFile)) ? configFile : `none, there is no ${configFile}`;
   context.result(document, () =>
     [
-      `the configuration is ${verdict}\n`,
+      `the configuration ${verdict}\n`,
+      ...all.map((warning) => `warning: ${visible(warning)}\n`),
       `file: ${source}${isOfService ? ', of the service' : ''}\n`,
       ...(isClosed ? [`not checked: ${dataDir}, and files that only its user may read\n`] : []),
-      ...ignored.map((what) => `the daemon goes on without it: ${what}\n`),
-      ...warnings.map((warning) => `warning: ${warning}\n`),
     ].join(''),
   );
 }
@@ -88,8 +90,10 @@ async function ignoredPeers({
   bootstrapFile: file,
 }: Config): Promise<readonly string[]> {
   const ignored: string[] = [];
-  const warn = ({ source, entry, reason }: Readonly<Record<string, unknown>>): void => {
-    ignored.push(source === undefined ? `${reason}` : `${source}: ${entry}: ${reason}`);
+  const warn = ({ source, reason }: Readonly<Record<string, unknown>>): void => {
+    const cause = `${reason}`.replace(`${file}: `, '');
+    const place = source ?? `${SETTINGS.bootstrapFile.yaml} ${file}`;
+    ignored.push(`${place} is ignored: ${cause}`);
   };
   const { loadPeers } = await import('../../../../bootstrap/loader.ts');
   await loadPeers({ nodes, file }, { log: { warn } });
