@@ -2,6 +2,9 @@
  * Which rows of the audit log a question is about. Pure.
  * @module
  */
+import { BzzzError } from '../../base/errors.ts';
+import { series } from '../../ucxl/address.ts';
+import { parse } from '../../ucxl/parse.ts';
 import type { KeyFilter } from './key-references.ts';
 import type { AuditRow, Outcome } from './row.ts';
 
@@ -14,13 +17,26 @@ export interface AuditFilter {
   readonly action?: string | undefined;
   readonly key?: KeyFilter | undefined;
   readonly peer?: string | undefined;
-  /** An address, or its beginning. */
+  /** An address, or its beginning. Without a version it matches every version. */
   readonly address?: string | undefined;
   readonly outcome?: Outcome | undefined;
 }
 
 const matchesAction = (action: string, wanted: string): boolean =>
   action === wanted || action.startsWith(wanted.endsWith('.') ? wanted : `${wanted}.`);
+
+/** A row has the address as it was requested, perhaps with a version or with upper-case names. */
+function matchesAddress(address: string | undefined, wanted: string): boolean {
+  if (address === undefined) return false;
+  if (address.startsWith(wanted)) return true;
+  try {
+    return series(parse(address)).startsWith(wanted);
+  } catch (thrown) {
+    // Failed requests are recorded too, including those with an invalid address.
+    if (thrown instanceof BzzzError && thrown.code === 'INVALID_ADDRESS') return false;
+    throw thrown;
+  }
+}
 
 /**
  * A quick look at stored rows, which are decoded only if it returns true: their texts stand in them
@@ -29,7 +45,9 @@ const matchesAction = (action: string, wanted: string): boolean =>
 export function mayMatch(wanted: AuditFilter): (row: Uint8Array) => boolean {
   const { actor, action, key, peer, address, outcome } = wanted;
   const keyTexts = key?.texts.map((text) => Buffer.from(text));
-  const texts = [actor, action, peer, address, outcome].flatMap((text) =>
+  // Only the path is spelled the same in every form of an address.
+  const path = address?.split('/').slice(3).join('/');
+  const texts = [actor, action, peer, path, outcome].flatMap((text) =>
     text === undefined ? [] : Buffer.from(text),
   );
   return (row) => {
@@ -50,7 +68,7 @@ export function matches(row: AuditRow, wanted: AuditFilter): boolean {
     (action === undefined || matchesAction(row.action, action)) &&
     (key === undefined || key.matches(row)) &&
     (peer === undefined || row.peer === peer || row.actor === peer) &&
-    (address === undefined || row.address?.startsWith(address) === true) &&
+    (address === undefined || matchesAddress(row.address, address)) &&
     (outcome === undefined || row.outcome === outcome)
   );
 }

@@ -234,6 +234,33 @@ describe('reading', () => {
     expect(await found({ address: 'ucxl://a:b@' })).toEqual(['record.put']);
     expect(await found({ outcome: 'refused' })).toEqual(['roster.remove']);
   });
+
+  it('finds the reads of an address, whichever version or spelling they asked for', async () => {
+    const host = new AuditHost(ann);
+    const log = await host.open();
+    const pinned = `ucxl://a:b@c:d/*=bafkrei${'a'.repeat(52)}/pay/May.md`;
+    const reads = [
+      'ucxl://a:b@c:d/pay/May.md',
+      'ucxl://a:b@c:d/*~1/pay/May.md',
+      'ucxl://a:b@c:d/%5E%5E1/pay/May.md?base=*~1',
+      'UCXL://A:b@c:D/pay/May.md',
+      pinned,
+    ];
+    const others = [
+      'ucxl://a:b@c:e/*~1/pay/May.md',
+      'ucxl://a:b@c:de/payroll',
+      'no address May.md',
+    ];
+    for (const address of [...reads, ...others]) log.append(act('record.get', { address }));
+    await settle(host);
+    const found = async (address: string) =>
+      (await host.reader(log).page({ address })).rows.map((row) => row.address);
+    expect(await found('ucxl://a:b@c:d/pay/May.md')).toEqual(reads);
+    expect(await found('ucxl://a:b@c:d/pay/')).toEqual(reads);
+    expect(await found('ucxl://a:b@c:d')).toEqual([...reads, 'ucxl://a:b@c:de/payroll']);
+    expect(await found('ucxl://a:b@c:d/pay/may.md')).toEqual([]);
+    expect(await found(pinned)).toEqual([pinned]);
+  });
 });
 
 describe('members that remember seals', () => {
