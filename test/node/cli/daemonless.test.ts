@@ -234,9 +234,21 @@ describe('config check refuses what the daemon would refuse', () => {
     );
   });
 
-  it('and names bootstrap peers that the daemon would leave out', async () => {
-    const ran = await checked({ BZZZ_BOOTSTRAP_FILE: join(home, 'no-peers') });
-    expect([ran.code, ran.stdout]).toEqual([0, expect.stringMatching(/without it: .*no-peers/)]);
+  it.each([
+    ['is missing', () => undefined, /^warning: discovery.bootstrap_file \S+peers .*not exist$/m],
+    ['is a directory', mkdir, /^warning: discovery.bootstrap_file \S+peers .*a directory$/m],
+    [
+      'has a bad line',
+      (path: string) => writeFile(path, '127.0.0.1:4750\nwhat is this\n'),
+      /^warning: \S+peers:2 .*"what is this"$/m,
+    ],
+  ])('and leads with a warning if the bootstrap file %s', async (_name, create, warning) => {
+    const path = join(await mkdtemp(join(home, 'bootstrap-')), 'peers');
+    await create(path);
+    const ran = await checked({ BZZZ_BOOTSTRAP_FILE: path });
+    expect(ran.code).toBe(0);
+    expect(ran.stdout).toMatch(/^the configuration has 1 warning;/);
+    expect(ran.stdout).toMatch(warning);
   });
 });
 
@@ -256,6 +268,8 @@ describe('usage', () => {
     [['sign', 'k', 'README.md'], /try: .*--file README\.md/],
     [['key', 'create', 'k', '--treshold', '2'], /unknown option '--treshold'[\s\S]*--threshold/],
     [['key', 'create', 'k', '--treshold=2', '--parties', '3'], /unknown option '--treshold'/],
+    [['watch', 'ucxl://a:b@c:d/x', '--exec', 'sh', '-c', 'cat'], /try: .*--exec PROGRAM -- -c/],
+    [['watch', 'ucxl://a:b@c:d/x', '--exec', 'cat', '--retyr', '1s'], /did you mean --retry/],
     [['demo', '--nodes', '3'], /not between 5 and 10/],
     [['verify', 'k', '--message', 'a'], /give one signature/],
     [['put', 'ucxl://a:b@c:d/x'], /give one content/],

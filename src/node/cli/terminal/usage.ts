@@ -114,6 +114,12 @@ function unknownOption(word: string, typed: Command): BzzzError {
   const [flag = word] = word.split('=', 1);
   const known = [typed, typed.parent, typed.parent?.parent].flatMap((one) => one?.options ?? []);
   const names = known.flatMap(({ long, hidden }) => (hidden ? [] : (long ?? [])));
+  if (typed.opts().exec !== undefined && nearest(flag, names) === undefined) {
+    return new BzzzError('BAD_USAGE', `unknown option '${flag}'`, {
+      why: 'bzzz takes every option before -- for one of its own',
+      hint: `if it is for the program, put it after --, as in --exec PROGRAM -- ${flag}`,
+    });
+  }
   return unknown('option', flag, names, typed);
 }
 
