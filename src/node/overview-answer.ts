@@ -4,6 +4,7 @@
  */
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
+import { isOverdue } from '../mpc/policy/max-age.ts';
 import type { Config } from './config/config.ts';
 import type { LeaderDocument } from './control/schemas.ts';
 import type { NodeServices } from './control/services.ts';
@@ -34,12 +35,15 @@ export function overviewOn(node: Node, config: () => Config): NodeServices['over
     const working = peers
       .filter((peer) => isReady({ ...peer, clockErrorMs: 0 }))
       .map(({ peerId }) => peerId);
+    const { keyMaxAge } = config();
+    const overdue = party.keyAges().filter(({ ageMs }) => isOverdue(ageMs, keyMaxAge));
     const input: OverviewInput = {
       working: new Set(node.takesWork() ? [roster.self, ...working] : working),
       ...{ self: roster.self, version: deps.version, wallMs: deps.clock.wallMs(), find },
       uptimeMs: deps.clock.now() - node.startedAt,
       ...{ unready: node.unready(), roster: rosterOf(node), peers: peersOf(node) },
       leader: leaderIfAny(node),
+      overdue: new Set(overdue.map(({ keyId }) => keyId)),
       silentMs: (peerId) =>
         silent.get(peerId as PeerId) ?? network.presence.goneMs(peerId as PeerId),
       ...{ keys: party.glances(), sessions },

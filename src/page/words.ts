@@ -21,10 +21,11 @@ export const lackText = ({ state }: KeyRow['holders'][number]): string =>
   state === 'signs' ? '' : ` (${state})`;
 
 /** @param off hosts that somebody imagines switched off. */
-export function outlook({ holders, threshold }: KeyRow, off: ReadonlySet<string>): Words {
+export function outlook({ holders, threshold, overdue }: KeyRow, off: ReadonlySet<string>): Words {
   const there = holders.filter((one) => lackText(one) === '' && !off.has(one.peerId)).length;
   const spare = there - threshold;
   if (spare < 0) return { tone: 'bad', text: `cannot sign: ${counted(-spare, 'host')} missing` };
+  if (overdue) return { tone: 'bad', text: 'overdue: does not sign here' };
   if (spare === 0) return { tone: 'warn', text: 'can sign, no host to spare' };
   return { tone: 'good', text: `can sign, ${counted(spare, 'host')} to spare` };
 }

@@ -25,6 +25,13 @@ describe('the words of the page', () => {
     expect(without('somebody else').tone).toBe('good');
   });
 
+  it('say that an overdue key does not sign, although its holders are online', () => {
+    expect(outlook({ ...key, overdue: true }, new Set())).toEqual({
+      tone: 'bad',
+      text: 'overdue: does not sign here',
+    });
+  });
+
   it('say who has to come back, if that is enough', () => {
     const called = (id: string) => id;
     const states = (...all: KeyRow['holders'][number]['state'][]): KeyRow => ({

@@ -99,6 +99,7 @@ export interface NodeRoutes {
           spare: number;
           holders: { peerId: string; state: 'signs' | 'not ready' | 'away' | 'no share' }[];
           own: 'lost' | 'stale' | 'pending' | 'stopped' | null;
+          overdue?: boolean;
         }[];
       };
       questions: {

@@ -31,6 +31,7 @@ const keyRow = z.strictObject({
     z.strictObject({ peerId, state: z.enum(['signs', 'not ready', 'away', 'no share']) }),
   ),
   own: z.enum(['lost', 'stale', 'pending', 'stopped']).nullable(),
+  overdue: z.boolean().optional().meta({ description: 'too old to sign on this host' }),
 });
 
 const question = z.strictObject({

@@ -31,6 +31,8 @@ export interface OverviewInput {
   readonly leader: LeaderDocument | undefined;
   /** Those in use; nobody looks here for others. */
   readonly keys: readonly KeyGlance[];
+  /** Ids of the keys that have reached `sessions.key_max_age` on this host. */
+  readonly overdue?: ReadonlySet<string>;
   readonly sessions: readonly SessionDocument[];
   readonly warnings: readonly string[];
   readonly acts: readonly AuditRow[];
@@ -65,7 +67,10 @@ export function overviewOf(input: OverviewInput, weigh = outlooks()): OverviewDo
     startedAt: iso(wallMs - input.uptimeMs),
     keys: {
       ...{ total: keys.length, cannot: keys.filter(({ spare }) => spare < 0).length },
-      ...{ found: found.length, rows: found.slice(0, KEYS) },
+      found: found.length,
+      rows: found
+        .slice(0, KEYS)
+        .map((row) => (input.overdue?.has(row.keyId) ? { ...row, overdue: true } : row)),
     },
     questions: input.sessions.flatMap((session) => questionOf(session, roster) ?? []),
     hosts: hostsOf(input, neededFor),

@@ -86,6 +86,11 @@ describe('the overview of a cluster', () => {
     ]);
   });
 
+  it('marks the keys that are too old to sign on this host', () => {
+    const { rows } = look({ keys, overdue: new Set(['old'.padEnd(64, '0')]) }).keys;
+    expect(rows.filter(({ overdue }) => overdue).map(({ name }) => name)).toEqual(['old']);
+  });
+
   it('finds keys among thousands by a part of their names', () => {
     const many = Array.from({ length: 4_000 }, (_, i) => key(`key-${i}`, 2, HOSTS));
     const found = look({ keys: many, find: 'KEY-39' }).keys;

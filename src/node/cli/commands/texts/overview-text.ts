@@ -192,9 +192,10 @@ function sectionsOf(
 }
 
 /** What a key can do, such as `signs, 1 host to spare`. */
-function outlookText({ spare, own }: OverviewDocument['keys']['rows'][number]): string {
+function outlookText({ spare, own, overdue }: OverviewDocument['keys']['rows'][number]): string {
   const here = own === null ? '' : `; its share here is ${own}`;
   if (spare < 0) return `cannot sign: ${counted(-spare, 'host')} missing${here}`;
+  if (overdue) return `overdue: does not sign here${here}`;
   return `signs, ${spare === 0 ? 'no host' : counted(spare, 'host')} to spare${here}`;
 }
 
