@@ -126,12 +126,7 @@ export class MockHost implements Host {
   async #write(given: string, query: Query, content: Uint8Array | undefined): Promise<Put> {
     const own = await agentOf(PEER);
     const address = placeOf(isOwn(given) ? ownedBy(own, given) : given);
-    if (
-      address === undefined ||
-      given.endsWith('/') ||
-      !CONCRETE.test(address) ||
-      address.length > LIMITS.addressBytes
-    ) {
+    if (address === undefined || !CONCRETE.test(address) || address.length > LIMITS.addressBytes) {
       throw new BzzzError('INVALID_ADDRESS', `${given} is no address`);
     }
     const writer = writerOf(address);

@@ -257,8 +257,8 @@ export class Resolver {
 
   /**
    * The address in canonical form, with `self` replaced.
-   * @throws INVALID_ADDRESS for a temporal other than a pin, a query, a fragment or a trailing
-   * slash; REFUSED_BY_POLICY for the agent of somebody else, and for an address of a kind of record.
+   * @throws INVALID_ADDRESS for a temporal other than a pin, a query or a fragment;
+   * REFUSED_BY_POLICY for the agent of somebody else, and for an address of a kind of record.
    */
   writable(address: Address | string): ConcreteAddress {
     const target = this.#target(address, ['pin']);

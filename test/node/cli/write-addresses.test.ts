@@ -14,11 +14,11 @@ const OCTETS = new TextEncoder().encode('new');
 
 /** A lenient parser would take each of these for `TEAM` or `BOOK`. */
 const INEXACT = [
-  ...['#1.md', '#', '/#plan.md', '#a/b', '#a b', '/', '//', '/.', '/x/..', '?', '?stale'],
+  ...['#1.md', '#', '/#plan.md', '#a/b', '#a b', '//', '/.', '/x/..', '?', '?stale'],
   ...['?siblings', '/?stale', ' ', '\n', '\t', '\0', '%20', '%23x', '%2F', '\u200b'],
 ]
   .map((ending) => TEAM + ending)
-  .concat(['/', '#team', '//team', '/./team', '/%74eam', '/*~1/team'].map((end) => BOOK + end))
+  .concat(['#team', '//team', '/./team', '/%74eam', '/*~1/team'].map((end) => BOOK + end))
   .concat([` ${TEAM}`, `${BOOK}/*`, TEAM.replace('notes', 'any')]);
 
 let h: Harness;
@@ -85,7 +85,7 @@ describe('an address of which a part would be dropped is refused', () => {
     expect((await bzzz.get(TEAM)).version).toBe(1);
   });
 
-  it.each(['#1.md', '#', '/'])('by routes that take content from it: %s', async (ending) => {
+  it.each(['#1.md', '#'])('by routes that take content from it: %s', async (ending) => {
     const { address } = JSON.parse((await run('put', `${BOOK}/pinned`, '-', '--json')).stdout);
     const answers = [
       await h.call('POST', '/v1/records/announce', { address: TEAM + ending }),
@@ -109,6 +109,19 @@ it('names ignore case, paths do not, and reads ignore a fragment or slash', asyn
   expect((await run('put', 'UCXL://Shared:Notes@Lab:Handbook/*^/Team', '-')).code).toBe(0);
   expect((await run('get', `${BOOK}/Team`)).stdout).toBe('new');
   expect((await run('get', `${TEAM}/#part`)).stdout).toBe('old');
+});
+
+it('a trailing slash names the same address, also in a write', async () => {
+  const at = `${BOOK}/folder`;
+  expect((await run('put', `${at}/`, '-')).code).toBe(0);
+  expect((await run('get', at)).stdout).toBe('new');
+  expect((await run('rm', `${at}/`)).code).toBe(0);
+  expect((await run('get', at)).stderr).toContain('was removed');
+
+  const bzzz = connect({ backend: 'mock' });
+  onTestFinished(() => bzzz.close());
+  await bzzz.put(`${at}/`, 'new');
+  expect((await bzzz.get(at)).version).toBe(1);
 });
 
 it('a removal with a pin in its address removes only that content', async () => {
