@@ -34,7 +34,15 @@ export interface FailedRequest {
 export const isConnectError = (thrown: unknown): boolean =>
   thrown instanceof Error && 'syscall' in thrown && thrown.syscall === 'connect';
 
-/** @returns BUSY with the reason; undefined if no daemon is there, or this user may not connect. */
+/** Whether an error says that a daemon is running, although it could not serve the request. */
+export const isBusyOrStarting = ({ code, details }: BzzzError): boolean =>
+  code === 'BUSY' || details.starting === true;
+
+/**
+ * @returns BUSY with the reason; undefined if no daemon is there, or this user may not connect. A
+ * daemon that is starting gives DAEMON_UNREACHABLE with `details.starting`, because scripts wait for
+ * a start by retrying on that code.
+ */
 export async function busyError(failed: FailedRequest): Promise<BzzzError | undefined> {
   const { socket, sent, dataDir, cause } = failed;
   const details = { socket, sent };
@@ -68,10 +76,10 @@ export async function busyError(failed: FailedRequest): Promise<BzzzError | unde
     return undefined;
   const pid = await startingDaemon(dataDir, socket);
   if (pid === undefined) return undefined;
-  return new BzzzError('BUSY', `the daemon of ${dataDir} is busy starting`, {
+  return new BzzzError('DAEMON_UNREACHABLE', `the daemon of ${dataDir} is still starting`, {
     why: `process ${pid} has opened the data directory, and does not answer on ${socket} yet`,
     hint: 'try again in a moment; if this lasts, see the log of the daemon',
-    details: { ...details, pid },
+    details: { ...details, starting: true, pid },
     cause,
   });
 }

@@ -211,7 +211,7 @@ export class HttpHost implements Host {
     });
   }
 
-  /** Replaces DAEMON_UNREACHABLE with BUSY if a daemon is running on one of the sockets. */
+  /** Replaces the error if the daemon of one of the sockets is busy or starting. */
   async #explain(thrown: unknown): Promise<unknown> {
     if (!(thrown instanceof BzzzError) || thrown.code !== 'DAEMON_UNREACHABLE') return thrown;
     const sent = thrown.details.sent === true;

@@ -100,16 +100,6 @@ const CASES: readonly [string, RegExp, (host: Host) => Promise<void>][] = [
     /not accepting connections/,
     (host) => host.suspend().then(() => host.fillBacklog()),
   ],
-  ['is starting', /has opened the data directory/, (host) => host.start(LOCK_STORE)],
-  [
-    'is starting beside the socket of a killed one',
-    /has opened the data directory/,
-    async (host) => {
-      await host.start(LISTEN);
-      await host.kill();
-      await host.start(LOCK_STORE);
-    },
-  ],
 ];
 
 describe.each(CASES)('a daemon that %s', (name, reason, prepare) => {
@@ -123,7 +113,7 @@ describe.each(CASES)('a daemon that %s', (name, reason, prepare) => {
   it('is busy for commands, `doctor` and MCP tools', async () => {
     const call = { jsonrpc: '2.0', id: 1, method: 'tools/call', params: { name: 'status' } };
     // While they cannot connect, most commands retry for several seconds.
-    const patience = /starting|backlog/.test(name) ? ['--timeout', '500ms'] : [];
+    const patience = name.includes('backlog') ? ['--timeout', '500ms'] : [];
     const [mcp, doctor, ...commands] = await Promise.all([
       host.run(['mcp', ...patience], JSON.stringify(call)),
       host.run(['doctor', '--json']),
@@ -155,8 +145,6 @@ describe.each(CASES)('a daemon that %s', (name, reason, prepare) => {
     expect(bzzz.health().reason).toMatch(/\bbusy\b/);
   });
 
-  if (name.includes('starting')) return;
-
   it('is busy for the page of `bzzz ui`', async () => {
     const ui = await serveUi(async () => host.socket, 0, { used() {}, reused() {} });
     onTestFinished(() => ui.stop());
@@ -175,6 +163,37 @@ describe.each(CASES)('a daemon that %s', (name, reason, prepare) => {
     const second = listenAt(createServer(), { path: host.socket, access: 'owner' });
     await expect(second).rejects.toMatchObject({ code: 'CONFLICT' });
     expect(statSync(host.socket).ino).toBe(ino);
+  });
+});
+
+describe.each([
+  ['for the first time', false],
+  ['beside the socket of a killed one', true],
+])('a daemon that is starting %s', (_name, wasKilled) => {
+  it('is named as starting, with the code on which scripts wait for it', async () => {
+    const host = newHost();
+    if (wasKilled) await host.start(LISTEN).then(() => host.kill());
+    await host.start(LOCK_STORE);
+    const [doctor, ...commands] = await Promise.all([
+      host.run(['doctor', '--json']),
+      host.run(['status']),
+      host.run(['health']),
+      host.run(['events', '--follow', '--timeout', '500ms']),
+      host.run(['init', '--cluster', 'lab']),
+    ]);
+    for (const { code, stderr } of commands) {
+      expect([code, stderr]).toEqual([3, expect.stringContaining('is still starting')]);
+    }
+    expect(doctor.stdout).toContain('is still starting');
+    expect(doctor.stdout).not.toMatch(ABSENT);
+
+    const outbox = join(host.dir, 'outbox');
+    const bzzz = connect({ endpoints: [host.socket], backend: 'real', retryAttempts: 0, outbox });
+    onTestFinished(() => bzzz.close());
+    await expect(bzzz.call('GET /v1/status')).rejects.toMatchObject({
+      code: 'DAEMON_UNREACHABLE',
+      details: { starting: true },
+    });
   });
 });
 

@@ -8,6 +8,7 @@ import type { Command } from 'commander';
 import { counted } from '../../../base/counted.ts';
 import { durationText } from '../../../base/duration-text.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import { isBusyOrStarting } from '../../../client/node/busy-daemon.ts';
 import { isGiven } from '../../config/config.ts';
 import type { ControlClient } from '../../control/client.ts';
 import { hasIdentity, hasService, isNodeNamed } from '../../control/find-socket.ts';
@@ -131,7 +132,7 @@ async function joinHere(context: Context, text: string): Promise<AcceptedDocumen
  * daemon is a node already: that one has another directory. Where the service is installed it never
  * does, unless a directory was named: a second node beside the service's would serve nobody.
  * @throws UNAUTHORISED for a daemon whose group this user is not in; BUSY, TIMEOUT, INTERRUPTED;
- * DAEMON_UNREACHABLE for the service.
+ * DAEMON_UNREACHABLE for the service, and for a daemon that is starting.
  */
 async function daemonToSetUp(context: Context): Promise<ControlClient | undefined> {
   const effective = await context.settings();
@@ -145,7 +146,7 @@ async function daemonToSetUp(context: Context): Promise<ControlClient | undefine
   } catch (thrown) {
     const error = toBzzzError(thrown);
     const isForGroup = error.details.group !== undefined;
-    const mayRun = ['BUSY', 'TIMEOUT', 'INTERRUPTED'].includes(error.code);
+    const mayRun = isBusyOrStarting(error) || ['TIMEOUT', 'INTERRUPTED'].includes(error.code);
     if (isForGroup || isForService || mayRun) throw error;
     return undefined;
   }

@@ -8,6 +8,7 @@ import { readdir, rm } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import { isBusyOrStarting } from '../../../client/node/busy-daemon.ts';
 import { ControlClient } from '../../control/client.ts';
 import { type DataDirPaths, dataDirPaths, exists } from '../../data/datadir.ts';
 import { openStore } from '../../data/store.ts';
@@ -51,7 +52,8 @@ async function stop({ dir, socket, db }: DataDirPaths): Promise<boolean> {
   const ran = await client.call('POST', '/v1/shutdown').then(
     () => true,
     (thrown: unknown) => {
-      if (toBzzzError(thrown).code === 'DAEMON_UNREACHABLE') return false;
+      const error = toBzzzError(thrown);
+      if (error.code === 'DAEMON_UNREACHABLE' && !isBusyOrStarting(error)) return false;
       throw thrown;
     },
   );

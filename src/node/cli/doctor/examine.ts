@@ -7,7 +7,7 @@ import { stat } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type BzzzError, type ErrorShape, systemCode, toBzzzError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/ports.ts';
-import { isListening } from '../../../client/node/busy-daemon.ts';
+import { isBusyOrStarting, isListening } from '../../../client/node/busy-daemon.ts';
 import { type Effective, isGiven } from '../../config/config.ts';
 import { loadConfig } from '../../config/load.ts';
 import {
@@ -109,7 +109,7 @@ async function withoutDaemon(
   const daemon = {
     ...{ is, socket },
     ...(typeof group === 'string' ? { group } : {}),
-    ...(error.code === 'BUSY' ? { busy: error.toShape() } : {}),
+    ...(isBusyOrStarting(error) ? { busy: error.toShape() } : {}),
     ...(other === undefined ? {} : { other }),
     // A directory that this user may not enter is that of a node.
     hasNode: await exists(dataDirPaths(dataDir).identityKey).catch(() => true),
@@ -118,9 +118,10 @@ async function withoutDaemon(
   return [...diagnose({ host, daemon })];
 }
 
-function stateOf({ code, cause }: BzzzError): DaemonFacts['is'] {
+function stateOf(error: BzzzError): DaemonFacts['is'] {
+  const { code, cause } = error;
   if (code === 'UNAUTHORISED') return 'closed';
-  if (code === 'TIMEOUT' || code === 'BUSY') return 'mute';
+  if (code === 'TIMEOUT' || isBusyOrStarting(error)) return 'mute';
   if (code !== 'DAEMON_UNREACHABLE') return 'old';
   return systemCode(cause) === 'ECONNREFUSED' ? 'stale' : 'none';
 }
