@@ -2,8 +2,8 @@
  * Starts other programs. No other module may do so, because this one guarantees two things:
  *
  * - A program can reopen its standard streams as `/dev/stdin`, `/dev/stdout` and `/dev/stderr`.
- * - A program and its descendants end when this process ends, for whatever reason. They get
- *   SIGTERM, and SIGKILL two seconds later.
+ * - A running program and its descendants end when this process ends, for whatever reason. They
+ *   get SIGTERM, and SIGKILL two seconds later.
  *
  * watchdog.ts provides both. The program itself is a direct child, without a shell in between, so
  * its arguments and exit status are exact.
@@ -33,11 +33,8 @@ interface ProgramOptions {
   readonly cwd?: string;
   /** Whether it gets its own session, without the terminal and its signals. */
   readonly isolated?: boolean;
-  /**
-   * What happens to descendants that still run when the program exits: they are killed at once,
-   * ended when this process ends, or left alone.
-   */
-  readonly leftovers: 'kill' | 'adopt' | 'keep';
+  /** What happens to descendants that still run when the program exits. */
+  readonly leftovers: 'kill' | 'keep';
 }
 
 interface Exit {
@@ -50,9 +47,6 @@ interface Exit {
 const MARKER = 'STARTED_BY_BZZZ';
 /** How long to wait for the rest of the output while a descendant keeps the pipe open. */
 const DRAIN_MS = 100;
-
-/** Programs whose leftovers are adopted share one marker, so one watchdog covers them all. */
-const adopted: { marker?: string; watchdog?: Watchdog } = {};
 
 /** A program that was started. */
 export class Program {
@@ -92,9 +86,8 @@ export class Program {
     args: readonly string[],
     options: ProgramOptions,
   ): Promise<Program> {
-    const { env = process.env, cwd, isolated = false, leftovers } = options;
-    adopted.marker ??= randomUUID();
-    const marker = leftovers === 'adopt' ? adopted.marker : randomUUID();
+    const { env = process.env, cwd, isolated = false } = options;
+    const marker = randomUUID();
     const watchdog = await Watchdog.start(env === 'empty' ? '' : `${MARKER}=${marker}`);
     const pipes = new Pipes(watchdog);
     try {
@@ -110,7 +103,6 @@ export class Program {
       });
       watchdog.watch(child.pid);
       await once(child, 'spawn');
-      if (leftovers === 'adopt') adopted.watchdog?.end('release');
       return new Program(child, watchdog, pipes, options);
     } catch (thrown) {
       pipes.close();
@@ -173,14 +165,8 @@ export class Program {
 
   #afterExit(): void {
     this.#pipes.closeInput();
-    const { leftovers } = this.#options;
-    if (leftovers === 'kill') this.kill();
-    else if (leftovers === 'keep') this.#watchdog.end('release');
-    else {
-      this.#watchdog.watch(undefined);
-      adopted.watchdog?.end('release');
-      adopted.watchdog = this.#watchdog;
-    }
+    if (this.#options.leftovers === 'kill') this.kill();
+    else this.#watchdog.end('release');
   }
 }
 

@@ -137,7 +137,7 @@ export class Watchdog {
     return openSync(`/proc/${this.#pid}/fd/${FIRST_PIPE + stream}`, flags);
   }
 
-  /** Sets the process id of the program; undefined once it has exited and the id may be reused. */
+  /** Sets the process id of the program; undefined if it could not be started. */
   watch(pid: number | undefined): void {
     this.#send(`watch ${pid ?? ''}`);
   }

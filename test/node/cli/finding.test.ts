@@ -210,6 +210,23 @@ describe('watch', () => {
     await expect.poll(() => readFile(stat, 'utf8').catch(() => ') Z'), wait).toContain(') Z');
   });
 
+  it('leaves a service running that a finished run has started', async () => {
+    const site = new Site();
+    site.put('start');
+    const script = `if [ "$(cat)" = start ]; then sleep 60 >/dev/null 2>&1 & echo $! > service
+      else echo $$ > second; exec sleep 60; fi`;
+    const { end } = follow('--exec', 'sh', '--', '-c', script);
+    await expect.poll(() => read('service'), wait).toMatch(/\n/);
+    site.put('stay');
+    await expect.poll(() => read('second'), wait).toMatch(/\n/);
+    const stateOf = async (name: string) =>
+      readFile(`/proc/${Number(await read(name))}/stat`, 'utf8').catch(() => ') Z');
+    await end('SIGTERM');
+    await expect.poll(() => stateOf('second'), wait).toContain(') Z');
+    expect(await stateOf('service')).not.toContain(') Z');
+    process.kill(Number(await read('service')));
+  });
+
   it('says that a program failed, and runs it again', async () => {
     const site = new Site();
     site.put('zero');

@@ -1,4 +1,4 @@
-/** A parent process for program.test.ts: runs shell scripts one after the other, then waits. */
+/** A parent process for program.test.ts: runs shell scripts one after the other. */
 import { Program } from '../../../src/node/host/program.ts';
 
 const { scripts, inputBytes, ...options } = JSON.parse(process.argv[2] ?? '');
@@ -6,4 +6,3 @@ const input = inputBytes === undefined ? {} : { input: Buffer.alloc(inputBytes) 
 for (const script of scripts)
   await Program.run('/bin/sh', ['-c', script], { ...options, ...input });
 process.stdout.write('done\n');
-if (options.leftovers === 'adopt') setTimeout(() => undefined, 60_000);

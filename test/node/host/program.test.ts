@@ -77,7 +77,7 @@ describe('the standard streams of a program', () => {
     const { child, dir, pids, closed } = await parent({
       scripts: [script],
       inputBytes: 1_000_000,
-      leftovers: 'adopt',
+      leftovers: 'keep',
     });
     await expect.poll(pids, WAIT).toHaveLength(1);
     child.kill('SIGKILL');
@@ -115,18 +115,6 @@ describe.concurrent('a program and its descendants end', () => {
     const { child, pids } = await parent(plan);
     await expect.poll(pids, WAIT).toHaveLength(3);
     process.kill(-child.pid!, 'SIGKILL');
-    await expect.poll(() => pids().filter(isAlive), WAIT).toEqual([]);
-  });
-
-  it('with the parent if earlier runs left them behind, and not before', async ({ expect }) => {
-    const scripts = [`${STAY} &`, `setsid ${STAY} &`, 'true'];
-    const { child, pids, said } = await parent({ scripts, inputBytes: 0, leftovers: 'adopt' });
-    await expect.poll(() => [said.stdout, pids().length], WAIT).toEqual(['done\n', 2]);
-    expect(pids().filter(isAlive)).toHaveLength(2);
-    const children = () => textOf(`/proc/${child.pid}/task/${child.pid}/children`).trim();
-    // One watchdog is enough for all runs.
-    await expect.poll(children, WAIT).not.toContain(' ');
-    child.kill('SIGKILL');
     await expect.poll(() => pids().filter(isAlive), WAIT).toEqual([]);
   });
 });

@@ -127,7 +127,8 @@ export class Follower {
       BZZZ_PIN: pin ?? '',
       BZZZ_KIND: kind === 'conflict' ? kind : pin === null ? 'rm' : 'put',
     };
-    return Program.run(name, args, { env, input: content, leftovers: 'adopt' }).then(failureOf);
+    // The program may have restarted a service, which must not end with `watch`.
+    return Program.run(name, args, { env, input: content, leftovers: 'keep' }).then(failureOf);
   }
 
   #failed(address: string, kind: Kind, why: string, againMs: number | undefined): void {
