@@ -5,7 +5,7 @@
 import { open, rename, unlink } from 'node:fs/promises';
 import { systemCode } from '../../base/errors.ts';
 
-/** The mode of a new public key, signature or certificate, before the umask is applied. */
+/** The mode of a new public key, signature or certificate. */
 export const PUBLIC_MODE = 0o644;
 
 /** Makes names of temporary files unique, for two simultaneous writes of one file. */

@@ -204,16 +204,18 @@ describe('verify reads what people save', () => {
 });
 
 it.each([0o000, 0o022, 0o027, 0o077])(
-  'public files get 0644 under umask %o, secrets 0600',
+  'output files have their modes under umask %o',
   async (umask) => {
     const signing = ['sign', 'release', '--file', path('app'), '--format'];
     const exporting = ['key', 'export', 'release', '--format'];
     const commands: readonly (readonly [mode: number, ...args: string[]])[] = [
-      ...FILE_FORMATS.map((format) => [0o644, ...signing, format] as const),
-      ...['pem', 'ssh', 'minisign', 'signify', 'openpgp', 'zf-json'].map(
-        (format) => [0o644, ...exporting, format] as const,
+      ...FILE_FORMATS.map(
+        (format) => [format === 'raw' ? 0o666 & ~umask : 0o644, ...signing, format] as const,
       ),
-      [0o644, 'token', 'certificate'],
+      ...['pem', 'ssh', 'minisign', 'signify', 'openpgp', 'zf-json'].map(
+        (format) => [0o644 & ~umask, ...exporting, format] as const,
+      ),
+      [0o666 & ~umask, 'token', 'certificate'],
       [0o600, ...exporting, 'zf-json', '--share'],
       [0o600, 'token', 'create', '--may', 'read'],
     ];
@@ -222,7 +224,7 @@ it.each([0o000, 0o022, 0o027, 0o077])(
       for (const [i, [mode, ...args]] of commands.entries()) {
         const ran = await run([...args, '--out', path(`out${i}`)]);
         expect(ran.code, `${args.join(' ')}: ${ran.stderr}`).toBe(0);
-        expect(statSync(path(`out${i}`)).mode & 0o777, args.join(' ')).toBe(mode & ~umask);
+        expect(statSync(path(`out${i}`)).mode & 0o777, args.join(' ')).toBe(mode);
       }
     } finally {
       process.umask(before);

@@ -11,7 +11,6 @@ import type {
   TokenDocument,
 } from '../../control/token-schemas.ts';
 import { writePrivateFile } from '../../data/datadir.ts';
-import { PUBLIC_MODE } from '../../host/whole-file.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { commaList, durationMs } from '../terminal/input.ts';
@@ -93,7 +92,7 @@ async function revoke(context: Context, what: string): Promise<void> {
 async function certificate(context: Context, out: string | undefined): Promise<void> {
   const client = await context.client({ patient: true });
   const found = await client.call<CertificateDocument>('GET', '/v1/certificate');
-  if (out !== undefined) await writeFile(out, found.certificate, { mode: PUBLIC_MODE });
+  if (out !== undefined) await writeFile(out, found.certificate);
   context.result(
     found,
     (c) => (out === undefined ? c.certificate : fields([['written to', out]])),

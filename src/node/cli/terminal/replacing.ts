@@ -5,7 +5,7 @@
 import { access, constants, open, realpath, stat, writeFile } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { BzzzError, systemCode } from '../../../base/errors.ts';
-import { writeWhole } from '../../host/whole-file.ts';
+import { PUBLIC_MODE, writeWhole } from '../../host/whole-file.ts';
 import { answered, confirm, type Question } from './confirm.ts';
 import type { Context } from './context.ts';
 import { visible } from './text.ts';
@@ -84,7 +84,8 @@ export async function mustBeOfKind(
 
 /**
  * Writes a file in one step, so that nobody finds half of it. Keeps the mode of one that is there,
- * and of a symbolic link the target is replaced.
+ * and of a symbolic link the target is replaced. A new file is world-readable whatever the umask,
+ * because other users, such as a web server or apt, read it.
  * @param hint what to do if that fails. @throws DISK_FAILED.
  */
 export async function writeInOneStep(path: string, bytes: Uint8Array, hint: string): Promise<void> {
@@ -92,7 +93,7 @@ export async function writeInOneStep(path: string, bytes: Uint8Array, hint: stri
     const found = await stat(path).catch((thrown: unknown) => {
       if (systemCode(thrown) !== 'ENOENT') throw thrown;
     });
-    if (found === undefined) await writeWhole(path, bytes, 'public');
+    if (found === undefined) await writeWhole(path, bytes, PUBLIC_MODE);
     else if (found.isFile()) {
       await access(path, constants.W_OK);
       await writeWhole(await realpath(path), bytes, found.mode & 0o777);

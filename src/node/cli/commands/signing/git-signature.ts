@@ -18,7 +18,6 @@ import { encodeSshSig } from '../../../../mpc/forms/ssh-sig.ts';
 import type { ControlClient } from '../../../control/client.ts';
 import { findSocket } from '../../../control/find-socket.ts';
 import { Program } from '../../../host/program.ts';
-import { PUBLIC_MODE } from '../../../host/whole-file.ts';
 import type { Context } from '../../terminal/context.ts';
 import { whileApproving } from './sign-waiting.ts';
 
@@ -121,8 +120,6 @@ export async function gitSign(context: Context, words: readonly string[]): Promi
   const { signature } = await whileApproving(atTerminal(context), client, message, request);
   const publicKey = Buffer.from(key.publicKey, 'hex');
   const bytes = Buffer.from(signature, 'hex');
-  await writeFile(`${file}.sig`, sshSignatureText(publicKey, namespace, bytes), {
-    mode: PUBLIC_MODE,
-  });
+  await writeFile(`${file}.sig`, sshSignatureText(publicKey, namespace, bytes));
   return 0;
 }

@@ -13,7 +13,6 @@ import { pastedText } from '../../../../mpc/forms/files/pasted-text.ts';
 import { FILE_FORMATS, type FileFormat } from '../../../../mpc/forms/files/types.ts';
 import { SIGNATURE_BYTES } from '../../../../mpc/suites/sizes.ts';
 import type { ControlClient } from '../../../control/client.ts';
-import { PUBLIC_MODE } from '../../../host/whole-file.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
 import {
@@ -87,7 +86,7 @@ async function sign(
 
 async function writeOut(path: string, bytes: Uint8Array): Promise<void> {
   try {
-    await writeFile(path, bytes, { mode: PUBLIC_MODE });
+    await writeFile(path, bytes);
   } catch (cause) {
     throw new BzzzError('DISK_FAILED', `cannot write ${path}`, {
       cause,
