@@ -15,10 +15,15 @@ const ME = { name: 'test', version: '1' };
 const TEXT = '\ufeffone\u2028two\u2029three\u0085\r\n\0🐝 ü';
 
 const toolResult = z.looseObject({
-  isError: z.literal(false).optional(),
+  isError: z.boolean().default(false),
   content: z.tuple([z.looseObject({ text: z.string() })]),
 });
-const documentOf = (result: unknown) => JSON.parse(toolResult.parse(result).content[0].text);
+function documentOf(result: unknown) {
+  const { isError, content } = toolResult.parse(result);
+  const document = JSON.parse(content[0].text);
+  expect(isError, content[0].text.slice(0, 500)).toBe(document.status === 'pending');
+  return document;
+}
 
 describe('bzzz mcp, with the official SDK', () => {
   let cluster: Cluster;
@@ -50,7 +55,7 @@ describe('bzzz mcp, with the official SDK', () => {
   });
 
   it('reports a pending approval in time, and delivers the signature later', async () => {
-    expect(SIGN_WAIT_MS).toBeLessThan(DEFAULT_REQUEST_TIMEOUT_MSEC / 2);
+    expect(SIGN_WAIT_MS).toBeLessThan(DEFAULT_REQUEST_TIMEOUT_MSEC - 10_000);
     const participants = [0, 1, 2].map((i) => cluster.node(i).peerId).join(',');
     const holders = ['--threshold', '2', '--parties', '3', '--participants', participants];
     await cluster.founder.json(['key', 'create', 'mcp-approve', ...holders, '--policy', 'approve']);

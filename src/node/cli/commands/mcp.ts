@@ -29,8 +29,7 @@ async function serve(context: Context, may: readonly string[]): Promise<void> {
   ]);
   const { systemClock } = await import('../../host/system.ts');
   const client = await context.client({ patient: true });
-  const waitMs = Math.min(SIGN_WAIT_MS, context.timeoutMs ?? SIGN_WAIT_MS);
-  const signing = new SignRequests(client, systemClock, waitMs);
+  const signing = new SignRequests(client, systemClock, context.timeoutMs ?? SIGN_WAIT_MS);
   const send = (line: string): void => context.data(`${line}\n`);
   const server = new AssistantServer({
     version: programVersion(),

@@ -267,13 +267,15 @@ async function callTool(params: Params, info: ServerInfo, signal: AbortSignal): 
     return { isError: true, content: [{ type: 'text', text: `${tool.name}: ${wants}` }] };
   }
   try {
-    const text = JSON.stringify(await info.call(tool, input.data, signal));
+    const result = await info.call(tool, input.data, signal);
+    const text = JSON.stringify(result);
     if (Buffer.byteLength(toLine(text)) > MAX_LINE_BYTES) {
       throw new BzzzError('TOO_LARGE', 'the result is too large for an MCP message', {
         hint: 'use the command line, for example `bzzz get ADDRESS`',
       });
     }
-    return { content: [{ type: 'text', text }] };
+    const content = [{ type: 'text', text }];
+    return tool.isError?.(result) === true ? { isError: true, content } : { content };
   } catch (thrown) {
     const { code, message, why, hint } = toBzzzError(thrown);
     const text = JSON.stringify({ code, message, why, try: hint });

@@ -1,6 +1,6 @@
 /**
  * Signing requests that outlive a tool call. Operators may take hours to approve a request, and MCP
- * clients give up after a minute. So a call waits briefly and then reports "pending". The request
+ * clients give up after a minute. So a call reports "pending" before that. The request
  * stays open at the daemon, and a later call with the same arguments collects its outcome.
  * @module
  */
@@ -13,8 +13,8 @@ import type { SessionDocument, SignDocument } from '../../../mpc/api/documents.t
 import type { ControlClient } from '../../control/client.ts';
 import { isWaiting } from '../commands/texts/sessions-text.ts';
 
-/** The longest wait of one call. The official SDK's default timeout is 60 s. */
-export const SIGN_WAIT_MS = 20_000;
+/** The default wait of one call. With LOOKUP_MS, it stays below the official SDK's 60 s timeout. */
+export const SIGN_WAIT_MS = 45_000;
 /** Each pending request occupies one of the daemon's 256 connections. */
 export const MAX_PENDING = 64;
 /** Outcomes that nobody has collected are evicted beyond this number, oldest first. */

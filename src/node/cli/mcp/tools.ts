@@ -25,6 +25,8 @@ export interface Tool<I extends z.ZodType = z.ZodType> {
   readonly input: I;
   /** @returns what the control API answers. */
   call(client: ControlClient, input: z.output<I>, context: ToolContext): Promise<unknown>;
+  /** Whether a result of `call` is to be marked with `isError`. */
+  isError?(result: unknown): boolean;
 }
 
 const tool = <I extends z.ZodType>(spec: Tool<I>): Tool => spec as Tool;
@@ -39,6 +41,7 @@ const address = unicode.describe(
   'such as ucxl://shared:notes@CLUSTER:handbook/page.md; CLUSTER is any project name',
 );
 const message = unicode.describe('the message, as text');
+const pending = z.looseObject({ status: z.literal('pending') });
 
 interface Got {
   readonly bytes: string;
@@ -123,6 +126,8 @@ export const TOOLS: readonly Tool[] = [
       '{"status":"pending"}: call sign again with the same arguments to get the signature',
     input: z.strictObject({ key, message }),
     call: (_client, input, { signing, signal }) => signing.sign(input.key, input.message, signal),
+    // Programs rely on finding a signature in every result that is not an error.
+    isError: (result) => pending.safeParse(result).success,
   }),
   tool({
     name: 'put',
