@@ -46,14 +46,14 @@ export function documentOf(text: string): unknown {
 export function errorOf(status: number, text: string): BzzzError {
   const isOfProxy = !text.startsWith('{');
   if (isOfProxy && status === 413) {
-    return new BzzzError('TOO_LARGE', 'a proxy refused the request as too large', {
-      hint: 'raise its limit, which is client_max_body_size in nginx',
+    return new BzzzError('TOO_LARGE', 'the request is too large for a proxy', {
+      hint: 'raise client_max_body_size in nginx',
     });
   }
   if (isOfProxy && status >= 502 && status <= 504) {
     return new BzzzError('DAEMON_UNREACHABLE', `a proxy answered with HTTP status ${status}`, {
-      why: 'it could not reach the daemon, or did not wait for its answer',
-      hint: "check that the daemon runs, and the proxy's timeout (proxy_read_timeout in nginx)",
+      why: 'the daemon did not answer',
+      hint: 'check the daemon, and proxy_read_timeout in nginx',
       details: { sent: true },
     });
   }
