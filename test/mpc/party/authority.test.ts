@@ -215,10 +215,10 @@ it('a change that was denied can be asked for again', async () => {
 it('changes that are over on arrival are neither stored nor passed on', async () => {
   const [a, b, m] = (await world(4, 3)) as [TestNode, TestNode, TestNode];
   const { key } = m.deps.keyring.get('release');
-  const told = (perMinute: number, isOwn: boolean): Uint8Array => {
+  const told = (perMinute: number, isOpen: boolean): Uint8Array => {
     const { id, body } = planChangeOf(key, 0, { ...termsOf(key), limits: { perMinute } });
     const no = { change: id, timeMs: Date.now(), reason: '' };
-    const denials = [m, ...(isOwn ? [] : [b])].map(
+    const denials = (isOpen ? [] : [m, b]).map(
       ({ signer }) => sealDenial(no, clusterId, signer).envelope,
     );
     return encodeChanges([{ body, consents: [], denials }]);
@@ -298,8 +298,8 @@ it('a repeated command consents once', async () => {
 it('the statement of one host that a key is retired asks operators once', async () => {
   const [a, b, c] = (await world(3, 3)) as [TestNode, TestNode, TestNode];
   const word = sealRetirement(a.deps.keyring.get('release'), Date.now(), clusterId, a.signer);
-  const asked = () => [a, b, c].every(({ party }) => party.key('release').changes !== undefined);
-  await a.deps.direct.send(b.peerId, TOPICS.retire, word);
+  const asked = () => [b, c].every(({ party }) => party.key('release').changes !== undefined);
+  for (const { peerId } of [b, c]) await a.deps.direct.send(peerId, TOPICS.retire, word);
   await until('asked', asked);
   const id = b.party.key('release').changes?.[0]?.sessionId ?? '';
   for (const { party } of [b, c]) await party.sessions.deny(id, 'it is in use');

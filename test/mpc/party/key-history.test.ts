@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { encode } from '../../../src/base/codec.ts';
 import { openLink } from '../../../src/mpc/certificate/link.ts';
-import { pack } from '../../../src/mpc/keygen/messages.ts';
+import { pack, sealMessage } from '../../../src/mpc/keygen/messages.ts';
 import { markKeysRestored } from '../../../src/mpc/keys/key-rows.ts';
 import { TOPICS, wire } from '../../../src/mpc/party/ports/wire.ts';
 import { planChange } from '../../../src/mpc/party/requests/plan-change.ts';
@@ -224,6 +224,21 @@ describe('a holder that withholds its statement', () => {
     const answer = await faulty.deps.direct.request(a.peerId, TOPICS.propose, wire.propose(body));
     expect(wire.readAnswer(answer)).toMatchObject({ code: 'CONFLICT' });
     await faulty.deps.direct.request(a.peerId, TOPICS.cancel, wire.cancel(sealed.sid, 'no'));
+    expect(await pendingAt(a)).toEqual([sealed.sid]);
+  });
+
+  it('cannot have an attested share erased by making its host refuse afterwards', async () => {
+    scene = await Scene.start(3);
+    const [a, , faulty] = scene.nodes;
+    const { sealed } = openLink(await scene.withheldLink(faulty, () => refresh(faulty)), clusterId);
+    const payload = { v: 1, sid: sealed.sid, reason: 'cancelled', complaint: null } as const;
+    await a.deps.sessions.refusals.put(
+      sealed,
+      sealMessage(clusterId, a.signer, 'refusal', payload),
+    );
+    await scene.restart(a);
+    await until('the session has ended', () => a.party.liveSessions === 0);
+    await scene.restart(a);
     expect(await pendingAt(a)).toEqual([sealed.sid]);
   });
 

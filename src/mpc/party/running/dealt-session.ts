@@ -59,6 +59,8 @@ export abstract class DealtSession<P extends DealtProposal> extends Session<Deal
   readonly #deps: KeygenDeps;
   #pending = false;
   #isAbandoned = false;
+  /** Whether this run has begun to store a share or a consent. */
+  #hasWritten = false;
   #attestation: Attestation | undefined;
 
   constructor(
@@ -161,7 +163,9 @@ export abstract class DealtSession<P extends DealtProposal> extends Session<Deal
     }
   }
 
+  /** Never erases what an earlier run stored, because that run may have sent its statement. */
   async #wipePending(): Promise<undefined> {
+    if (!this.#hasWritten) return;
     await this.host.shares.dropPending(this.sid);
     await this.host.deps.sessions.dropConsent(this.sid);
   }
@@ -169,6 +173,7 @@ export abstract class DealtSession<P extends DealtProposal> extends Session<Deal
   async #store(effect: Store): Promise<KeygenInput> {
     const { name } = effect;
     const isAttesting = name === 'share' || name === 'consent';
+    this.#hasWritten ||= isAttesting;
     try {
       await this.#write(effect);
       // Abandoned during the write: no statement will leave, so no link can need this share.

@@ -286,10 +286,12 @@ export class SessionRegistry implements Sessions {
       const persisted = await readPersisted(sealed, this.#host, this);
       if (persisted === undefined || this.#closed) return;
       const session = dealtSession(sealed, this.#host);
-      this.#live.set(sealed.sid, session);
       const options = { taking: true, sync: true };
       const { parties } = session;
       await this.#services.deps.sessions.remember(sealed, parties, parties.length, options);
+      if (this.#closed) return;
+      // Only now: before `resume`, the machine does not know that it attested, and would refuse.
+      this.#live.set(sealed.sid, session);
       this.#watch.wake();
       session.resume(persisted);
     });
