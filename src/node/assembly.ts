@@ -187,6 +187,7 @@ export async function assemble<N extends Assembled>(
       ...{ direct: network.direct, gossip: network.gossip, clock, random, signer },
       stops: await StoppedKeys.open(store.root.sub('stopped'), keystore),
       changes: store.root.sub('changes'),
+      imports: store.root.sub('imports'),
       ...{ keystore, keyring, sessions, outbox, suites: SUITE_TABLE, nextTurn },
       answers: store.root.sub('answers'),
       spool: records.content.spool,

@@ -330,9 +330,10 @@ export class ShareBook {
     }
     this.#linkOnDisk.set(keyId, sid);
     this.#note(key, now);
-    // Failed attempts to import this key, also those whose retry left this host out. A key that is
-    // lost here may itself be such an attempt, and must not erase the share of the retry.
-    if (key.imported === true && now !== 'lost') await this.#eraseImportsOf(key.groupKey);
+    // Versions up to 0.2 kept the shares of failed attempts. Only a key that this host really holds
+    // counts, because any two members can certify an import of any public key.
+    const isHeld = retirement === undefined && (now === 'active' || now === 'stopped');
+    if (key.imported === true && isHeld) await this.#eraseImportsOf(key.groupKey);
     const left = await this.pending.eraseBefore(keyId, epoch);
     if (left.some((pending) => pending.epoch === epoch)) this.#rivals.add(keyId);
     else this.#rivals.delete(keyId);

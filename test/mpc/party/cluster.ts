@@ -256,6 +256,7 @@ export class TestCluster {
       keystore,
       stops: await StoppedKeys.open(kv.sub('stopped'), keystore),
       changes: kv.sub('changes'),
+      imports: kv.sub('imports'),
       keyring: await Keyring.open({
         kv: kv.sub('keys'),
         wallMs: () => clock.wallMs(),

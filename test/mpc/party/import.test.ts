@@ -208,7 +208,7 @@ describe('a key from elsewhere', () => {
   });
 
   it('cannot be completed twice by a holder that makes the first attempt fail', async () => {
-    const { bring, key, nodeOf } = elsewhere('twice', 'ed25519');
+    const { bring, key, nodeOf, participants } = elsewhere('twice', 'ed25519');
     const honest = [0, 1].map((seat) => cluster.node(nodeOf(seat)));
     const faulty = cluster.node(nodeOf(2));
     const unfinished = () =>
@@ -230,6 +230,10 @@ describe('a key from elsewhere', () => {
       cluster.nodes.every(({ party }) => party.liveSessions === 0),
     );
 
+    const replaced = participants.with(1, cluster.node(3).peerId);
+    await expect(bring(0, { participants: replaced })).rejects.toThrow(
+      `included ${participants[1]}`,
+    );
     const waitingFor = honest.map(({ peerId }) => peerId);
     expect(await bring(2)).toMatchObject({ state: 'waiting', waitingFor });
     expect(await bring(0)).toMatchObject({ state: 'waiting' });
@@ -275,18 +279,27 @@ describe('a key from elsewhere', () => {
   it('loses the share of an earlier attempt that was left on the disk', async () => {
     const { bring, key, nodeOf } = elsewhere('leftover', 'ed25519');
     for (const seat of [0, 1, 2]) await bring(seat);
-    // The last host holds no share of the key.
-    const nodes = [cluster.node(nodeOf(2)), cluster.node(3)];
+    const [holder, outsider] = [cluster.node(nodeOf(2)), cluster.node(3)];
+    const nodes = [holder, outsider];
     const attached = encode({ keyId: 'ab'.repeat(32), groupKey: key.groupKey });
     const share = { index: 3, signingShare: new Uint8Array(32).fill(1) };
     const sid = 'cd'.repeat(32) as SessionId;
     for (const { deps } of nodes)
       await deps.keystore.putPending(sid, { share, epoch: 0, attached }, () => true);
-    await cluster
-      .node(nodeOf(2))
-      .party.changeRules({ key: 'leftover', limits: { perMinute: 5 } }, forever());
-    for (const { deps } of nodes)
-      await expect.poll(() => deps.keystore.pendingSessions(), { timeout: 30_000 }).toEqual([]);
+    await holder.party.changeRules({ key: 'leftover', limits: { perMinute: 5 } }, forever());
+    await expect
+      .poll(() => holder.deps.keystore.pendingSessions(), { timeout: 30_000 })
+      .toEqual([]);
+    // For a host without a share, the certificate could be a forgery with a copied public key.
+    await until(
+      'the outsider knows',
+      () => outsider.deps.keyring.byName('leftover')[0]?.changes === 1,
+    );
+    await holder.party.sign(
+      { key: 'leftover', message: utf8Bytes('later'), fresh: true },
+      forever(),
+    );
+    expect(await outsider.deps.keystore.pendingSessions()).toEqual([sid]);
   });
 
   it('is refused by a holder that did not import it', async () => {

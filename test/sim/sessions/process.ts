@@ -138,6 +138,7 @@ export class Process {
       keystore,
       stops: await StoppedKeys.open(kv.sub('stopped'), keystore),
       changes: kv.sub('changes'),
+      imports: kv.sub('imports'),
       keyring: await Keyring.open({
         kv: kv.sub('keys'),
         wallMs: clock.wallMs,

@@ -16,9 +16,12 @@
  * fails, the operator imports it again.
  * @module
  */
+import { z } from 'zod';
 import type { PeerId } from '../../../base/brands.ts';
 import { fromHex, toHex } from '../../../base/bytes.ts';
+import { decode, encode, field } from '../../../base/codec.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import { LIMITS } from '../../../base/limits.ts';
 import type { Cancel } from '../../../base/ports.ts';
 import type { ImportedShare } from '../../keygen/index.ts';
 import { type ImportTerms, importTermsOf, termsDigest } from '../../keys/import-terms.ts';
@@ -36,7 +39,9 @@ interface Imported extends ImportedShare {
   readonly stop: Cancel;
 }
 
-type ImportDeps = Pick<PartyDeps, 'direct' | 'clock' | 'signer' | 'logger'>;
+type ImportDeps = Pick<PartyDeps, 'direct' | 'clock' | 'signer' | 'logger' | 'imports' | 'roster'>;
+
+const holdersSchema = z.array(field.peerId).max(LIMITS.parties);
 
 /** The shares that operators of this node imported, one for each public key. */
 export class ImportDesk {
@@ -113,9 +118,43 @@ export class ImportDesk {
    * complete every attempt that has one, and each would be a key with rules of its own.
    * @throws as {@link check}.
    */
-  spend(proposal: KeygenProposal): void {
+  async spend(proposal: KeygenProposal): Promise<void> {
     this.check(proposal);
-    if (proposal.imported !== undefined) this.drop(proposal.imported.groupKey);
+    if (proposal.imported === undefined) return;
+    const { groupKey } = proposal.imported;
+    this.drop(groupKey);
+    const holders = proposal.parties.map(({ peerId }) => peerId);
+    await this.#deps.imports.put(toHex(groupKey), encode(holders), { sync: true });
+  }
+
+  /** An import has completed, so all holders of earlier attempts have erased those shares. */
+  completed(groupKey: Uint8Array): Promise<void> {
+    return this.#deps.imports.del(toHex(groupKey));
+  }
+
+  /**
+   * A holder of a failed attempt keeps its share until its operator imports the key again.
+   * @throws CONFLICT if these terms leave out such a holder that is still a member.
+   */
+  async checkRetry({ imported, parties }: ImportTerms): Promise<void> {
+    const row = await this.#deps.imports.get(toHex(imported.groupKey));
+    if (row === undefined) return;
+    const { members } = this.#deps.roster();
+    const omitted = decode(
+      'the holders of an import',
+      holdersSchema,
+      row,
+      LIMITS.recordBytes,
+    ).filter((peer) => members.has(peer) && !parties.includes(peer));
+    if (omitted.length === 0) return;
+    throw new BzzzError(
+      'CONFLICT',
+      `an earlier attempt to import this key included ${omitted.join(', ')}`,
+      {
+        why: 'that attempt could still complete there, as a second key with rules of its own',
+        hint: 'import with the same holders and reshare afterwards, or remove that host from the roster',
+      },
+    );
   }
 
   close(): void {

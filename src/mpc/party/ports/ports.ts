@@ -102,6 +102,8 @@ export interface PartyDeps {
   readonly stops: StoppedKeys;
   /** Changes of keys that somebody asked for. */
   readonly changes: KeyValue;
+  /** The holders of imports that this host attested and that have not completed. */
+  readonly imports: KeyValue;
   readonly keyring: Keyring;
   readonly sessions: SessionStore;
   readonly records: RecordsPort;

@@ -38,6 +38,7 @@ export async function importKey(
         hint: 'import it on that host, or name the holders in the order of their shares',
       });
     }
+    await imports.checkRetry(terms);
     // This command replaces every earlier attempt. The operator has the files, so nothing is lost.
     imports.drop(groupKey);
     registry.endImports(groupKey);

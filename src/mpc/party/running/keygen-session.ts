@@ -19,9 +19,9 @@ export class KeygenSession extends DealtSession<KeygenProposal> {
       dealing:
         imported && ((deps) => importDealing(sealed, deps, () => host.imports.shareFor(proposal))),
       ...(imported && {
-        beforeAttesting: () => {
-          host.imports.spend(proposal);
-          return host.shares.clearImportsOf(imported.groupKey);
+        beforeAttesting: async () => {
+          await host.imports.spend(proposal);
+          await host.shares.clearImportsOf(imported.groupKey);
         },
       }),
       certified: (certificate, key) => keep(host, sealed, certificate, key),
@@ -45,6 +45,7 @@ async function keep(
   const { entry } = await keyring.add(certificate, { createdAtMs: clock.wallMs() });
   await host.shares.update(entry);
   await host.deps.sessions.dropConsent(sid);
+  if (proposal.imported !== undefined) await host.imports.completed(proposal.imported.groupKey);
   logger.info({ sessionId: sid, keyId, name }, 'a key was made');
   emit('key.created', { keyId, name, sessionId: sid });
   host.publish(entry, proposal.proposer === host.self ? 'author' : 'witness');
