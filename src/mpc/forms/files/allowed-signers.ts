@@ -12,11 +12,17 @@ const FIELDS = /^("[^"]*"|\S+)\s*(.*)$/s;
 /** Longer than a line with an RSA certificate. Bounds the time for matching. */
 const MAX_LINE = 8_192;
 
-/** @returns the Ed25519 keys, and the type of each other key. */
+/** Cuts a line off after its SSH key. Returns any other line unchanged. */
+export function withoutSshComment(line: string): string {
+  const found = KEY.exec(line.slice(0, MAX_LINE));
+  return found === null ? line : line.slice(0, found.index + found[0].length);
+}
+
+/** @param text without comments. @returns the Ed25519 keys, and the type of each other key. */
 export function readSshKeys(text: string): readonly (PlainKey | string)[] {
   return text.split('\n').flatMap((raw) => {
     const line = unquoted(raw);
-    const found = line.startsWith('#') || line.length > MAX_LINE ? null : KEY.exec(line);
+    const found = line.length > MAX_LINE ? null : KEY.exec(line);
     if (found === null) return [];
     const key = readSshKey(found[1] ?? '');
     const [, principals, options = ''] = FIELDS.exec(line.slice(0, found.index).trim()) ?? [];

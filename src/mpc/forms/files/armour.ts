@@ -30,7 +30,7 @@ export function armourChecksum(bytes: Uint8Array): string {
 
 export interface Block {
   readonly label: string;
-  /** undefined if the block lacks its BEGIN or END line, or has bad base64 or a wrong checksum. */
+  /** undefined if the BEGIN line, END line or data is missing, or the base64 or checksum is bad. */
   readonly bytes: Uint8Array | undefined;
 }
 
@@ -63,9 +63,12 @@ export function readArmour(text: string): Armoured {
 }
 
 function decode(body: string): Uint8Array | undefined {
+  const lines = body.split('\n').map((line) => unquoted(line).replace(/\s/g, ''));
   // Only header lines have a colon.
-  const lines = body.split('\n').filter((line) => !line.includes(':'));
-  const packed = lines.map(unquoted).join('').replace(/\s/g, '');
+  const start = lines.findIndex((line) => line !== '' && !line.includes(':'));
+  // A block that lost its line breaks looks like one long header. It may be a revocation.
+  if (start < 0) return undefined;
+  const packed = lines.slice(start).join('');
   if (packed.at(-5) !== '=') return fromBase64(packed);
   const bytes = fromBase64(packed.slice(0, -5));
   return bytes && armourChecksum(bytes) === packed.slice(-4) ? bytes : undefined;

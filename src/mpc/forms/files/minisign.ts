@@ -78,24 +78,18 @@ function body(line: string, length: number) {
 
 const KEY_IN_TEXT = /(?<![A-Za-z\d+/])RW[A-Za-z\d+/]{54}(?![A-Za-z\d+/=])/g;
 
-/**
- * Reads the keys that are on lines of their own, with or without their comment line. If there are
- * none, a single key inside a sentence or a `minisign -P` command counts.
- */
+/** Reads the keys that are on lines of their own. @param text without comments. */
 export function readMinisignKeys(text: string): readonly PlainKey[] {
-  const lines = text
-    .split('\n')
-    .map(unquoted)
-    .filter((line) => line.includes('RW') && !line.startsWith(UNTRUSTED) && !line.startsWith('#'));
-  const keysIn = (words: readonly string[]): readonly PlainKey[] =>
-    words.flatMap((word) => {
-      const key = body(word, 32);
-      return key?.algorithm.equals(PLAIN) ? { publicKey: key.rest, keyId: key.keyId } : [];
-    });
-  const keys = keysIn(lines);
-  if (keys.length > 0) return keys;
-  const mentioned = new Set(lines.flatMap((line) => line.match(KEY_IN_TEXT) ?? []));
-  return mentioned.size === 1 ? keysIn([...mentioned]) : [];
+  return text.split('\n').flatMap((line) => {
+    const key = line.includes('RW') ? body(unquoted(line), 32) : undefined;
+    return key?.algorithm.equals(PLAIN) ? { publicKey: key.rest, keyId: key.keyId } : [];
+  });
+}
+
+/** Reads a key inside a sentence or a `minisign -P` command, unless there are several. */
+export function readMentionedMinisignKey(text: string): readonly PlainKey[] {
+  const [key = '', other] = new Set(text.match(KEY_IN_TEXT));
+  return other === undefined ? readMinisignKeys(key) : [];
 }
 
 /** Reads the first signature, as both tools do. @returns undefined if it is missing or damaged. */

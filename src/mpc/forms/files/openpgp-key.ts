@@ -65,6 +65,18 @@ function verifies(signer: Packet, signature: ParsedSignature, over: readonly Pac
   return isSignedBy(publicKey, signature, hash.update(encodeOpenPgpEnd(signature.hashed)).digest());
 }
 
+/** Results by component and signature, because each signature in a file asks for them again. */
+const selfSigned = new WeakMap<Packet, Map<ParsedSignature, boolean>>();
+
+/** Whether the primary key made a signature over one component of its certificate. */
+function isSelfSigned(primary: Packet, component: Packet, signature: ParsedSignature): boolean {
+  const known = selfSigned.get(component) ?? new Map<ParsedSignature, boolean>();
+  const over = component === primary ? [primary] : [primary, component];
+  const result = known.get(signature) ?? verifies(primary, signature, over);
+  selfSigned.set(component, known.set(signature, result));
+  return result;
+}
+
 /** A component with the signatures that the primary key really made over it, newest first. */
 interface Verified {
   readonly packet: Packet;
@@ -107,12 +119,11 @@ function statusOf(
     binding: readonly number[],
     revocation: readonly number[],
   ): Verified => {
-    const over = packet === primary.packet ? [packet] : [primary.packet, packet];
     const ofType = (types: readonly number[]): readonly ParsedSignature[] =>
       [...own(signatures), ...(packet.tag === PACKET.userId ? [] : ownRevocations)]
-        .filter((one) => types.includes(one.type) && verifies(primary.packet, one, over))
+        .filter((one) => types.includes(one.type) && isSelfSigned(primary.packet, packet, one))
         .sort(newestFirst);
-    const keys = over.filter(({ tag }) => tag !== PACKET.userId);
+    const keys = [primary.packet, packet].filter(({ tag }) => tag !== PACKET.userId);
     const bindings = ofType(binding)
       .filter((one) => keys.every((key) => createdAt(one) >= key.body.readUInt32BE(1)))
       // GnuPG recognises a self-signature only by its key id.
@@ -129,26 +140,34 @@ function statusOf(
     subkey: signer === primary ? undefined : verified(signer, subkey, subkeyRevocation),
   };
   const status = judge(key, made, now);
-  const isInDoubt = revocations.some((one) => mayRevoke(one, key, fingerprint));
+  const revokers = revokersOf(key);
+  const isInDoubt = revocations.some((one) => mayRevoke(one, fingerprint, revokers));
   return status.valid && isInDoubt
     ? { unsupported: 'the key file has a revocation that bzzz cannot verify' }
     : status;
 }
 
-/** Whether a revocation has an unknown hash or issuer, or is by a designated revoker (§5.2.3.23). */
+/** The last 8 bytes of a version 4 fingerprint, in hex. */
+const keyIdOf = (fingerprint: Buffer): string => fingerprint.subarray(-8).toString('hex');
+
+/** The key ids of the designated revokers (§5.2.3.23). */
+function revokersOf({ primary, userIds }: VerifiedKey): ReadonlySet<string> {
+  const bindings = [primary, ...userIds].flatMap((component) => component.bindings);
+  const revokers = bindings.flatMap(({ signed }) => signed.get(SUBPACKET.revoker) ?? []);
+  return new Set(revokers.map(keyIdOf));
+}
+
+/** Whether a revocation has an unknown hash or issuer, or is by a designated revoker. */
 function mayRevoke(
   revocation: ParsedSignature,
-  key: VerifiedKey,
   fingerprint: Uint8Array,
+  revokers: ReadonlySet<string>,
 ): boolean {
   const isOwn = namesIssuer(revocation, fingerprint);
   if (isOwn !== false) return isOwn === undefined || revocation.hash === undefined;
-  return [key.primary, ...key.userIds].some(({ bindings }) =>
-    bindings.some(({ signed }) => {
-      const revoker = signed.get(SUBPACKET.revoker);
-      return revoker !== undefined && namesIssuer(revocation, revoker.subarray(2)) === true;
-    }),
-  );
+  const issuer =
+    subpacketOf(revocation, SUBPACKET.issuer) ?? subpacketOf(revocation, SUBPACKET.keyId);
+  return issuer !== undefined && revokers.has(keyIdOf(issuer));
 }
 
 function judge(key: VerifiedKey, made: number, now: number): KeyStatus {

@@ -4,13 +4,13 @@
  */
 import { createPublicKey } from 'node:crypto';
 import { BzzzError } from '../../../base/errors.ts';
-import { readSshKeys } from './allowed-signers.ts';
+import { readSshKeys, withoutSshComment } from './allowed-signers.ts';
 import { readArmour } from './armour.ts';
 import { readBareValue } from './bare-value.ts';
 import { fileKind } from './file-kind.ts';
-import { readMinisignKeys } from './minisign.ts';
+import { readMentionedMinisignKey, readMinisignKeys, UNTRUSTED } from './minisign.ts';
 import { readOpenPgpKeys } from './openpgp-read.ts';
-import { dedented, pastedText } from './pasted-text.ts';
+import { dedented, pastedText, unquoted } from './pasted-text.ts';
 import type { KeyFile, PlainKey } from './types.ts';
 
 const DAMAGED = 'it is damaged or incomplete';
@@ -33,7 +33,7 @@ export function readKeyFile(bytes: Uint8Array, path: string): KeyFile {
   }
   // Every OpenPGP signature has a NUL, so a binary revocation is never mistaken for loose text.
   const isBinary = text.includes('\0');
-  const { blocks, outside } = readArmour(isBinary ? '' : text);
+  const { blocks, outside } = readArmour(isBinary ? '' : withoutComments(text));
   const openPgp = readOpenPgpKeys(isBinary ? bytes : blocks);
   if (openPgp === undefined && text.includes('-----BEGIN PGP')) {
     throw noKey(isBinary ? 'it mixes armoured and binary data, or two encodings' : DAMAGED);
@@ -43,7 +43,9 @@ export function readKeyFile(bytes: Uint8Array, path: string): KeyFile {
     ...readMinisignKeys(outside),
     ...readSshKeys(outside),
   ];
-  if (found.length === 0 && blocks.length === 0) found.push(...readBare(outside));
+  if (found.length === 0 && blocks.length === 0) {
+    found.push(...readMentionedMinisignKey(outside), ...readBare(outside));
+  }
   const plain = found.filter((key) => typeof key === 'object');
   const keys = openPgp?.keys ?? [];
   if (plain.length > 0 || (keys.length > 0 && !openPgp?.otherType)) return { plain, openPgp: keys };
@@ -57,6 +59,16 @@ export function readKeyFile(bytes: Uint8Array, path: string): KeyFile {
   if (openPgp?.hasRevocation) throw noKey('it is a revocation certificate; append it to the key');
   const kind = fileKind(dedented(text), bytes.length);
   throw noKey(/public key|list of signers/.test(kind) ? DAMAGED : `it is ${kind}`);
+}
+
+/**
+ * Removes comments before any format is read. People check the key in a file but not its comment,
+ * so a key or an armour line in a comment must have no effect.
+ */
+function withoutComments(text: string): string {
+  const isComment = (line: string): boolean => line.startsWith('#') || line.startsWith(UNTRUSTED);
+  const lines = text.split('\n').map(unquoted);
+  return lines.map((line) => (isComment(line) ? '' : withoutSshComment(line))).join('\n');
 }
 
 /** @returns a key, the type of another key, or nothing. */
