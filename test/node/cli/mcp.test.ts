@@ -125,6 +125,30 @@ describe('protocol revisions', () => {
     expect(await server.answer(JSON.stringify([notification]))).toBeUndefined();
   });
 
+  it('a batch of more than 100 messages is refused, and none of them runs', async () => {
+    const before = calls.length;
+    const call = { jsonrpc: '2.0', method: 'tools/call', params: { name: 'status' } };
+    const batch = Array.from({ length: 101 }, (_, id) => ({ ...call, id }));
+    expect(JSON.parse((await server.answer(JSON.stringify(batch))) ?? '')).toMatchObject({
+      id: null,
+      error: { code: -32600, message: 'a batch can have at most 100 messages' },
+    });
+    expect(calls).toHaveLength(before);
+  });
+
+  it('the response to a batch stays within the limit of a message', async () => {
+    const large = new AssistantServer({ ...info, call: async () => 'x'.repeat(6_000_000) });
+    const call = { jsonrpc: '2.0', method: 'tools/call', params: { name: 'status' } };
+    const batch = [1, 2].map((id) => ({ ...call, id }));
+    const line = await large.answer(JSON.stringify([...batch, { ...call, id: 3, method: 'ping' }]));
+    expect(line?.length).toBeLessThan(MAX_LINE_BYTES);
+    expect(JSON.parse(line ?? '')).toMatchObject([
+      { id: 1, result: {} },
+      { id: 2, error: { message: expect.stringContaining('too large') } },
+      { id: 3, result: {} },
+    ]);
+  });
+
   it('2026-07-28 needs no handshake', async () => {
     const current = meta('2026-07-28');
     expect((await ask('server/discover', current)).result).toMatchObject({
@@ -263,6 +287,32 @@ describe('a signature that takes long', () => {
     requests[0]?.resolve({});
     await signing.sign('k', '1', NEVER);
     expect(await signing.sign('k', 'more', NEVER)).toMatchObject({ status: 'pending' });
+  });
+
+  it('is refused beyond that limit in a burst too, and is not sent later', async () => {
+    const { requests, signing } = daemon();
+    const results = await Promise.allSettled(
+      Array.from({ length: 300 }, (_, i) => signing.sign('k', `${i}`, NEVER)),
+    );
+    expect(requests).toHaveLength(MAX_PENDING);
+    expect(results.slice(MAX_PENDING)).toMatchObject(
+      Array.from({ length: 300 - MAX_PENDING }, () => ({ reason: { code: 'BUSY' } })),
+    );
+    requests[0]?.resolve({});
+    await signing.sign('k', '1', NEVER);
+    expect(requests).toHaveLength(MAX_PENDING);
+  });
+
+  it('waits for its turn in a burst of quick signatures', async () => {
+    const { requests, signing } = daemon(60_000);
+    const burst = Array.from({ length: MAX_PENDING + 1 }, (_, i) =>
+      signing.sign('k', `${i}`, NEVER),
+    );
+    await vi.waitFor(() => expect(requests).toHaveLength(MAX_PENDING));
+    for (const { resolve } of requests) resolve({ signature: 'ab' });
+    await vi.waitFor(() => expect(requests).toHaveLength(MAX_PENDING + 1));
+    requests.at(-1)?.resolve({ signature: 'cd' });
+    expect((await Promise.all(burst)).at(-1)).toEqual({ signature: 'cd' });
   });
 
   it('sends progress only to a client that asks, and only until the response', async () => {

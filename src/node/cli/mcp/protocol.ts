@@ -40,6 +40,9 @@ const CAPABILITIES = { tools: {} };
 /** The tools depend on `--may`, so a list must not outlive the process. */
 const UNCACHED = { ttlMs: 0, cacheScope: 'private' };
 const PROGRESS_MS = 2_000;
+const MAX_BATCH = 100;
+/** A whole batch of such responses fits between `MAX_LINE_BYTES` and the SDK's limit. */
+const SMALL_RESPONSE_BYTES = 4_096;
 
 const CODE = {
   parse: -32_700,
@@ -81,10 +84,33 @@ class RpcError extends Error {
   }
 }
 
-function errorResponse(id: RequestId | null, thrown: unknown): object {
+interface Response {
+  readonly jsonrpc: '2.0';
+  readonly id: RequestId | null;
+  readonly result?: object;
+  readonly error?: object;
+}
+
+function errorResponse(id: RequestId | null, thrown: unknown): Response {
   const { code, data } =
     thrown instanceof RpcError ? thrown : { code: CODE.internal, data: undefined };
   return { jsonrpc: '2.0', id, error: { code, message: textOf(thrown), data } };
+}
+
+/** Serializes a batch. A response that would make the line too long is replaced with an error. */
+function batchLine(responses: readonly Response[]): string {
+  let room = MAX_LINE_BYTES;
+  const parts = responses.map((response) => {
+    const part = toLine(response);
+    const size = Buffer.byteLength(part);
+    if (size > Math.max(room, SMALL_RESPONSE_BYTES)) {
+      const message = 'the response is too large for this batch; send the request separately';
+      return toLine(errorResponse(response.id, new RpcError(CODE.internal, message)));
+    }
+    room -= size;
+    return part;
+  });
+  return `[${parts.join(',')}]`;
 }
 
 /** Answers requests concurrently, and tracks them so that the client can cancel them. */
@@ -111,12 +137,16 @@ export class AssistantServer {
       const response = await this.#respond(parsed);
       return response && toLine(response);
     }
+    if (parsed.length > MAX_BATCH) {
+      const error = new RpcError(CODE.request, `a batch can have at most ${MAX_BATCH} messages`);
+      return toLine(errorResponse(null, error));
+    }
     const responses = await Promise.all(parsed.map((message) => this.#respond(message)));
     const batch = responses.filter((response) => response !== undefined);
-    return batch.length === 0 ? undefined : toLine(batch);
+    return batch.length === 0 ? undefined : batchLine(batch);
   }
 
-  async #respond(message: unknown): Promise<object | undefined> {
+  async #respond(message: unknown): Promise<Response | undefined> {
     const asked = request.safeParse(message);
     if (!asked.success) {
       const error = new RpcError(CODE.request, 'not a JSON-RPC 2.0 request');

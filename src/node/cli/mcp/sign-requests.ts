@@ -9,14 +9,17 @@ import { BzzzError, textOf } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { pause } from '../../../base/pause.ts';
 import type { Clock } from '../../../base/ports.ts';
+import { Slots } from '../../../base/slots.ts';
 import type { SessionDocument, SignDocument } from '../../../mpc/api/documents.ts';
 import type { ControlClient } from '../../control/client.ts';
 import { isWaiting } from '../commands/texts/sessions-text.ts';
 
 /** The default wait of one call. With LOOKUP_MS, it stays below the official SDK's 60 s timeout. */
 export const SIGN_WAIT_MS = 45_000;
-/** Each pending request occupies one of the daemon's 256 connections. */
+/** Each open request occupies one of the daemon's 256 connections. */
 export const MAX_PENDING = 64;
+/** Further requests of a burst wait for a connection, but only as long as their call waits. */
+const MAX_QUEUED = 1_024;
 /** Outcomes that nobody has collected are evicted beyond this number, oldest first. */
 const MAX_UNCOLLECTED = 1_024;
 const LOOKUP_MS = 5_000;
@@ -31,6 +34,8 @@ interface Request {
   readonly withdraw: AbortController;
   /** Calls that are waiting for the outcome now. */
   callers: number;
+  /** False while it is queued. */
+  isSent: boolean;
   /** Whether a call has returned "pending". */
   isReported: boolean;
   isSettled: boolean;
@@ -47,12 +52,18 @@ export interface PendingSignature {
 
 const sha256 = (text: string): string => createHash('sha256').update(text).digest('hex');
 
+const tooMany = (): BzzzError =>
+  new BzzzError('BUSY', `${MAX_PENDING} signing requests are pending already`, {
+    hint: 'have operators approve or deny them; `bzzz session ls` lists them',
+  });
+
 export class SignRequests {
   readonly #client: ControlClient;
   readonly #clock: Clock;
   readonly #waitMs: number;
   /** By message hash and key, oldest first. */
   readonly #requests = new Map<string, Request>();
+  readonly #connections = new Slots(MAX_PENDING, MAX_QUEUED);
 
   constructor(client: ControlClient, clock: Clock, waitMs: number) {
     this.#client = client;
@@ -82,12 +93,12 @@ export class SignRequests {
     ]);
     done.abort();
     request.callers--;
-    if (cancelled.aborted) {
+    if (cancelled.aborted || !request.isSent) {
       if (request.callers === 0 && !request.isReported) {
         this.#requests.delete(id);
         request.withdraw.abort();
       }
-      throw new BzzzError('INTERRUPTED', 'interrupted');
+      throw cancelled.aborted ? new BzzzError('INTERRUPTED', 'interrupted') : tooMany();
     }
     if (request.isSettled) {
       this.#requests.delete(id);
@@ -106,18 +117,29 @@ export class SignRequests {
   #start(id: string, key: string, message: string): Request {
     const reported = [...this.#requests].filter(([, { isReported }]) => isReported);
     const uncollected = reported.filter(([, { isSettled }]) => isSettled);
-    if (reported.length - uncollected.length >= MAX_PENDING) {
-      throw new BzzzError('BUSY', `${MAX_PENDING} signing requests are pending already`, {
-        hint: 'have operators approve or deny them; `bzzz session ls` lists them',
-      });
-    }
+    if (reported.length - uncollected.length >= MAX_PENDING) throw tooMany();
     for (const [old] of uncollected.slice(0, -MAX_UNCOLLECTED)) this.#requests.delete(old);
     const withdraw = new AbortController();
-    const outcome = this.#client.until(withdraw.signal).call<SignDocument>('POST', '/v1/sign', {
-      json: { key, message, encoding: 'utf8', timeoutMs: LIMITS.signRequestMs },
-      timeoutMs: LIMITS.signRequestMs + SLACK_MS,
+    const outcome = this.#connections.enter(withdraw.signal).then(async (entry) => {
+      if (entry !== 'in') throw tooMany();
+      request.isSent = true;
+      try {
+        return await this.#client.until(withdraw.signal).call<SignDocument>('POST', '/v1/sign', {
+          json: { key, message, encoding: 'utf8', timeoutMs: LIMITS.signRequestMs },
+          timeoutMs: LIMITS.signRequestMs + SLACK_MS,
+        });
+      } finally {
+        this.#connections.leave();
+      }
     });
-    const request = { outcome, withdraw, callers: 0, isReported: false, isSettled: false };
+    const request: Request = {
+      outcome,
+      withdraw,
+      callers: 0,
+      isSent: false,
+      isReported: false,
+      isSettled: false,
+    };
     const settle = (): void => {
       request.isSettled = true;
     };
