@@ -8,7 +8,6 @@ import { BzzzError } from '../../../../base/errors.ts';
 import { LIMITS } from '../../../../base/limits.ts';
 import type { KeyDocument, VerifyDocument } from '../../../../mpc/api/documents.ts';
 import { checkMeta } from '../../../../mpc/api/meta-text.ts';
-import { readBareValue } from '../../../../mpc/forms/files/bare-value.ts';
 import { pastedText } from '../../../../mpc/forms/files/pasted-text.ts';
 import { FILE_FORMATS, type FileFormat } from '../../../../mpc/forms/files/types.ts';
 import { SIGNATURE_BYTES } from '../../../../mpc/suites/sizes.ts';
@@ -127,6 +126,8 @@ async function signatureOf(o: VerifyOptions): Promise<Uint8Array> {
   const path = o.signatureFile ?? '';
   const bytes = await readInput(path, VERIFY_FILE_BYTES, tooLarge);
   if (isOfTool(bytes)) return bytes;
+  // Imported here, because its libraries would slow down the start of every command.
+  const { readBareValue } = await import('../../../../mpc/forms/files/bare-value.ts');
   const bare = readBareValue(pastedText(bytes), 'signature')?.bytes;
   const signature = bare !== undefined && bare.length >= SIGNATURE_BYTES.ed25519 ? bare : bytes;
   if (signature.length > 512) throw tooLarge(path);
