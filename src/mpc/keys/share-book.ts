@@ -24,6 +24,7 @@ import { CountingMap } from '../../base/keeper.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import type { Role } from '../../roster/types.ts';
+import { firstLink } from '../certificate/history.ts';
 import type { Suites } from '../suites/types.ts';
 import type { KeyInfo, KeyShare } from '../types.ts';
 import { isHolder } from './key-entry.ts';
@@ -157,7 +158,7 @@ export class ShareBook {
   async clearImportsOf(groupKey: Uint8Array): Promise<void> {
     const twins = this.#deps.keyring
       .list()
-      .filter(({ key }) => key.imported === true && equalBytes(key.groupKey, groupKey));
+      .filter((entry) => equalBytes(entry.key.groupKey, groupKey) && this.#wasImportedHere(entry));
     for (const twin of twins) {
       const standing = await this.update(twin);
       if (twin.retirement !== undefined || standing === 'none' || standing === 'lost') continue;
@@ -167,6 +168,16 @@ export class ShareBook {
       });
     }
     await this.#eraseImportsOf(groupKey);
+  }
+
+  /**
+   * Whether this host attested the import itself. Nothing less proves that the key is genuine: two
+   * members can certify an import of any public key, and reshare it to this host.
+   */
+  #wasImportedHere(entry: KeyEntry): boolean {
+    if (entry.key.imported !== true) return false;
+    const { parties } = firstLink(entry.state).sealed.proposal;
+    return parties.some(({ peerId }) => peerId === this.#deps.self);
   }
 
   async #eraseImportsOf(groupKey: Uint8Array): Promise<void> {
@@ -296,7 +307,8 @@ export class ShareBook {
     return new Set(entries.filter(isHeld).map(({ key }) => key.keyId));
   }
 
-  async #update({ key, retirement, isRestored }: KeyEntry): Promise<ShareStanding> {
+  async #update(entry: KeyEntry): Promise<ShareStanding> {
+    const { key, retirement, isRestored } = entry;
     const { self, keystore } = this.#deps;
     const { keyId, sid, epoch, parties } = key;
     const party = parties.find(({ peerId }) => peerId === self);
@@ -330,10 +342,9 @@ export class ShareBook {
     }
     this.#linkOnDisk.set(keyId, sid);
     this.#note(key, now);
-    // Versions up to 0.2 kept the shares of failed attempts. Only a key that this host really holds
-    // counts, because any two members can certify an import of any public key.
+    // Versions up to 0.2 kept the shares of failed attempts to import this key.
     const isHeld = retirement === undefined && (now === 'active' || now === 'stopped');
-    if (key.imported === true && isHeld) await this.#eraseImportsOf(key.groupKey);
+    if (isHeld && this.#wasImportedHere(entry)) await this.#eraseImportsOf(key.groupKey);
     const left = await this.pending.eraseBefore(keyId, epoch);
     if (left.some((pending) => pending.epoch === epoch)) this.#rivals.add(keyId);
     else this.#rivals.delete(keyId);

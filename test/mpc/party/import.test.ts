@@ -6,6 +6,7 @@ import { fromHex, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
 import type { ImportKeyRequest } from '../../../src/mpc/api/requests.ts';
 import { sealToken } from '../../../src/mpc/join-token.ts';
+import { importTermsOf } from '../../../src/mpc/keys/import-terms.ts';
 import {
   keyFromJson,
   keyToBytes,
@@ -15,6 +16,7 @@ import {
   publicToJson,
 } from '../../../src/mpc/keys/key-package.ts';
 import { MemoryShares } from '../../../src/mpc/keys/memory-shares.ts';
+import { ImportDesk } from '../../../src/mpc/party/exchange/imports.ts';
 import { TOPICS, wire } from '../../../src/mpc/party/ports/wire.ts';
 import { sealProposal } from '../../../src/mpc/sessions/proposal.ts';
 import { suiteOf } from '../../../src/mpc/suites/index.ts';
@@ -300,6 +302,50 @@ describe('a key from elsewhere', () => {
       forever(),
     );
     expect(await outsider.deps.keystore.pendingSessions()).toEqual([sid]);
+  });
+
+  it('erases nothing on a host that only got it by a reshare', async () => {
+    const { bring, key, nodeOf, participants } = elsewhere('handed', 'ed25519');
+    for (const seat of [0, 1, 2]) await bring(seat);
+    const { deps, party, peerId } = cluster.node(3);
+    const attached = encode({ keyId: 'ab'.repeat(32), groupKey: key.groupKey });
+    const share = { index: 1, signingShare: new Uint8Array(32).fill(1) };
+    const sid = 'ef'.repeat(32) as SessionId;
+    await deps.keystore.putPending(sid, { share, epoch: 0, attached }, () => true);
+    await until('it is known', () => deps.keyring.byName('handed').length > 0);
+    const request = { key: 'handed', participants: [...participants, peerId] };
+    await cluster.node(nodeOf(2)).party.changeKey(request, forever());
+    await until('it is active', () => party.key('handed').status === 'active');
+    await party.sign({ key: 'handed', message: utf8Bytes('later'), fresh: true }, forever());
+    expect(await deps.keystore.pendingSessions()).toContain(sid);
+  });
+
+  it('keeps the holders of its last attempt when an earlier attempt completes', async () => {
+    const { key, participants } = elsewhere('late', 'ed25519');
+    const desk = new ImportDesk(cluster.node(0).deps);
+    const proposal = {
+      v: 1,
+      requesters: [],
+      name: 'late',
+      suite: 'ed25519',
+      threshold: 2,
+      purpose: '',
+      policy: 'auto',
+      parties: participants.map((peerId) => ({ peerId })),
+      imported: key,
+    } as unknown as KeygenProposal;
+    const terms = importTermsOf(proposal)!;
+    const [earlier, last] = ['01', '02'].map((byte) => byte.repeat(32) as SessionId) as [
+      SessionId,
+      SessionId,
+    ];
+    desk.add(terms, { share: { index: 1, signingShare: new Uint8Array(32) }, public: key });
+    await desk.spend({ sid: last, proposal, envelope: new Uint8Array() });
+    const retry = () => codeOf(desk.checkRetry({ ...terms, parties: terms.parties.slice(1) }));
+    await desk.completed(earlier, key.groupKey);
+    expect(await retry()).toBe('CONFLICT');
+    await desk.completed(last, key.groupKey);
+    expect(await retry()).toBe('accepted');
   });
 
   it('is refused by a holder that did not import it', async () => {

@@ -17,7 +17,7 @@
  * @module
  */
 import { z } from 'zod';
-import type { PeerId } from '../../../base/brands.ts';
+import type { PeerId, SessionId } from '../../../base/brands.ts';
 import { fromHex, toHex } from '../../../base/bytes.ts';
 import { decode, encode, field } from '../../../base/codec.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
@@ -26,7 +26,7 @@ import type { Cancel } from '../../../base/ports.ts';
 import type { ImportedShare } from '../../keygen/index.ts';
 import { type ImportTerms, importTermsOf, termsDigest } from '../../keys/import-terms.ts';
 import { copyShare, wipe } from '../../keys/sharefile.ts';
-import type { KeygenProposal } from '../../types.ts';
+import type { KeygenProposal, SealedProposal } from '../../types.ts';
 import type { PartyDeps } from '../ports/ports.ts';
 import { TOPICS, wire } from '../ports/wire.ts';
 
@@ -41,7 +41,11 @@ interface Imported extends ImportedShare {
 
 type ImportDeps = Pick<PartyDeps, 'direct' | 'clock' | 'signer' | 'logger' | 'imports' | 'roster'>;
 
-const holdersSchema = z.array(field.peerId).max(LIMITS.parties);
+/** The last attempt that this host attested. It has all holders of earlier ones that are members. */
+const attemptSchema = z.object({
+  sid: field.hash<SessionId>(),
+  holders: z.array(field.peerId).max(LIMITS.parties),
+});
 
 /** The shares that operators of this node imported, one for each public key. */
 export class ImportDesk {
@@ -118,18 +122,24 @@ export class ImportDesk {
    * complete every attempt that has one, and each would be a key with rules of its own.
    * @throws as {@link check}.
    */
-  async spend(proposal: KeygenProposal): Promise<void> {
+  async spend({ sid, proposal }: SealedProposal<KeygenProposal>): Promise<void> {
     this.check(proposal);
     if (proposal.imported === undefined) return;
     const { groupKey } = proposal.imported;
     this.drop(groupKey);
     const holders = proposal.parties.map(({ peerId }) => peerId);
-    await this.#deps.imports.put(toHex(groupKey), encode(holders), { sync: true });
+    await this.#deps.imports.put(toHex(groupKey), encode({ sid, holders }), { sync: true });
   }
 
-  /** An import has completed, so all holders of earlier attempts have erased those shares. */
-  completed(groupKey: Uint8Array): Promise<void> {
-    return this.#deps.imports.del(toHex(groupKey));
+  /** Once the last attempt has completed, its holders have erased the shares of all earlier ones. */
+  async completed(sid: SessionId, groupKey: Uint8Array): Promise<void> {
+    const last = await this.#lastAttempt(groupKey);
+    if (last?.sid === sid) await this.#deps.imports.del(toHex(groupKey));
+  }
+
+  async #lastAttempt(groupKey: Uint8Array): Promise<z.infer<typeof attemptSchema> | undefined> {
+    const row = await this.#deps.imports.get(toHex(groupKey));
+    return row && decode('an attempt to import a key', attemptSchema, row, LIMITS.recordBytes);
   }
 
   /**
@@ -137,15 +147,9 @@ export class ImportDesk {
    * @throws CONFLICT if these terms leave out such a holder that is still a member.
    */
   async checkRetry({ imported, parties }: ImportTerms): Promise<void> {
-    const row = await this.#deps.imports.get(toHex(imported.groupKey));
-    if (row === undefined) return;
+    const holders = (await this.#lastAttempt(imported.groupKey))?.holders ?? [];
     const { members } = this.#deps.roster();
-    const omitted = decode(
-      'the holders of an import',
-      holdersSchema,
-      row,
-      LIMITS.recordBytes,
-    ).filter((peer) => members.has(peer) && !parties.includes(peer));
+    const omitted = holders.filter((peer) => members.has(peer) && !parties.includes(peer));
     if (omitted.length === 0) return;
     throw new BzzzError(
       'CONFLICT',

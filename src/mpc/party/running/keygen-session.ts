@@ -20,7 +20,7 @@ export class KeygenSession extends DealtSession<KeygenProposal> {
         imported && ((deps) => importDealing(sealed, deps, () => host.imports.shareFor(proposal))),
       ...(imported && {
         beforeAttesting: async () => {
-          await host.imports.spend(proposal);
+          await host.imports.spend(sealed);
           await host.shares.clearImportsOf(imported.groupKey);
         },
       }),
@@ -45,7 +45,8 @@ async function keep(
   const { entry } = await keyring.add(certificate, { createdAtMs: clock.wallMs() });
   await host.shares.update(entry);
   await host.deps.sessions.dropConsent(sid);
-  if (proposal.imported !== undefined) await host.imports.completed(proposal.imported.groupKey);
+  if (proposal.imported !== undefined)
+    await host.imports.completed(sid, proposal.imported.groupKey);
   logger.info({ sessionId: sid, keyId, name }, 'a key was made');
   emit('key.created', { keyId, name, sessionId: sid });
   host.publish(entry, proposal.proposer === host.self ? 'author' : 'witness');
