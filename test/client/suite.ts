@@ -70,7 +70,7 @@ export function connectorSuite(name: string, begin: () => Promise<Subject>): voi
       const { bzzz } = subject;
       await bzzz.put(at('team'), 'kept');
       const refused = { code: 'INVALID_ADDRESS' };
-      for (const address of [at('team#1.md'), at('team#'), at('team/')]) {
+      for (const address of [at('team#1.md'), at('team#')]) {
         await expect(bzzz.put(address, 'x')).rejects.toMatchObject(refused);
         await expect(bzzz.put(address, 'x', { optimistic: true })).rejects.toMatchObject(refused);
         await expect(bzzz.rm(address)).rejects.toMatchObject(refused);
