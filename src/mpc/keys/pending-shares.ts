@@ -14,6 +14,7 @@ import { equalBytes, taggedHash, toHex, utf8Bytes } from '../../base/bytes.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { isImportTranscript } from '../keygen/index.ts';
 import { suiteOf } from '../suites/index.ts';
 import { ELEMENT_BYTES } from '../suites/sizes.ts';
 import type { Suites } from '../suites/types.ts';
@@ -25,14 +26,15 @@ import { wipe } from './sharefile.ts';
 const attachedSchema = z.looseObject({
   keyId: field.hash<KeyId>(),
   groupKey: field.bytesUpTo(ELEMENT_BYTES).optional(),
+  transcript: field.bytes(32).optional(),
 });
 
 export interface PendingShare {
   readonly id: SessionId;
   readonly keyId: KeyId;
   readonly epoch: number;
-  /** Undefined for a displaced share. */
-  readonly groupKey: Uint8Array | undefined;
+  /** The public key, if the session is an import. */
+  readonly imported: Uint8Array | undefined;
 }
 
 /** A displaced share does not record its session, so it is filed under its verifying share. */
@@ -86,9 +88,8 @@ export class PendingShares {
 
   /** Erases the shares of unfinished imports of a public key. */
   async eraseImportsOf(publicKey: Uint8Array): Promise<void> {
-    for (const { id, epoch, groupKey } of await this.list()) {
-      const isImport = epoch === 0 && groupKey !== undefined && equalBytes(groupKey, publicKey);
-      if (isImport) await this.#keystore.dropPending(id);
+    for (const { id, imported } of await this.list()) {
+      if (imported && equalBytes(imported, publicKey)) await this.#keystore.dropPending(id);
     }
   }
 
@@ -117,12 +118,13 @@ export class PendingShares {
     const stored = await unlessCorrupt(this.#keystore.pending(id));
     if (stored === undefined) return undefined;
     wipe(stored.share.signingShare);
-    const { keyId, groupKey } = decode(
+    const { keyId, groupKey, transcript } = decode(
       'pending share',
       attachedSchema,
       stored.attached,
       LIMITS.recordBytes,
     );
-    return { id, keyId, groupKey, epoch: stored.epoch };
+    const imported = transcript && isImportTranscript(id, transcript) ? groupKey : undefined;
+    return { id, keyId, imported, epoch: stored.epoch };
   }
 }

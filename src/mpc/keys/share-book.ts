@@ -167,7 +167,8 @@ export class ShareBook {
         hint: `use that key, or end it first: \`bzzz key retire ${twin.key.name}\``,
       });
     }
-    await this.#eraseImportsOf(groupKey);
+    this.memory.eraseImportsOf(groupKey);
+    await this.pending.eraseImportsOf(groupKey);
   }
 
   /**
@@ -178,11 +179,6 @@ export class ShareBook {
     if (entry.key.imported !== true) return false;
     const { parties } = firstLink(entry.state).sealed.proposal;
     return parties.some(({ peerId }) => peerId === this.#deps.self);
-  }
-
-  async #eraseImportsOf(groupKey: Uint8Array): Promise<void> {
-    this.memory.eraseImportsOf(groupKey);
-    await this.pending.eraseImportsOf(groupKey);
   }
 
   /** Runs `change` while no other change of this key's shares runs. @throws as `change`. */
@@ -307,8 +303,7 @@ export class ShareBook {
     return new Set(entries.filter(isHeld).map(({ key }) => key.keyId));
   }
 
-  async #update(entry: KeyEntry): Promise<ShareStanding> {
-    const { key, retirement, isRestored } = entry;
+  async #update({ key, retirement, isRestored }: KeyEntry): Promise<ShareStanding> {
     const { self, keystore } = this.#deps;
     const { keyId, sid, epoch, parties } = key;
     const party = parties.find(({ peerId }) => peerId === self);
@@ -342,9 +337,6 @@ export class ShareBook {
     }
     this.#linkOnDisk.set(keyId, sid);
     this.#note(key, now);
-    // Versions up to 0.2 kept the shares of failed attempts to import this key.
-    const isHeld = retirement === undefined && (now === 'active' || now === 'stopped');
-    if (isHeld && this.#wasImportedHere(entry)) await this.#eraseImportsOf(key.groupKey);
     const left = await this.pending.eraseBefore(keyId, epoch);
     if (left.some((pending) => pending.epoch === epoch)) this.#rivals.add(keyId);
     else this.#rivals.delete(keyId);

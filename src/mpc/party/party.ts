@@ -96,8 +96,9 @@ export class Party {
   /** Resumes what the last run left, then answers peers. */
   async start(): Promise<void> {
     const { keyring } = this.#deps;
-    const { shares, changes } = this.#services;
+    const { shares, changes, imports } = this.#services;
     for (const entry of keyring.list()) await shares.update(entry);
+    await imports.eraseUnrecorded(shares);
     keyring.onChange((entry) => {
       this.#services.renewed(entry);
       this.#registry.renewed(entry);

@@ -2,7 +2,7 @@
 import { schnorr } from '@noble/curves/secp256k1.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { KeyId, PeerId, SessionId } from '../../../src/base/brands.ts';
-import { fromHex, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
+import { fromHex, taggedHash, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
 import type { ImportKeyRequest } from '../../../src/mpc/api/requests.ts';
 import { sealToken } from '../../../src/mpc/join-token.ts';
@@ -232,6 +232,10 @@ describe('a key from elsewhere', () => {
       cluster.nodes.every(({ party }) => party.liveSessions === 0),
     );
 
+    // The share of the last attempt survives a restart.
+    await cluster.kill(cluster.node(nodeOf(0)));
+    await cluster.boot(cluster.node(nodeOf(0)));
+    expect(await unfinished()).toHaveLength(2);
     const replaced = participants.with(1, cluster.node(3).peerId);
     await expect(bring(0, { participants: replaced })).rejects.toThrow(
       `included ${participants[1]}`,
@@ -278,46 +282,34 @@ describe('a key from elsewhere', () => {
     expect(await bring(2)).toMatchObject({ state: 'waiting', waitingFor: [participants[0]] });
   });
 
-  it('loses the share of an earlier attempt that was left on the disk', async () => {
-    const { bring, key, nodeOf } = elsewhere('leftover', 'ed25519');
-    for (const seat of [0, 1, 2]) await bring(seat);
-    const [holder, outsider] = [cluster.node(nodeOf(2)), cluster.node(3)];
-    const nodes = [holder, outsider];
-    const attached = encode({ keyId: 'ab'.repeat(32), groupKey: key.groupKey });
-    const share = { index: 3, signingShare: new Uint8Array(32).fill(1) };
-    const sid = 'cd'.repeat(32) as SessionId;
-    for (const { deps } of nodes)
-      await deps.keystore.putPending(sid, { share, epoch: 0, attached }, () => true);
-    await holder.party.changeRules({ key: 'leftover', limits: { perMinute: 5 } }, forever());
-    await expect
-      .poll(() => holder.deps.keystore.pendingSessions(), { timeout: 30_000 })
-      .toEqual([]);
-    // For a host without a share, the certificate could be a forgery with a copied public key.
-    await until(
-      'the outsider knows',
-      () => outsider.deps.keyring.byName('leftover')[0]?.changes === 1,
-    );
-    await holder.party.sign(
-      { key: 'leftover', message: utf8Bytes('later'), fresh: true },
-      forever(),
-    );
-    expect(await outsider.deps.keystore.pendingSessions()).toEqual([sid]);
+  it('leaves no share of an unrecorded attempt on the disk after a start', async () => {
+    const node = cluster.node(3);
+    const share = { index: 1, signingShare: new Uint8Array(32).fill(1) };
+    const [imported, generated] = ['cd', 'ef'].map((byte) => byte.repeat(32)) as [
+      SessionId,
+      SessionId,
+    ];
+    // Only the transcript of an import is a hash of nothing but its session id.
+    const transcript = taggedHash('bzzz/keygen/transcript/1', fromHex(imported)!);
+    const attached = encode({ keyId: 'ab'.repeat(32), groupKey: new Uint8Array(32), transcript });
+    for (const sid of [imported, generated]) {
+      await node.deps.keystore.putPending(sid, { share, epoch: 0, attached }, () => true);
+    }
+    await cluster.kill(node);
+    await cluster.boot(node);
+    expect(await node.deps.keystore.pendingSessions()).toEqual([generated]);
   });
 
-  it('erases nothing on a host that only got it by a reshare', async () => {
-    const { bring, key, nodeOf, participants } = elsewhere('handed', 'ed25519');
+  it('does not count as imported on a host that only got it by a reshare', async () => {
+    const { bring, nodeOf, participants, request } = elsewhere('handed', 'ed25519');
     for (const seat of [0, 1, 2]) await bring(seat);
     const { deps, party, peerId } = cluster.node(3);
-    const attached = encode({ keyId: 'ab'.repeat(32), groupKey: key.groupKey });
-    const share = { index: 1, signingShare: new Uint8Array(32).fill(1) };
-    const sid = 'ef'.repeat(32) as SessionId;
-    await deps.keystore.putPending(sid, { share, epoch: 0, attached }, () => true);
     await until('it is known', () => deps.keyring.byName('handed').length > 0);
-    const request = { key: 'handed', participants: [...participants, peerId] };
-    await cluster.node(nodeOf(2)).party.changeKey(request, forever());
+    const reshare = { key: 'handed', participants: [...participants, peerId] };
+    await cluster.node(nodeOf(2)).party.changeKey(reshare, forever());
     await until('it is active', () => party.key('handed').status === 'active');
-    await party.sign({ key: 'handed', message: utf8Bytes('later'), fresh: true }, forever());
-    expect(await deps.keystore.pendingSessions()).toContain(sid);
+    const real = request(0, { name: 'real', participants: participants.with(0, peerId) });
+    expect(await party.importKey(real, forever())).toMatchObject({ state: 'waiting' });
   });
 
   it('keeps the holders of its last attempt when an earlier attempt completes', async () => {

@@ -25,6 +25,7 @@ import { LIMITS } from '../../../base/limits.ts';
 import type { Cancel } from '../../../base/ports.ts';
 import type { ImportedShare } from '../../keygen/index.ts';
 import { type ImportTerms, importTermsOf, termsDigest } from '../../keys/import-terms.ts';
+import type { ShareBook } from '../../keys/share-book.ts';
 import { copyShare, wipe } from '../../keys/sharefile.ts';
 import type { KeygenProposal, SealedProposal } from '../../types.ts';
 import type { PartyDeps } from '../ports/ports.ts';
@@ -135,6 +136,18 @@ export class ImportDesk {
   async completed(sid: SessionId, groupKey: Uint8Array): Promise<void> {
     const last = await this.#lastAttempt(groupKey);
     if (last?.sid === sid) await this.#deps.imports.del(toHex(groupKey));
+  }
+
+  /**
+   * Erases the shares of all attempts but the last. Others can be on the disk only after an upgrade
+   * from version 0.2 or a restore, neither of which has a record of the last attempt.
+   */
+  async eraseUnrecorded(shares: Pick<ShareBook, 'pending' | 'dropPending'>): Promise<void> {
+    for (const { id, imported } of await shares.pending.list()) {
+      if (imported === undefined || (await this.#lastAttempt(imported))?.sid === id) continue;
+      await shares.dropPending(id);
+      this.#deps.logger.info({ sessionId: id }, 'erased the share of an unfinished import');
+    }
   }
 
   async #lastAttempt(groupKey: Uint8Array): Promise<z.infer<typeof attemptSchema> | undefined> {
