@@ -43,7 +43,7 @@ interface Imported extends ImportedShare {
 type ImportDeps = Pick<PartyDeps, 'direct' | 'clock' | 'signer' | 'logger' | 'imports' | 'roster'>;
 
 /** The last attempt that this host attested. It has all holders of earlier ones that are members. */
-const attemptSchema = z.object({
+const rowSchema = z.object({
   sid: field.hash<SessionId>(),
   holders: z.array(field.peerId).max(LIMITS.parties),
 });
@@ -150,9 +150,9 @@ export class ImportDesk {
     }
   }
 
-  async #lastAttempt(groupKey: Uint8Array): Promise<z.infer<typeof attemptSchema> | undefined> {
+  async #lastAttempt(groupKey: Uint8Array): Promise<z.infer<typeof rowSchema> | undefined> {
     const row = await this.#deps.imports.get(toHex(groupKey));
-    return row && decode('an attempt to import a key', attemptSchema, row, LIMITS.recordBytes);
+    return row && decode('an attempt to import a key', rowSchema, row, LIMITS.recordBytes);
   }
 
   /**
