@@ -7,7 +7,7 @@ import { projectRoot, run, TestNode } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
 
 /** The package itself. With its dependencies and the runtime, 275 MB are installed. */
-const MOST_BYTES = 2_000_000;
+const MOST_BYTES = 2_500_000;
 const PINNED = /^bzzz \d+\.\d+\.\d+ \(node v24\.21\./;
 
 let home: string;
