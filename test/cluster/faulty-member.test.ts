@@ -5,6 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
+import { AGENT_BUDGETS } from '../../src/base/budgets.ts';
 import { projectRoot } from '../support/cluster.ts';
 import { faultyMember, type Trial } from '../support/faulty/trial.ts';
 
@@ -21,9 +22,10 @@ describe('beside a faulty member', () => {
   it('every protocol and topic of the table in SECURITY.md was misused', () => {
     const text = readFileSync(join(projectRoot, 'SECURITY.md'), 'utf8');
     const rows = text.split('\n').filter((line) => /^\| (?:notes on )?`/.test(line));
-    const names = rows.flatMap(
-      (row) => (row.split('|')[1] ?? '').match(/(?<=`)[a-z/-]+(?=`)/g) ?? [],
-    );
+    const names = rows
+      .flatMap((row) => (row.split('|')[1] ?? '').match(/(?<=`)[a-z/-]+(?=`)/g) ?? [])
+      // Members cannot reach the ssh-agent.
+      .filter((name) => !Object.hasOwn(AGENT_BUDGETS, name));
     expect(names.length).toBeGreaterThan(30);
     const told = Object.keys(trial.told);
     expect(names.filter((name) => !told.some((what) => what.includes(name)))).toEqual([]);
