@@ -179,7 +179,7 @@ async function dialAddress(
   socket.destroy();
   throw new BzzzError('DAEMON_UNREACHABLE', `${called} is not the host that the token is from`, {
     why: 'it showed another key, so nothing was sent to it',
-    hint: `a host that was set up anew needs new tokens; if the host has moved, ${SET_ENDPOINTS}`,
+    hint: `a reinstalled host needs new tokens; if the host has moved, ${SET_ENDPOINTS}`,
     details: { sent: false, endpoint: called },
   });
 }

@@ -1,6 +1,6 @@
 /**
  * Reads the header `Authorization` (RFC 6750, section 2.1). It may contain a whole token, as it
- * stands in a token file, or only the part `<id>.<secret>`. Pure.
+ * appears in a token file, or only the part `<id>.<secret>`. Pure.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';

@@ -22,7 +22,7 @@ import { parseYaml } from './yaml-file.ts';
 /** Largest configuration file. */
 const MAX_FILE_BYTES = 262_144;
 
-/** Stands in for the home directory of a user who has none, as in Debian's passwd file. */
+/** Placeholder home directory for a user who has none, as in Debian's passwd file. */
 const NO_HOME = '/nonexistent';
 
 /** The sources of settings. By default those of the process. */
