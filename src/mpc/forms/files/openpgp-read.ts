@@ -69,11 +69,18 @@ const EMBEDDED: Unsupported = {
 /** The first byte of a one-pass signature or compressed data packet, in both header formats. */
 const MESSAGE_STARTS: readonly (number | undefined)[] = [0x90, 0xc4, 0xa0, 0xa1, 0xa3, 0xc8];
 
+/**
+ * A text can start with one of those bytes too. In a packet, at most five length bytes follow, and
+ * then a version (3 or 6) or a compression algorithm (0 to 3), which no text contains.
+ */
+const isBinaryMessage = (bytes: Uint8Array): boolean =>
+  MESSAGE_STARTS.includes(bytes[0]) && bytes.subarray(1, 7).some((byte) => byte <= 6);
+
 /** @returns undefined for any other file, and for a damaged one. */
 export const readBinaryOpenPgpSignature = (
   bytes: Uint8Array,
 ): OpenPgpSignatureFile | Unsupported | undefined =>
-  MESSAGE_STARTS.includes(bytes[0]) && bytes.includes(0) ? EMBEDDED : signaturesIn([bytes]);
+  isBinaryMessage(bytes) ? EMBEDDED : signaturesIn([bytes]);
 
 /** @returns undefined for any other file, and for a damaged one. */
 export function readArmouredOpenPgpSignature(

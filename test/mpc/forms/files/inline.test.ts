@@ -1,6 +1,7 @@
 /** Texts that stand in one file with their signature: nothing else may stand there. */
 import { describe, expect, it } from 'vitest';
 import { inlineSigned, splitInline } from '../../../../src/mpc/forms/files/canonical-text.ts';
+import { readSignatureFile } from '../../../../src/mpc/forms/files/read-signature.ts';
 
 const signature = '-----BEGIN PGP SIGNATURE-----\n\niHUE\n-----END PGP SIGNATURE-----\n';
 const file = Buffer.from(inlineSigned(Buffer.from('Pay Ada.\n- now\n'), signature)).toString();
@@ -36,5 +37,23 @@ describe('a text in one file with its signature', () => {
   it('has no line that other programs refuse', () => {
     const text = Buffer.from(`a\n${'b'.repeat(20_000)}\n`);
     expect(() => inlineSigned(text, signature)).toThrow(/line of 20000 bytes/);
+  });
+});
+
+describe('a binary OpenPGP message', () => {
+  const body = Buffer.alloc(100, 0x55);
+  const read = (...start: number[]) =>
+    readSignatureFile(Buffer.concat([Buffer.from(start), body]), 'file');
+
+  it.each([
+    ['compressed data of indeterminate length', [0xa3, 1]],
+    ['compressed data with a partial length', [0xc8, 0xed, 2]],
+    ['a one-pass signature', [0x90, 13, 3]],
+  ])('is reported as unsupported when it starts with %s and has no zero byte', (_, start) => {
+    expect(() => read(...start)).toThrow(expect.objectContaining({ code: 'NOT_SUPPORTED' }));
+  });
+
+  it('is not confused with a text that starts with the same byte', () => {
+    expect(() => read(0xc4, 0x80)).toThrow(expect.objectContaining({ code: 'BAD_USAGE' }));
   });
 });
