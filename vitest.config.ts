@@ -80,7 +80,7 @@ export default defineConfig({
       reporter: ['text-summary'],
       thresholds: {
         lines: 80,
-        'src/node/config/**': { lines: 90 },
+        'src/config/**': { lines: 90 },
         'src/election/machine/**': { lines: 100, branches: 100 },
       },
     },

@@ -2,10 +2,10 @@
  * Loaded into a daemon before the program: runs it from the sources, whose audit log SIGUSR2 turns
  * off and on again.
  */
-import { Recorder } from '../src/node/audit/recorder.ts';
-import { EventLog } from '../src/node/log/events.ts';
+import { Recorder } from '../src/audit/recorder.ts';
+import { EventLog } from '../src/system/log/events.ts';
 
-process.argv[2] = 'src/node/cli/main.ts';
+process.argv[2] = 'src/cli/main.ts';
 
 let isOn = true;
 process.on('SIGUSR2', () => {

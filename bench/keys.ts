@@ -5,7 +5,7 @@
  */
 import { parseArgs } from 'node:util';
 import type { ClusterId } from '../src/base/brands.ts';
-import { openStore } from '../src/node/data/store.ts';
+import { openStore } from '../src/storage/store.ts';
 import { manyKeys } from '../test/support/many-keys.ts';
 import { testRandom, testSigner } from '../test/support/world.ts';
 import { nobleSign } from './noble.ts';

@@ -11,7 +11,7 @@ import type { KeyValueOp } from '../src/base/ports.ts';
 import { KAD_PREFIX } from '../src/dht/guard.ts';
 import { datastoreKey, type Rules } from '../src/dht/rules.ts';
 import { resultAddress } from '../src/mpc/sessions/result.ts';
-import type { Store } from '../src/node/data/store.ts';
+import type { Store } from '../src/storage/store.ts';
 import { parseConcrete } from '../src/ucxl/parse.ts';
 import { recordPlace } from '../src/ucxl/places.ts';
 import { encodeCandidates, type RecordRules, requireKind } from '../src/ucxl/records.ts';

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { toHex } from '../src/base/bytes.ts';
 import { LIMITS } from '../src/base/limits.ts';
-import { openStore } from '../src/node/data/store.ts';
+import { openStore } from '../src/storage/store.ts';
 import { sealVersion, type Version } from '../src/ucxl/versions/version.ts';
 import { TOPICS } from '../src/ucxl/versions/wire.ts';
 import { CLUSTER, type TestHost, TestLan } from '../test/ucxl/versions/support.ts';

@@ -57,7 +57,7 @@ function modulesOf(entry, graph) {
   }
   return modules;
 }
-const entry = path('src/node/cli/main.ts');
+const entry = path('src/cli/main.ts');
 let always;
 function chunkOf(id, graph) {
   always ??= modulesOf(entry, graph);

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 
 const path = (name) => fileURLToPath(new URL(`../${name}`, import.meta.url));
 
-const ENTRIES = { node: 'src/node/connector.ts', browser: 'src/client/browser/connect.ts' };
+const ENTRIES = { node: 'src/daemon/connector.ts', browser: 'src/client/browser/connect.ts' };
 
 /** Browsers do without the texts of the error catalogue. */
 const plainErrors = {

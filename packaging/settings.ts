@@ -2,8 +2,8 @@
  * Writes the configuration file of the service: every setting as a comment, with its default.
  * @module
  */
-import { SETTING_LIST } from '../src/node/config/config.ts';
-import type { Setting } from '../src/node/config/setting.ts';
+import { SETTING_LIST } from '../src/config/config.ts';
+import type { Setting } from '../src/config/setting.ts';
 
 /** The unit sets these, and the environment counts before the file. */
 const OF_THE_UNIT: readonly string[] = [

@@ -1,5 +1,5 @@
 /** The report for people. */
-import { table as columns } from '../../src/node/cli/terminal/text.ts';
+import { table as columns } from '../../src/cli/terminal/text.ts';
 import type { SoakReport } from '../soak.ts';
 
 type Document = SoakReport & { readonly faults: readonly string[] };

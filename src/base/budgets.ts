@@ -1,6 +1,6 @@
 /**
  * The budget of every request that a daemon answers: peer topics, control routes and ssh-agent
- * requests. `src/node/limits` enforces them before a request is decoded. A handler can only be
+ * requests. `src/system/limits` enforces them before a request is decoded. A handler can only be
  * registered under a name in these tables.
  *
  * Each sender has one token bucket for each row. A request costs one token, plus one for every

@@ -2,10 +2,18 @@
  * Opens the parts of a node in their order, and connects them. `node.ts` starts and stops them.
  * @module
  */
+
+import { type Audit, openAudit } from '../audit/audit.ts';
+import type { Recorder } from '../audit/recorder.ts';
+import { keyDirectory, sessionFacts } from '../audit/session-facts.ts';
+import type { NetworkAccess } from '../auth/listener/network-access.ts';
+import { TokenBook } from '../auth/token-book.ts';
 import { createSigner } from '../base/envelope.ts';
 import { BzzzError, textOf } from '../base/errors.ts';
 import type { Clock, Logger, Random } from '../base/ports.ts';
 import { TAGS } from '../base/tags.ts';
+import type { Config, Effective } from '../config/config.ts';
+import { checkAgainstRoster } from '../config/rules.ts';
 import { Keyring } from '../mpc/keys/keyring.ts';
 import { StoppedKeys } from '../mpc/keys/stopped-keys.ts';
 import { Party } from '../mpc/party/party.ts';
@@ -15,28 +23,21 @@ import { createPool } from '../mpc/pool.ts';
 import { Outbox } from '../mpc/sessions/outbox.ts';
 import { SessionStore } from '../mpc/sessions/store.ts';
 import { SUITE_TABLE } from '../mpc/suites/index.ts';
+import { Network } from '../net/network.ts';
 import { InvitationBook } from '../roster/invitation-book.ts';
 import { RosterService } from '../roster/service.ts';
-import type { NetworkAccess } from './access/network-access.ts';
-import { TokenBook } from './access/token-book.ts';
-import { type Audit, openAudit } from './audit/audit.ts';
-import type { Recorder } from './audit/recorder.ts';
-import { keyDirectory, sessionFacts } from './audit/session-facts.ts';
+import { dropInvitation, type NodeFiles } from '../storage/cluster.ts';
+import { beginRun, formatFile } from '../storage/format.ts';
+import { keySource, openShares } from '../storage/shares.ts';
+import { spoolFiles } from '../storage/spool-file.ts';
+import type { Store } from '../storage/store.ts';
+import type { EventLog } from '../system/log/events.ts';
+import { policyProgram } from '../system/policy-program.ts';
+import { nextTurn } from '../system/system.ts';
 import { BackupMaker } from './backup/maker.ts';
 import { type Silence, silenceOf } from './backup/silence-after-restore.ts';
-import type { Config, Effective } from './config/config.ts';
-import { checkAgainstRoster } from './config/rules.ts';
 import { announcedSettings, type LiveSettings } from './config-reload.ts';
-import { dropInvitation, type NodeFiles } from './data/cluster.ts';
-import { beginRun, formatFile } from './data/format.ts';
-import { keySource, openShares } from './data/shares.ts';
-import { spoolFiles } from './data/spool-file.ts';
-import type { Store } from './data/store.ts';
-import { Leadership, PROTOCOLS } from './duties/leadership.ts';
-import { policyProgram } from './host/policy-program.ts';
-import { nextTurn } from './host/system.ts';
-import type { EventLog } from './log/events.ts';
-import { Network } from './net/network.ts';
+import { Leadership, PROTOCOLS } from './leader-tasks/leadership.ts';
 import { keepRule, networkOptions, partyOptions, recordsOptions } from './node-options.ts';
 import { ownName } from './own-name.ts';
 import { announcementView, type OwnStanding, reachPort } from './party-view.ts';

@@ -9,17 +9,17 @@ import { sha256, toHex } from '../base/bytes.ts';
 import { encode } from '../base/codec.ts';
 import { toBzzzError } from '../base/errors.ts';
 import type { Logger } from '../base/ports.ts';
+import { planChange, type SettingChange } from '../config/change.ts';
+import { type Config, type Effective, isGiven, SETTING_LIST, SETTINGS } from '../config/config.ts';
+import { replaceFile } from '../config/replace-file.ts';
+import { sharedSettings } from '../config/shared.ts';
+import { settingText } from '../config/table.ts';
 import type { HybridOptions } from '../dht/hybrid-options.ts';
+import type { Announcer, SelfState } from '../net/announcer.ts';
+import type { EventLog } from '../system/log/events.ts';
 import type { Resolver, ResolverOptions } from '../ucxl/resolver.ts';
-import { planChange, type SettingChange } from './config/change.ts';
-import { type Config, type Effective, isGiven, SETTING_LIST, SETTINGS } from './config/config.ts';
-import { replaceFile } from './config/replace-file.ts';
-import { sharedSettings } from './config/shared.ts';
-import { settingText } from './config/table.ts';
-import type { ChangedSettingDocument } from './control/setting-schemas.ts';
-import type { EventLog } from './log/events.ts';
-import type { Announcer, SelfState } from './net/announcer.ts';
 import type { Backends } from './records/backends.ts';
+import type { ChangedSettingDocument } from './schemas/setting-schemas.ts';
 
 /** Settings that the node reads at each use, because a reload replaces them. */
 export interface LiveSettings {

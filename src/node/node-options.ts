@@ -4,11 +4,11 @@
  */
 import { loadPeers } from '../../bootstrap/loader.ts';
 import type { Logger } from '../base/ports.ts';
+import type { Config, Effective } from '../config/config.ts';
 import type { PartyOptions } from '../mpc/party/ports/ports.ts';
+import type { NodeFiles } from '../storage/cluster.ts';
 import type { KeepRule } from '../ucxl/versions/retention.ts';
-import type { Config, Effective } from './config/config.ts';
 import { cacheOptions, hybridOptions, type LiveSettings } from './config-reload.ts';
-import type { NodeFiles } from './data/cluster.ts';
 
 interface OptionsDeps {
   readonly effective: Effective;

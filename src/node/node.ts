@@ -6,28 +6,28 @@
  * @module
  */
 
+import type { Audit } from '../audit/audit.ts';
+import type { TokenBook } from '../auth/token-book.ts';
 import { BzzzError, textOf } from '../base/errors.ts';
 import type { Cancel } from '../base/ports.ts';
 import type { Party } from '../mpc/party/party.ts';
+import { DialBack } from '../net/diagnostics/dial-back.ts';
+import type { Network } from '../net/network.ts';
 import type { InvitationBook } from '../roster/invitation-book.ts';
 import type { RosterService } from '../roster/service.ts';
-import type { TokenBook } from './access/token-book.ts';
+import type { NodeFiles } from '../storage/cluster.ts';
+import { openNodeStore } from '../storage/creation.ts';
+import type { Store } from '../storage/store.ts';
 import { assemble, type NodeDeps, type Parts } from './assembly.ts';
-import type { Audit } from './audit/audit.ts';
 import { watchBackup } from './backup/last-backup.ts';
 import type { BackupMaker } from './backup/maker.ts';
 import type { Silence } from './backup/silence-after-restore.ts';
 import type { LiveSettings } from './config-reload.ts';
-import type { NodeFiles } from './data/cluster.ts';
-import { openNodeStore } from './data/creation.ts';
-import type { Store } from './data/store.ts';
-import { DialBack } from './doctor/dial-back.ts';
-import type { Leadership } from './duties/leadership.ts';
-import { refreshRivalShares } from './duties/rival-shares.ts';
-import { Fitness } from './fitness/fitness.ts';
-import { isBearable } from './fitness/troubles.ts';
-import type { Network } from './net/network.ts';
-import { outlooks } from './overview/key-outlook.ts';
+import { outlooks } from './key-outlook.ts';
+import type { Leadership } from './leader-tasks/leadership.ts';
+import { refreshRivalShares } from './leader-tasks/rival-shares.ts';
+import { Fitness } from './readiness/fitness.ts';
+import { isBearable } from './readiness/troubles.ts';
 import type { Backends } from './records/backends.ts';
 import { publishRoster, type Records } from './records/records.ts';
 

@@ -6,7 +6,7 @@
  */
 import { equalBytes, utf8Bytes } from '../base/bytes.ts';
 import type { KeyValue } from '../base/ports.ts';
-import { type Effective, isGiven } from './config/config.ts';
+import { type Effective, isGiven } from '../config/config.ts';
 
 const KEY = 'host-name';
 

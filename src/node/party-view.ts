@@ -6,10 +6,10 @@
 import type { ReachPort } from '../mpc/party/ports/ports.ts';
 import type { AnnouncedParty, AnnouncementView } from '../mpc/pool.ts';
 import { SUITE_TABLE } from '../mpc/suites/index.ts';
+import type { Network } from '../net/network.ts';
 import type { RosterService } from '../roster/service.ts';
-import type { Fitness } from './fitness/fitness.ts';
-import { isBearable } from './fitness/troubles.ts';
-import type { Network } from './net/network.ts';
+import type { Fitness } from './readiness/fitness.ts';
+import { isBearable } from './readiness/troubles.ts';
 
 /**
  * A connected host is heard every second. One that was silent for longer may have been unplugged,

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { parseEntrance } from '../../bootstrap/entrance.ts';
 import { loadPeers } from '../../bootstrap/loader.ts';
-import { recordingLog } from '../node/net/support.ts';
+import { recordingLog } from '../net/support.ts';
 import { testSigner } from '../support/world.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'bzzz-bootstrap-'));

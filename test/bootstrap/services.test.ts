@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import type { Entrance } from '../../bootstrap/entrance.ts';
 import { Services } from '../../bootstrap/services.ts';
-import { recordingLog } from '../node/net/support.ts';
+import { recordingLog } from '../net/support.ts';
 import { testClock } from '../support/world.ts';
 
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));

@@ -10,6 +10,8 @@ import { join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { AUDIT_ROWS } from '../../src/audit/recorder.ts';
+import type { Permission } from '../../src/auth/scope.ts';
 import {
   AGENT_BUDGETS,
   type AgentRequestType,
@@ -20,14 +22,12 @@ import {
 } from '../../src/base/budgets.ts';
 import { toBzzzError } from '../../src/base/errors.ts';
 import { bearerOf } from '../../src/base/token-text.ts';
-import type { Permission } from '../../src/node/access/scope.ts';
-import { Frames, framed } from '../../src/node/agent/frames.ts';
-import { requestType } from '../../src/node/agent/protocol.ts';
-import { AUDIT_ROWS } from '../../src/node/audit/recorder.ts';
-import { ROUTES } from '../../src/node/control/app.ts';
-import { checkResponse, PeerDispatcher } from '../../src/node/limits/peer-dispatcher.ts';
-import { LOG_LINES } from '../../src/node/log/rate-limited-log.ts';
-import { until } from '../node/net/support.ts';
+import { ROUTES } from '../../src/frontends/http/app.ts';
+import { Frames, framed } from '../../src/frontends/ssh-agent/frames.ts';
+import { requestType } from '../../src/frontends/ssh-agent/protocol.ts';
+import { checkResponse, PeerDispatcher } from '../../src/system/limits/peer-dispatcher.ts';
+import { LOG_LINES } from '../../src/system/log/rate-limited-log.ts';
+import { until } from '../net/support.ts';
 import { AGENT_ROWS, ROUTE_ROWS } from './clients.ts';
 import { type Costs, hex, many } from './row.ts';
 import { TOPIC_ROWS } from './topics.ts';

@@ -2,6 +2,8 @@
  * For each topic, valid requests that differ for every `n`, and hostile responses: well-formed,
  * within the size limit, and false. Mallory sends both.
  */
+
+import { sealHead } from '../../src/audit/seal.ts';
 import type { Epoch, KeyId, SessionId, Term, VersionId } from '../../src/base/brands.ts';
 import type { Topic } from '../../src/base/budgets.ts';
 import { sha256 } from '../../src/base/bytes.ts';
@@ -20,12 +22,11 @@ import { wire as mpc } from '../../src/mpc/party/ports/wire.ts';
 import { sealEvent } from '../../src/mpc/sessions/events.ts';
 import { sealProposal } from '../../src/mpc/sessions/proposal.ts';
 import { requestIdOf } from '../../src/mpc/sessions/result.ts';
-import { sealHead } from '../../src/node/audit/seal.ts';
-import { systemRandom as random } from '../../src/node/host/system.ts';
-import { type Announcement, sealAnnouncement } from '../../src/node/net/announcement.ts';
+import { type Announcement, sealAnnouncement } from '../../src/net/announcement.ts';
 import { encodeQuery, encodeReply } from '../../src/roster/invitation-wire.ts';
 import { encodeLeave } from '../../src/roster/join-wire.ts';
 import { encodeAsk, encodeSignatures } from '../../src/roster/recovery-wire.ts';
+import { systemRandom as random } from '../../src/system/system.ts';
 import { sealVersion } from '../../src/ucxl/versions/version.ts';
 import * as versions from '../../src/ucxl/versions/wire.ts';
 import { type Costs, hash, hex, many, page } from './row.ts';

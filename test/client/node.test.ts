@@ -7,13 +7,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createServer as createTlsServer } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { hostCertificate } from '../../src/auth/listener/certificate.ts';
 import { formatToken } from '../../src/base/token-text.ts';
 import { connect } from '../../src/client/node/connect.ts';
 import { readEndpoints } from '../../src/client/node/endpoints.ts';
 import type { Connector } from '../../src/client/types.ts';
-import { hostCertificate } from '../../src/node/access/certificate.ts';
-import { NetworkHarness } from '../node/access/harness.ts';
-import { SIGNED } from '../node/control/fake-services.ts';
+import { SIGNED } from '../api/fake-services.ts';
+import { NetworkHarness } from '../auth/harness.ts';
 import { freePort } from '../support/free-port.ts';
 
 let daemon: NetworkHarness;

@@ -5,14 +5,14 @@ import { createServer as createHttpsServer, type Server } from 'node:https';
 import { type AddressInfo, createServer } from 'node:net';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
+import { hostCertificate, pinOf } from '../../src/auth/listener/certificate.ts';
 import { formatToken } from '../../src/base/token-text.ts';
+import { ControlClient } from '../../src/cli/terminal/client.ts';
 import { connect } from '../../src/client/node/connect.ts';
 import { readEndpoints } from '../../src/client/node/endpoints.ts';
 import { HttpHost } from '../../src/client/node/http-host.ts';
-import { hostCertificate, pinOf } from '../../src/node/access/certificate.ts';
-import { ROUTES } from '../../src/node/control/app.ts';
-import { ControlClient } from '../../src/node/control/client.ts';
-import { NetworkHarness } from '../node/access/harness.ts';
+import { ROUTES } from '../../src/frontends/http/app.ts';
+import { NetworkHarness } from '../auth/harness.ts';
 import { bench } from './support.ts';
 
 const REFUSED = { code: 'BAD_REQUEST', message: expect.stringContaining('was not sent') };

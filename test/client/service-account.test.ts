@@ -19,7 +19,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { clientBundle, clientOutput } from '../../bin/client-bundle.mjs';
 import { formatToken } from '../../src/base/token-text.ts';
-import { NetworkHarness } from '../node/access/harness.ts';
+import { NetworkHarness } from '../auth/harness.ts';
 import { freePort } from '../support/free-port.ts';
 import { ServedDaemon } from './served-daemon.ts';
 

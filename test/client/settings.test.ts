@@ -3,8 +3,8 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
-import { loadConfig } from '../../src/node/config/load.ts';
-import { connect, fromSettings } from '../../src/node/connector.ts';
+import { loadConfig } from '../../src/config/load.ts';
+import { connect, fromSettings } from '../../src/daemon/connector.ts';
 
 let home: string;
 beforeAll(() => {

@@ -1,11 +1,11 @@
 /** Programs with different tokens that share an outbox. */
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
+import type { Permission } from '../../src/auth/scope.ts';
 import { formatToken } from '../../src/base/token-text.ts';
 import { connect } from '../../src/client/node/connect.ts';
 import type { Connector } from '../../src/client/types.ts';
-import type { Permission } from '../../src/node/access/scope.ts';
-import { NetworkHarness } from '../node/access/harness.ts';
+import { NetworkHarness } from '../auth/harness.ts';
 import { freePort } from '../support/free-port.ts';
 
 const PUBLIC = 'ucxl://shared:notes@lab:public/a';

@@ -4,7 +4,7 @@ import { request } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { BackendMetrics } from '../../src/base/backend-meter.ts';
-import type { BackendDocument } from '../../src/node/control/schemas.ts';
+import type { BackendDocument } from '../../src/node/schemas/schemas.ts';
 import { backendOf, healthOf, metricsOf, put, QUICK, resolves } from '../support/backends.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 

@@ -1,7 +1,7 @@
 /** The connector in a real browser, on the page of a real host. */
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { pageFile } from '../../src/node/control/page-files.ts';
+import { pageFile } from '../../src/frontends/http/page-files.ts';
 import { connectIn, lossySubjectIn, subjectIn } from '../client/in-page.ts';
 import { connectorSuite } from '../client/suite.ts';
 import { lacksBrowser, newContext, openTab, servePage, startBrowser } from '../support/browser.ts';

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { KeyDocument } from '../../src/mpc/api/documents.ts';
-import type { StatusDocument } from '../../src/node/control/schemas.ts';
+import type { StatusDocument } from '../../src/node/schemas/schemas.ts';
 import { Cluster, projectRoot, type TestNode, until } from '../support/cluster.ts';
 import { agreedLeader, haveVoters } from '../support/election.ts';
 

@@ -1,7 +1,7 @@
 /** One member writes versions as fast as it can, while the others write and read now and then. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import type { PutDocument, ResolveDocument } from '../../src/node/control/schemas.ts';
+import type { PutDocument, ResolveDocument } from '../../src/node/schemas/schemas.ts';
 import { addChanged, changedPlace } from '../support/changed.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 

@@ -8,7 +8,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type { DiagnosisDocument, StatusDocument } from '../../src/node/control/schemas.ts';
+import type { DiagnosisDocument, StatusDocument } from '../../src/node/schemas/schemas.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { invitationIn } from '../support/lan-hosts.ts';
 import { steps } from '../support/pages.ts';

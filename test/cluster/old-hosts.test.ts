@@ -10,7 +10,7 @@ import type {
   HistoryDocument,
   PutDocument,
   RosterDocument,
-} from '../../src/node/control/schemas.ts';
+} from '../../src/node/schemas/schemas.ts';
 import { bzzzPath, Cluster, type TestNode, until } from '../support/cluster.ts';
 import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
 import { UNHURRIED } from '../support/records.ts';

@@ -8,9 +8,9 @@ import type { Libp2p } from '@libp2p/interface';
 import { multiaddr } from '@multiformats/multiaddr';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { HealthStatus } from '../../src/dht/health.ts';
-import type { StatusDocument } from '../../src/node/control/schemas.ts';
+import type { StatusDocument } from '../../src/node/schemas/schemas.ts';
 import { decodeGenesis } from '../../src/roster/genesis.ts';
-import { bareHost } from '../node/net/support.ts';
+import { bareHost } from '../net/support.ts';
 import { projectRoot, TestNode, until } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
 

@@ -3,7 +3,7 @@
  * The first one is looked at; the others are stopped to make its network fail.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { PutDocument } from '../../src/node/control/schemas.ts';
+import type { PutDocument } from '../../src/node/schemas/schemas.ts';
 import {
   backendOf,
   COMPONENTS,

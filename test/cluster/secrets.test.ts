@@ -9,7 +9,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { ClusterId, KeyId } from '../../src/base/brands.ts';
 import { passphraseFile } from '../../src/mpc/keys/keyfile.ts';
 import type { KeyShare } from '../../src/mpc/types.ts';
-import { openStore } from '../../src/node/data/store.ts';
+import { openStore } from '../../src/storage/store.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { storedShare } from '../support/stored-share.ts';
 

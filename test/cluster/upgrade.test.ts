@@ -5,8 +5,8 @@
  */
 import { createPublicKey, verify } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import type { AuditPage } from '../../src/audit/documents.ts';
 import type { KeyDocument } from '../../src/mpc/api/documents.ts';
-import type { AuditPage } from '../../src/node/audit/documents.ts';
 import { bzzzPath, Cluster, type TestNode } from '../support/cluster.ts';
 import { consented } from '../support/consents.ts';
 import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';

@@ -5,11 +5,11 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { StatusDocument } from '../../src/node/control/schemas.ts';
-import { loadGenesis } from '../../src/node/data/cluster.ts';
-import { dataDirPaths } from '../../src/node/data/datadir.ts';
-import { loadIdentity, peerIdOf } from '../../src/node/data/identity.ts';
-import { initNode } from '../../src/node/data/setup.ts';
+import type { StatusDocument } from '../../src/node/schemas/schemas.ts';
+import { loadGenesis } from '../../src/storage/cluster.ts';
+import { dataDirPaths } from '../../src/storage/datadir.ts';
+import { loadIdentity, peerIdOf } from '../../src/storage/identity.ts';
+import { initNode } from '../../src/storage/setup.ts';
 import { bzzzPath, type Ran, TestNode, until } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
 

@@ -5,7 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import { TOPIC_BUDGETS } from '../../src/base/budgets.ts';
 import { fromHex, toHex } from '../../src/base/bytes.ts';
-import { protocolNames } from '../../src/node/net/wire/protocols.ts';
+import { protocolNames } from '../../src/net/wire/protocols.ts';
 import { PROTOCOLS, RECORDED, SAMPLES, TOPICS, unrecorded } from './wire/samples.ts';
 
 /** Their frames are defined by libp2p. The payloads of gossip are sampled by topic. */

@@ -6,8 +6,8 @@ import { StdioClientTransport } from '@modelcontextprotocol/sdk/client/stdio.js'
 import { DEFAULT_REQUEST_TIMEOUT_MSEC } from '@modelcontextprotocol/sdk/shared/protocol.js';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
+import { SIGN_WAIT_MS } from '../../src/cli/mcp/sign-requests.ts';
 import type { SessionDocument } from '../../src/mpc/api/documents.ts';
-import { SIGN_WAIT_MS } from '../../src/node/cli/mcp/sign-requests.ts';
 import { bzzzPath, type Cluster, until } from '../support/cluster.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';
 

@@ -1,6 +1,6 @@
 /** What stands at the fixed addresses of hosts. */
 import { beforeAll, expect, it } from 'vitest';
-import type { DiscoverDocument, ResolveDocument } from '../../src/node/control/schemas.ts';
+import type { DiscoverDocument, ResolveDocument } from '../../src/node/schemas/schemas.ts';
 import type { Cluster, TestNode } from '../support/cluster.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';
 

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { inProcess } from '../node/cli/harness.ts';
+import { inProcess } from '../cli/harness.ts';
 import { type Cluster, type TestNode, until } from '../support/cluster.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';
 import { failureOf, isMissing, SIGNING_TOOLS, type Signed } from '../support/signing-tools.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 
-import { loadConfig } from '../../src/node/config/load.ts';
+import { loadConfig } from '../../src/config/load.ts';
 
 const load = createRequire(import.meta.url);
 const FOLDER = join(import.meta.dirname, '../../deploy/kubernetes');

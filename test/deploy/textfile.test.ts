@@ -9,7 +9,7 @@ import { createServer, type RequestListener } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { prometheusText } from '../../src/node/metrics.ts';
+import { prometheusText } from '../../src/status/metrics.ts';
 import { run, until } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
 import { allMetrics } from '../support/metrics/page.ts';

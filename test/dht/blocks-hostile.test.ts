@@ -15,7 +15,7 @@ import {
   decodeBlockResponse,
   encodeBlockFrame,
 } from '../../src/dht/blocks/wire.ts';
-import { encodeFrame } from '../../src/node/net/wire/frames.ts';
+import { encodeFrame } from '../../src/net/wire/frames.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 import {
   type BlockClusterOptions,

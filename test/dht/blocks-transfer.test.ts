@@ -3,7 +3,7 @@ import type { PeerId } from '../../src/base/brands.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import type { BlockClient, PartialBlock } from '../../src/dht/blocks/client.ts';
 import { Transfer } from '../../src/dht/blocks/transfer.ts';
-import { systemRandom } from '../../src/node/host/system.ts';
+import { systemRandom } from '../../src/system/system.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 
 it('goes on with one of several equal blocks when a provider breaks off in it', async () => {

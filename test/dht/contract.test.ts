@@ -2,7 +2,7 @@
 import { afterAll } from 'vitest';
 import { HybridStore } from '../../src/dht/hybrid-store.ts';
 import { LocalRecords } from '../../src/dht/local-records.ts';
-import { systemRandom } from '../../src/node/host/system.ts';
+import { systemRandom } from '../../src/system/system.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 import { quietLogger } from '../support/world.ts';
 import { type Bench, contract } from './contract.ts';

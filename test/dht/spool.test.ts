@@ -7,7 +7,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { toBzzzError } from '../../src/base/errors.ts';
 import { decodeMessageList } from '../../src/dht/blocks/list.ts';
 import { Spool } from '../../src/dht/blocks/spool.ts';
-import { spoolFiles } from '../../src/node/data/spool-file.ts';
+import { spoolFiles } from '../../src/storage/spool-file.ts';
 import {
   type BlockNode,
   blockCluster,

@@ -26,8 +26,8 @@ import { Journal } from '../../src/dht/journal.ts';
 import { kadInit } from '../../src/dht/kad-init.ts';
 import { createRules, datastoreKey } from '../../src/dht/rules.ts';
 import type { Namespace } from '../../src/dht/store.ts';
-import { openStore, type Store } from '../../src/node/data/store.ts';
-import { systemRandom } from '../../src/node/host/system.ts';
+import { openStore, type Store } from '../../src/storage/store.ts';
+import { systemRandom } from '../../src/system/system.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 import { allOfToday, quietLogger, testKey } from '../support/world.ts';
 

@@ -1,7 +1,7 @@
 /** The warm-up: failovers in memory that do not block the event loop. */
 import { expect, it } from 'vitest';
 import { warmUp } from '../../src/election/warm-up.ts';
-import { systemRandom } from '../../src/node/host/system.ts';
+import { systemRandom } from '../../src/system/system.ts';
 
 /** The least that one take needs: two rounds of votes and two entries among two that are there. */
 const INPUTS = 15;

@@ -15,7 +15,7 @@ if (missing !== undefined) console.warn(`skipped: the documented configuration: 
 
 /** Of the two hosts in the configuration, and of a third one, where the program runs. */
 const ADDRESSES = ['192.168.1.100', '192.168.1.101', '192.168.1.102'];
-const DOCUMENTED = join(projectRoot, 'test/node/config/documented');
+const DOCUMENTED = join(projectRoot, 'test/config/documented');
 const PORTS = 'export BZZZ_LISTEN=:8080 BZZZ_HTTP_LISTEN=:8080 BZZZ_MDNS_ENABLED=false';
 
 /**

@@ -6,7 +6,7 @@ import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { DecodedPacket } from 'dns-packet';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { instanceOf } from '../../src/node/net/mdns/packets.ts';
+import { instanceOf } from '../../src/net/mdns/packets.ts';
 import { projectRoot, until } from '../support/cluster.ts';
 import { MdnsHost } from '../support/mdns-hosts.ts';
 import { Lan, lanMissing } from '../support/netns.ts';

@@ -4,7 +4,7 @@ import type {
   HistoryDocument,
   PutDocument,
   ResolveDocument,
-} from '../../src/node/control/schemas.ts';
+} from '../../src/node/schemas/schemas.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { Lan, lanMissing } from '../support/netns.ts';
 import { steadyClock } from '../support/steady-clock.ts';

@@ -1,7 +1,7 @@
 /** Repairing records also repairs the copies of large content, with real nodes. */
 import { expect, it } from 'vitest';
-import { systemRandom } from '../../src/node/host/system.ts';
 import { Content } from '../../src/node/records/content.ts';
+import { systemRandom } from '../../src/system/system.ts';
 import { CLUSTER_ID, MIB, noise, PROTOCOL } from '../dht/blocks-support.ts';
 import { cluster, inside, type Node } from '../dht/support.ts';
 import { steadyClock } from '../support/steady-clock.ts';

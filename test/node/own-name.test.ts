@@ -1,6 +1,6 @@
 /** The name that a host announces. */
 import { expect, it } from 'vitest';
-import type { Config } from '../../src/node/config/config.ts';
+import type { Config } from '../../src/config/config.ts';
 import { ownName } from '../../src/node/own-name.ts';
 import { memoryKeyValue } from '../support/world.ts';
 

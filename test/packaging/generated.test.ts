@@ -6,10 +6,10 @@ import type { Command } from 'commander';
 import { expect, it } from 'vitest';
 import { manualPage } from '../../packaging/manual.ts';
 import { settingsFile } from '../../packaging/settings.ts';
-import { buildProgram } from '../../src/node/cli/run.ts';
-import { examplesOf, pathOf } from '../../src/node/cli/terminal/examples.ts';
-import { plainWords } from '../../src/node/cli/terminal/usage.ts';
-import { loadConfig } from '../../src/node/config/load.ts';
+import { buildProgram } from '../../src/cli/run.ts';
+import { examplesOf, pathOf } from '../../src/cli/terminal/examples.ts';
+import { plainWords } from '../../src/cli/terminal/usage.ts';
+import { loadConfig } from '../../src/config/load.ts';
 
 const io = { out: process.stdout, err: process.stderr, stdin: process.stdin, env: {} };
 const program = buildProgram(() => async () => undefined, io);
@@ -46,7 +46,7 @@ it('every command has examples, and takes them as they stand', async () => {
       .filter((child) => child.name() !== 'help')
       .flatMap(leaves),
   ];
-  // A new command needs a line in src/node/cli/terminal/examples.ts.
+  // A new command needs a line in src/cli/terminal/examples.ts.
   const bare = leaves(program).filter((command) => examplesOf(command).length === 0);
   expect(bare.map(pathOf)).toEqual([]);
   for (const command of leaves(program)) {

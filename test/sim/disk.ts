@@ -1,7 +1,7 @@
 /**
  * A disk as LevelDB leaves it: a synced write takes everything before it along; when the power
  * fails, an end of what came after is gone; when only the process dies, nothing is. Writes take
- * their time, and none overtakes another: src/node/data/group-commit.ts.
+ * their time, and none overtakes another: src/storage/group-commit.ts.
  */
 import { BzzzError } from '../../src/base/errors.ts';
 import type { KeyValue, KeyValueOp } from '../../src/base/ports.ts';

@@ -4,7 +4,31 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 
 const root = resolve(import.meta.dirname, '../..');
-const LAYERS = ['base', 'client', 'roster', 'dht', 'ucxl', 'election', 'mpc', 'node', 'page'];
+/** The top-level folders of `src`. Each may import only those before it. */
+const LAYERS = [
+  'base',
+  'formats',
+  'client',
+  'roster',
+  'dht',
+  'ucxl',
+  'election',
+  'mpc',
+  'system',
+  'config',
+  'storage',
+  'audit',
+  'auth',
+  'net',
+  'node',
+  'status',
+  'api',
+  'frontends',
+  'daemon',
+  'cli',
+  'page',
+];
+const layerOf = (file: string): number => LAYERS.indexOf(file.split('/')[1] ?? '');
 
 function sources(folder: string): string[] {
   const path = join(root, folder);
@@ -27,7 +51,8 @@ const all = [...sources('src'), ...sources('bootstrap')];
 
 /** Shells may touch the world; everything else in these layers is a pure core. */
 const isShell = (file: string): boolean =>
-  /^src\/(node|client\/(node|browser)|page)\//.test(file) ||
+  (file.startsWith('src/') && layerOf(file) >= LAYERS.indexOf('system')) ||
+  /^src\/client\/(node|browser)\//.test(file) ||
   file === 'src/client/host-clock.ts' ||
   file.startsWith('bootstrap/') ||
   /-shell\.ts$/.test(file) ||
@@ -38,15 +63,15 @@ describe('the tree', () => {
     expect(all.length).toBeGreaterThan(20);
   });
 
-  it('imports one way: base <- client <- roster <- dht <- ucxl <- election <- mpc <- node', () => {
+  it('imports only from the same or a lower layer', () => {
     const wrong: string[] = [];
     for (const file of sources('src')) {
-      const layer = LAYERS.indexOf(file.split('/')[1] ?? '');
+      const layer = layerOf(file);
       expect(layer, `${file} stands outside the layers`).toBeGreaterThanOrEqual(0);
       for (const [, target] of read(file).matchAll(/(?:from|import\()\s*'(\.[^']+)'/g)) {
         const path = relative(root, resolve(root, dirname(file), target ?? ''));
-        const other = LAYERS.indexOf(path.split('/')[1] ?? '');
-        const inBootstrap = path.startsWith('bootstrap/') && layer >= LAYERS.indexOf('node');
+        const other = layerOf(path);
+        const inBootstrap = path.startsWith('bootstrap/') && layer >= LAYERS.indexOf('system');
         if (!inBootstrap && (other < 0 || other > layer)) wrong.push(`${file} -> ${path}`);
       }
     }

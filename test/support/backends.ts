@@ -6,7 +6,7 @@ import type {
   BackendDocument,
   PutDocument,
   ResolveDocument,
-} from '../../src/node/control/schemas.ts';
+} from '../../src/node/schemas/schemas.ts';
 import { type TestNode, until } from './cluster.ts';
 
 export const COMPONENTS = ['dht', 'discovery', 'resolver', 'sync'] as const;

@@ -46,7 +46,7 @@ export const takeOff = (by: TestNode, { peerId }: TestNode, timeoutMs?: number):
 
 if (import.meta.main) {
   await import(process.env.CHANGE ?? '');
-  const { run } = await import('../../src/node/cli/run.ts');
+  const { run } = await import('../../src/cli/run.ts');
   const { code } = await run(process.argv.slice(2), {
     ...{ out: process.stdout, err: process.stderr, stdin: process.stdin, env: process.env },
   });

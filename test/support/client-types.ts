@@ -5,8 +5,8 @@
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { ROUTES } from '../../src/node/control/app.ts';
-import { openApiDocument } from '../../src/node/control/openapi.ts';
+import { ROUTES } from '../../src/frontends/http/app.ts';
+import { openApiDocument } from '../../src/frontends/http/openapi.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 

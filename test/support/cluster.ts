@@ -8,7 +8,7 @@ import { readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ControlClient } from '../../src/node/control/client.ts';
+import { ControlClient } from '../../src/cli/terminal/client.ts';
 import { freePort } from './free-port.ts';
 
 export const projectRoot = resolve(import.meta.dirname, '../..');

@@ -1,4 +1,4 @@
-import { buildProgram } from '../../src/node/cli/run.ts';
+import { buildProgram } from '../../src/cli/run.ts';
 
 /** A name alone, without anything to do it to: a mention, not for typing. */
 export const isBare = (command: string): boolean => /^bzzz(?: [a-z-]+)+$/.test(command);

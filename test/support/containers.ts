@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parse } from 'yaml';
-import { ControlClient } from '../../src/node/control/client.ts';
+import { ControlClient } from '../../src/cli/terminal/client.ts';
 import { projectRoot, type Ran, run, until } from './cluster.ts';
 import { Lan } from './netns.ts';
 import { ScratchSystem } from './scratch-system.ts';

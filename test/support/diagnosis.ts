@@ -1,5 +1,5 @@
 /** `bzzz doctor` as a test asks it, on hosts of a virtual LAN. */
-import type { DiagnosisDocument } from '../../src/node/control/schemas.ts';
+import type { DiagnosisDocument } from '../../src/node/schemas/schemas.ts';
 import { run, type TestNode } from './cluster.ts';
 
 export type Findings = DiagnosisDocument['findings'];

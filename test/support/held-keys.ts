@@ -6,10 +6,10 @@ import type { ClusterId, KeyId } from '../../src/base/brands.ts';
 import { createSigner } from '../../src/base/envelope.ts';
 import { keyFile } from '../../src/mpc/keys/keyfile.ts';
 import { Keystore } from '../../src/mpc/keys/keystore.ts';
-import { dataDirPaths } from '../../src/node/data/datadir.ts';
-import { loadIdentity } from '../../src/node/data/identity.ts';
-import { openStore } from '../../src/node/data/store.ts';
-import { systemRandom } from '../../src/node/host/system.ts';
+import { dataDirPaths } from '../../src/storage/datadir.ts';
+import { loadIdentity } from '../../src/storage/identity.ts';
+import { openStore } from '../../src/storage/store.ts';
+import { systemRandom } from '../../src/system/system.ts';
 import type { Cluster } from './cluster.ts';
 import { dealKey, manyKeys } from './many-keys.ts';
 

@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { ControlClient } from '../../src/node/control/client.ts';
+import { ControlClient } from '../../src/cli/terminal/client.ts';
 import { bzzzPath, projectRoot, until } from './cluster.ts';
 import { Lan } from './netns.ts';
 

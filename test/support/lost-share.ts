@@ -1,6 +1,6 @@
 /** A disk that no longer has the share of a key. */
 import { join } from 'node:path';
-import { openStore } from '../../src/node/data/store.ts';
+import { openStore } from '../../src/storage/store.ts';
 import type { TestNode } from './cluster.ts';
 
 /** Stops a daemon, takes the active share of a key from its disk, and starts it again. */

@@ -10,8 +10,8 @@ import { mdns } from '@libp2p/mdns';
 import { multiaddr } from '@multiformats/multiaddr';
 import type { PeerId } from '../../src/base/brands.ts';
 import { createSigner } from '../../src/base/envelope.ts';
-import { systemClock } from '../../src/node/host/system.ts';
-import { MdnsService } from '../../src/node/net/mdns/mdns.ts';
+import { MdnsService } from '../../src/net/mdns/mdns.ts';
+import { systemClock } from '../../src/system/system.ts';
 import { quietLogger, testKey } from './world.ts';
 
 const [, , version, address = '', names = ''] = process.argv;

@@ -1,11 +1,6 @@
 /** Hosts on one LAN of virtual time that find each other by mDNS alone, and a count of packets. */
 import type { Cancel } from '../../src/base/ports.ts';
-import {
-  emptyMdns,
-  type MdnsEvent,
-  type MdnsState,
-  stepMdns,
-} from '../../src/node/net/mdns/core.ts';
+import { emptyMdns, type MdnsEvent, type MdnsState, stepMdns } from '../../src/net/mdns/core.ts';
 import type { VirtualTime } from '../sim/time.ts';
 
 interface Packet {

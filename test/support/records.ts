@@ -4,7 +4,7 @@ import { Subject } from '../../bench/records-subject.ts';
 import { quantiles } from '../../bench/stats.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { datastoreKey } from '../../src/dht/rules.ts';
-import { openStore } from '../../src/node/data/store.ts';
+import { openStore } from '../../src/storage/store.ts';
 import { type Cluster, run, type TestNode, until } from './cluster.ts';
 
 /** A record that was put: where it resolves, and the hash that names it. */

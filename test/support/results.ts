@@ -12,7 +12,7 @@ import {
   resultKind,
   sealResult,
 } from '../../src/mpc/sessions/result.ts';
-import type { Store } from '../../src/node/data/store.ts';
+import type { Store } from '../../src/storage/store.ts';
 import { recordNamespaces } from '../../src/ucxl/namespaces.ts';
 import { parseConcrete } from '../../src/ucxl/parse.ts';
 import { placeRecord } from '../../src/ucxl/places.ts';

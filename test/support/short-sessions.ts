@@ -5,7 +5,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { loadConfig } from '../../src/node/config/load.ts';
+import { loadConfig } from '../../src/config/load.ts';
 import { bzzzPath } from './cluster.ts';
 
 /** Writes the program into a folder. @returns its path. */
@@ -18,7 +18,7 @@ export function shortSessions(folder: string, longestMs: number): string {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const { runDaemon } = await import('../../src/node/daemon.ts');
+  const { runDaemon } = await import('../../src/daemon/daemon.ts');
   const load = () => loadConfig({ flags: new Map(), env: process.env });
   await runDaemon(await load(), load, false, { longestSigningMs: Number(process.argv[2]) });
 }

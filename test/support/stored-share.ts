@@ -4,8 +4,8 @@ import type { ClusterId, KeyId, PeerId } from '../../src/base/brands.ts';
 import { type KeySource, keyFile } from '../../src/mpc/keys/keyfile.ts';
 import { Keystore } from '../../src/mpc/keys/keystore.ts';
 import type { KeyShare } from '../../src/mpc/types.ts';
-import { openStore } from '../../src/node/data/store.ts';
-import { systemRandom } from '../../src/node/host/system.ts';
+import { openStore } from '../../src/storage/store.ts';
+import { systemRandom } from '../../src/system/system.ts';
 import type { TestNode } from './cluster.ts';
 
 /** @param source of a host with a passphrase. @throws when the host holds no share of the key. */

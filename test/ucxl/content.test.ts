@@ -10,7 +10,7 @@ import {
   splitIntoBlocks,
 } from '../../src/dht/blocks/list.ts';
 import type { PutOutcome } from '../../src/dht/store.ts';
-import { executorsOf } from '../../src/node/duties/executors.ts';
+import { executorsOf } from '../../src/node/leader-tasks/executors.ts';
 import { selfAgent } from '../../src/ucxl/agents.ts';
 import { type BlockStorage, readAll, splitBySize, weakerOutcome } from '../../src/ucxl/content.ts';
 import { Resolver } from '../../src/ucxl/resolver.ts';

@@ -1,7 +1,7 @@
 /**
  * The external policy program: a node's operator may have a program of their own decide on every
  * signing request before this node takes part. This file has the question that the program gets,
- * and the queue in front of it. src/node/host/policy-program.ts runs it.
+ * and the queue in front of it. src/system/policy-program.ts runs it.
  *
  * | gate                        | a question arrives            | a run ends                  |
  * | --------------------------- | ----------------------------- | --------------------------- |

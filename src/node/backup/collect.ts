@@ -16,7 +16,7 @@ import type { KeyId, SessionId } from '../../base/brands.ts';
 import type { Clock, KeyValue } from '../../base/ports.ts';
 import type { Keystore, StoredShare } from '../../mpc/keys/keystore.ts';
 import type { RosterService } from '../../roster/service.ts';
-import type { NodeFiles } from '../data/cluster.ts';
+import type { NodeFiles } from '../../storage/cluster.ts';
 import { type Backup, type BackupItem, type BackupShare, STOPPED } from './contents.ts';
 
 /** The parts of a node that a backup reads. */

@@ -10,7 +10,7 @@ import { decode, field } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { wipe } from '../../mpc/keys/sharefile.ts';
-import type { BackupDocument } from '../control/schemas.ts';
+import type { BackupDocument } from '../schemas/schemas.ts';
 
 const bytes = (max: number): z.ZodType<Uint8Array> => field.bytesUpTo(max);
 

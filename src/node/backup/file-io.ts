@@ -11,8 +11,8 @@ import {
   type FileCalls,
   fileCalls,
   renameWithoutReplacing,
-} from '../host/rename-without-replacing.ts';
-import { syncDir } from '../host/whole-file.ts';
+} from '../../system/rename-without-replacing.ts';
+import { syncDir } from '../../system/whole-file.ts';
 import type { BackupSource } from './form-2.ts';
 
 const READ_BYTES = 262_144;

@@ -18,8 +18,8 @@ import { CHECK_DISK } from '../../base/advice.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { BzzzError, type ErrorCode, textOf } from '../../base/errors.ts';
 import type { KeyValue, Logger } from '../../base/ports.ts';
+import type { RestoreStage } from '../../net/announcement.ts';
 import type { RosterService } from '../../roster/service.ts';
-import type { RestoreStage } from '../net/announcement.ts';
 
 const MARK = 'restored';
 /** More runs than a node can have since its last backup. */

@@ -4,9 +4,9 @@
  * @module
  */
 import type { Party } from '../../mpc/party/party.ts';
+import type { Network } from '../../net/network.ts';
 import type { RosterService } from '../../roster/service.ts';
-import type { BackupStatus } from '../control/schemas.ts';
-import type { Network } from '../net/network.ts';
+import type { BackupStatus } from '../schemas/schemas.ts';
 import { keysWithoutBackup, overdueBackup } from './last-backup.ts';
 import type { BackupMaker } from './maker.ts';
 

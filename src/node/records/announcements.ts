@@ -9,6 +9,8 @@ import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../base/ports.ts';
 import type { Backend } from '../../base/switch.ts';
+import { openAnnouncement } from '../../net/announcement.ts';
+import type { LastWord, LastWords, Search } from '../../net/last-words.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { type Address, type ConcreteAddress, format, series } from '../../ucxl/address.ts';
 import { selfAgent } from '../../ucxl/agents.ts';
@@ -19,8 +21,6 @@ import { parseProtocolAddress, registryAddress } from '../../ucxl/protocol-addre
 import { verifyBody } from '../../ucxl/records.ts';
 import type { Opened } from '../../ucxl/resolver.ts';
 import { notFound, selectCopy } from '../../ucxl/select.ts';
-import { openAnnouncement } from '../net/announcement.ts';
-import type { LastWord, LastWords, Search } from '../net/last-words.ts';
 
 /** Media type of an announcement. */
 const ANNOUNCEMENT_TYPE = 'application/vnd.bzzz.announcement+cbor';

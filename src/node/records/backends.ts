@@ -15,7 +15,7 @@ import {
   type SwitchChange,
   type SwitchCommand,
 } from '../../base/switch.ts';
-import type { BackendDocument } from '../control/schemas.ts';
+import type { BackendDocument } from '../schemas/schemas.ts';
 
 export interface SwitchedComponent {
   readonly choice: Switch;

@@ -11,11 +11,11 @@ import { Blocks, type BlocksDeps, type BlocksOptions } from '../../dht/blocks/bl
 import { pieceFetcher, Spool, type SpoolDeps } from '../../dht/blocks/spool.ts';
 import type { Providers } from '../../dht/providers.ts';
 import type { Repairer } from '../../dht/repair.ts';
+import { BlockStreams, type BlockStreamsDeps } from '../../net/block-streams.ts';
 import type { Address } from '../../ucxl/address.ts';
 import { parseConcrete } from '../../ucxl/parse.ts';
 import { parseTemporal } from '../../ucxl/temporal.ts';
-import type { ContentDocument, RemovedDocument } from '../control/schemas.ts';
-import { BlockStreams, type BlockStreamsDeps } from '../net/block-streams.ts';
+import type { ContentDocument, RemovedDocument } from '../schemas/schemas.ts';
 
 export interface ContentDeps extends Omit<BlocksDeps, 'net' | 'loadFor'> {
   /** Opens a file for a message that is being signed. */

@@ -4,6 +4,7 @@
  */
 import { toBzzzError } from '../../base/errors.ts';
 import type { Clock, KeyValue } from '../../base/ports.ts';
+import { nextTurn } from '../../system/system.ts';
 import { series } from '../../ucxl/address.ts';
 import { type LinkQuery, LinkWalks } from '../../ucxl/decisions/follow-links.ts';
 import { LinkIndex } from '../../ucxl/decisions/link-index.ts';
@@ -12,8 +13,7 @@ import type { Resolver } from '../../ucxl/resolver.ts';
 import { parseWanted } from '../../ucxl/versions/finding.ts';
 import type { VersionStore } from '../../ucxl/versions/store.ts';
 import type { Versions } from '../../ucxl/versions/versions.ts';
-import type { LinkedDocument } from '../control/operation-schemas.ts';
-import { nextTurn } from '../host/system.ts';
+import type { LinkedDocument } from '../schemas/operation-schemas.ts';
 
 export interface DecisionLinksDeps {
   /** A namespace that nothing else uses. */

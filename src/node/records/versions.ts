@@ -8,6 +8,7 @@ import { type Backend, mainBackend } from '../../base/switch.ts';
 import type { TagSupport } from '../../base/tags.ts';
 import type { Blocks } from '../../dht/blocks/blocks.ts';
 import type { RosterService } from '../../roster/service.ts';
+import { nextTurn } from '../../system/system.ts';
 import { mayWriteAs } from '../../ucxl/agents.ts';
 import { Contents } from '../../ucxl/versions/contents.ts';
 import { Exchange } from '../../ucxl/versions/exchange.ts';
@@ -17,7 +18,6 @@ import { VersionStore } from '../../ucxl/versions/store.ts';
 import { verifyVersions } from '../../ucxl/versions/version.ts';
 import { Versions } from '../../ucxl/versions/versions.ts';
 import { Writing } from '../../ucxl/versions/writing.ts';
-import { nextTurn } from '../host/system.ts';
 import { MemberBackends } from './member-backends.ts';
 import { OlderDisks } from './older-disks.ts';
 

@@ -4,7 +4,7 @@
  * @module
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { hasAddress } from '../host/own-address.ts';
+import { hasAddress } from '../../system/own-address.ts';
 
 const LOOK_MS = 500;
 

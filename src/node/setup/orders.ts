@@ -4,14 +4,14 @@
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
+import type { Effective } from '../../config/config.ts';
+import { checkAgainstRoster } from '../../config/rules.ts';
 import { parseInvitation } from '../../roster/invitation.ts';
 import type { Role } from '../../roster/types.ts';
-import type { Effective } from '../config/config.ts';
-import { checkAgainstRoster } from '../config/rules.ts';
-import type { SetupServices } from '../control/services.ts';
-import { dropInvitation } from '../data/cluster.ts';
-import { dataDirPaths } from '../data/datadir.ts';
-import { initNode, joinNode } from '../data/setup.ts';
+import { dropInvitation } from '../../storage/cluster.ts';
+import { dataDirPaths } from '../../storage/datadir.ts';
+import { initNode, joinNode } from '../../storage/setup.ts';
+import type { SetupServices } from '../schemas/services.ts';
 
 /**
  * @param standing what the running node is to its cluster; null while there is none.

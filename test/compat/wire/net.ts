@@ -1,24 +1,25 @@
 /** Samples of the transport, of announcements and of the small services of a node. */
+
+import { openSeal, sealHead } from '../../../src/audit/seal.ts';
+import * as witness from '../../../src/audit/witness.ts';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { kadInit } from '../../../src/dht/kad-init.ts';
-import { openSeal, sealHead } from '../../../src/node/audit/seal.ts';
-import * as witness from '../../../src/node/audit/witness.ts';
-import * as dialBack from '../../../src/node/doctor/dial-back.ts';
-import * as repairs from '../../../src/node/duties/repairs.ts';
 import {
   type Announcement,
   openAnnouncement,
   sealAnnouncement,
-} from '../../../src/node/net/announcement.ts';
-import { heardSchema, syncSchema } from '../../../src/node/net/announcer.ts';
-import { Clocks } from '../../../src/node/net/clocks.ts';
-import { decodeDirectFrame, encodeDirectFrame } from '../../../src/node/net/direct/wire.ts';
-import * as lastWords from '../../../src/node/net/last-words.ts';
-import { Pulse, type PulseDeps } from '../../../src/node/net/pulse.ts';
-import { wordSchema } from '../../../src/node/net/relay.ts';
-import { encodeFrame, FrameDecoder } from '../../../src/node/net/wire/frames.ts';
-import { protocolNames } from '../../../src/node/net/wire/protocols.ts';
+} from '../../../src/net/announcement.ts';
+import { heardSchema, syncSchema } from '../../../src/net/announcer.ts';
+import { Clocks } from '../../../src/net/clocks.ts';
+import * as dialBack from '../../../src/net/diagnostics/dial-back.ts';
+import { decodeDirectFrame, encodeDirectFrame } from '../../../src/net/direct/wire.ts';
+import * as lastWords from '../../../src/net/last-words.ts';
+import { Pulse, type PulseDeps } from '../../../src/net/pulse.ts';
+import { wordSchema } from '../../../src/net/relay.ts';
+import { encodeFrame, FrameDecoder } from '../../../src/net/wire/frames.ts';
+import { protocolNames } from '../../../src/net/wire/protocols.ts';
+import * as repairs from '../../../src/node/leader-tasks/repairs.ts';
 import { ada } from '../../roster/support.ts';
 import { quietLogger, testClock } from '../../support/world.ts';
 import {

@@ -2,6 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { millis, type PeerId } from '../../../src/base/brands.ts';
+import { formatWeights, weights } from '../../../src/config/weights.ts';
 import {
   type Observation,
   partsOf,
@@ -13,7 +14,6 @@ import {
   transferTarget,
 } from '../../../src/election/machine/score.ts';
 import { DEFAULT_WEIGHTS } from '../../../src/election/machine/weights.ts';
-import { formatWeights, weights } from '../../../src/node/config/weights.ts';
 import { term } from '../certificate-support.ts';
 
 const HOUR = 3_600_000;

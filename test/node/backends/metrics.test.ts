@@ -1,6 +1,6 @@
 /** The Prometheus text: every documented metric with its value. */
 import { describe, expect, it } from 'vitest';
-import { prometheusText } from '../../../src/node/metrics.ts';
+import { prometheusText } from '../../../src/status/metrics.ts';
 import { SAMPLE } from '../../support/metrics/sample.ts';
 
 const INPUT = { ...SAMPLE, figures: [] };

@@ -3,12 +3,12 @@ import { describe, expect, it } from 'vitest';
 import { BackendMeter } from '../../../src/base/backend-meter.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { Switch } from '../../../src/base/switch.ts';
-import type { Effective } from '../../../src/node/config/config.ts';
-import { loadConfig } from '../../../src/node/config/load.ts';
+import type { Effective } from '../../../src/config/config.ts';
+import { loadConfig } from '../../../src/config/load.ts';
 import { ConfigReloader } from '../../../src/node/config-reload.ts';
-import { systemClock } from '../../../src/node/host/system.ts';
-import { EventLog } from '../../../src/node/log/events.ts';
 import { Backends } from '../../../src/node/records/backends.ts';
+import { EventLog } from '../../../src/system/log/events.ts';
+import { systemClock } from '../../../src/system/system.ts';
 import { quietLogger } from '../../support/world.ts';
 
 type Env = Record<string, string>;

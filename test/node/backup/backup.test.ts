@@ -12,14 +12,14 @@ import type { OpenedBackup } from '../../../src/node/backup/contents.ts';
 import { openBackup } from '../../../src/node/backup/file.ts';
 import { restoreBackup } from '../../../src/node/backup/restore.ts';
 import { markRestored, silenceOf } from '../../../src/node/backup/silence-after-restore.ts';
-import { prepareDataDir } from '../../../src/node/data/datadir.ts';
-import { beginRun, formatFile } from '../../../src/node/data/format.ts';
-import { loadIdentity, peerIdOf } from '../../../src/node/data/identity.ts';
-import { openStore } from '../../../src/node/data/store.ts';
-import { electionHealth } from '../../../src/node/health.ts';
-import { systemRandom } from '../../../src/node/host/system.ts';
 import type { Node } from '../../../src/node/node.ts';
 import type { RosterService } from '../../../src/roster/service.ts';
+import { electionHealth } from '../../../src/status/health.ts';
+import { prepareDataDir } from '../../../src/storage/datadir.ts';
+import { beginRun, formatFile } from '../../../src/storage/format.ts';
+import { loadIdentity, peerIdOf } from '../../../src/storage/identity.ts';
+import { openStore } from '../../../src/storage/store.ts';
+import { systemRandom } from '../../../src/system/system.ts';
 import { memoryKeyValue, quietLogger } from '../../support/world.ts';
 import {
   all,

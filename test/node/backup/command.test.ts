@@ -7,8 +7,8 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { BzzzError } from '../../../src/base/errors.ts';
 import type { BackupItem } from '../../../src/node/backup/contents.ts';
 import { streamOf } from '../../../src/ucxl/content.ts';
-import { inProcess } from '../cli/harness.ts';
-import { Harness } from '../control/harness.ts';
+import { Harness } from '../../api/harness.ts';
+import { inProcess } from '../../cli/harness.ts';
 import { fileOf, head, items, passphrase } from './contents.ts';
 
 const MIB = 1_048_576;

@@ -5,8 +5,8 @@ import { utf8Bytes } from '../../../src/base/bytes.ts';
 import type { Backup, BackupItem, BackupShare } from '../../../src/node/backup/contents.ts';
 import { sealBackup } from '../../../src/node/backup/file.ts';
 import type { BackupSource } from '../../../src/node/backup/form-2.ts';
-import { peerIdOf } from '../../../src/node/data/identity.ts';
-import { systemRandom } from '../../../src/node/host/system.ts';
+import { peerIdOf } from '../../../src/storage/identity.ts';
+import { systemRandom } from '../../../src/system/system.ts';
 import { testKey } from '../../support/world.ts';
 
 export const clusterId = 'ab'.repeat(32) as ClusterId;

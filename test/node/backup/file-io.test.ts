@@ -10,7 +10,7 @@ import {
   type FileCalls,
   fileCalls,
   renameWithoutReplacing,
-} from '../../../src/node/host/rename-without-replacing.ts';
+} from '../../../src/system/rename-without-replacing.ts';
 import { all, stream } from './contents.ts';
 
 let dir: string;

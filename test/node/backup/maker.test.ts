@@ -17,8 +17,8 @@ import {
   watchBackup,
 } from '../../../src/node/backup/last-backup.ts';
 import { BackupMaker, type MakerDeps } from '../../../src/node/backup/maker.ts';
-import { peerIdOf } from '../../../src/node/data/identity.ts';
 import type { RosterView } from '../../../src/roster/types.ts';
+import { peerIdOf } from '../../../src/storage/identity.ts';
 import { memoryKeyValue, quietLogger, testClock, testRandom } from '../../support/world.ts';
 import {
   all,

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { streamOf } from '../../../src/ucxl/content.ts';
-import { inProcess } from '../cli/harness.ts';
-import { Harness } from '../control/harness.ts';
+import { Harness } from '../../api/harness.ts';
+import { inProcess } from '../../cli/harness.ts';
 import { fileOf, items } from './contents.ts';
 
 const WORDS = 'fünf zufällige Wörter';

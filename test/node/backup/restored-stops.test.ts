@@ -13,11 +13,11 @@ import { StoppedKeys } from '../../../src/mpc/keys/stopped-keys.ts';
 import { collect } from '../../../src/node/backup/collect.ts';
 import { openBackup, sealBackup } from '../../../src/node/backup/file.ts';
 import { restoreBackup } from '../../../src/node/backup/restore.ts';
-import { prepareDataDir } from '../../../src/node/data/datadir.ts';
-import { peerIdOf } from '../../../src/node/data/identity.ts';
-import { openStore } from '../../../src/node/data/store.ts';
-import { systemRandom as random } from '../../../src/node/host/system.ts';
 import type { RosterView } from '../../../src/roster/types.ts';
+import { prepareDataDir } from '../../../src/storage/datadir.ts';
+import { peerIdOf } from '../../../src/storage/identity.ts';
+import { openStore } from '../../../src/storage/store.ts';
+import { systemRandom as random } from '../../../src/system/system.ts';
 import { memoryKeyValue, testClock } from '../../support/world.ts';
 import { all, canary, clusterId, head, identity, keyId, passphrase, sourceOf } from './contents.ts';
 

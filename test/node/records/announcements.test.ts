@@ -7,8 +7,8 @@ import {
   AnnouncementBook,
   openAnnouncement,
   sealAnnouncement,
-} from '../../../src/node/net/announcement.ts';
-import { LastWords } from '../../../src/node/net/last-words.ts';
+} from '../../../src/net/announcement.ts';
+import { LastWords } from '../../../src/net/last-words.ts';
 import { Announcements, announcementKind } from '../../../src/node/records/announcements.ts';
 import { parseConcrete } from '../../../src/ucxl/parse.ts';
 import { registryAddress } from '../../../src/ucxl/protocol-addresses.ts';

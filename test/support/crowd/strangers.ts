@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { multiaddr } from '@multiformats/multiaddr';
-import { bareHost } from '../../node/net/support.ts';
+import { bareHost } from '../../net/support.ts';
 
 /** Before the next attempt, ms. */
 const PAUSE_MS = 1_000;

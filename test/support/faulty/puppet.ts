@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { Network } from '../../../src/node/net/network.ts';
+import { Network } from '../../../src/net/network.ts';
 
 /** As JSON in the file. */
 export interface Said {

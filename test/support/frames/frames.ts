@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ClusterId, PeerId } from '../../../src/base/brands.ts';
 import { Keyring } from '../../../src/mpc/keys/keyring.ts';
-import { openStore } from '../../../src/node/data/store.ts';
+import { openStore } from '../../../src/storage/store.ts';
 import { projectRoot, type TestNode } from '../cluster.ts';
 import { type Collected, ShareCollector } from '../share-collector.ts';
 import { quietLogger } from '../world.ts';

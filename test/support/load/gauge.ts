@@ -1,7 +1,7 @@
 /** What a daemon holds: in memory after its garbage was collected, and on its disk. */
 import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { openStore } from '../../../src/node/data/store.ts';
+import { openStore } from '../../../src/storage/store.ts';
 import { projectRoot, type TestNode, until } from '../cluster.ts';
 
 /** In MiB. `heap` is what is alive of JavaScript, `buffers` what lies beside it. */

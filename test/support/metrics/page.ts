@@ -1,7 +1,7 @@
 /** Writes docs/metrics.md from the source: `npm run metrics`. */
 import { writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { prometheusText } from '../../../src/node/metrics.ts';
+import { prometheusText } from '../../../src/status/metrics.ts';
 import { SAMPLE } from './sample.ts';
 
 export const root = resolve(import.meta.dirname, '../../..');

@@ -1,6 +1,6 @@
 /** The values of one scrape, made up: for tests, and for docs/metrics.md. */
-import { FIGURES } from '../../../src/node/figures.ts';
-import type { MetricsInput } from '../../../src/node/metrics.ts';
+import { FIGURES } from '../../../src/status/figures.ts';
+import type { MetricsInput } from '../../../src/status/metrics.ts';
 
 /** With a sample of each metric. */
 export const SAMPLE: MetricsInput = {

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { VersionId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { contentPin } from '../../../src/base/codec.ts';
-import { openStore, type Store } from '../../../src/node/data/store.ts';
+import { openStore, type Store } from '../../../src/storage/store.ts';
 import { Contents } from '../../../src/ucxl/versions/contents.ts';
 import { Owed, type OwedDeps } from '../../../src/ucxl/versions/owed.ts';
 import { Retention, type RetentionDeps } from '../../../src/ucxl/versions/retention.ts';

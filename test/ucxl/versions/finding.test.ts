@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { PeerId, VersionId } from '../../../src/base/brands.ts';
-import { openStore } from '../../../src/node/data/store.ts';
+import { openStore } from '../../../src/storage/store.ts';
 import { type Address, series } from '../../../src/ucxl/address.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { matchesPattern } from '../../../src/ucxl/pattern.ts';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { pause } from '../../../src/base/pause.ts';
-import { openStore } from '../../../src/node/data/store.ts';
+import { openStore } from '../../../src/storage/store.ts';
 import { encodeFollow, TOPICS } from '../../../src/ucxl/versions/wire.ts';
 import { PAGE, putText, type TestHost, TestLan } from './support.ts';
 

@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
-import { inProcess } from '../../../node/cli/harness.ts';
+import { inProcess } from '../../../cli/harness.ts';
 import { isMissing } from '../../../support/signing-tools.ts';
 import {
   type Answer,

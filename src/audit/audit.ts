@@ -1,0 +1,45 @@
+/**
+ * The audit log of a running node, with all its parts. `node.ts` opens it.
+ * @module
+ */
+import type { ClusterId } from '../base/brands.ts';
+import type { Clock, Direct, KeyValue, Logger, Signer } from '../base/ports.ts';
+import type { TagSupport } from '../base/tags.ts';
+import { AuditLog } from './audit-log.ts';
+import type { KeyDirectory } from './key-references.ts';
+import { AuditReader } from './reader.ts';
+import { Witness } from './witness.ts';
+
+export interface AuditDeps {
+  /** The root of the node's store. */
+  readonly store: KeyValue;
+  readonly clusterId: ClusterId;
+  readonly signer: Signer;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly direct: Pick<Direct, 'handle' | 'request' | 'connected'>;
+  readonly tags: Pick<TagSupport, 'supports'>;
+  readonly keys: KeyDirectory;
+}
+
+export interface Audit {
+  readonly log: AuditLog;
+  readonly reader: AuditReader;
+  readonly witness: Witness;
+  /** Writes and seals what is left. */
+  readonly close: () => Promise<void>;
+}
+
+/** @throws DISK_FAILED, BAD_MESSAGE for a damaged head. */
+export async function openAudit({ store, ...deps }: AuditDeps): Promise<Audit> {
+  const kv = store.sub('audit');
+  const witness = new Witness({ ...deps, kv, self: deps.signer.peerId });
+  const sealed = (seal: Uint8Array): void => witness.tell(seal);
+  const log = await AuditLog.open({}, { ...deps, kv, node: store.sub('node'), sealed });
+  const reader = new AuditReader({ ...deps, kv, log, witness });
+  const close = async (): Promise<void> => {
+    await witness.idle();
+    await log.close();
+  };
+  return { log, witness, reader, close };
+}

@@ -1,0 +1,74 @@
+/**
+ * Which rows of the audit log a question is about. Pure.
+ * @module
+ */
+import { BzzzError } from '../base/errors.ts';
+import { series } from '../ucxl/address.ts';
+import { parse } from '../ucxl/parse.ts';
+import type { KeyFilter } from './key-references.ts';
+import type { AuditRow, Outcome } from './row.ts';
+
+/** Absent fields match every row. */
+export interface AuditFilter {
+  readonly sinceMs?: number | undefined;
+  readonly untilMs?: number | undefined;
+  readonly actor?: string | undefined;
+  /** An action, or its beginning up to a dot: `key.`, `key` and `key.sign`. */
+  readonly action?: string | undefined;
+  readonly key?: KeyFilter | undefined;
+  readonly peer?: string | undefined;
+  /** An address, or its beginning. Without a version it matches every version. */
+  readonly address?: string | undefined;
+  readonly outcome?: Outcome | undefined;
+}
+
+const matchesAction = (action: string, wanted: string): boolean =>
+  action === wanted || action.startsWith(wanted.endsWith('.') ? wanted : `${wanted}.`);
+
+/** A row has the address as it was requested, perhaps with a version or with upper-case names. */
+function matchesAddress(address: string | undefined, wanted: string): boolean {
+  if (address === undefined) return false;
+  if (address.startsWith(wanted)) return true;
+  try {
+    return series(parse(address)).startsWith(wanted);
+  } catch (thrown) {
+    // Failed requests are recorded too, including those with an invalid address.
+    if (thrown instanceof BzzzError && thrown.code === 'INVALID_ADDRESS') return false;
+    throw thrown;
+  }
+}
+
+/**
+ * A quick look at stored rows, which are decoded only if it returns true: their texts stand in them
+ * as they are, so a row without the texts of the filter cannot match.
+ */
+export function mayMatch(wanted: AuditFilter): (row: Uint8Array) => boolean {
+  const { actor, action, key, peer, address, outcome } = wanted;
+  const keyTexts = key?.texts.map((text) => Buffer.from(text));
+  // Only the path is spelled the same in every form of an address.
+  const path = address?.split('/').slice(3).join('/');
+  const texts = [actor, action, peer, path, outcome].flatMap((text) =>
+    text === undefined ? [] : Buffer.from(text),
+  );
+  return (row) => {
+    const bytes = Buffer.from(row.buffer, row.byteOffset, row.length);
+    const has = (text: Buffer): boolean => bytes.includes(text);
+    return texts.every(has) && (keyTexts?.some(has) ?? true);
+  };
+}
+
+/** Whether a row is one of those asked for. A peer counts as an actor and as a subject. */
+export function matches(row: AuditRow, wanted: AuditFilter): boolean {
+  const timeMs = Date.parse(row.time);
+  const { sinceMs, untilMs, actor, action, key, peer, address, outcome } = wanted;
+  return (
+    (sinceMs === undefined || timeMs >= sinceMs) &&
+    (untilMs === undefined || timeMs < untilMs) &&
+    (actor === undefined || row.actor === actor) &&
+    (action === undefined || matchesAction(row.action, action)) &&
+    (key === undefined || key.matches(row)) &&
+    (peer === undefined || row.peer === peer || row.actor === peer) &&
+    (address === undefined || matchesAddress(row.address, address)) &&
+    (outcome === undefined || row.outcome === outcome)
+  );
+}

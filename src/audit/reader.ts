@@ -1,0 +1,212 @@
+/**
+ * Reads the audit log: pages for `bzzz audit`, its verification, and the part that goes into an
+ * archive. A long log is read in pieces, so that the daemon goes on signing meanwhile.
+ * @module
+ */
+import type { ClusterId } from '../base/brands.ts';
+import { openEnvelope, readStoredEnvelope } from '../base/envelope.ts';
+import type { Clock, KeyValue, Signer } from '../base/ports.ts';
+import type { AuditLog } from './audit-log.ts';
+import { ChainCheck, type Fault, type Proof } from './chain.ts';
+import type { AuditPage, AuditPart, AuditQuery, AuditVerified } from './documents.ts';
+import { type AuditFilter, matches, mayMatch } from './filter.ts';
+import { type KeyDirectory, type KeyIdentity, keyFilter } from './key-references.ts';
+import { type AuditRow, decodeRow, type Head, hashOf } from './row.ts';
+import { blocksBefore, entriesFrom, floorOf, type Stored } from './rows.ts';
+import { archiveAfter, openSeal, sealHead } from './seal.ts';
+import type { Witness } from './witness.ts';
+
+export interface AuditReaderDeps {
+  readonly kv: KeyValue;
+  readonly clusterId: ClusterId;
+  readonly signer: Signer;
+  readonly clock: Clock;
+  readonly log: AuditLog;
+  readonly witness: Pick<Witness, 'ask'>;
+  readonly keys: KeyDirectory;
+}
+
+const PAGE = 50;
+/** Clocks may be set back. Only a block that is older by more than this ends a search. */
+const CLOCK_MS = 3_600_000;
+/** Own seals whose signatures are checked. */
+const CHECKED = 64;
+
+/** A row that cannot be read is left out here; the verification names it. */
+function read([, bytes]: Stored): readonly AuditRow[] {
+  try {
+    return [decodeRow(bytes)];
+  } catch {
+    return [];
+  }
+}
+
+/** All calls may take seconds on a long log. */
+export class AuditReader {
+  readonly #deps: AuditReaderDeps;
+  /** The keys in the rows `key.forgotten` up to the line `through`. */
+  #forgotten: { readonly keys: readonly KeyIdentity[]; readonly through: number } = {
+    keys: [],
+    through: 0,
+  };
+
+  constructor(deps: AuditReaderDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * Rows in order: those after a line, or the newest.
+   * @throws CONFLICT if `key` is a prefix of several key ids.
+   */
+  async page(query: AuditQuery): Promise<AuditPage> {
+    const { since, until, limit = PAGE, after, key, ...fields } = query;
+    const { keys } = this.#deps;
+    const filter: AuditFilter = {
+      ...fields,
+      key: key === undefined ? undefined : keyFilter(key, keys, await this.#forgottenKeys()),
+      sinceMs: since === undefined ? undefined : Date.parse(since),
+      untilMs: until === undefined ? undefined : Date.parse(until),
+    };
+    return after === undefined ? this.#newest(filter, limit) : this.#after(after, filter, limit);
+  }
+
+  /**
+   * Checks the chain against all seals: those of this store, and those that other members remember.
+   * @param since leaves out what was sealed before.
+   */
+  async verify(since = 0): Promise<AuditVerified> {
+    const { log, signer, witness } = this.#deps;
+    await log.seal();
+    const { proofs, witnesses } = await witness.ask();
+    const told = proofs.filter(({ timeMs }) => timeMs >= since);
+    const own = await this.#ownProofs();
+    for (;;) {
+      const floor = await this.#floor();
+      const check = new ChainCheck(floor, [...own, ...told]);
+      for await (const [seq, bytes] of this.#rowsAfter(floor.seq)) check.row(seq, bytes);
+      // Meanwhile a full log may have given up lines.
+      if ((await this.#floor()).seq !== floor.seq) continue;
+      const checked = check.end();
+      const faults = [...denied(told, own, floor), ...checked.faults];
+      return { valid: faults.length === 0, peerId: signer.peerId, ...checked, faults, witnesses };
+    }
+  }
+
+  /** The rows from the first one on that are older than a time, for an archive. */
+  async part(beforeMs: number): Promise<AuditPart> {
+    const { clusterId, signer, clock, log } = this.#deps;
+    await log.seal();
+    const begin = await this.#floor();
+    const timeMs = clock.wallMs();
+    let last: Stored | undefined;
+    for await (const stored of this.#rowsAfter(begin.seq)) {
+      const [row] = read(stored);
+      const madeMs = row === undefined ? 0 : Date.parse(row.time);
+      if (madeMs < beforeMs) last = stored;
+      // A clock that was ahead for a while must not keep all later lines here.
+      else if (madeMs <= timeMs) break;
+    }
+    const end = last === undefined ? begin : { seq: last[0], hash: hashOf(last[1]) };
+    const signed = sealHead(clusterId, signer, { ...end, timeMs }, archiveAfter(begin));
+    const seal = Buffer.from(signed).toString('base64');
+    const sealedAt = new Date(timeMs).toISOString();
+    return { peerId: signer.peerId, clusterId, begin, end, seal, sealedAt };
+  }
+
+  /** Searches the whole log once, and later only its new rows. */
+  async #forgottenKeys(): Promise<readonly KeyIdentity[]> {
+    const { keys: earlier, through } = this.#forgotten;
+    const filter = { action: 'key.forgotten' };
+    const { rows, next } = await this.#after(through, filter, Number.POSITIVE_INFINITY);
+    const later = rows.flatMap(({ key: name, details }) =>
+      name !== undefined && typeof details?.keyId === 'string'
+        ? { name, keyId: details.keyId }
+        : [],
+    );
+    this.#forgotten = { keys: [...earlier, ...later], through: next };
+    return this.#forgotten.keys;
+  }
+
+  async #newest(filter: AuditFilter, limit: number): Promise<AuditPage> {
+    const { kv, log } = this.#deps;
+    const { last, floor } = log.state;
+    const may = mayMatch(filter);
+    const found: AuditRow[] = [];
+    for await (const block of blocksBefore(kv, last, floor)) {
+      const rows = block.filter(([, bytes]) => may(bytes)).flatMap(read);
+      found.unshift(...rows.filter((row) => matches(row, filter)));
+      // A host without a battery for its clock begins each run in 1970, so one row does not tell.
+      const ends = [...block.slice(0, 1), ...block.slice(-1)].flatMap(read);
+      const newestMs = Math.max(...ends.map(({ time }) => Date.parse(time)));
+      const isOlder = ends.length > 0 && newestMs < (filter.sinceMs ?? 0) - CLOCK_MS;
+      if (found.length >= limit || isOlder) break;
+    }
+    return { rows: found.slice(-limit), next: last };
+  }
+
+  async #after(after: number, filter: AuditFilter, limit: number): Promise<AuditPage> {
+    const may = mayMatch(filter);
+    const rows: AuditRow[] = [];
+    let next = after;
+    for await (const [seq, bytes] of this.#rowsAfter(after)) {
+      next = seq;
+      if (!may(bytes)) continue;
+      rows.push(...read([seq, bytes]).filter((row) => matches(row, filter)));
+      if (rows.length >= limit) break;
+    }
+    return { rows, next };
+  }
+
+  /**
+   * Rows that the store has now. Those that come while it reads are left out: of them it might find
+   * the later ones only.
+   */
+  async *#rowsAfter(seq: number): AsyncGenerator<Stored> {
+    const { kv, log } = this.#deps;
+    const { last } = log.state;
+    for await (const stored of entriesFrom(kv, 'r', seq + 1)) {
+      if (stored[0] > last) return;
+      yield stored;
+    }
+  }
+
+  #floor(): Promise<Head> {
+    const { kv, clusterId, signer } = this.#deps;
+    return floorOf(kv, clusterId, signer.peerId);
+  }
+
+  /**
+   * Seals of this store. The newest one covers all rows, so the signatures of old ones are not
+   * checked again. One that cannot be read proves nothing.
+   */
+  async #ownProofs(): Promise<readonly Proof[]> {
+    const { kv, clusterId } = this.#deps;
+    const seals: Uint8Array[] = [];
+    for await (const [, bytes] of entriesFrom(kv, 's', 0)) seals.push(bytes);
+    return seals.flatMap((bytes, i) => {
+      const open = i < seals.length - CHECKED ? readStoredEnvelope : openEnvelope;
+      try {
+        const { signer, seq, hash, timeMs } = openSeal(clusterId, bytes, { open });
+        return signer === this.#deps.signer.peerId ? [{ seq, hash, timeMs }] : [];
+      } catch {
+        return [];
+      }
+    });
+  }
+}
+
+/**
+ * Rows that were moved away cannot be read any more, but their seals stay. A member that remembers
+ * another one than this store proves that the log was written anew before.
+ */
+function denied(told: readonly Proof[], own: readonly Proof[], floor: Head): readonly Fault[] {
+  const [oldest] = own;
+  const known = new Map(own.map(({ seq, hash }) => [seq, hash]));
+  const other = told.find(
+    ({ seq, hash }) => seq <= floor.seq && seq >= (oldest?.seq ?? 0) && known.get(seq) !== hash,
+  );
+  if (other === undefined) return [];
+  const sealedAt = new Date(other.timeMs).toISOString();
+  const { seq: line, witness } = other;
+  return [{ line, what: 'rewritten', sealedAt, ...(witness === undefined ? {} : { witness }) }];
+}

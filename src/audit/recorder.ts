@@ -1,0 +1,254 @@
+/**
+ * Where acts come from: control calls, events of the node, changes of the roster, and violations by
+ * peers. Each is written to the audit log first and published afterwards, so that the two agree.
+ *
+ * Always written: the owner's acts, successful control calls other than `BULK_ACTIONS`, new
+ * signatures, agreed changes, and `LOCAL` events. The shared rates in base/budgets.ts bound those
+ * calls by refusing them before they run. Reads, also the owner's, and every other row count
+ * against an allowance of their sender, so that a cheap flood cannot push the history out of the
+ * log. When a window ends, the last suppressed row of each kind is written, and its detail
+ * `omitted` counts the others.
+ *
+ * A daemon takes control calls before it belongs to a cluster and has a store. These acts wait here
+ * until there is a log.
+ * @module
+ */
+
+import { REPORT_IT } from '../base/advice.ts';
+import type { PeerId } from '../base/brands.ts';
+import { textOf } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
+import type { Clock, Logger } from '../base/ports.ts';
+import { deniedText } from '../mpc/party/running/denied-text.ts';
+import type { Entry } from '../roster/entry.ts';
+import { Allowance } from '../system/limits/allowance.ts';
+import { currentSender, OWNER } from '../system/limits/sender.ts';
+import type { EventLog } from '../system/log/events.ts';
+import type { AuditLog } from './audit-log.ts';
+import { actOfEvent, detailsOf, type SessionFacts } from './event-acts.ts';
+import { type KeyDirectory, withKeyIdentity } from './key-references.ts';
+import type { Act } from './row.ts';
+import { PAUSE_MS, type ViolationKind, Violations } from './violations.ts';
+
+/** Acts that wait for a log. Further ones are counted. */
+const WAITING = 1_024;
+
+/** Rows in ten minutes that one sender can cause. */
+export const AUDIT_ROWS = {
+  /** Successful `BULK_ACTIONS`. A host writes at most 130,000 versions in that time. */
+  bulk: 200_000,
+  /** Cached signatures, which repeat an earlier result. */
+  cached: 1_000,
+  /** Operators' answers that a session reports after the control call, which has its own row. */
+  answers: 10_000,
+  /** Successful `READ_ACTIONS`. */
+  reads: 10_000,
+  /** Refused and failed ones. Any token can cause them, with an address of its choice. */
+  failedReads: 100,
+  other: 100,
+  /** For each action and outcome, even when the sender has used up the rest. */
+  reserved: 5,
+} as const;
+
+/** Completed signatures and changes that a quorum agreed to, if their outcome is `ok`. */
+const AGREED: ReadonlySet<string> = new Set([
+  'key.sign',
+  'key.signed',
+  'key.created',
+  'key.refreshed',
+  'key.repaired',
+  'key.retired',
+  'session.keygen',
+  'session.reshare',
+  'session.repair',
+]);
+
+const isAgreed = ({ action, outcome, details }: Act): boolean =>
+  outcome === 'ok' &&
+  (AGREED.has(action) || (action === 'key.change' && details?.state === 'done'));
+
+/** The only successful calls that may be summarised, apart from cached signatures. */
+export const BULK_ACTIONS: ReadonlySet<string> = new Set([
+  'record.put',
+  'record.post',
+  'record.delete',
+  'record.announce',
+  'record.unseal',
+  'job.submit',
+]);
+
+/** Reads of content, which are recorded only with the setting `audit.reads`. */
+export const READ_ACTIONS = [
+  'record.get',
+  'record.resolve',
+  'record.history',
+  'record.navigate',
+  'record.discover',
+  'record.query',
+  'record.announcers',
+  'record.contents',
+  'record.watch',
+  'session.message',
+  'session.review',
+] as const;
+
+/** Events that no peer can repeat at will: changes of a share's state, and local operations. */
+const LOCAL: ReadonlySet<string> = new Set([
+  'key.stale',
+  'key.lost',
+  'key.share-expired',
+  'config.reloaded',
+  'config.refused',
+  'node.backup',
+]);
+
+const isClient = (sender: string): boolean => /^(?:group$|token |page of )/.test(sender);
+
+/** Each follows a control call, though the session may report it in another context. */
+const ANSWERS: readonly string[] = ['session.approved', 'session.denied'];
+
+type Limit = Exclude<keyof typeof AUDIT_ROWS, 'reserved'>;
+
+/** The allowance that a row counts against; undefined if the row is always written. */
+function limitOf(act: Act, sender: string): Limit | undefined {
+  const { action, outcome, details } = act;
+  if (READ_ACTIONS.some((read) => read === action)) {
+    return outcome === 'ok' ? 'reads' : 'failedReads';
+  }
+  if (sender === OWNER || LOCAL.has(action)) return undefined;
+  if (outcome !== 'ok') return 'other';
+  if (details?.cached === true) return 'cached';
+  if (BULK_ACTIONS.has(action)) return 'bulk';
+  if (isAgreed(act) || isClient(sender)) return undefined;
+  return ANSWERS.includes(action) ? 'answers' : 'other';
+}
+
+/** Refusals for which the requester is to blame, and not the state of this host. */
+const FORBIDDEN: readonly unknown[] = ['REFUSED_BY_POLICY', 'BAD_MESSAGE', 'UNAUTHORISED'];
+
+/** An operator who says no accuses nobody. */
+const isForbidden = ({ actor }: Act, { code, message }: Readonly<Record<string, unknown>>) =>
+  actor !== 'self' && FORBIDDEN.includes(code) && !String(message).startsWith(deniedText(''));
+
+/** The parts of a node that acts are written with. */
+export interface RecorderTarget {
+  readonly log: Pick<AuditLog, 'append'>;
+  readonly facts: (sessionId: string) => SessionFacts | undefined;
+  readonly keys: KeyDirectory;
+}
+
+const ROSTER_ACTIONS = {
+  admit: 'roster.admitted',
+  remove: 'roster.removed',
+  promote: 'roster.promoted',
+  demote: 'roster.demoted',
+  recover: 'roster.recovered',
+} as const;
+
+/** One for each run of the daemon, before there is a node. */
+export class Recorder {
+  readonly violations = new Violations();
+  readonly #allowances: Readonly<Record<Limit, Allowance>>;
+  readonly #clock: Clock;
+  readonly #log: Logger;
+  #target: RecorderTarget | undefined;
+  #waiting: { readonly act: Act; readonly wallMs: number }[] = [];
+  #lost = 0;
+
+  constructor(events: EventLog, clock: Clock, log: Logger) {
+    this.#clock = clock;
+    this.#log = log;
+    const limits = {
+      windowMs: PAUSE_MS,
+      reserved: AUDIT_ROWS.reserved,
+      senders: LIMITS.rosterMembers + LIMITS.tokens,
+    };
+    const allowance = (entries: number) => new Allowance({ ...limits, entries }, clock);
+    this.#allowances = {
+      bulk: allowance(AUDIT_ROWS.bulk),
+      cached: allowance(AUDIT_ROWS.cached),
+      answers: allowance(AUDIT_ROWS.answers),
+      reads: allowance(AUDIT_ROWS.reads),
+      failedReads: allowance(AUDIT_ROWS.failedReads),
+      other: allowance(AUDIT_ROWS.other),
+    };
+    events.beforeEach((kind, data) => this.#event(kind, data));
+  }
+
+  /** Writes to this log from now on, beginning with what waits. undefined: acts wait again. */
+  attach(target: RecorderTarget | undefined): void {
+    for (const allowance of Object.values(this.#allowances)) allowance.flush();
+    this.#target = target;
+    if (target === undefined) return;
+    for (const { act, wallMs } of this.#waiting) target.log.append(act, wallMs);
+    this.#waiting = [];
+    if (this.#lost === 0) return;
+    const details = { count: this.#lost };
+    this.#lost = 0;
+    this.#write({ actor: 'self', action: 'audit.lost', outcome: 'failed', details });
+  }
+
+  /** Writes a row, unless its sender has used up its allowance. Never throws. */
+  record(act: Act): void {
+    const { actor, action, outcome } = act;
+    const sender = currentSender() ?? (actor === 'self' ? (act.peer ?? actor) : actor);
+    const limit = limitOf(act, sender);
+    const report = (count: number): void =>
+      this.#write(count === 1 ? act : { ...act, details: { ...act.details, omitted: count - 1 } });
+    const kind = `${action} ${outcome}`;
+    if (limit === undefined || this.#allowances[limit].take(sender, kind, report)) this.#write(act);
+  }
+
+  #write(act: Act): void {
+    const wallMs = this.#clock.wallMs();
+    if (this.#target === undefined) {
+      if (this.#waiting.length < WAITING) this.#waiting.push({ act, wallMs });
+      else this.#lost++;
+      return;
+    }
+    try {
+      this.#target.log.append(withKeyIdentity(act, this.#target.keys), wallMs);
+    } catch (thrown) {
+      this.#log.error(
+        { action: act.action, error: textOf(thrown), hint: REPORT_IT },
+        'the audit log lacks a line, which could not be written',
+      );
+    }
+  }
+
+  /** Counts what a peer did against the rules, and writes it down at a bounded rate. */
+  violated(peer: PeerId, kind: ViolationKind, reason: string): void {
+    const count = this.violations.add(peer, kind, this.#clock.now());
+    if (count === 0) return;
+    const details = { kind, count, reason };
+    this.#write({ actor: peer, action: 'peer.violation', peer, outcome: 'refused', details });
+  }
+
+  /** New entries of the roster. */
+  rosterGrew(entries: readonly Entry[]): void {
+    for (const { body } of entries) {
+      const { kind, ...change } = body.change;
+      const peer = 'peer' in change ? { peer: change.peer } : {};
+      const details = {
+        ...detailsOf({ ...body }, ['epoch', 'term']),
+        ...detailsOf({ ...change }, ['role', 'name', 'reason', 'voters']),
+      };
+      this.#write({ actor: 'self', action: ROSTER_ACTIONS[kind], ...peer, outcome: 'ok', details });
+    }
+  }
+
+  #event(kind: string, data: Readonly<Record<string, unknown>>): void {
+    const facts = (sessionId: string) => this.#target?.facts(sessionId);
+    const act = actOfEvent(kind, data, facts);
+    if (act !== undefined) this.record(act);
+    if (kind === 'election.equivocation') {
+      this.violated(data.voter as PeerId, 'votes', 'voted twice in one term');
+    } else if (kind === 'session.progress' && data.event === 'culprit') {
+      const peer = data.peerId ?? data.party;
+      const reason = String(data.fault ?? data.crime ?? 'a false share');
+      if (typeof peer === 'string') this.violated(peer as PeerId, 'shares', reason);
+    } else if (kind === 'session.refused' && act !== undefined && isForbidden(act, data)) {
+      this.violated(act.actor as PeerId, 'requests', String(data.message));
+    }
+  }
+}

@@ -1,0 +1,61 @@
+/**
+ * Looks up what the audit log says about sessions and keys: who asked, for which key and which
+ * message.
+ * @module
+ */
+import type { KeyId, PeerId, SessionId } from '../base/brands.ts';
+import { toHex } from '../base/bytes.ts';
+import { toBzzzError } from '../base/errors.ts';
+import type { SessionDocument } from '../mpc/api/documents.ts';
+import type { Keyring } from '../mpc/keys/keyring.ts';
+import type { SessionStore } from '../mpc/sessions/store.ts';
+import type { SessionFacts } from './event-acts.ts';
+import type { KeyDirectory } from './key-references.ts';
+
+/** What the audit log says of a session; undefined for one that is not known. */
+export const sessionFacts =
+  ({
+    sessions,
+    keyring,
+    self,
+  }: {
+    readonly sessions: Pick<SessionStore, 'get'>;
+    readonly keyring: Pick<Keyring, 'byId'>;
+    readonly self: PeerId;
+  }) =>
+  (sessionId: string): SessionFacts | undefined => {
+    const known = sessions.get(sessionId as SessionId);
+    if (known === undefined) return undefined;
+    const { proposal } = known.sealed;
+    const { kind, proposer } = proposal;
+    return {
+      kind,
+      requester: proposer === self ? 'self' : proposer,
+      key: kind === 'keygen' ? proposal.name : keyring.byId(proposal.keyId)?.key.name,
+      keyId: kind === 'keygen' ? known.view.keyId : proposal.keyId,
+      purpose: 'purpose' in proposal && proposal.purpose !== '' ? proposal.purpose : undefined,
+      messageHash: kind === 'sign' ? toHex(proposal.messageHash) : undefined,
+      meta: known.meta,
+    };
+  };
+
+/** @param session finds a session or a key change. It throws NOT_FOUND or CONFLICT. */
+export const keyDirectory = (
+  keyring: Pick<Keyring, 'byId' | 'byName' | 'list'>,
+  session: (id: string) => Pick<SessionDocument, 'key' | 'keyId'>,
+): KeyDirectory => ({
+  exactly(reference) {
+    const byId = keyring.byId(reference as KeyId);
+    return (byId === undefined ? keyring.byName(reference) : [byId]).map(({ key }) => key);
+  },
+  all: () => keyring.list().map(({ key }) => key),
+  ofSession(id) {
+    try {
+      const { key: name, keyId } = session(id);
+      return { ...(name === undefined ? {} : { name }), ...(keyId === undefined ? {} : { keyId }) };
+    } catch (thrown) {
+      if (['NOT_FOUND', 'CONFLICT'].includes(toBzzzError(thrown).code)) return undefined;
+      throw thrown;
+    }
+  },
+});

@@ -1,0 +1,199 @@
+/**
+ * Admission control for the connections of the HTTP listener. A client can prove that it has a
+ * token only with its first request, so a new connection is never refused. It moves between pools:
+ *
+ * | pool            | connections                     | when the pool is full                  |
+ * | --------------- | ------------------------------- | -------------------------------------- |
+ * | `new`           | have not sent a request yet     | one is evicted                         |
+ * | `anonymous`     | have sent no valid token        | one is evicted                         |
+ * | `authenticated` | have sent a token that is valid | the request is answered with `BUSY`    |
+ *
+ * A connection above the rate that `Strangers` allows its address must show a token. Without TLS it
+ * gets one request for that. With TLS the handshake is the expensive part, so it waits until the
+ * rate allows it, or until another connection from its address has sent a valid token.
+ * @module
+ */
+import type { Socket } from 'node:net';
+import { BzzzError } from '../../base/errors.ts';
+import type { Cancel, Clock } from '../../base/ports.ts';
+import type { TokenGrant } from '../scope.ts';
+import type { Strangers } from './strangers.ts';
+
+type Pool = 'new' | 'anonymous' | 'authenticated';
+
+interface Connection {
+  readonly socket: Socket;
+  readonly ends: string;
+  readonly from: string;
+  readonly beganMs: number;
+  /** Whether it exceeded the rate of its address, and is only served with a valid token. */
+  needsToken: boolean;
+  hasAsked: boolean;
+  /** The token that protects it from eviction, until that token is revoked or expires. */
+  grant?: Pick<TokenGrant, 'token' | 'ended'>;
+}
+
+const ANONYMOUS = 256;
+/** The number of tokens that can have their maximum of connections at the same time. */
+const BUSY_TOKENS = 4;
+/** A token's further connections are closed after one response, so that idle ones leave room. */
+const KEPT_ALIVE = 256;
+/** The longest wait for a TLS handshake. */
+const WAIT_MS = 10_000;
+/** Waiting handshakes start in batches, so that they do not stall the event loop. */
+const BATCH = 32;
+const BATCH_EVERY_MS = 25;
+
+/** Identifies a connection also by the TLS socket on top of it. */
+const endsOf = (socket: Socket): string =>
+  `${socket.remoteAddress} ${socket.remotePort} ${socket.localAddress} ${socket.localPort}`;
+
+const poolOf = ({ grant, hasAsked }: Connection): Pool => {
+  if (grant?.ended.aborted === false) return 'authenticated';
+  return hasAsked ? 'anonymous' : 'new';
+};
+
+/** One for each listener. */
+export class Connections {
+  readonly #poolSize: number;
+  readonly #strangers: Pick<Strangers, 'admits' | 'knows'>;
+  readonly #clock: Clock;
+  /** By their ends, the oldest first. */
+  readonly #open = new Map<string, Connection>();
+  /** The functions that start the handshakes of waiting connections. */
+  readonly #waiting = new Map<Connection, () => void>();
+  #nextBatch: Cancel | undefined;
+
+  /** @param poolSize the limit for new connections, and for those of one token. */
+  constructor(
+    poolSize: number,
+    deps: { readonly strangers: Pick<Strangers, 'admits' | 'knows'>; readonly clock: Clock },
+  ) {
+    this.#poolSize = poolSize;
+    this.#strangers = deps.strangers;
+    this.#clock = deps.clock;
+  }
+
+  get sockets(): readonly Socket[] {
+    return [...this.#open.values()].map(({ socket }) => socket);
+  }
+
+  /** Adds a new connection. @param serve called when it may proceed, which may be never. */
+  add(socket: Socket, isTls: boolean, serve: () => void): void {
+    const from = socket.remoteAddress ?? '';
+    const beganMs = this.#clock.now();
+    const isOverRate = !this.#strangers.admits(from, beganMs);
+    const ends = endsOf(socket);
+    const needsToken = isOverRate && !isTls;
+    const connection = { socket, ends, from, beganMs, needsToken, hasAsked: false };
+    this.#makeRoom('new', this.#poolSize);
+    this.#open.set(ends, connection);
+    socket.once('close', () => {
+      if (this.#open.get(ends) === connection) this.#open.delete(ends);
+      this.#waiting.delete(connection);
+    });
+    if (isOverRate && isTls) {
+      this.#waiting.set(connection, serve);
+      this.#planBatch();
+    } else serve();
+  }
+
+  /**
+   * Records a request without a valid token.
+   * @throws BUSY if the connection needs one.
+   */
+  anonymous(socket: Socket): void {
+    const connection = this.#open.get(endsOf(socket));
+    if (connection === undefined) return;
+    this.#noteRequest(connection);
+    const { needsToken, from, beganMs } = connection;
+    if (!needsToken || this.#strangers.knows(from, beganMs)) return;
+    throw new BzzzError('BUSY', `too many connections without a token from ${from}`, {
+      why: 'addresses that have not sent a valid token recently have a connection rate limit',
+      hint: 'retry in a second, or send a token',
+    });
+  }
+
+  /**
+   * Records a request with a valid token, which protects its connection from eviction.
+   * @returns whether the connection may be kept alive after the response.
+   * @throws BUSY if the token or the listener has too many connections.
+   */
+  authenticated(socket: Socket, grant: TokenGrant): boolean {
+    const connection = this.#open.get(endsOf(socket));
+    if (connection === undefined || poolOf(connection) === 'authenticated') return true;
+    const all = this.#members('authenticated');
+    const own = all.filter((other) => other.grant?.token === grant.token).length;
+    if (own >= this.#poolSize || all.length >= BUSY_TOKENS * this.#poolSize) {
+      this.#noteRequest(connection);
+      const who = own >= this.#poolSize ? `the token ${grant.token}` : 'this host';
+      throw new BzzzError('BUSY', `${who} has too many open connections`, {
+        hint: 'retry in a second, and send fewer requests in parallel',
+      });
+    }
+    connection.grant = grant;
+    connection.hasAsked = true;
+    connection.needsToken = false;
+    return own < Math.min(KEPT_ALIVE, this.#poolSize / 2);
+  }
+
+  /** Closes the connections that wait for their handshake. */
+  stop(): void {
+    this.#nextBatch?.();
+    this.#nextBatch = undefined;
+    for (const { socket } of this.#waiting.keys()) socket.destroy();
+    this.#waiting.clear();
+  }
+
+  #noteRequest(connection: Connection): void {
+    if (connection.hasAsked) return;
+    this.#makeRoom('anonymous', ANONYMOUS);
+    connection.hasAsked = true;
+  }
+
+  #members(pool: Pool): readonly Connection[] {
+    return [...this.#open.values()].filter((connection) => poolOf(connection) === pool);
+  }
+
+  /**
+   * If a pool is full, evicts the oldest connection of its largest group. Each address that
+   * recently sent a valid token is a group, and all others together are one.
+   */
+  #makeRoom(pool: Pool, limit: number): void {
+    if (this.#open.size < limit) return;
+    const members = this.#members(pool);
+    if (members.length < limit) return;
+    const groups = Map.groupBy(members, ({ from, beganMs }) =>
+      this.#strangers.knows(from, beganMs) ? from : '',
+    );
+    const [largest = []] = [...groups.values()].sort((a, b) => b.length - a.length);
+    // Connections above the rate go first, with or without TLS: a flood consists of those.
+    const victim = largest.find((one) => one.needsToken || this.#waiting.has(one)) ?? largest[0];
+    if (victim === undefined) return;
+    this.#open.delete(victim.ends);
+    this.#waiting.delete(victim);
+    victim.socket.destroy();
+  }
+
+  #planBatch(): void {
+    this.#nextBatch ??= this.#clock.after(BATCH_EVERY_MS, () => {
+      this.#nextBatch = undefined;
+      this.#startBatch();
+      if (this.#waiting.size > 0) this.#planBatch();
+    });
+  }
+
+  /** The newest come first, because the clients of the oldest are the next to give up. */
+  #startBatch(): void {
+    const nowMs = this.#clock.now();
+    let started = 0;
+    for (const [connection, serve] of [...this.#waiting].reverse()) {
+      if (started === BATCH) return;
+      if (this.#strangers.admits(connection.from, nowMs)) {
+        this.#waiting.delete(connection);
+        started++;
+        serve();
+      } else if (nowMs - connection.beganMs > WAIT_MS) connection.socket.destroy();
+    }
+  }
+}

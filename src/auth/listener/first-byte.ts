@@ -1,0 +1,66 @@
+/**
+ * Sorts new connections to a port by their first byte, so that one port serves peers and programs:
+ * libp2p's multistream-select begins with 0x13, a TLS record with 0x16, an HTTP request with a
+ * capital letter.
+ * @module
+ */
+import type { Socket } from 'node:net';
+import { connectionPoolSize } from '../../system/open-files.ts';
+
+export type Speech = 'peer' | 'tls' | 'http';
+
+const speechOf = (first: number): Speech | undefined => {
+  if (first === 0x13) return 'peer';
+  if (first === 0x16) return 'tls';
+  return first >= 0x41 && first <= 0x5a ? 'http' : undefined;
+};
+
+const FIRST_BYTE_MS = 5_000;
+
+/** One for each port. */
+export class FirstBytes {
+  /** Connections that have sent nothing yet. The oldest is evicted first: clients speak at once. */
+  readonly #silent = new Set<Socket>();
+  readonly #limit = connectionPoolSize();
+  readonly #limitMs: number;
+
+  /** @param limitMs the time after which a silent connection is closed. */
+  constructor(limitMs = FIRST_BYTE_MS) {
+    this.#limitMs = limitMs;
+  }
+
+  /** Closes the connections that have sent nothing yet. */
+  close(): void {
+    for (const socket of this.#silent) socket.destroy();
+  }
+
+  /** @param take gets the connection with all its bytes; others are closed. */
+  sort(socket: Socket, take: (speech: Speech) => void): void {
+    const [oldest] = this.#silent;
+    if (oldest !== undefined && this.#silent.size >= this.#limit) {
+      this.#silent.delete(oldest);
+      oldest.destroy();
+    }
+    this.#silent.add(socket);
+    const close = (): void => void socket.destroy();
+    const late = setTimeout(close, this.#limitMs);
+    let isSorted = false;
+    const settle = (): void => {
+      if (isSorted) return;
+      isSorted = true;
+      this.#silent.delete(socket);
+      clearTimeout(late);
+      socket.off('error', close).off('close', settle).off('readable', read);
+    };
+    const read = (): void => {
+      const bytes: Buffer | null = socket.read();
+      if (bytes === null) return;
+      settle();
+      socket.unshift(bytes);
+      const speech = speechOf(bytes[0] ?? 0);
+      if (speech === undefined) close();
+      else take(speech);
+    };
+    socket.on('error', close).on('close', settle).on('readable', read);
+  }
+}

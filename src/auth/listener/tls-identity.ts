@@ -1,0 +1,117 @@
+/**
+ * The key by which clients know this host on the network, and the certificate around it. The key is
+ * made once, in the file `http.key`; the certificate follows the host's names. An operator may give
+ * both instead.
+ * @module
+ */
+import {
+  createPrivateKey,
+  generateKeyPairSync,
+  type KeyObject,
+  randomBytes,
+  X509Certificate,
+} from 'node:crypto';
+import { readFile, realpath } from 'node:fs/promises';
+import { BzzzError, textOf } from '../../base/errors.ts';
+import { readPrivateFile, writePrivateFile } from '../../storage/datadir.ts';
+import { authorityCertificate, hostCertificate, pinOf } from './certificate.ts';
+
+export interface TlsFiles {
+  /** In the data directory. Made if it is missing. */
+  readonly ownKey: string;
+  /** Of the operator, in PEM. Both or none. */
+  readonly certificate?: string | undefined;
+  readonly key?: string | undefined;
+}
+
+export interface TlsIdentity {
+  /** By which clients know the host. */
+  readonly pin: string;
+  /** PEM. */
+  readonly key: string;
+  /** Names that an operator's certificate has; undefined for one that is made here. */
+  readonly names: readonly string[] | undefined;
+  /** By which programs trust the host that do not compare keys. PEM. */
+  readonly authority: string;
+  /** When an operator's certificate is valid, by the wall clock; undefined for one made here. */
+  readonly valid: { readonly fromMs: number; readonly toMs: number } | undefined;
+  /** PEM, for a host with these names. */
+  certificate(names: readonly string[], nowMs: number): string;
+}
+
+const FILE_BYTES = 65_536;
+
+/** @throws BAD_CONFIG for files that do not fit; LOOSE_PERMISSIONS, DISK_FAILED. */
+export async function loadTlsIdentity(files: TlsFiles): Promise<TlsIdentity> {
+  const { certificate, key } = files;
+  if (certificate !== undefined && key !== undefined) return givenIdentity(certificate, key);
+  if (certificate !== undefined || key !== undefined) {
+    throw new BzzzError('BAD_CONFIG', 'BZZZ_HTTP_CERT and BZZZ_HTTP_KEY go together', {
+      why: `only ${certificate === undefined ? 'BZZZ_HTTP_KEY' : 'BZZZ_HTTP_CERT'} is set`,
+      hint: 'set both, or none: then this host makes its own',
+    });
+  }
+  const own = await ownKey(files.ownKey);
+  return {
+    ...{ pin: pinOf(own), key: pemOf(own), names: undefined, valid: undefined },
+    authority: authorityCertificate(own),
+    certificate: (names, nowMs) =>
+      hostCertificate({ key: own, names, nowMs, serial: randomBytes(16) }),
+  };
+}
+
+const pemOf = (key: KeyObject): string => key.export({ type: 'pkcs8', format: 'pem' }).toString();
+
+async function ownKey(path: string): Promise<KeyObject> {
+  const stored = await readPrivateFile(path, FILE_BYTES);
+  if (stored !== undefined) return readKey(Buffer.from(stored), path);
+  const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+  await writePrivateFile(path, Buffer.from(pemOf(privateKey)), 'create');
+  return privateKey;
+}
+
+function readKey(pem: Buffer, path: string): KeyObject {
+  try {
+    return createPrivateKey(pem);
+  } catch {
+    // No cause: the parser's message may quote the key.
+    throw new BzzzError('BAD_CONFIG', `${path} has no private key in PEM`, {
+      hint: 'it begins with -----BEGIN PRIVATE KEY----- and has no passphrase',
+    });
+  }
+}
+
+async function givenIdentity(certificatePath: string, keyPath: string): Promise<TlsIdentity> {
+  // Programs that renew certificates leave links to the newest files.
+  const file = await realpath(keyPath).catch(() => keyPath);
+  const stored = await readPrivateFile(file, FILE_BYTES);
+  if (stored === undefined) {
+    throw new BzzzError('BAD_CONFIG', `BZZZ_HTTP_KEY names ${keyPath}, which is missing`);
+  }
+  const key = readKey(Buffer.from(stored), keyPath);
+  const { chain, leaf } = await readCertificate(certificatePath);
+  if (!leaf.checkPrivateKey(key)) {
+    throw new BzzzError('BAD_CONFIG', `${keyPath} is not the key of ${certificatePath}`, {
+      hint: 'BZZZ_HTTP_CERT and BZZZ_HTTP_KEY name two files that were made together',
+    });
+  }
+  const names = [...(leaf.subjectAltName ?? '').matchAll(/(?:DNS|IP Address):([^,\s"]+)/g)];
+  return {
+    ...{ pin: pinOf(key), key: pemOf(key), names: names.map(([, name = '']) => name) },
+    ...{ authority: chain, certificate: () => chain },
+    valid: { fromMs: Date.parse(leaf.validFrom), toMs: Date.parse(leaf.validTo) },
+  };
+}
+
+/** The first certificate of the file is the host's own; others lead to its authority. */
+async function readCertificate(path: string) {
+  try {
+    const chain = await readFile(path, 'utf8');
+    return { chain, leaf: new X509Certificate(chain) };
+  } catch (thrown) {
+    throw new BzzzError('BAD_CONFIG', `BZZZ_HTTP_CERT names ${path}, which cannot be used`, {
+      why: textOf(thrown),
+      hint: 'name a certificate in PEM, followed by those of its authorities',
+    });
+  }
+}

@@ -1,0 +1,42 @@
+/**
+ * Reads what a token is to allow, as people type it: `read`, `sign:release`,
+ * `write:ucxl://shared:notes@lab:any/**`.
+ * @module
+ */
+import type { KeyId } from '../base/brands.ts';
+import { BzzzError } from '../base/errors.ts';
+import type { Permission } from './scope.ts';
+
+export interface PermissionDeps {
+  /** @throws NOT_FOUND for a key that this host does not know. */
+  readonly keyCalled: (name: string) => KeyId;
+  /** The canonical form of an address or a pattern. @throws INVALID_ADDRESS. */
+  readonly patternOf: (text: string) => string;
+}
+
+const EXPECTED = 'read, sign, sign:KEY, write, write:ADDRESS, approve or operate';
+
+/** @throws BAD_USAGE, and what `deps` throw. */
+export const readPermissions = (
+  texts: readonly string[],
+  deps: PermissionDeps,
+): readonly Permission[] => texts.map((text) => readPermission(text.trim(), deps));
+
+function readPermission(text: string, { keyCalled, patternOf }: PermissionDeps): Permission {
+  const [, scope = '', of] = /^([a-z]+)(?::(.+))?$/s.exec(text) ?? [];
+  if (scope === 'sign') {
+    return of === undefined
+      ? { scope, key: null, name: '' }
+      : { scope, key: keyCalled(of), name: of };
+  }
+  if (scope === 'write') return { scope, address: of === undefined ? null : patternOf(of) };
+  const isPlain = scope === 'read' || scope === 'approve' || scope === 'operate';
+  if (isPlain && of === undefined) return { scope };
+  throw new BzzzError('BAD_USAGE', `a token cannot be for ${text === '' ? 'nothing' : text}`, {
+    why:
+      scope === 'owner'
+        ? 'what only the owner may do is typed on the host'
+        : `it may be for ${EXPECTED}`,
+    hint: 'such as --may read,sign:release',
+  });
+}

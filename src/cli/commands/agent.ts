@@ -1,0 +1,85 @@
+/**
+ * The command `agent`: where ssh and git find the keys of this node.
+ * @module
+ */
+import { basename } from 'node:path';
+import type { Command } from 'commander';
+import { BzzzError } from '../../base/errors.ts';
+import { shellWord } from '../../base/shell-word.ts';
+import { offeredKeys } from '../../frontends/ssh-agent/offered.ts';
+import type { KeyDocument } from '../../mpc/api/documents.ts';
+import { findSocket } from '../../node/control-socket/find-socket.ts';
+import type { StatusBeforeDocument, StatusDocument } from '../../node/schemas/schemas.ts';
+import { exists } from '../../storage/datadir.ts';
+import type { Act } from '../terminal/command.ts';
+import type { Context } from '../terminal/context.ts';
+import { oneOf } from '../terminal/input.ts';
+
+const exportLine = (word: string): string => `SSH_AUTH_SOCK=${word}; export SSH_AUTH_SOCK;`;
+
+/** How a shell sets a variable for the programs that it starts. */
+const LINES = {
+  ...{ sh: exportLine, bash: exportLine, zsh: exportLine },
+  csh: (word: string) => `setenv SSH_AUTH_SOCK ${word};`,
+  fish: (word: string) => `set -gx SSH_AUTH_SOCK ${word};`,
+} as const;
+type Shell = keyof typeof LINES;
+const SHELLS = Object.keys(LINES) as Shell[];
+
+/** By the user's login shell, as ssh-agent does it. */
+function shellOf(path = ''): Shell {
+  const name = basename(path);
+  return name.endsWith('csh') ? 'csh' : name === 'fish' ? 'fish' : 'sh';
+}
+
+interface AgentOptions {
+  readonly shell?: Shell;
+}
+
+async function agent(context: Context, { shell }: AgentOptions): Promise<void> {
+  const { endpoint, tokenFile } = context.options;
+  if (endpoint !== undefined || tokenFile !== undefined) {
+    throw new BzzzError('BAD_USAGE', 'the agent serves programs on its own host only', {
+      hint: 'type the command there, or log in with `ssh -A`',
+    });
+  }
+  const { sshFingerprint, sshKeyBlob } = await import('../../mpc/forms/ssh-key.ts');
+  const { agentPath } = await import('../../frontends/ssh-agent/agent.ts');
+  // A shell that starts must not wait for a daemon that does.
+  const client = await context.client({ patient: false });
+  const [keys, { peerId }] = await Promise.all([
+    client.call<readonly KeyDocument[]>('GET', '/v1/keys'),
+    client.call<StatusDocument | StatusBeforeDocument>('GET', '/v1/status'),
+  ]);
+  const socket = agentPath((await findSocket(await context.settings())).path);
+  if (!(await exists(socket))) {
+    throw new BzzzError('NOT_FOUND', `there is no socket ${socket}`, {
+      why: 'BZZZ_AGENT_ENABLED is false, or the daemon could not make it',
+      hint: 'the log of the daemon says why',
+    });
+  }
+  const offered = offeredKeys(keys, peerId ?? '').map(({ name, publicKey, forms }) => ({
+    ...{ name, publicKey: Buffer.from(publicKey).toString('hex') },
+    ...{ fingerprint: sshFingerprint(sshKeyBlob(publicKey)), forms },
+  }));
+  const line = LINES[shell ?? shellOf(context.io.env.SHELL)];
+  context.result(
+    { socket, keys: offered },
+    () => `${line(shellWord(socket))}\n`,
+    () => [socket],
+  );
+  if (context.io.out.isTTY === true) context.chatter('for this shell: eval "$(bzzz agent)"');
+}
+
+/** Defines the command. */
+export function addAgent(program: Command, act: Act): void {
+  program
+    .command('agent')
+    .description('let ssh and git sign with keys of the cluster: eval "$(bzzz agent)"')
+    .option(
+      '--shell <shell>',
+      'sh, bash, zsh, csh or fish (default: by $SHELL)',
+      oneOf('--shell', SHELLS),
+    )
+    .action(act<AgentOptions>(agent));
+}

@@ -1,0 +1,91 @@
+/**
+ * The prompt of `session approve`: on a terminal, show the request and ask.
+ * @module
+ */
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import type { SessionDocument } from '../../mpc/api/documents.ts';
+import type { ControlClient } from '../terminal/client.ts';
+import { answered, confirm } from '../terminal/confirm.ts';
+import type { Context } from '../terminal/context.ts';
+import { readLine } from '../terminal/input.ts';
+import { namingOf } from '../terminal/naming.ts';
+import { visible } from '../terminal/text.ts';
+import { consenting } from './losses.ts';
+import { detailsText, fetchDetails, fetchReview } from './texts/details-text.ts';
+import { changeText } from './texts/key-changes.ts';
+import { signingText } from './texts/sessions-text.ts';
+
+const getSession = (client: ControlClient, id: string): Promise<SessionDocument> =>
+  client.call<SessionDocument>('GET', `/v1/sessions/${encodeURIComponent(id)}`);
+
+/** A long request runs in consecutive sessions. The ID of any of them means the current one. */
+async function currentSession(client: ControlClient, id: string): Promise<SessionDocument> {
+  const session = await getSession(client, id);
+  if (session.kind !== 'sign' || session.approval?.state === 'waiting') return session;
+  try {
+    return await getSession(client, (await fetchReview(client, session.sessionId)).sessionId);
+  } catch (thrown) {
+    const { code } = toBzzzError(thrown);
+    // No later session is running, or the daemon is an earlier version without the route.
+    if (code === 'CONFLICT' || code === 'NOT_FOUND') return session;
+    throw thrown;
+  }
+}
+
+/** @throws CONFLICT if the session needs no approval here. */
+async function requestText(
+  context: Context,
+  client: ControlClient,
+  session: SessionDocument,
+): Promise<string> {
+  const { sessionId, state, change, approval } = session;
+  const called = await namingOf(context, client);
+  if (approval?.state === 'waiting') {
+    const details = await fetchDetails(client, sessionId);
+    return signingText(approval, called) + detailsText(details, context.columns);
+  }
+  const isOpen = change?.state === 'open' || change?.state === 'agreed';
+  if (isOpen && (change.answer === 'waiting' || change.answer === 'denied')) {
+    return changeText(context, session, called);
+  }
+  throw new BzzzError('CONFLICT', `session ${sessionId} is ${state} and needs no approval here`, {
+    hint: '`bzzz session ls` lists pending approvals',
+  });
+}
+
+/**
+ * Asks the operator, unless there is no terminal or `--yes` was given. A change that retires the
+ * key or removes this host's share is confirmed with the key's name.
+ * @param yes the value of `--yes`; true if it has none.
+ * @returns the ID to approve. After a prompt it is the full ID of the session that was shown.
+ * @throws BAD_USAGE if the operator declines; CONFLICT if there is nothing to approve.
+ */
+export async function confirmApproval(
+  context: Context,
+  client: ControlClient,
+  id: string,
+  yes: string | true | undefined,
+): Promise<string> {
+  if (typeof yes === 'string' || context.json || !context.interactive) {
+    const name = yes === true ? undefined : yes;
+    await confirm(context, name, () => consenting(client, id));
+    return id;
+  }
+  const session = await currentSession(client, id);
+  const { sessionId, approval, change } = session;
+  const key = (approval ?? change)?.key ?? '';
+  const loss = await consenting(client, sessionId);
+  if (yes === true && loss === undefined) return sessionId;
+  context.io.err.write(`${await requestText(context, client, session)}\n`);
+  if (loss !== undefined) {
+    await answered(context, undefined, loss);
+    return sessionId;
+  }
+  const action = change === undefined ? 'Sign this with' : 'Approve this change of';
+  context.io.err.write(`${action} key ${visible(key)}? [y/N] `);
+  if (/^y(es)?$/i.test(await readLine(context.io.stdin))) return sessionId;
+  throw new BzzzError('BAD_USAGE', 'not approved', {
+    why: 'the request is still pending',
+    hint: `to reject it: bzzz session deny ${sessionId.slice(0, 16)}`,
+  });
+}

@@ -1,0 +1,89 @@
+/**
+ * What `bzzz audit` adds for a person: that older lines were left out, and which word of the
+ * question fits nothing.
+ * @module
+ */
+import type { AuditPage } from '../../audit/documents.ts';
+import { nearest } from '../../config/nearest.ts';
+import { isCalled } from '../../net/members/reference.ts';
+import type { RosterDocument } from '../../node/schemas/schemas.ts';
+import type { ControlClient } from '../terminal/client.ts';
+
+/** Lines of an answer without `--limit`. */
+export const USUAL_LINES = 50;
+const MOST_LINES = 1_000;
+
+export interface Filters {
+  readonly actor?: string;
+  readonly action?: string;
+  readonly key?: string;
+  readonly peer?: string;
+  readonly limit?: string;
+  readonly after?: string;
+}
+
+type Query = Readonly<Record<string, string | number | undefined>>;
+
+/** @param query what `found` answers. */
+export async function noticesAbout(
+  client: ControlClient,
+  query: Filters & Query,
+  { rows }: AuditPage,
+): Promise<readonly string[]> {
+  const page = (asked: Query): Promise<AuditPage> =>
+    client.call('GET', '/v1/audit', { query: asked });
+  const [first] = rows;
+  if (first === undefined) {
+    const newest = await page({ limit: MOST_LINES });
+    const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
+    // Only the daemon can tell which rows belong to a key.
+    const { key, ...others } = query;
+    const isUsed = key !== undefined && (await page({ key, limit: 1 })).rows.length > 0;
+    return strangeWords(isUsed ? others : query, newest.rows, members);
+  }
+  if (query.after !== undefined || rows.length < Number(query.limit ?? USUAL_LINES)) return [];
+  // Lines of one moment are told apart by their number only.
+  const equal = rows.filter(({ time }) => time === first.time).length;
+  const until = new Date(Date.parse(first.time) + 1).toISOString();
+  const before = await page({ ...query, until, limit: Math.min(MOST_LINES, equal + 1) });
+  return before.rows.length > equal
+    ? [`these are the newest ${rows.length}; older lines fit too: --limit N shows up to 1000`]
+    : [];
+}
+
+/** Who acts without being a member. */
+const ACTORS: readonly string[] = ['owner', 'group', 'self'];
+
+/** Words that stand in no line and name no member, each with the nearest that does. Pure. */
+function strangeWords(
+  { actor, action, key, peer }: Filters,
+  rows: AuditPage['rows'],
+  members: RosterDocument['members'],
+): readonly string[] {
+  const actions = [...new Set(rows.map((row) => row.action))];
+  const keys = [...new Set(rows.flatMap((row) => row.key ?? []))];
+  const names = members.flatMap(({ name }) => name ?? []);
+  const isActor = (who: string): boolean =>
+    isCalled(members, who) || rows.some((row) => row.actor === who || row.peer === who);
+  const out: string[] = [];
+  const tell = (option: string, word: string, near: string | undefined): void => {
+    const meant = near === undefined ? '' : `; did you mean ${near}?`;
+    out.push(`no line has ${option} ${word}${meant}`);
+  };
+  if (key !== undefined) tell('--key', key, nearest(key, keys));
+  if (action !== undefined && !actions.some((name) => `${name}.`.startsWith(dotted(action)))) {
+    tell('--action', action, nearestAction(action, actions));
+  }
+  if (actor !== undefined && !ACTORS.includes(actor) && !isActor(actor)) {
+    tell('--actor', actor, nearest(actor, [...ACTORS, ...names]));
+  }
+  if (peer !== undefined && !isActor(peer)) tell('--peer', peer, nearest(peer, names));
+  return out;
+}
+
+const dotted = (action: string): string => (action.endsWith('.') ? action : `${action}.`);
+
+/** People leave out the group: `signed` for `key.signed`. */
+const nearestAction = (word: string, actions: readonly string[]): string | undefined =>
+  nearest(word, actions) ??
+  actions.find((name) => nearest(word, [name.slice(name.indexOf('.') + 1)]) !== undefined);

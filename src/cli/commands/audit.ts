@@ -1,0 +1,249 @@
+/**
+ * The commands `audit`, `audit verify`, `audit archive` and `audit score`.
+ * @module
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Command } from 'commander';
+import type { AuditPage, AuditPart, AuditVerified } from '../../audit/documents.ts';
+import type { AuditRow } from '../../audit/row.ts';
+import type { ScoreDocument } from '../../audit/score.ts';
+import { BzzzError } from '../../base/errors.ts';
+import type { ControlClient } from '../terminal/client.ts';
+import type { Act } from '../terminal/command.ts';
+import type { Context } from '../terminal/context.ts';
+import { timeIf, timeOf } from '../terminal/input.ts';
+import { type Naming, namesOrIds } from '../terminal/naming.ts';
+import { fields, table, visible } from '../terminal/text.ts';
+import { type Filters, noticesAbout, USUAL_LINES } from './audit-notices.ts';
+
+interface Asked extends Filters {
+  readonly since?: string;
+  readonly until?: string;
+  readonly address?: string;
+  readonly outcome?: string;
+  readonly follow?: boolean;
+}
+
+const FOLLOW_MS = 1_000;
+/** A long log takes its time, which `--timeout` can change. */
+const VERIFY_MS = 600_000;
+const PAGE = 1_000;
+
+async function list(context: Context, asked: Asked): Promise<void> {
+  const { follow = false, since, until, ...query } = asked;
+  const times = { since: timeIf('--since', since), until: timeIf('--until', until) };
+  const client = await context.client({ patient: true });
+  const page = (after?: number): Promise<AuditPage> =>
+    client.call('GET', '/v1/audit', {
+      query: { ...query, ...times, ...(after === undefined ? {} : { after }) },
+      timeoutMs: context.timeoutMs ?? VERIFY_MS,
+    });
+  let now = await page();
+  const called = await namesOrIds(context, client);
+  if (!follow) {
+    context.result(now, ({ rows }) =>
+      table(HEAD, cellsOf(context, rows, called), widthOf(context)),
+    );
+    if (!context.isRead) return;
+    const notices = await noticesAbout(client, { ...query, ...times }, now);
+    for (const notice of notices) context.chatter(visible(notice));
+    return;
+  }
+  if (!context.json) context.data(table([], [HEAD.map(padded)]));
+  for (;;) {
+    if (context.json) for (const row of now.rows) context.data(`${JSON.stringify(row)}\n`);
+    else {
+      const cells = cellsOf(context, now.rows, called).map((line) => line.map(padded));
+      context.data(table([], cells, widthOf(context)));
+    }
+    await sleep(FOLLOW_MS, undefined, { signal: context.signal });
+    now = await page(now.next);
+  }
+}
+
+const HEAD = ['LINE', 'TIME', 'ACTOR', 'ACTION', 'OUTCOME', 'ABOUT'];
+/** Widths of columns for lines that come one by one. */
+const WIDTHS = [6, 24, 16, 18, 7];
+const padded = (cell: string, column: number): string => cell.padEnd(WIDTHS[column] ?? 0);
+
+/** Half a detail helps nobody. */
+const widthOf = ({ full, tableWidth }: Context): number =>
+  full ? Number.POSITIVE_INFINITY : tableWidth;
+
+/** With `--full` the details follow without a head, because they have many names. */
+const cellsOf = (
+  context: Context,
+  rows: readonly AuditRow[],
+  called: Naming,
+): readonly (readonly string[])[] =>
+  rows.map((row) => [
+    String(row.seq),
+    row.time,
+    called(row.actor),
+    row.action,
+    row.outcome,
+    delimited(row.key ?? (row.peer === undefined ? (row.address ?? '') : called(row.peer))),
+    ...(context.full ? [detailsText(row)] : []),
+  ]);
+
+const detailsText = ({ details = {} }: AuditRow): string =>
+  Object.entries(details)
+    .map(([name, value]) => `${name}=${delimited(String(value))}`)
+    .join(' ');
+
+/** Quotes a text that could pass for further details. Clients choose some, such as `meta`. */
+const delimited = (text: string): string => (/^"|\s.*=/s.test(text) ? JSON.stringify(text) : text);
+
+/** Checks a file without a daemon, or the log of the daemon. */
+async function verify(
+  context: Context,
+  file: string | undefined,
+  since: string | undefined,
+): Promise<number> {
+  let found: AuditVerified;
+  if (file === undefined) {
+    const client = await context.client({ patient: true });
+    const query = { since: timeIf('--since', since) };
+    const timeoutMs = context.timeoutMs ?? VERIFY_MS;
+    found = await client.call('GET', '/v1/audit/verify', { query, timeoutMs });
+  } else {
+    const { checkReadable, fileSource } = await import('../../node/backup/file-io.ts');
+    const { verifyArchive } = await import('../../audit/archive.ts');
+    await checkReadable(file);
+    found = await verifyArchive(fileSource(file)());
+  }
+  context.result(found, (v) => verifiedText(context, v, file === undefined));
+  return found.valid ? 0 : 1;
+}
+
+function verifiedText(context: Context, found: AuditVerified, isLive: boolean): string {
+  const { valid, peerId, rows, first, last, faults, witnesses } = found;
+  const names = witnesses.map((peer) => context.id(peer)).join(' ');
+  return fields([
+    ['valid', valid ? 'yes' : 'no'],
+    ['host', peerId],
+    ['lines', rows === 0 ? 'none' : `${rows}, ${first} to ${last}`],
+    ...(isLive ? [['witnesses', names || 'no other member was asked'] as const] : []),
+    ...faults.map((fault) => ['fault', faultText(fault)] as const),
+  ]);
+}
+
+function faultText({ line, to = line, what, sealedAt, witness }: AuditVerified['faults'][number]) {
+  const lines = to === line ? `line ${line}` : `lines ${line} to ${to}`;
+  const by = witness === undefined ? '' : `; ${witness} remembers the seal`;
+  if (what !== 'rewritten') return `${lines}: ${what}${by}`;
+  return `${lines}: not what was sealed at ${sealedAt}${by}`;
+}
+
+/** Writes the file, reads it back, and only then lets the daemon delete what is in it. */
+async function archive(context: Context, file: string, before: string): Promise<void> {
+  const client = await context.client({ patient: true, lasting: true });
+  const query = { before: timeOf('--before', before) };
+  const part = await client.call<AuditPart>('GET', '/v1/audit/part', {
+    query,
+    timeoutMs: context.timeoutMs ?? VERIFY_MS,
+  });
+  const { begin, end } = part;
+  if (end.seq === begin.seq) {
+    throw new BzzzError('NOT_FOUND', `no line of the audit log is older than ${query.before}`, {
+      hint: 'see `bzzz audit`',
+    });
+  }
+  const { writeBackup } = await import('../../node/backup/file-io.ts');
+  const { archiveOf, verifyArchive } = await import('../../audit/archive.ts');
+  await writeBackup({
+    path: file,
+    parts: archiveOf(part, rowsOf(client, begin.seq, end.seq)),
+    check: async (written) => {
+      const { valid, last } = await verifyArchive(written());
+      if (valid && last === end.seq) return;
+      throw new BzzzError('DISK_FAILED', `${file} is not what was written`, {
+        hint: 'see `bzzz audit verify`: the log itself may have been changed',
+      });
+    },
+  });
+  const { rows } = await client.call<{ rows: number }>('POST', '/v1/audit/archived', { json: end });
+  context.result({ file, rows, first: begin.seq + 1, last: end.seq }, (done) =>
+    fields([
+      ['file', done.file],
+      ['lines', `${done.rows}, ${done.first} to ${done.last}`],
+    ]),
+  );
+}
+
+async function* rowsOf(
+  client: ControlClient,
+  after: number,
+  last: number,
+): AsyncGenerator<AuditRow> {
+  for (let next = after; next < last; ) {
+    const query = { after: next, limit: Math.min(PAGE, last - next) };
+    const page = await client.call<AuditPage>('GET', '/v1/audit', { query });
+    if (page.next === next) return;
+    yield* page.rows;
+    next = page.next;
+  }
+}
+
+async function score(context: Context): Promise<void> {
+  const client = await context.client({ patient: true });
+  context.result(await client.call<ScoreDocument>('GET', '/v1/audit/score'), (s) =>
+    fields([
+      ['score', `${s.score} of 100`],
+      ...s.findings.map(
+        ({ points, text, remedy }) => [`+${points}`, `${text}: ${remedy}`] as const,
+      ),
+    ]),
+  );
+}
+
+/** Defines the commands. */
+export function addAudit(program: Command, act: Act): void {
+  const command = program
+    .command('audit')
+    .description('who did what on this host, the newest last')
+    .option('--since <time>', '2h, 7d, or a time such as 2026-01-31T08:00:00Z')
+    .option('--until <time>', 'the same; later lines are left out')
+    .option('--actor <who>', 'owner, group, self, or a member')
+    .option('--action <name>', 'an action or a group of them: key.sign, key.')
+    .option('--key <name>', 'by name, id or a prefix of the id')
+    .option('--peer <peer>', 'id or name')
+    .option('--address <address>', 'a record, or the beginning of its address')
+    .option('--outcome <outcome>', 'ok, refused or failed')
+    .option('--limit <n>', `at most so many lines [default ${USUAL_LINES}]`)
+    .option('--after <line>', 'the lines that follow this one')
+    .option('-f, --follow', 'and what happens from now on')
+    .action(act<Asked>((context, asked) => list(context, asked)));
+  /** The options of `audit` stand before or behind the commands below it, but few are for them. */
+  const given = (...allowed: readonly (keyof Asked)[]): Asked => {
+    const asked = command.opts<Asked>();
+    const other = (Object.keys(asked) as (keyof Asked)[]).find((name) => !allowed.includes(name));
+    if (other === undefined) return asked;
+    throw new BzzzError('BAD_USAGE', `--${other} is for \`bzzz audit\` alone`);
+  };
+  command
+    .command('verify')
+    .description('find lines that were changed, removed or cut off; exit 1 then')
+    .argument('[file]', 'an archive; the log of this host when absent')
+    .action(act((context, _options, [file]) => verify(context, file, given('since').since)));
+  command
+    .command('archive')
+    .description('move old lines into a file')
+    .argument('<file>', 'a new file')
+    .requiredOption('--before <time>', '90d, or a time such as 2026-01-31')
+    .action(
+      act<{ before: string }>((context, { before }, [file = '']) => {
+        given();
+        return archive(context, file, before);
+      }),
+    );
+  command
+    .command('score')
+    .description('a security score from 0 to 100, and what would raise it')
+    .action(
+      act((context) => {
+        given();
+        return score(context);
+      }),
+    );
+}

@@ -1,0 +1,170 @@
+/**
+ * The commands `backup` and `restore`. A backup counts as made only after the written file was
+ * opened again with the passphrase.
+ * @module
+ */
+import type { Command } from 'commander';
+import { BzzzError } from '../../base/errors.ts';
+import type { BackupSummary, OpenedBackup } from '../../node/backup/contents.ts';
+import type { BackupSource } from '../../node/backup/form-2.ts';
+import type { BackupDocument } from '../../node/schemas/schemas.ts';
+import { exists, prepareDataDir } from '../../storage/datadir.ts';
+import type { ClientCall, ControlClient } from '../terminal/client.ts';
+import { type Act, settingOptions } from '../terminal/command.ts';
+import { confirm, YES } from '../terminal/confirm.ts';
+import type { Context } from '../terminal/context.ts';
+import { fields } from '../terminal/text.ts';
+import { replacing } from './losses.ts';
+import { ownSettings } from './own-data.ts';
+
+interface Options {
+  readonly passphraseFile: string;
+  readonly force?: boolean;
+  readonly yes?: string;
+}
+
+/** Time limit. Deriving a key takes half a second, and each share is opened. */
+const BACKUP_MS = 60_000;
+
+type Summary = BackupSummary & { readonly file: string };
+
+const rows = (s: Summary): readonly (readonly [string, string])[] => [
+  ['peer id', s.peerId],
+  ['cluster', s.cluster],
+  ['made', s.createdAt],
+  ['shares', String(s.shares)],
+  ['file', s.file],
+];
+
+async function backup(context: Context, file: string, o: Options): Promise<void> {
+  const [{ readPassphrase }, { writeBackup }, { summaryOf }] = await Promise.all([
+    import('../../mpc/keys/keyfile.ts'),
+    import('../../node/backup/file-io.ts'),
+    import('../../node/backup/contents.ts'),
+  ]);
+  // Fails early. `writeBackup` also refuses to replace a file.
+  if (await exists(file)) {
+    throw new BzzzError('CONFLICT', `${file} exists`, {
+      why: 'a backup is never written over another file',
+      hint: 'name a file that does not exist',
+    });
+  }
+  const forms = await readPassphrase(o.passphraseFile);
+  const client = await context.client({ patient: true });
+  const call = { ...bodyOf(forms), timeoutMs: context.timeoutMs ?? BACKUP_MS };
+  const summary = await writeBackup({
+    path: file,
+    parts: fileFrom(client, call),
+    // Opens the file as `restore` will, with the passphrase file as it is now.
+    check: async (written) => {
+      const opened = await open(written, o.passphraseFile);
+      opened.close();
+      return summaryOf(opened.head, opened.shares);
+    },
+  }).finally(() => wipe(forms));
+  await reportKept(client, summary);
+  context.result(
+    { ...summary, file },
+    (s) => fields(rows(s)),
+    () => [file],
+  );
+}
+
+/** Sends a passphrase that is not UTF-8 as octets, which daemons of earlier versions refuse. */
+function bodyOf([passphrase = new Uint8Array(0)]: readonly Uint8Array[]): ClientCall {
+  try {
+    const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+    return { json: { passphrase: decoder.decode(passphrase) } };
+  } catch {
+    return { octets: passphrase };
+  }
+}
+
+/** Requests the file. After an upgrade, a daemon that still runs may answer with JSON only. */
+async function* fileFrom(client: ControlClient, call: ClientCall): AsyncGenerator<Uint8Array> {
+  try {
+    yield* client.octets('POST', '/v1/backup', call);
+  } catch (thrown) {
+    if (!(thrown instanceof BzzzError) || thrown.code !== 'UNSUPPORTED_MEDIA') throw thrown;
+    const made = await client.call<BackupDocument>('POST', '/v1/backup', call);
+    yield Buffer.from(made.backup, 'base64');
+  }
+}
+
+/** Tells the daemon that the backup is safe. Daemons of earlier versions do not have this route. */
+async function reportKept(client: ControlClient, { createdAt }: BackupSummary): Promise<void> {
+  await client.call('POST', '/v1/backup/kept', { json: { createdAt } }).catch((thrown) => {
+    if (!(thrown instanceof BzzzError) || thrown.code !== 'NOT_FOUND') throw thrown;
+  });
+}
+
+const wipe = (forms: readonly Uint8Array[]): void => {
+  for (const form of forms) form.fill(0);
+};
+
+/** @throws the errors of `readPassphrase` and `openBackup`. */
+async function open(source: BackupSource, passphraseFile: string): Promise<OpenedBackup> {
+  const [{ openBackup }, { readPassphrase }] = await Promise.all([
+    import('../../node/backup/file.ts'),
+    import('../../mpc/keys/keyfile.ts'),
+  ]);
+  const forms = await readPassphrase(passphraseFile);
+  return openBackup(source, forms).finally(() => wipe(forms));
+}
+
+async function restore(context: Context, file: string, o: Options): Promise<void> {
+  const [{ summaryOf }, { checkReadable, fileSource }, { restoreBackup }, { keySource }, system] =
+    await Promise.all([
+      import('../../node/backup/contents.ts'),
+      import('../../node/backup/file-io.ts'),
+      import('../../node/backup/restore.ts'),
+      import('../../storage/shares.ts'),
+      import('../../system/system.ts'),
+    ]);
+  const { config } = await ownSettings(context, 'restore FILE --passphrase-file FILE');
+  await checkReadable(file);
+  const opened = await open(fileSource(file), o.passphraseFile);
+  try {
+    if (o.force === true) {
+      await confirm(context, o.yes, () => replacing(config.dataDir, opened.head.clusterName));
+    }
+    const paths = await prepareDataDir(config.dataDir);
+    const random = system.systemRandom;
+    const source = keySource(paths, config.keyPassphraseFile, random);
+    const aside = await restoreBackup(paths, opened, { random, source, force: o.force === true });
+    const summary = { ...summaryOf(opened.head, opened.shares), file, dataDir: paths.dir };
+    context.result(
+      { ...summary, replaced: aside ?? null },
+      (s) =>
+        fields([
+          ...rows(s),
+          ['restored to', s.dataDir],
+          ...(s.replaced === null ? [] : [['former content', s.replaced] as const]),
+        ]),
+      ({ dataDir }) => [dataDir],
+    );
+  } finally {
+    opened.close();
+  }
+  context.chatter('next: bzzz daemon. Never run the former node and this one at once.');
+}
+
+/** Defines the commands. */
+export function addBackup(program: Command, act: Act): void {
+  program
+    .command('backup')
+    .description('identity, shares and certificates of this node, in one encrypted file')
+    .argument('<file>', 'a new file, mode 0600')
+    .requiredOption('--passphrase-file <file>', 'what the backup is encrypted under')
+    .action(act<Options>((context, o, [file = '']) => backup(context, file, o)));
+  const restoring = program
+    .command('restore')
+    .description('write a data directory from a backup; no daemon may run on it')
+    .argument('<file>', 'what `bzzz backup` wrote')
+    .requiredOption('--passphrase-file <file>', 'what the backup is encrypted under')
+    .option('--force', 'move what is in the data directory aside')
+    .option(...YES);
+  settingOptions(restoring, ['keyPassphraseFile']).action(
+    act<Options>((context, o, [file = '']) => restore(context, file, o)),
+  );
+}

@@ -1,0 +1,39 @@
+/**
+ * The command `bundle`.
+ * @module
+ */
+import { resolve } from 'node:path';
+import { gzipSync } from 'node:zlib';
+import type { Command } from 'commander';
+import type { Act } from '../terminal/command.ts';
+import type { Context } from '../terminal/context.ts';
+import { fields } from '../terminal/text.ts';
+
+async function bundle(context: Context, out: string): Promise<void> {
+  const { collect } = await import('../doctor/collect.ts');
+  const { tarOf } = await import('../doctor/tar.ts');
+  const { writePrivateFile } = await import('../../storage/datadir.ts');
+  const { files, missing } = await collect(context);
+  const file = resolve(out);
+  await writePrivateFile(file, new Uint8Array(gzipSync(tarOf(files, Date.now()))), 'create');
+  const parts = files.map(({ name, bytes }) => ({ name, bytes: bytes.length }));
+  context.result({ file, parts, missing }, () =>
+    fields([
+      ...parts.map(({ name, bytes }) => [name, `${bytes} bytes`] as const),
+      ...missing.map(({ name, why }) => [name, `left out: ${why}`] as const),
+      ['written', file],
+      ['note', 'it names hosts, addresses and keys; no share, passphrase or message is in it'],
+    ]),
+  );
+}
+
+/** Defines the command. */
+export function addBundle(program: Command, act: Act): void {
+  program
+    .command('bundle')
+    .description('pack what somebody needs who helps from afar, without secrets')
+    .option('--out <file>', 'a file that does not exist yet (default bzzz-bundle.tar.gz)')
+    .action(
+      act<{ out?: string }>((context, { out }) => bundle(context, out ?? 'bzzz-bundle.tar.gz')),
+    );
+}

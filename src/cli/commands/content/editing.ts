@@ -1,0 +1,287 @@
+/**
+ * The command `edit`, with optimistic concurrency control. Every write is conditional on the
+ * versions that the user saw. If the condition fails, the new versions are merged into the user's
+ * text and the write is retried.
+ * @module
+ */
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Command } from 'commander';
+import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import { shellWord } from '../../../base/shell-word.ts';
+import { requireExactAddress } from '../../../base/write-address.ts';
+import type {
+  HistoryDocument,
+  PutDocument,
+  ResolveDocument,
+} from '../../../node/schemas/schemas.ts';
+import { SEALED_TYPE } from '../../../ucxl/sealed/type.ts';
+import type { ControlClient } from '../../terminal/client.ts';
+import type { Act } from '../../terminal/command.ts';
+import type { Context } from '../../terminal/context.ts';
+import { Editor, type Merged } from '../../terminal/editor.ts';
+import { type Naming, namesOrIds } from '../../terminal/naming.ts';
+import { gathered, partsAt, withPin } from './contents.ts';
+import { putForSame, putText } from './putting.ts';
+import { isForkPoint, VersionGraph, type VersionRef } from './version-graph.ts';
+import { writeQuery } from './versions.ts';
+
+/** The current state of an address. */
+interface Page extends Merged {
+  /** The versions that no other one replaced, newest first. Several mean a conflict. */
+  readonly open: readonly VersionRef[];
+}
+
+/** How long to wait for a version that the voters know and this host does not. */
+const NEWS_MS = 10_000;
+const POLL_MS = 200;
+/** Version numbers per request for the history. */
+const HISTORY_PAGE = 200;
+const EMPTY: Merged = { text: Buffer.alloc(0), hasMarks: false };
+
+class Editing {
+  readonly #context: Context;
+  readonly #client: ControlClient;
+  readonly #editor: Editor;
+  readonly #address: string;
+  readonly #called: Naming;
+  /** Pins of all contents that were decrypted. Only their common readers may read the result. */
+  readonly #sealed = new Set<string>();
+
+  constructor(
+    context: Context,
+    client: ControlClient,
+    editor: Editor,
+    address: string,
+    called: Naming,
+  ) {
+    this.#context = context;
+    this.#client = client;
+    this.#editor = editor;
+    this.#address = address;
+    this.#called = called;
+  }
+
+  /** @returns undefined if nothing was changed. */
+  async run(): Promise<PutDocument | undefined> {
+    let page = await this.#read();
+    let text = await this.#editor.edit(page);
+    for (;;) {
+      if (page.open.length < 2 && text.equals(page.text)) return undefined;
+      try {
+        return await this.#put(page, text);
+      } catch (thrown) {
+        if (toBzzzError(thrown).code !== 'CONFLICT') throw thrown;
+        const now = await this.#readChanged(page, thrown);
+        const theirs = { label: this.#labelOf(now.open), text: now.text };
+        const both = await this.#editor.merge({ label: 'yours', text }, page.text, theirs);
+        await this.#editor.keep(both.text);
+        this.#context.chatter(`${theirs.label} came meanwhile: your text is merged with it`);
+        page = { ...now, hasMarks: now.hasMarks || both.hasMarks };
+        text = page.hasMarks ? await this.#editor.edit({ ...both, hasMarks: true }) : both.text;
+      }
+    }
+  }
+
+  async #put({ open }: Page, text: Buffer): Promise<PutDocument> {
+    const { type } = open.find(({ pin }) => pin !== null) ?? {};
+    const send = (condition: Readonly<Record<string, string>>): Promise<PutDocument> => {
+      const query = {
+        address: this.#address,
+        type: type === SEALED_TYPE ? undefined : type,
+        ...writeQuery({}),
+        ...condition,
+      };
+      const call = { query, timeoutMs: this.#context.answerMs(text.length) };
+      return putForSame(this.#client, this.#address, text, call, this.#sealed);
+    };
+    const newest = open[0]?.version ?? 0;
+    if (open.length < 2) return send({ ifVersion: `${newest}` });
+    try {
+      return await send({ replaces: listOf(open) });
+    } catch (thrown) {
+      const { code, message } = toBzzzError(thrown);
+      if (code !== 'BAD_REQUEST' || !message.includes('replaces')) throw thrown;
+    }
+    // Daemons before 0.3 lack this condition. Checking it here leaves only a short window.
+    if (listOf(await this.#open()) !== listOf(open)) {
+      throw new BzzzError('CONFLICT', `${this.#address} changed while you edited it`);
+    }
+    const done = await send({});
+    const seen = new Set(open.map(({ pin }) => pin));
+    const isSeen =
+      done.version === newest + 1 && (done.merged ?? []).every(({ pin }) => seen.has(pin));
+    if (!isSeen) this.#context.io.err.write(unseen(this.#address));
+    return done;
+  }
+
+  async #read(): Promise<Page> {
+    const open = await this.#open();
+    const graph = new VersionGraph(open.length < 2 ? [] : await this.#historySinceFork(open));
+    const merged = await this.#merge(open, graph, new Map());
+    if (open.length > 1) {
+      this.#context.chatter(`merges ${this.#labelOf(open)}, which were written at once`);
+    }
+    return { open, ...merged };
+  }
+
+  /**
+   * Recursive three-way merge, as in git: several merge bases are merged first. With an older base,
+   * a change that reverts an earlier one would look like no change, and be lost.
+   * @param bases the texts of the merge bases so far, by {@link listOf}.
+   */
+  async #merge(
+    versions: readonly VersionRef[],
+    graph: VersionGraph,
+    bases: Map<string, Buffer>,
+  ): Promise<Merged> {
+    let merged = EMPTY;
+    for (const [i, next] of versions.entries()) {
+      const theirs = { label: this.#labelOf([next]), text: await this.#textOf(next) };
+      if (i === 0) {
+        merged = { text: theirs.text, hasMarks: false };
+        continue;
+      }
+      const done = versions.slice(0, i);
+      const ancestors = graph.mergeBases(done, next);
+      const base =
+        bases.get(listOf(ancestors)) ??
+        (await this.#merge(ancestors, graph, bases).catch(emptyIfDropped)).text;
+      bases.set(listOf(ancestors), base);
+      const ours = { label: this.#labelOf(done), text: merged.text };
+      const both = await this.#editor.merge(ours, base, theirs);
+      merged = { text: both.text, hasMarks: merged.hasMarks || both.hasMarks };
+    }
+    return merged;
+  }
+
+  /** Waits until this host has other versions than `before`. @throws `conflict` if none come. */
+  async #readChanged(before: Page, conflict: unknown): Promise<Page> {
+    const end = performance.now() + NEWS_MS;
+    while (performance.now() < end) {
+      if (listOf(await this.#open()) !== listOf(before.open)) return this.#read();
+      await sleep(POLL_MS);
+    }
+    throw conflict;
+  }
+
+  async #open(): Promise<readonly VersionRef[]> {
+    const query = { address: `${this.#address}?siblings` };
+    const path = '/v1/records/resolve';
+    try {
+      const found = await this.#client.call<ResolveDocument>('GET', path, { query });
+      const { version, pin, type, writer, siblings = [] } = found;
+      return [{ version: version ?? 0, pin, type, author: writer }, ...siblings];
+    } catch (thrown) {
+      const { code, details } = toBzzzError(thrown);
+      if (code === 'NOT_FOUND') return [];
+      if (code !== 'GONE') throw thrown;
+      const siblings = (details.siblings ?? []) as readonly VersionRef[];
+      return [...(await this.#history(1)), ...siblings];
+    }
+  }
+
+  #history(limit: number, before?: number): Promise<HistoryDocument[]> {
+    const query = { address: this.#address, limit, before };
+    return this.#client.call('GET', '/v1/records/history', { query });
+  }
+
+  /** The history back to a common ancestor of all open versions, or else to its beginning. */
+  async #historySinceFork(open: readonly VersionRef[]): Promise<HistoryDocument[]> {
+    const lowest = Math.min(...open.map(({ version }) => version));
+    const history: HistoryDocument[] = [];
+    if (lowest < 2) return history;
+    for (;;) {
+      const page = await this.#history(HISTORY_PAGE, history[0]?.version);
+      history.unshift(...page);
+      const isEnough = page.some((entry) => isForkPoint(entry, lowest));
+      if (isEnough || page.length < HISTORY_PAGE) return history;
+    }
+  }
+
+  /** Decrypts only a version of the encrypted type, and only if it was written for this address. */
+  async #textOf({ pin, type }: VersionRef): Promise<Buffer> {
+    if (pin === null) return EMPTY.text;
+    const isSealed = type === SEALED_TYPE;
+    const query = { address: withPin(this.#address, pin) };
+    const parts = await gathered(partsAt(this.#client, query, !isSealed));
+    if (isSealed) this.#sealed.add(pin);
+    return Buffer.concat(parts);
+  }
+
+  #labelOf(versions: readonly VersionRef[]): string {
+    const names = versions.map(({ version, pin, author }) => {
+      const by = author === null ? '' : ` by ${this.#called(author)}`;
+      return `version ${version}${by}${pin === null ? ' (removed)' : ''}`;
+    });
+    return names.join(' and ');
+  }
+}
+
+/** In the form of the query parameter `replaces`. */
+const listOf = (versions: readonly VersionRef[]): string =>
+  versions.map(({ version, pin }) => `${version}:${pin ?? ''}`).join(',');
+
+/** Retention may have dropped a merge base. Without one, differing texts conflict as a whole. */
+function emptyIfDropped(thrown: unknown): Merged {
+  if (toBzzzError(thrown).code !== 'GONE') throw thrown;
+  return EMPTY;
+}
+
+const unseen = (address: string): string => `warning: yours took the place of one that came just now
+try: \`bzzz history ${shellWord(address)}\` lists all, and \`bzzz edit\` opens yours again
+`;
+
+async function edit(context: Context, given: string): Promise<void> {
+  // The other commands start without the libraries behind these.
+  const { series } = await import('../../../ucxl/address.ts');
+  const { parseConcrete } = await import('../../../ucxl/parse.ts');
+  const { requireBare } = await import('../../../ucxl/select.ts');
+  requireExactAddress(given);
+  const parsed = parseConcrete(given);
+  const address = series(parsed);
+  if (parsed.temporal.form !== 'latest') {
+    throw new BzzzError('INVALID_ADDRESS', `${given} names a version`, {
+      why: 'versions do not change: an edited text becomes the next one',
+      hint: `leave that part away: ${address}`,
+    });
+  }
+  requireBare(parsed, []);
+  const client = await context.client({ patient: true });
+  const called = await namesOrIds(context, client);
+  const editor = await Editor.open(context.io, parsed.path.split('/').at(-1) || 'page');
+  const done = await new Editing(context, client, editor, address, called)
+    .run()
+    .catch(async (thrown) => {
+      const file = await editor.abandon();
+      throw file === undefined ? thrown : namingFile(thrown, file);
+    });
+  await editor.close();
+  if (done === undefined) context.chatter('nothing was changed');
+  else
+    context.result(
+      done,
+      (p) => putText(p, called),
+      ({ pin }) => [pin],
+    );
+}
+
+/** Adds the path of the unsaved text to the hint of an error. */
+function namingFile(thrown: unknown, file: string): BzzzError {
+  const { code, message, why, hint, details, cause } = toBzzzError(thrown);
+  const reason = why === undefined ? {} : { why };
+  // The voters' own advice speaks of an option of `put`.
+  const advice =
+    code === 'NO_QUORUM' ? 'start more voters, or `bzzz put` the file without them' : hint;
+  const options = { ...reason, hint: `${advice}; your text is in ${file}`, details, cause };
+  return new BzzzError(code, message, options);
+}
+
+/** Defines the command. */
+export function addEditing(program: Command, act: Act): void {
+  program
+    .command('edit')
+    .description('change what stands at an address in your editor, merged with what others write')
+    .argument('<address>')
+    .action(act((context, _o, [address = '']) => edit(context, address)));
+}

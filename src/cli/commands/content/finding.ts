@@ -1,0 +1,122 @@
+/**
+ * The commands `discover` and `watch`.
+ * @module
+ */
+import type { Command } from 'commander';
+import { BzzzError } from '../../../base/errors.ts';
+import type { DiscoverDocument } from '../../../node/schemas/schemas.ts';
+import type { WatchedVersion } from '../../../ucxl/versions/watching.ts';
+import type { Act } from '../../terminal/command.ts';
+import type { Context } from '../../terminal/context.ts';
+import { durationMs, timeIf } from '../../terminal/input.ts';
+import { type Naming, namesOrIds } from '../../terminal/naming.ts';
+import { printPages } from '../../terminal/pages.ts';
+import { table } from '../../terminal/text.ts';
+import { loadSealing } from './contents.ts';
+import { checkProgram, Follower } from './watch-program.ts';
+
+const HEAD = ['TIME', 'VERSION', 'AUTHOR', 'ADDRESS'];
+
+/** Of a page, which the next one follows without a head. */
+function foundText({ found }: DiscoverDocument, called: Naming, isFirst: boolean): string {
+  const rows = found.map(({ address, version, pin, time, writer }) => [
+    ...[time, `${version ?? ''}`.padEnd('VERSION'.length), called(writer), address],
+    pin === null ? 'removed' : '',
+  ]);
+  // Addresses are never shortened, so that they can be copied.
+  return table(isFirst ? HEAD : [], rows, Number.POSITIVE_INFINITY);
+}
+
+const PARTIAL = `warning: some may be missing, or not be the newest
+why: this host is out of touch with most members, or still gets what it missed
+try: \`bzzz peers\` shows who is away
+`;
+
+interface DiscoverFlags {
+  readonly removed?: boolean;
+  readonly since?: string;
+}
+
+async function discover(context: Context, address: string, o: DiscoverFlags): Promise<void> {
+  const client = await context.client({ patient: true });
+  const removed = o.removed === true ? 'true' : undefined;
+  const since = timeIf('--since', o.since) ?? '';
+  const called = await namesOrIds(context, client);
+  const read = async (after: string | undefined): Promise<DiscoverDocument> => {
+    const query = { address, removed, after };
+    const all = await client.call<DiscoverDocument>('GET', '/v1/records/discover', { query });
+    return { ...all, found: all.found.filter(({ time }) => time >= since) };
+  };
+  await printPages(context, read, (page, isFirst) => foundText(page, called, isFirst), PARTIAL);
+}
+
+interface WatchFlags {
+  readonly from?: string;
+  readonly exec?: string;
+  readonly retry?: string;
+}
+
+async function watch(
+  context: Context,
+  address: string,
+  args: readonly string[],
+  { from, exec, retry }: WatchFlags,
+): Promise<void> {
+  if (exec === undefined && (args.length > 0 || retry !== undefined)) {
+    throw new BzzzError('BAD_USAGE', `${args[0] ?? '--retry'} is for a program`, {
+      hint: 'name the program with --exec',
+    });
+  }
+  const client = await context.client({ patient: true });
+  if (exec === undefined) {
+    for await (const one of client.watch(address, from)) {
+      context.result(one, watchedText, () => [one.address]);
+    }
+    return;
+  }
+  const retryMs = retry === undefined ? {} : { retryMs: durationMs('--retry', retry) };
+  const program = { name: exec, args, ...retryMs };
+  await checkProgram(program, context.io.env.PATH);
+  // An update of bzzz takes the files of this version away, while this command goes on.
+  await loadSealing();
+  const follower = new Follower(context, client, program);
+  // Whatever changed while nobody followed counts as new.
+  for await (const one of client.watch(address, from ?? BEGINNING)) {
+    follower.add(one.address, one.kind);
+  }
+}
+
+/** A cursor of no feed, with which the newest version of every match comes first. */
+const BEGINNING = '0.0';
+
+const watchedText = ({ kind, version, address, pin }: WatchedVersion): string =>
+  table([], [[kind.padEnd('conflict'.length), `${version}`, address, pin ?? '']], Infinity);
+
+/** Defines the commands. */
+export function addFinding(program: Command, act: Act): void {
+  program
+    .command('discover')
+    .description('the newest versions of all addresses that match')
+    .argument('<pattern>', '`any` for a name, * for a part of the path, ** for any number of them')
+    .option('--removed', 'also addresses whose content was removed')
+    .option('--since <time>', 'only versions of the last 2h, 7d, or since 2026-01-31T08:00:00Z')
+    .action(act<DiscoverFlags>((context, o, [pattern = '']) => discover(context, pattern, o)));
+  program
+    .command('watch')
+    .description('new versions of an address, or of all that match, as they come')
+    .argument('<pattern>', 'an address, or a pattern as for `discover`')
+    .argument('[args...]', 'of the program of --exec')
+    .option('--from <cursor>', 'what came after this `cursor` of --json; 0.0: the newest first')
+    .option('--exec <program>', 'run it for each, with the content on its standard input')
+    .option('--retry <duration>', 'run it again so long after it failed')
+    .action(
+      act<WatchFlags>((context, o, [pattern = '', ...args]) =>
+        watch(
+          context,
+          pattern,
+          args.flat().filter((word) => word !== undefined),
+          o,
+        ),
+      ),
+    );
+}

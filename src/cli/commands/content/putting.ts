@@ -1,0 +1,332 @@
+/**
+ * The command `put`.
+ * @module
+ */
+import { createHash } from 'node:crypto';
+import { Readable } from 'node:stream';
+import type { Command } from 'commander';
+import type { PeerId } from '../../../base/brands.ts';
+import { BzzzError, contentTooLarge, toBzzzError } from '../../../base/errors.ts';
+import { LIMITS } from '../../../base/limits.ts';
+import { Portions } from '../../../base/portions.ts';
+import { shellWord } from '../../../base/shell-word.ts';
+import { shortNameOf } from '../../../net/members/reference.ts';
+import type {
+  PeerDocument,
+  PutDocument,
+  RosterDocument,
+  StatusDocument,
+} from '../../../node/schemas/schemas.ts';
+import { DECISION_TYPE } from '../../../ucxl/decisions/names.ts';
+import type { ClientCall, ControlClient } from '../../terminal/client.ts';
+import type { Act } from '../../terminal/command.ts';
+import type { Context } from '../../terminal/context.ts';
+import { commaList, readPieces } from '../../terminal/input.ts';
+import { type Naming, namesOrIds } from '../../terminal/naming.ts';
+import { fields, mebibytes } from '../../terminal/text.ts';
+import { whileSlow } from '../../terminal/while-waiting.ts';
+import {
+  contentAt,
+  contentForAllAt,
+  gathered,
+  loadSealing,
+  partsAt,
+  readersOf,
+  withPin,
+} from './contents.ts';
+import { readersCalled } from './readers.ts';
+import type { Encryption } from './sealing.ts';
+import {
+  ACK,
+  afterWrite,
+  besideRows,
+  IF_VERSION,
+  REQUEST,
+  type WriteFlags,
+  writeQuery,
+} from './versions.ts';
+
+interface PutOptions extends WriteFlags {
+  readonly file?: string;
+  readonly copy?: string;
+  readonly for?: readonly string[];
+  readonly type?: string;
+}
+
+/** The long name of a decision record is hard to type. */
+const mediaType = (type: string | undefined): string | undefined =>
+  type === 'decision' ? DECISION_TYPE : type;
+
+type Readers = readonly PeerId[];
+
+/** What is sent, and who can read it: without `readers`, everybody. */
+interface Input {
+  readonly octets: readonly Uint8Array[];
+  readonly readers?: Readers;
+  /** Of what is copied, unless it was encrypted: then it is that of bytes. */
+  readonly type?: string;
+}
+
+/** What a write has made. */
+export const putText = (p: PutDocument & { readonly readers?: Readers }, called: Naming): string =>
+  fields([
+    ['address', p.address],
+    ['version', p.version ?? 'none'],
+    ['pin', p.pin],
+    ...(p.readers === undefined ? [] : [['readers', p.readers.map(called).join(', ')] as const]),
+    ...besideRows(called, 'merged', p.merged),
+    ['acknowledged', p.ack],
+    ['holders', p.holders.map(called).join(', ')],
+    ['pending', p.pending],
+  ]);
+
+async function put(
+  context: Context,
+  address: string,
+  dash: string | undefined,
+  o: PutOptions,
+): Promise<void> {
+  const sources = [dash, o.file, o.copy].filter((one) => one !== undefined);
+  if ((dash !== undefined && dash !== '-') || sources.length !== 1) {
+    throw new BzzzError('BAD_USAGE', 'give one content', {
+      hint: 'use --file F, --copy ADDRESS, or - for stdin',
+    });
+  }
+  if (o.type !== undefined && o.for !== undefined && !o.for.includes('all')) {
+    throw new BzzzError('BAD_USAGE', '--type and --for exclude each other', {
+      why: 'encrypted content has a media type of its own',
+      hint: 'leave --type away',
+    });
+  }
+  const client = await context.client({ patient: true });
+  const input = await inputOf(context, client, address, o);
+  const { octets, readers } = input;
+  const isPlain = readers === undefined;
+  const type = isPlain ? (mediaType(o.type) ?? input.type) : undefined;
+  const chosen = o.for === undefined ? undefined : readers === undefined ? 'all' : 'some';
+  const query = { address, type, ...writeQuery(o), readers: chosen };
+  const size = octets.reduce((sum, { length }) => sum + length, 0);
+  const timeoutMs = context.answerMs(size);
+  const call = { query, octets, timeoutMs };
+  const send = (parts: readonly Uint8Array[]): Promise<PutDocument> =>
+    client.call('POST', '/v1/records/put', { ...call, octets: parts });
+  const stored = send(octets).catch(async (thrown) => {
+    const before = readers && (await sameBefore(client, address, { octets, readers }, thrown));
+    if (before !== undefined) return send(before);
+    throw await namingReaders(client, afterWrite(thrown, query));
+  });
+  const done = await whileSlow(context, stored, () => {
+    return `waits until other hosts have copies of ${mebibytes(size)}`;
+  });
+  const called = await namesOrIds(context, client);
+  context.result(
+    readers === undefined ? done : { ...done, readers },
+    (p) => putText(p, called),
+    ({ pin }) => [pin],
+  );
+  // With `--json` the document shows it.
+  if (context.json) return;
+  if (done.holders.length < 2) context.io.err.write(onlyCopy(done, size));
+  if (readers !== undefined) context.io.err.write(await tooOld(client, readers));
+}
+
+/**
+ * What the same request has stored, where that is the same content for the same readers. It was
+ * encrypted anew since, so the daemon takes it for another one.
+ */
+async function sameBefore(
+  client: ControlClient,
+  address: string,
+  { octets, readers = [] }: Input,
+  thrown: unknown,
+): Promise<readonly Uint8Array[] | undefined> {
+  const { code, details } = toBzzzError(thrown);
+  const { at, pin } = details;
+  if (code !== 'CONFLICT' || typeof at !== 'string' || typeof pin !== 'string') return undefined;
+  const before = await readersOf(client, pin);
+  if (before?.join() !== readers.join()) return undefined;
+  const { opened } = await loadSealing();
+  const now = opened(client, address, new Portions(Readable.from(octets)));
+  const stored = { address: withPin(at, pin) };
+  const isSame = (await hashOf(now)) === (await hashOf(partsAt(client, stored)));
+  return isSame ? gathered(partsAt(client, stored, true)) : undefined;
+}
+
+async function hashOf(parts: AsyncIterable<Uint8Array>): Promise<string> {
+  const hash = createHash('sha256');
+  for await (const part of parts) hash.update(part);
+  return hash.digest('hex');
+}
+
+async function inputOf(
+  { io }: Context,
+  client: ControlClient,
+  address: string,
+  { file, copy, for: words }: PutOptions,
+): Promise<Input> {
+  if (copy !== undefined && words === undefined) return copyForAll(client, copy);
+  const chosen = words === undefined ? 'all' : await readersNamed(client, words);
+  if (chosen === 'all') {
+    if (copy === undefined) {
+      return { octets: await readPieces(file, io.stdin, LIMITS.chunkedBytes, contentTooLarge) };
+    }
+    return (await contentForAllAt(client, copy)) ?? { octets: await contentAt(client, copy) };
+  }
+  const { recode, maxBytes } = await encryptionAt(client, address, chosen);
+  const tooLarge = (what: string): BzzzError =>
+    new BzzzError('TOO_LARGE', `${what} is larger than ${maxBytes} bytes`, {
+      why: 'encrypted, it would be larger than content may be',
+      hint: 'split it, or keep it elsewhere and put its digest here',
+    });
+  const stdin = copy === undefined ? io.stdin : Readable.from(partsAt(client, { address: copy }));
+  return { readers: chosen, octets: await readPieces(file, stdin, maxBytes, tooLarge, recode) };
+}
+
+async function readersNamed(
+  client: ControlClient,
+  words: readonly string[],
+): Promise<'all' | Readers> {
+  const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
+  const { peerId } = await client.call<StatusDocument>('GET', '/v1/status');
+  return readersCalled(members, peerId, words);
+}
+
+async function encryptionAt(
+  client: ControlClient,
+  address: string,
+  readers: Readers,
+): Promise<Encryption> {
+  const { peerId, clusterId } = await client.call<StatusDocument>('GET', '/v1/status');
+  return (await loadSealing()).encryptionFor(clusterId, peerId, address, readers);
+}
+
+/** A copy of what is for some members must not become one for all by accident. */
+async function copyForAll(client: ControlClient, copy: string): Promise<Input> {
+  const found = await contentForAllAt(client, copy);
+  if (found !== undefined) return found;
+  const refusal = new BzzzError('REFUSED_BY_POLICY', `${copy} is for some readers only`, {
+    why: 'the copy would be for all members, as no readers were named',
+    hint: 'name its readers with --for; `--for all` gives it to everybody',
+  });
+  throw await namingReaders(client, refusal, await readersOf(client, copy));
+}
+
+/**
+ * Puts a text that was made from others. If some of these were encrypted, it is for those members
+ * only that could read all of them; else for those who can read what stands there.
+ * @param sealed pins of the encrypted ones.
+ * @throws NOT_FOUND if their readers cannot be found out; as `ControlClient.call`.
+ */
+export async function putForSame(
+  client: ControlClient,
+  address: string,
+  text: Uint8Array,
+  call: ClientCall,
+  sealed: ReadonlySet<string>,
+): Promise<PutDocument & { readonly readers?: Readers }> {
+  const putFor = async (readers: Readers) => {
+    const { recode } = await encryptionAt(client, address, readers);
+    const octets = await gathered(recode(Readable.from([text])));
+    const query = { ...call.query, readers: 'some' };
+    const full = { ...call, query, octets };
+    return { ...(await client.call<PutDocument>('POST', '/v1/records/put', full)), readers };
+  };
+  if (sealed.size > 0) return putFor(await readersOfAll(client, [...sealed]));
+  try {
+    return await client.call<PutDocument>('POST', '/v1/records/put', { ...call, octets: text });
+  } catch (thrown) {
+    const readers = await readersBefore(client, thrown);
+    if (readers === undefined) throw thrown;
+    return putFor(readers);
+  }
+}
+
+/** The members that can read all of these contents. */
+async function readersOfAll(client: ControlClient, pins: readonly string[]): Promise<Readers> {
+  const lists = await Promise.all(pins.map((pin) => readersOf(client, pin)));
+  const [first, ...others] = lists.map((list, i) => {
+    if (list !== undefined) return list;
+    throw new BzzzError('NOT_FOUND', `nobody can say now who may read ${pins[i]}`, {
+      why: 'your text was made from it, and is for the same members',
+      hint: 'try again when more hosts are there',
+    });
+  });
+  const all = (first ?? []).filter((reader) => others.every((list) => list.includes(reader)));
+  return stillMembers(client, all);
+}
+
+async function stillMembers(client: ControlClient, readers: Readers): Promise<Readers> {
+  const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
+  return readers.filter((reader) => members.some(({ peerId }) => peerId === reader));
+}
+
+/** The readers of what stands there, if that is why a content for all was refused. */
+async function readersBefore(client: ControlClient, thrown: unknown): Promise<Readers | undefined> {
+  const { code, details } = toBzzzError(thrown);
+  if (code !== 'REFUSED_BY_POLICY' || typeof details.pin !== 'string') return undefined;
+  const readers = await readersOf(client, details.pin);
+  return readers === undefined ? undefined : stillMembers(client, readers);
+}
+
+/** The same refusal, with what to type to give the new content to the same members. */
+async function namingReaders(
+  client: ControlClient,
+  thrown: unknown,
+  known?: Readers,
+): Promise<unknown> {
+  const readers = known ?? (await readersBefore(client, thrown));
+  if (readers === undefined) return thrown;
+  const { code, message, why = '', details } = toBzzzError(thrown);
+  const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
+  const names = readers.map((reader) => shortNameOf(members, reader)).join(',');
+  return new BzzzError(code, message, {
+    why,
+    hint: `for the same readers: --for ${shellWord(names)}; for everybody: --for all`,
+    details: { ...details, readers },
+  });
+}
+
+/** The warning about readers whose version gives them the encrypted bytes; '' without any. */
+async function tooOld(client: ControlClient, readers: readonly PeerId[]): Promise<string> {
+  const peers = await client.call<PeerDocument[]>('GET', '/v1/peers');
+  const old = peers.filter(
+    ({ peerId, version, capabilities }) =>
+      version !== null && !capabilities.includes(READS) && readers.some((one) => one === peerId),
+  );
+  const names = old.map(({ peerId }) => shortNameOf(peers, peerId)).join(', ');
+  if (names === '') return '';
+  return `warning: bzzz is too old to decrypt it on ${names}\ntry: update it there\n`;
+}
+
+/** What a host announces that can decrypt content. */
+const READS = 'versions/1';
+
+/** The warning if no other host has a copy. For large content, others may lack the space. */
+function onlyCopy({ pending }: PutDocument, size: number): string {
+  const lines = ['warning: the only copy is on this host'];
+  if (pending > 0 && size > LIMITS.contentBytes) {
+    lines.push('why: no other host has taken it: none is connected, or none has room for it');
+    lines.push('try: `bzzz peers` and `bzzz status`; with --ack one or quorum such a put fails');
+  }
+  return `${lines.join('\n')}\n`;
+}
+
+const FOR = 'only these members can read it: P,… or a role; all: everybody';
+
+/** Defines the command. */
+export function addPut(program: Command, act: Act): void {
+  program
+    .command('put')
+    .description('store content at an address, as its next version')
+    .argument('<address>', 'agent `self`: only this host writes there; `shared`: every member')
+    .argument('[-]', 'read the content from stdin')
+    .option('--file <file>', 'the content is this file')
+    .option('--copy <address>', 'the content is what stands there, as in an earlier version')
+    .option('--for <readers>', FOR, commaList)
+    .option(...ACK)
+    .option(...IF_VERSION)
+    .option('--type <type>', 'media type of the content; `decision` for a decision record')
+    .option(...REQUEST)
+    .option('--optimistic', 'answer when it is stored here, and tell the others meanwhile')
+    .action(act<PutOptions>((context, o, [address = '', dash]) => put(context, address, dash, o)));
+}

@@ -1,0 +1,72 @@
+/**
+ * The option `--for` of `put`: which members can read the content.
+ * @module
+ */
+import type { PeerId } from '../../../base/brands.ts';
+import { BzzzError } from '../../../base/errors.ts';
+import { isCalled, memberCalled } from '../../../net/members/reference.ts';
+import type { RosterDocument } from '../../../node/schemas/schemas.ts';
+import { isRole } from '../../../roster/types.ts';
+
+type Members = RosterDocument['members'];
+
+const SELF = 'self';
+const ALL = 'all';
+
+/**
+ * Finds the members that a list names: by id or name, `self`, or a role, which stands for those who
+ * have it now. This host is always among them, because it has the content anyway.
+ * @returns `all` for the word `all`, which leaves the content as it is.
+ * @throws BAD_USAGE; NOT_FOUND; CONFLICT for a word that could mean two things.
+ */
+export function readersCalled(
+  members: Members,
+  self: string,
+  words: readonly string[],
+): 'all' | readonly PeerId[] {
+  if (words.length === 0) {
+    throw new BzzzError('BAD_USAGE', '--for names nobody', {
+      hint: 'give members or roles, separated by commas; `bzzz roster` lists them',
+    });
+  }
+  if (words.includes(ALL)) {
+    requireClear(members, ALL, 'every member');
+    if (words.length === 1) return ALL;
+    throw new BzzzError('BAD_USAGE', '--for all stands alone', {
+      why: 'everybody includes the others that you named',
+      hint: 'leave `all` away, or the others',
+    });
+  }
+  const readers = words.flatMap((word) => called(members, self, word));
+  return [...new Set([self, ...readers])].sort() as PeerId[];
+}
+
+function called(members: Members, self: string, word: string): readonly string[] {
+  if (word === SELF) {
+    requireClear(members, word, 'this host');
+    return [self];
+  }
+  if (isRole(word)) {
+    requireClear(members, word, 'all hosts with that role');
+    const found = members.filter(({ role }) => role === word);
+    if (found.length > 0) return found.map(({ peerId }) => peerId);
+    throw new BzzzError('NOT_FOUND', `no member is ${word}`, {
+      why: 'a role stands for the members that have it now',
+      hint: '`bzzz roster` lists the members with their roles',
+    });
+  }
+  const peer = memberCalled(members, word);
+  if (members.some(({ peerId }) => peerId === peer)) return [peer];
+  throw new BzzzError('NOT_FOUND', `${peer} is no member`, {
+    why: 'only a member can be given something to read',
+    hint: 'see `bzzz roster --full`; a host that has just joined is there within seconds',
+  });
+}
+
+/** Any host may call itself `all`. */
+function requireClear(members: Members, word: string, meaning: string): void {
+  if (!isCalled(members, word)) return;
+  throw new BzzzError('CONFLICT', `${word} could be ${meaning}, or the host of that name`, {
+    hint: 'name the hosts one by one, and that one by its id; `bzzz roster --full` lists the ids',
+  });
+}

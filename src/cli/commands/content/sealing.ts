@@ -1,0 +1,97 @@
+/**
+ * Encrypts what `put --for` stores, and opens it. The daemon has the identity key, and gives out
+ * the key of one content at a time.
+ * @module
+ */
+import type { ClusterId, PeerId } from '../../../base/brands.ts';
+import { fromHex, toHex } from '../../../base/bytes.ts';
+import { BzzzError } from '../../../base/errors.ts';
+import { Portions } from '../../../base/portions.ts';
+import type { RecordDocument } from '../../../node/schemas/schemas.ts';
+import type { UnsealedDocument } from '../../../node/schemas/sealed-schemas.ts';
+import { series } from '../../../ucxl/address.ts';
+import { expandSelf, selfAgent } from '../../../ucxl/agents.ts';
+import { streamOf } from '../../../ucxl/content.ts';
+import { parseConcrete } from '../../../ucxl/parse.ts';
+import { sealingFor } from '../../../ucxl/sealed/keys.ts';
+import { peekPreamble, readPreamble } from '../../../ucxl/sealed/preamble.ts';
+import { mostSealedBytes, seal, unseal } from '../../../ucxl/sealed/stream.ts';
+import type { ControlClient } from '../../terminal/client.ts';
+import type { Recode } from '../../terminal/input.ts';
+
+/** Encrypts one content. */
+export interface Encryption {
+  readonly recode: Recode;
+  /** The longest content, so that its encrypted form is not too long. */
+  readonly maxBytes: number;
+}
+
+/**
+ * @param self this host, which `self` in the address means. @param readers with this host.
+ * @throws INVALID_ADDRESS; BAD_MESSAGE for a member whose id stands for no key.
+ */
+export function encryptionFor(
+  clusterId: string,
+  self: string,
+  address: string,
+  readers: readonly PeerId[],
+): Encryption {
+  const at = series(expandSelf(parseConcrete(address), selfAgent(self as PeerId)));
+  const sealing = sealingFor(clusterId as ClusterId, at, readers);
+  return { recode: (plain) => seal(sealing, plain), maxBytes: mostSealedBytes(sealing) };
+}
+
+/**
+ * Decrypts content that begins with its preamble.
+ * @param address where it was read. @throws NOT_A_READER, BAD_MESSAGE.
+ */
+export async function* opened(
+  client: ControlClient,
+  address: string,
+  content: Portions,
+): AsyncGenerator<Uint8Array> {
+  try {
+    const preamble = await preambleOf(content);
+    const json = { address, preamble: toHex(preamble) };
+    const { key } = await client.call<UnsealedDocument>('POST', '/v1/records/unseal', { json });
+    await content.take(preamble.length);
+    yield* unseal(fromHex(key) ?? new Uint8Array(), content);
+  } finally {
+    await content.close();
+  }
+}
+
+async function preambleOf(content: Portions): Promise<Uint8Array> {
+  const preamble = await peekPreamble(content);
+  if (preamble !== undefined) return preamble;
+  throw new BzzzError('BAD_MESSAGE', 'this is not encrypted as bzzz does it, although it says so', {
+    why: 'it was altered before it was stored, or encrypted by a newer version of bzzz',
+    hint: 'update bzzz on this host; --sealed gives the bytes as they are stored',
+  });
+}
+
+/** The document of `get --json`, with the content as it was put. */
+export async function openedRecord(
+  client: ControlClient,
+  address: string,
+  record: RecordDocument,
+): Promise<RecordDocument & { readonly readers: readonly PeerId[] }> {
+  const bytes = fromHex(record.bytes) ?? new Uint8Array();
+  const parts: Uint8Array[] = [];
+  const content = new Portions(streamOf(bytes));
+  for await (const part of opened(client, address, content)) parts.push(part);
+  const plain = Buffer.concat(parts);
+  return {
+    ...{ ...record, type: 'application/octet-stream', size: plain.length },
+    ...{ bytes: plain.toString('hex'), readers: await readersIn(new Portions(streamOf(bytes))) },
+  };
+}
+
+/** Who can read encrypted content. @throws BAD_MESSAGE. */
+export async function readersIn(content: Portions): Promise<readonly PeerId[]> {
+  try {
+    return readPreamble(await preambleOf(content)).readers.map(({ peer }) => peer);
+  } finally {
+    await content.close();
+  }
+}

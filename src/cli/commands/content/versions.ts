@@ -1,0 +1,158 @@
+/**
+ * The command `history`, and what others send and print of versions.
+ * @module
+ */
+import type { Command } from 'commander';
+import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import { shellWord } from '../../../base/shell-word.ts';
+import { requestIdOf } from '../../../node/schemas/idempotency-key.ts';
+import type {
+  HistoryDocument,
+  VersionDocument,
+  VersionRemovedDocument,
+} from '../../../node/schemas/schemas.ts';
+import { SEALED_TYPE } from '../../../ucxl/sealed/type.ts';
+import type { Act } from '../../terminal/command.ts';
+import type { Context } from '../../terminal/context.ts';
+import { wholeNumber } from '../../terminal/input.ts';
+import { type Naming, namesOrIds } from '../../terminal/naming.ts';
+import { fields, table } from '../../terminal/text.ts';
+
+/** The type of what was put without one, which says nothing. */
+const ANY_BYTES = 'application/octet-stream';
+
+/** Options of each command that makes a version. */
+export interface WriteFlags {
+  readonly ack?: string;
+  readonly ifVersion?: string;
+  readonly optimistic?: boolean;
+  readonly request?: string;
+}
+
+export const ACK = [
+  '--ack <level>',
+  'fail below this acknowledgement: local, one or quorum',
+] as const;
+export const IF_VERSION = [
+  '--if-version <n>',
+  'fail unless version n is the newest; 0: nothing is there',
+] as const;
+
+export const REQUEST = [
+  '--request <text>',
+  'a text that names this write: typed twice, on any host, it is made once',
+] as const;
+
+/** The query of such a command. */
+export function writeQuery({ ack, ifVersion, optimistic, request }: WriteFlags) {
+  return {
+    ack,
+    ifVersion: ifVersion === undefined ? undefined : `${wholeNumber('--if-version', ifVersion)}`,
+    optimistic: optimistic === true ? 'true' : undefined,
+    // The command repeats the call while the daemon starts; it stays one write.
+    request:
+      request === undefined
+        ? Buffer.from(crypto.getRandomValues(new Uint8Array(16))).toString('hex')
+        : requestIdOf(request, '--request'),
+  };
+}
+
+/** The error of a write without an answer says how to find out what became of it. */
+export function afterWrite(
+  thrown: unknown,
+  { address, request }: { readonly address: string; readonly request: string },
+): unknown {
+  const { code, message, why = '', details } = toBzzzError(thrown);
+  if (code !== 'TIMEOUT') return thrown;
+  const again = `the same command with --request ${request} writes it once`;
+  const hint = `see \`bzzz history ${shellWord(address)}\`; ${again}`;
+  return new BzzzError(code, message, { why, hint, details });
+}
+
+/** Rows about other versions, for `fields`. */
+export function besideRows(
+  called: Naming,
+  name: string,
+  versions: readonly VersionDocument[] = [],
+): [string, string][] {
+  return versions.map((one, i) => [i === 0 ? name : '', lineOf(called, one)]);
+}
+
+const lineOf = (called: Naming, { version, pin, author, time }: VersionDocument): string =>
+  `version ${version} by ${called(author)}, ${time}, ${pin ?? 'removed'}`;
+
+/** Removes the content of an address by a new version. */
+export async function removeVersion(
+  context: Context,
+  address: string,
+  flags: WriteFlags,
+): Promise<void> {
+  const client = await context.client({ patient: true });
+  const query = { address, ...writeQuery(flags) };
+  const removed = client.call<VersionRemovedDocument>('DELETE', '/v1/records', { query });
+  const done = await removed.catch((thrown: unknown) => {
+    throw afterWrite(thrown, query);
+  });
+  const called = await namesOrIds(context, client);
+  context.result(done, (r) =>
+    fields([
+      ['address', r.address],
+      ['removed with', `version ${r.version}; earlier ones stay readable`],
+      ['acknowledged', r.ack],
+      ['holders', r.holders.map(called).join(', ')],
+    ]),
+  );
+}
+
+async function history(context: Context, address: string, o: HistoryFlags): Promise<void> {
+  const client = await context.client({ patient: true });
+  const limit = o.limit === undefined ? undefined : `${wholeNumber('--limit', o.limit)}`;
+  const before = o.before === undefined ? undefined : `${wholeNumber('--before', o.before)}`;
+  const query = { address, limit, before };
+  const found = await client.call<HistoryDocument[]>('GET', '/v1/records/history', { query });
+  const called = await namesOrIds(context, client);
+  context.result(
+    found,
+    (all) =>
+      table(
+        ['VERSION', 'TIME', 'SIZE', 'AUTHOR', 'TYPE', 'PIN'],
+        all.flatMap((one) => [
+          rowOf(called, one, `${one.version}`),
+          ...one.siblings.map((other) => rowOf(called, other, `${other.version} beside`)),
+        ]),
+        // Pins are never shortened, so that they can be copied.
+        Number.POSITIVE_INFINITY,
+      ),
+    (all) => all.map(({ pin }) => pin ?? 'removed'),
+  );
+}
+
+const rowOf = (called: Naming, one: VersionDocument, number: string): string[] => [
+  ...[number, one.time, sizeOf(one), called(one.author)],
+  typeText(one.type),
+  one.pin ?? 'removed',
+];
+
+const typeText = (type: string): string =>
+  type === SEALED_TYPE ? 'encrypted' : type === ANY_BYTES ? '' : type;
+
+function sizeOf({ deleted, dropped, size }: VersionDocument): string {
+  if (deleted) return '';
+  return dropped === true ? 'dropped' : `${size}`;
+}
+
+interface HistoryFlags {
+  readonly limit?: string;
+  readonly before?: string;
+}
+
+/** Defines the command. */
+export function addVersions(program: Command, act: Act): void {
+  program
+    .command('history')
+    .description('the versions of an address, the newest last')
+    .argument('<address>')
+    .option('--limit <n>', 'at most so many, up to 1000')
+    .option('--before <n>', 'only versions before number n')
+    .action(act<HistoryFlags>((context, o, [address = '']) => history(context, address, o)));
+}

@@ -1,0 +1,56 @@
+/**
+ * The command `links`, which follows the links between decisions.
+ * @module
+ */
+import type { Command } from 'commander';
+import type { LinkedDocument } from '../../node/schemas/operation-schemas.ts';
+import { LINK_TYPES } from '../../ucxl/decisions/names.ts';
+import type { Act } from '../terminal/command.ts';
+import type { Context } from '../terminal/context.ts';
+import { wholeNumber } from '../terminal/input.ts';
+import { printPages } from '../terminal/pages.ts';
+import { table } from '../terminal/text.ts';
+
+interface LinksFlags {
+  readonly type?: string;
+  readonly depth?: string;
+  readonly back?: boolean;
+}
+
+const HEAD = ['DEPTH', 'LINK', 'STATUS', 'KIND', 'ADDRESS'];
+const PARTIAL = `warning: some links may be missing
+why: this host lacks the content of some decisions, or is out of touch with most members
+try: \`bzzz peers\` shows who is away
+`;
+
+/** Of a page, which the next one follows without a head. */
+function linksText({ found }: LinkedDocument, isFirst: boolean): string {
+  const rows = found.map(({ address, depth, type, status, kind }) => [
+    ...[`${depth}`.padEnd('DEPTH'.length), type, status ?? '', kind ?? '', address],
+  ]);
+  // Addresses are never shortened, so that they can be copied.
+  return table(isFirst ? HEAD : [], rows, Number.POSITIVE_INFINITY);
+}
+
+async function links(context: Context, address: string, o: LinksFlags): Promise<void> {
+  const client = await context.client({ patient: true });
+  const depth = o.depth === undefined ? undefined : `${wholeNumber('--depth', o.depth)}`;
+  const back = o.back === true ? 'true' : undefined;
+  const read = (after: string | undefined): Promise<LinkedDocument> => {
+    const query = { address, type: o.type, depth, back, after };
+    return client.call<LinkedDocument>('GET', '/v1/records/query', { query });
+  };
+  await printPages(context, read, linksText, PARTIAL);
+}
+
+/** Defines the command. */
+export function addDecisions(program: Command, act: Act): void {
+  program
+    .command('links')
+    .description('what a decision links to, or who links to an address')
+    .argument('<address>')
+    .option('--back', 'who links here')
+    .option('--depth <n>', 'so many links in a row; 1 by default')
+    .option('--type <type>', `only these links: ${LINK_TYPES.join(', ')}`)
+    .action(act<LinksFlags>((context, o, [address = '']) => links(context, address, o)));
+}

@@ -1,0 +1,38 @@
+/**
+ * The command `doctor`.
+ * @module
+ */
+import type { Command } from 'commander';
+import type { DiagnosisDocument } from '../../node/schemas/schemas.ts';
+import type { Act } from '../terminal/command.ts';
+import { fields, table } from '../terminal/text.ts';
+
+/** What `doctor` prints. */
+function diagnosisText({ findings, ways }: DiagnosisDocument, width: number): string {
+  const rows = findings.flatMap(({ level, text, remedy }) => [
+    [level, text] as const,
+    ['', `do: ${remedy}`] as const,
+  ]);
+  const found = rows.length === 0 ? 'nothing found\n' : fields(rows);
+  if (ways.length === 0) return found;
+  const all = ways.map(({ name, there, back, detour, rttMs }) => [
+    ...[name, detour ? 'detour' : (there ?? '?'), back ?? '?'],
+    rttMs === null ? '' : `${rttMs.toFixed(1)}ms`,
+  ]);
+  return `${found}\n${table(['MEMBER', 'THERE', 'BACK', 'RTT'], all, width)}`;
+}
+
+/** Defines the command. */
+export function addDoctor(program: Command, act: Act): void {
+  program
+    .command('doctor')
+    .description('find out what is wrong, and what helps; exit code 1 if anything is')
+    .action(
+      act(async (context) => {
+        const { examine } = await import('../doctor/examine.ts');
+        const diagnosis = await examine(context);
+        context.result(diagnosis, (d) => diagnosisText(d, context.tableWidth));
+        return diagnosis.findings.length === 0 ? 0 : 1;
+      }),
+    );
+}

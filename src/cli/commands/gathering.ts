@@ -1,0 +1,52 @@
+/**
+ * Shows operators a new key that waits for its parties while discovery fails, and implements the
+ * command `session join`, with which other hosts take part in it.
+ * @module
+ */
+import { counted } from '../../base/counted.ts';
+import type { GatheringDocument, JoinedDocument } from '../../mpc/api/documents.ts';
+import type { ControlClient } from '../terminal/client.ts';
+import type { Context } from '../terminal/context.ts';
+import { fields } from '../terminal/text.ts';
+import { whileWaiting } from '../terminal/while-waiting.ts';
+
+/** Writes to stderr even without a terminal, because the command needs an operator to go on. */
+function tell(context: Context, { name, reason, need, have, token }: GatheringDocument): void {
+  const hosts = counted(need - have, 'more host');
+  context.io.err.write(
+    `key ${name} waits for its parties, ${have} of ${need} are there: ${reason}\n` +
+      `run this on ${hosts} before the time is over:\nbzzz session join ${token}\n`,
+  );
+}
+
+/** Waits for the request for a key. If the key waits for parties, prints once what to do. */
+export const whileGathering = <T>(
+  context: Context,
+  client: ControlClient,
+  name: string,
+  request: Promise<T>,
+): Promise<T> =>
+  whileWaiting(context, `key ${name}`, request, async (over) => {
+    const all = await client.call<GatheringDocument[]>('GET', '/v1/sessions/gatherings');
+    const mine = all.find((gathering) => gathering.name === name);
+    if (mine === undefined || over.aborted) return false;
+    tell(context, mine);
+    return true;
+  });
+
+/** `session join TOKEN`. */
+export async function joinSession(context: Context, token: string): Promise<void> {
+  const client = await context.client({ patient: true });
+  const joined = await client.call<JoinedDocument>('POST', '/v1/sessions/join', {
+    json: { token },
+    timeoutMs: context.answerMs(0),
+  });
+  context.result(joined, (j) =>
+    fields([
+      ['joined', `key ${j.name}, ${j.suite}, ${j.threshold} of ${j.need}`],
+      ['made by', context.id(j.proposer)],
+      ['parties there', `${j.have} of ${j.need}`],
+      ['next', `bzzz key show ${j.name}`],
+    ]),
+  );
+}

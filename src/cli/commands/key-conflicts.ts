@@ -1,0 +1,162 @@
+/**
+ * The commands for hosts that disagree about a key: `key resolve`, `key trust` and `key forget`.
+ * @module
+ */
+import type { Command } from 'commander';
+import { counted } from '../../base/counted.ts';
+import { BzzzError } from '../../base/errors.ts';
+import type { ForgetDocument, KeyDocument, ResolutionDocument } from '../../mpc/api/documents.ts';
+import { memberCalled } from '../../net/members/reference.ts';
+import type { RosterDocument } from '../../node/schemas/schemas.ts';
+import type { ControlClient } from '../terminal/client.ts';
+import type { Act } from '../terminal/command.ts';
+import { confirm, YES } from '../terminal/confirm.ts';
+import type { Context } from '../terminal/context.ts';
+import { naming, namingOf } from '../terminal/naming.ts';
+import { visible } from '../terminal/text.ts';
+import { conflictText } from './texts/key-conflicts.ts';
+import { keyText, memberNames } from './texts/keys-text.ts';
+
+const path = (name: string, action = ''): string => `/v1/keys/${encodeURIComponent(name)}${action}`;
+
+async function show<T>(
+  context: Context,
+  client: ControlClient,
+  result: T,
+  key: KeyDocument,
+): Promise<void> {
+  const names = await memberNames(context, client);
+  context.result(result, () => keyText(context, key, names));
+}
+
+interface ResolveOptions {
+  readonly with: string;
+  readonly from?: string;
+  readonly yes?: string;
+}
+
+async function resolve(context: Context, name: string, options: ResolveOptions): Promise<void> {
+  const client = await context.client({ patient: true });
+  const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
+  const called = naming(members, context.full);
+  const peerId = memberCalled(members, options.with);
+  const key = await client.call<KeyDocument>('GET', path(name));
+  const conflict = key.conflicts?.find((one) => one.peerId === peerId);
+  await confirm(context, options.yes, async () => {
+    const difference =
+      conflict === undefined
+        ? `That is the configuration of this host.\n${(key.conflicts ?? []).map((other) => conflictText(context, key, other, called)).join('')}`
+        : conflictText(context, key, conflict, called);
+    const text = `You consent to give every holder of key ${visible(key.name)} the configuration of ${called(peerId)}.\n${difference}`;
+    return { text, of: 'key', names: [key.name, key.keyId] };
+  });
+  // The daemon signs only the configuration that `key show` has for that host.
+  const json = {
+    with: peerId,
+    from: options.from,
+    configHash: conflict?.configHash ?? key.configHash,
+  };
+  const result = await client.call<ResolutionDocument>('POST', path(name, '/resolve'), { json });
+  if (result.state === 'done') return show(context, client, result, result.key);
+  const hosts = result.waitingFor.map(called).sort().join(', ');
+  throw new BzzzError('SESSION_EXPIRED', `the fork of key ${key.name} waits for more consents`, {
+    why: `this host has consented; a threshold of the holders must, and these have not: ${hosts}`,
+    hint: `run this on them, one by one, until it succeeds: bzzz key resolve ${key.name} --with ${peerId}`,
+    details: { waitingFor: result.waitingFor },
+  });
+}
+
+async function trust(
+  context: Context,
+  name: string,
+  typed: string,
+  yes: string | undefined,
+): Promise<void> {
+  const configHash = typed.trim().toLowerCase();
+  if (!/^[0-9a-f]{64}$/.test(configHash)) {
+    throw new BzzzError('BAD_USAGE', `"${typed}" is not a configuration hash`, {
+      why: 'it must have 64 hexadecimal digits',
+      hint: `copy the whole \`config hash\` from \`bzzz key show ${name}\` on a holder that you trust`,
+    });
+  }
+  const client = await context.client({ patient: true });
+  await confirm(context, yes, async () => {
+    const key = await client.call<KeyDocument>('GET', path(name));
+    const conflict = key.conflicts?.find((one) => one.configHash === configHash);
+    const text =
+      `This host adopts another configuration of key ${visible(key.name)} without checking consents.\n` +
+      (conflict === undefined
+        ? ''
+        : conflictText(context, key, conflict, await namingOf(context, client))) +
+      'Continue only if you copied the hash from `bzzz key show` on a holder that you trust.\n';
+    return { text, of: 'key', names: [key.name, key.keyId] };
+  });
+  const key = await client.call<KeyDocument>('POST', path(name, '/trust'), {
+    json: { configHash },
+  });
+  await show(context, client, key, key);
+}
+
+interface ForgetOptions {
+  readonly creator?: string;
+  readonly undo?: boolean;
+}
+
+async function forget(
+  context: Context,
+  key: string | undefined,
+  { creator, undo }: ForgetOptions,
+): Promise<void> {
+  if ((key === undefined) === (creator === undefined)) {
+    throw new BzzzError('BAD_USAGE', 'name either a key or --creator', {
+      hint: 'for example: bzzz key forget NAME',
+    });
+  }
+  const client = await context.client({ patient: true });
+  const json = { key, creator, undo };
+  const result = await client.call<ForgetDocument>('POST', '/v1/keys/forget', { json });
+  context.result(result, ({ forgotten, kept }) => {
+    if (undo === true) return 'This host accepts these keys again.\n';
+    const target = creator === undefined ? forgotten.join('') : `--creator ${visible(creator)}`;
+    return [
+      `Forgot ${counted(forgotten.length, 'key')}.`,
+      ...(kept.length === 0
+        ? []
+        : [`Kept ${counted(kept.length, 'key')} of which this host holds a share.`]),
+      `To undo: bzzz key forget --undo ${target}\n`,
+    ].join('\n');
+  });
+}
+
+/** Defines the commands. @param key the command `key`. */
+export function addKeyConflicts(key: Command, act: Act): void {
+  key
+    .command('resolve')
+    .description('repair a fork: give all holders the configuration of one host')
+    .argument('<name>')
+    .requiredOption('--with <peer>', 'the host whose holders and rules to keep')
+    .option('--from <peer>', 'a host of the other branch, if there are several')
+    .option(...YES)
+    .addHelpText('after', '\nRun the same command on a threshold of the holders.')
+    .action(
+      act<ResolveOptions>((context, options, [name = '']) => resolve(context, name, options)),
+    );
+  key
+    .command('trust')
+    .description("replace this host's configuration of a key with another host's")
+    .argument('<name>')
+    .argument('<hash>', 'the configuration hash, from `bzzz key show` on a holder that you trust')
+    .option(...YES)
+    .action(
+      act<{ readonly yes?: string }>((context, { yes }, [name = '', hash = '']) =>
+        trust(context, name, hash, yes),
+      ),
+    );
+  key
+    .command('forget')
+    .description('delete keys of which this host holds no share, and keep them out')
+    .argument('[name]')
+    .option('--creator <peer>', 'all present and future keys that this member creates')
+    .option('--undo', 'accept the key id or the creator again')
+    .action(act<ForgetOptions>((context, options, [name]) => forget(context, name, options)));
+}

@@ -1,0 +1,242 @@
+/**
+ * The commands `key export`, `key share` and `key import`, which exchange keys and shares with
+ * other tools. A share may be written only to a file that no other user can read.
+ * @module
+ */
+import type { Command } from 'commander';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { fileText } from '../../base/file-text.ts';
+import type {
+  ExportDocument,
+  ImportDocument,
+  LentShareDocument,
+  ShareDocument,
+} from '../../mpc/api/documents.ts';
+import {
+  createPublicFile,
+  readPrivateFile,
+  removePrivateFile,
+  writePrivateFile,
+} from '../../storage/datadir.ts';
+import type { ControlClient } from '../terminal/client.ts';
+import type { Act } from '../terminal/command.ts';
+import type { Context } from '../terminal/context.ts';
+import { commaList, oneOf, readInput } from '../terminal/input.ts';
+import { addTerms, type TermOptions, termsIn } from './key-options.ts';
+import { keyText } from './texts/keys-text.ts';
+
+/** A key package has a few hundred bytes, a public one a few thousand. */
+const PACKAGE_BYTES = 8_192;
+const IMPORT_MS = 120_000;
+const EXPORT_FORMATS = ['pem', 'ssh', 'minisign', 'signify', 'openpgp', 'zf-json'];
+
+interface ExportOptions {
+  readonly format: string;
+  readonly share?: boolean;
+  readonly out?: string;
+}
+
+const pathOf = (name: string, verb: string): string =>
+  `/v1/keys/${encodeURIComponent(name)}/${verb}`;
+
+async function exportKey(context: Context, name: string, o: ExportOptions): Promise<void> {
+  if (o.share === true) return exportShare(context, name, o);
+  oneOf('--format', EXPORT_FORMATS)(o.format);
+  const client = await context.client({ patient: true });
+  const done = await exported(context, client, name, o.format);
+  const text = done.text.endsWith('\n') ? done.text : `${done.text}\n`;
+  if (o.out === undefined)
+    context.result(
+      done,
+      () => text,
+      () => text.trimEnd().split('\n'),
+    );
+  else {
+    await createPublicFile(o.out, new TextEncoder().encode(text));
+    context.result(
+      { format: done.format, file: o.out },
+      ({ file }) => `written to ${file}\n`,
+      ({ file }) => [file],
+    );
+  }
+}
+
+async function exported(
+  context: Context,
+  client: ControlClient,
+  name: string,
+  format: string,
+): Promise<Pick<ExportDocument, 'text'> & { readonly format: string }> {
+  if (format !== 'openpgp') {
+    return client.call<ExportDocument>('GET', pathOf(name, 'export'), { query: { format } });
+  }
+  const { openPgpExport } = await import('./signing/export-openpgp.ts');
+  return { format, text: await openPgpExport(context, client, name) };
+}
+
+const WARNING = 'this file is a share in plain text: threshold-many of them are the key';
+
+/** Writes the share to a file with mode 0600, never to a terminal or a pipe. */
+async function exportShare(context: Context, name: string, o: ExportOptions): Promise<void> {
+  if (o.format !== 'zf-json' || o.out === undefined) {
+    throw new BzzzError('BAD_USAGE', '--share needs --format zf-json and --out FILE', {
+      why: 'a share has no other form, and is written to a file of mode 0600 only',
+    });
+  }
+  const client = await context.client({ patient: true });
+  const { text } = await client.call<ShareDocument>('POST', pathOf(name, 'share-export'));
+  await writeShare(o.out, text, 'create');
+  const document = { format: o.format, file: o.out, warning: WARNING };
+  context.result(
+    document,
+    ({ file }) => `written to ${file}\nwarning: ${WARNING}\n`,
+    ({ file }) => [file],
+  );
+}
+
+/** Writes a delegate's share to a file. Afterwards the daemon wipes its copy. */
+async function takeShare(context: Context, name: string, out: string): Promise<void> {
+  const client = await context.client({ patient: true, lasting: true });
+  const lent = await client
+    .call<LentShareDocument>('POST', pathOf(name, 'share/lend'))
+    .catch((thrown: unknown) => {
+      if (thrown instanceof BzzzError && thrown.code === 'NOT_FOUND') return undefined;
+      throw thrown;
+    });
+  // Either a daemon of an earlier version still runs, or there is no share.
+  if (lent === undefined) await takeAtOnce(client, name, out);
+  else await keepLent(context, client, { name, out, ...lent });
+  const document = { file: out, warning: WARNING };
+  context.result(
+    document,
+    ({ file }) => `written to ${file}\nwarning: ${WARNING}\n`,
+    ({ file }) => [file],
+  );
+}
+
+async function keepLent(
+  context: Context,
+  client: ControlClient,
+  { name, out, text, receipt }: LentShareDocument & { readonly name: string; readonly out: string },
+): Promise<void> {
+  const settle = (written: boolean): Promise<unknown> =>
+    client.call('POST', pathOf(name, 'share/settle'), { json: { receipt, written } });
+  try {
+    await writeShare(out, text, 'create');
+    if (context.signal.aborted) {
+      await removePrivateFile(out);
+      throw context.signal.reason;
+    }
+  } catch (thrown) {
+    // If the daemon cannot be told, it keeps the share unused, and gives it out again on request.
+    await settle(false).catch(() => {});
+    throw thrown;
+  }
+  try {
+    await settle(true);
+  } catch (thrown) {
+    const error = toBzzzError(thrown);
+    if (error.code === 'CONFLICT') {
+      await removePrivateFile(out);
+      throw error;
+    }
+    // The file must stay: if the daemon has ended, it is the only copy.
+    context.io.err.write(
+      `warning: ${out} is the share, but the daemon was not told so: ${error.message}\n`,
+    );
+  }
+}
+
+/** Creates the file before the request, because the answer is the only copy of the share. */
+async function takeAtOnce(client: ControlClient, name: string, out: string): Promise<void> {
+  await writePrivateFile(out, new Uint8Array(0), 'create');
+  try {
+    const { text } = await client.call<ShareDocument>('POST', pathOf(name, 'share'));
+    await writeShare(out, text, 'replace');
+  } catch (error) {
+    await removePrivateFile(out);
+    throw error;
+  }
+}
+
+async function writeShare(out: string, text: string, mode: 'create' | 'replace'): Promise<void> {
+  const bytes = new TextEncoder().encode(text);
+  await writePrivateFile(out, bytes, mode).finally(() => bytes.fill(0));
+}
+
+interface ImportOptions extends TermOptions {
+  readonly public: string;
+  readonly name: string;
+  readonly participants: readonly string[];
+}
+
+/** Returns a package in JSON unchanged, and one in binary form as hex. */
+function packageText(bytes: Uint8Array): string {
+  const text = fileText(bytes);
+  return text.trimStart().startsWith('{') ? text : Buffer.from(bytes).toString('hex');
+}
+
+async function importKey(context: Context, file: string, o: ImportOptions): Promise<void> {
+  const times = context.sessionTimes(IMPORT_MS);
+  const secret = await readPrivateFile(file, PACKAGE_BYTES);
+  if (secret === undefined) {
+    throw new BzzzError('NOT_FOUND', `there is no file ${file}`, { hint: 'check the path' });
+  }
+  const tooLarge = (what: string): BzzzError =>
+    new BzzzError('TOO_LARGE', `${what} is no public key package`, {
+      why: 'it is too long for one',
+      hint: 'give the file with the public key to --public',
+    });
+  const json = {
+    name: o.name,
+    keyPackage: packageText(secret),
+    publicKeyPackage: packageText(await readInput(o.public, PACKAGE_BYTES, tooLarge)),
+    participants: o.participants,
+    ...termsIn(o),
+    ...(times.server === undefined ? {} : { timeoutMs: times.server }),
+  };
+  secret.fill(0);
+  const client = await context.client({ patient: true });
+  const call = { json, timeoutMs: times.client };
+  const done = await client.call<ImportDocument>('POST', '/v1/keys/import', call);
+  context.result(
+    done,
+    ({ key, waitingFor }) =>
+      key === null
+        ? `brought; run the same command on ${waitingFor.map((p) => context.id(p)).join(', ')}\n`
+        : keyText(context, key),
+    ({ key }) => (key === null ? [] : [key.keyId]),
+  );
+}
+
+/** Defines the commands. @param key the command `key`. */
+export function addKeyForms(key: Command, act: Act): void {
+  key
+    .command('export')
+    .description('the public key for other tools; with --share this node’s own share')
+    .argument('<name>')
+    .option('--format <format>', 'pem, ssh, minisign, signify, openpgp or zf-json', 'pem')
+    .option('--share', 'this node’s share, in plain text, as zf-json')
+    .option('--out <file>', 'a new file; mode 0600 for a share')
+    .action(act<ExportOptions>((context, o, [name = '']) => exportKey(context, name, o)));
+  key
+    .command('share')
+    .description('on a delegate: take its share, once; it comes back with `sign --share`')
+    .argument('<name>')
+    .requiredOption('--out <file>', 'a new file, mode 0600')
+    .action(act<{ out: string }>((context, { out }, [name = '']) => takeShare(context, name, out)));
+  const importing = key
+    .command('import')
+    .description('bring a share of a key from elsewhere; the same command on every holder')
+    .argument('<file>', 'the key package of this holder, JSON or binary, mode 0600')
+    .requiredOption('--public <file>', 'the public key package')
+    .requiredOption('--name <name>', 'what the key is called here')
+    .requiredOption(
+      '--participants <peers>',
+      'the holders, in the order of their numbers',
+      commaList,
+    );
+  addTerms(importing).action(
+    act<ImportOptions>((context, o, [file = '']) => importKey(context, file, o)),
+  );
+}

@@ -1,0 +1,60 @@
+/**
+ * Options that several commands for keys have.
+ * @module
+ */
+import type { Command } from 'commander';
+import { mixedRawWarning } from '../../mpc/forms/rules.ts';
+import { POLICIES } from '../../mpc/types.ts';
+import type { Context } from '../terminal/context.ts';
+import { commaList, oneOf, wholeNumber } from '../terminal/input.ts';
+
+/** What `--allow` does, for the help of commands. */
+export const ALLOW = 'sign only this, such as openpgp or ssh-cert:max=8h; repeatable';
+
+/** Collects the values of `--allow`. */
+export const ruleList = (rule: string, before: readonly string[] = []): readonly string[] => [
+  ...before,
+  rule,
+];
+
+/** Warns on stderr if the values of `--allow` combine `raw` with a structured format. */
+export function warnAboutRules(context: Context, rules: readonly string[] = []): void {
+  const warning = mixedRawWarning(rules.map((rule) => rule.replace(/:.*/s, '').trim()));
+  if (warning !== undefined && !context.json) context.io.err.write(`warning: ${warning}\n`);
+}
+
+/** The terms of a key that is new on this cluster. */
+export interface TermOptions {
+  readonly purpose?: string;
+  readonly requester?: readonly string[];
+  readonly policy?: string;
+  readonly maxMessage?: string;
+  readonly maxRate?: string;
+}
+
+/** Adds them to a command. */
+export const addTerms = (command: Command): Command =>
+  command
+    .option('--purpose <text>', 'what the key is for')
+    .option('--requester <peers>', 'who may ask for signatures (default: the holders)', commaList)
+    .option(
+      '--policy <policy>',
+      'auto or approve (default: BZZZ_SIGN_POLICY)',
+      oneOf('--policy', POLICIES),
+    )
+    .option('--max-message <bytes>', 'longest message that holders sign')
+    .option('--max-rate <n>', 'requests of one requester in a minute');
+
+/** Converts them to fields of a request. @throws BAD_USAGE. */
+export function termsIn({ purpose, requester, policy, maxMessage, maxRate }: TermOptions) {
+  const limits = {
+    ...(maxMessage === undefined ? {} : { messageBytes: wholeNumber('--max-message', maxMessage) }),
+    ...(maxRate === undefined ? {} : { perMinute: wholeNumber('--max-rate', maxRate) }),
+  };
+  return {
+    ...(purpose === undefined ? {} : { purpose }),
+    ...(requester === undefined ? {} : { requesters: requester }),
+    ...(policy === undefined ? {} : { policy }),
+    ...(Object.keys(limits).length === 0 ? {} : { limits }),
+  };
+}

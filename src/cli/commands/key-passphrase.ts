@@ -1,0 +1,71 @@
+/**
+ * The command `key passphrase`, which encrypts the shares of this node under another passphrase. No
+ * daemon may run meanwhile.
+ * @module
+ */
+import { resolve } from 'node:path';
+import type { Command } from 'commander';
+import { BzzzError } from '../../base/errors.ts';
+import { shellWord } from '../../base/shell-word.ts';
+import { type Act, settingOptions } from '../terminal/command.ts';
+import type { Context } from '../terminal/context.ts';
+import { fields } from '../terminal/text.ts';
+import { ownSettings } from './own-data.ts';
+
+interface Options {
+  readonly file?: string;
+  readonly none?: boolean;
+}
+
+async function passphrase(context: Context, { file, none = false }: Options): Promise<void> {
+  if ((file === undefined) !== none) {
+    throw new BzzzError('BAD_USAGE', 'give either --file or --none', {
+      hint: 'bzzz key passphrase --file FILE',
+    });
+  }
+  const [{ checkPrivateDir, dataDirPaths, exists }, { changePassphrase }, { systemRandom }] =
+    await Promise.all([
+      import('../../storage/datadir.ts'),
+      import('../../storage/shares.ts'),
+      import('../../system/system.ts'),
+    ]);
+  const { config } = await ownSettings(context, 'key passphrase --file FILE');
+  const paths = dataDirPaths(config.dataDir);
+  if (!(await exists(paths.dir))) {
+    throw new BzzzError('NOT_INITIALISED', `there is no node in ${paths.dir}`, {
+      why: 'the directory does not exist',
+      hint: 'name the data directory of the node with BZZZ_DATA_DIR or --data-dir',
+    });
+  }
+  await checkPrivateDir(paths.dir);
+  const wanted = file === undefined ? undefined : resolve(file);
+  const change = { current: config.keyPassphraseFile, wanted };
+  const done = await changePassphrase(paths, change, systemRandom);
+  context.result({ passphraseFile: wanted ?? null, ...done }, (d) =>
+    fields([
+      ['passphrase', d.passphraseFile ?? `none; the key is in ${paths.shareKey}`],
+      ['shares', String(d.shares)],
+      ...(d.damaged === 0 ? [] : [['damaged', `${d.damaged}, see \`bzzz key ls\``] as const]),
+    ]),
+  );
+  const setting = wanted === undefined ? 'unset' : 'set';
+  const value = wanted === undefined ? '' : `=${shellWord(wanted)}`;
+  context.chatter(`next: ${setting} BZZZ_KEY_PASSPHRASE_FILE${value}, then bzzz daemon`);
+}
+
+/** Defines the command. @param key the command `key`. */
+export function addKeyPassphrase(key: Command, act: Act): void {
+  const command = key
+    .command('passphrase')
+    .description('encrypt the shares of this node under another passphrase; no daemon may run')
+    .option('--file <file>', 'holds the new passphrase, mode 0600')
+    .option('--none', 'encrypt them under a key file in the data directory')
+    .addHelpText(
+      'after',
+      '\nThe present passphrase is read from the file of the settings. Set that to the new file\n' +
+        'afterwards. Backups keep the passphrase that they were made with.',
+    );
+  settingOptions(command, ['keyPassphraseFile']).action(
+    act<Options>((context, o) => passphrase(context, o)),
+  );
+}

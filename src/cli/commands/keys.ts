@@ -1,0 +1,156 @@
+/**
+ * The commands `key create`, `key ls` and `key show`.
+ * @module
+ */
+import type { Command } from 'commander';
+import type { KeyDocument } from '../../mpc/api/documents.ts';
+import { SUITES } from '../../mpc/types.ts';
+import type { Act } from '../terminal/command.ts';
+import type { Context } from '../terminal/context.ts';
+import { commaList, composition, wholeNumber } from '../terminal/input.ts';
+import { table } from '../terminal/text.ts';
+import { whileGathering } from './gathering.ts';
+import { addKeyConflicts } from './key-conflicts.ts';
+import { addKeyForms } from './key-forms.ts';
+import { addKeyLife } from './key-life.ts';
+import {
+  ALLOW,
+  addTerms,
+  ruleList,
+  type TermOptions,
+  termsIn,
+  warnAboutRules,
+} from './key-options.ts';
+import { addKeyPassphrase } from './key-passphrase.ts';
+import { whileRunning } from './signing/sign-waiting.ts';
+import { keyText, memberNames, statusText } from './texts/keys-text.ts';
+
+const segment = (name: string): string => encodeURIComponent(name);
+
+interface CreateOptions extends TermOptions {
+  readonly suite: string;
+  readonly threshold: string;
+  readonly parties?: string;
+  readonly role?: Readonly<Record<string, number>>;
+  readonly participants?: readonly string[];
+  readonly allow?: readonly string[];
+  readonly ephemeral?: boolean;
+  readonly meta?: string;
+}
+
+async function createKey(context: Context, name: string, o: CreateOptions): Promise<void> {
+  const times = context.sessionTimes();
+  const json = {
+    name,
+    suite: o.suite,
+    threshold: wholeNumber('--threshold', o.threshold),
+    ...(o.parties === undefined ? {} : { parties: wholeNumber('--parties', o.parties) }),
+    ...(o.role === undefined ? {} : { composition: o.role }),
+    ...(o.participants === undefined ? {} : { participants: o.participants }),
+    ...termsIn(o),
+    ...(o.allow === undefined ? {} : { allow: o.allow }),
+    ...(o.ephemeral === undefined ? {} : { ephemeral: o.ephemeral }),
+    ...(o.meta === undefined ? {} : { meta: o.meta }),
+    ...(times.server === undefined ? {} : { timeoutMs: times.server }),
+  };
+  warnAboutRules(context, o.allow);
+  const client = await context.client({ patient: true });
+  const names = await memberNames(context, client);
+  context.chatter(`making key ${name} together with the other parties...`);
+  const request = client.call<KeyDocument>('POST', '/v1/keys', { json, timeoutMs: times.client });
+  const made = whileGathering(context, client, name, request);
+  const key = await whileRunning(context, client, `key ${name}`, made, (session) => {
+    return session.kind === 'keygen' && session.key === name;
+  });
+  if (!hasStandardVerifier(key.suite)) {
+    context.chatter(
+      'its signatures are Schnorr signatures of RFC 9591: no standard tool verifies them',
+    );
+  }
+  if (key.policy === 'auto') {
+    context.chatter(
+      'policy auto: one compromised requester can have anything signed within the purpose',
+    );
+  }
+  context.result(
+    key,
+    (k) => keyText(context, k, names),
+    ({ keyId }) => [keyId],
+  );
+}
+
+/** Whether signatures follow RFC 8032 or BIP 340. Only RFC 9591 specifies those of other suites. */
+const hasStandardVerifier = (suite: string): boolean =>
+  suite === 'ed25519' || suite === 'secp256k1-tr';
+
+async function listKeys(context: Context): Promise<void> {
+  const client = await context.client({ patient: true });
+  const list = await client.call<KeyDocument[]>('GET', '/v1/keys');
+  const members = await memberNames(context, client);
+  context.result(
+    list,
+    (all) =>
+      table(
+        ['NAME', 'SUITE', 'THRESHOLD', 'STATUS', 'PUBLIC KEY'],
+        all.map((k) => [
+          k.name,
+          k.suite,
+          `${k.threshold}/${k.parties.length}`,
+          statusText(k, members),
+          k.publicKey,
+        ]),
+        context.full ? 1_000 : undefined,
+      ),
+    (all) => all.map(({ keyId }) => keyId),
+  );
+}
+
+async function showKey(context: Context, name: string): Promise<void> {
+  const client = await context.client({ patient: true });
+  const key = await client.call<KeyDocument>('GET', `/v1/keys/${segment(name)}`);
+  const names = await memberNames(context, client);
+  context.result(
+    key,
+    (k) => keyText(context, k, names),
+    ({ keyId }) => [keyId],
+  );
+}
+
+/** Defines the commands. */
+export function addKeys(program: Command, act: Act): void {
+  const key = program.command('key').description('keys that exist nowhere in whole');
+  const creating = key
+    .command('create')
+    .description('make a key together; the secret exists nowhere in whole')
+    .argument('<name>')
+    .option('--suite <suite>', SUITES.join(', '), 'ed25519')
+    .requiredOption('--threshold <t>', 'so many parties sign')
+    .option('--parties <n>', 'so many parties hold a share')
+    .option('--role <role=count>', 'composition by role, repeatable', composition)
+    .option('--participants <peers>', 'exactly these members, separated by commas', commaList);
+  addTerms(creating)
+    .option('--allow <rule>', ALLOW, ruleList)
+    .option('--ephemeral', 'allow fewer persistent holders than the threshold')
+    .option('--meta <text>', 'a note on the session, which `session show` prints')
+    .addHelpText(
+      'after',
+      '\nWith policy auto, one compromised requester can have anything signed within the\n' +
+        'purpose; with approve an operator says yes on each holder (`bzzz session approve`).\n' +
+        'Keys of secp256k1, p256 and ristretto255 give Schnorr signatures of RFC 9591:\n' +
+        'only `bzzz verify` and other implementations of that RFC verify them.',
+    )
+    .action(act<CreateOptions>((context, o, [name = '']) => createKey(context, name, o)));
+  key
+    .command('ls')
+    .description('all keys that this node knows')
+    .action(act((context) => listKeys(context)));
+  key
+    .command('show')
+    .description('one key')
+    .argument('<name>')
+    .action(act((context, _o, [name = '']) => showKey(context, name)));
+  addKeyForms(key, act);
+  addKeyLife(key, act);
+  addKeyConflicts(key, act);
+  addKeyPassphrase(key, act);
+}

@@ -1,0 +1,181 @@
+/**
+ * The commands `config`, `demo`, `completion` and `version`. Only what `settings.ts` adds to
+ * `config` needs a daemon.
+ * @module
+ */
+import { stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Command } from 'commander';
+import { counted } from '../../base/counted.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { shellWord } from '../../base/shell-word.ts';
+import { type Config, describeConfig, type Effective, SETTINGS } from '../../config/config.ts';
+import { productionWarnings } from '../../config/mock-backends.ts';
+import { settingRows } from '../../config/table.ts';
+import { exists } from '../../storage/datadir.ts';
+import { programVersion } from '../../system/version.ts';
+import { type Act, settingOptions } from '../terminal/command.ts';
+import type { Context } from '../terminal/context.ts';
+import { wholeNumber } from '../terminal/input.ts';
+import { table, visible } from '../terminal/text.ts';
+import { settingsToShow } from './own-data.ts';
+import { addSettings } from './settings.ts';
+
+async function showConfig(context: Context, origin: boolean): Promise<void> {
+  const { effective, isOfService } = await settingsToShow(context);
+  if (isOfService) context.chatter(`settings of the service, from ${effective.config.configFile}`);
+  context.result(describeConfig(effective), () =>
+    table(
+      ['KEY', 'VALUE', 'VARIABLE', ...(origin ? ['ORIGIN'] : [])],
+      settingRows(effective).map((row) => (origin ? row : row.slice(0, -1))),
+      // Values are never shortened.
+      1_000,
+    ),
+  );
+}
+
+/** Tests everything that the daemon tests at its start, by the same function. */
+async function checkConfig(context: Context): Promise<void> {
+  const { effective, isOfService } = await settingsToShow(context);
+  const { dataDir, configFile } = effective.config;
+  // Only its own user may read the files of the service.
+  const isClosed = isOfService && !(await isOwner(dataDir));
+  const { loadStartFiles } = await import('../../daemon/start-files.ts');
+  if (!isClosed) {
+    await loadStartFiles(effective, () => undefined).catch((thrown: unknown) => {
+      throw asConfigError(thrown, effective);
+    });
+  }
+  const ignored = await ignoredPeers(effective.config);
+  const isProduction = context.io.env.NODE_ENV === 'production';
+  const warnings = isProduction ? productionWarnings(effective) : [];
+  const document = {
+    ok: true,
+    // Every setting has an effect today; scripts may look for the field.
+    unused: [],
+    ...(ignored.length === 0 ? {} : { ignored }),
+    ...(warnings.length === 0 ? {} : { warnings }),
+  };
+  const all = [...ignored, ...warnings];
+  const verdict =
+    all.length === 0 ? 'is good' : `has ${counted(all.length, 'warning')}; the daemon would start`;
+  const source = (await exists(configFile)) ? configFile : `none, there is no ${configFile}`;
+  context.result(document, () =>
+    [
+      `the configuration ${verdict}\n`,
+      ...all.map((warning) => `warning: ${visible(warning)}\n`),
+      `file: ${source}${isOfService ? ', of the service' : ''}\n`,
+      ...(isClosed ? [`not checked: ${dataDir}, and files that only its user may read\n`] : []),
+    ].join(''),
+  );
+}
+
+const isOwner = async (path: string): Promise<boolean> =>
+  stat(path).then(
+    ({ uid }) => uid === process.getuid?.(),
+    () => false,
+  );
+
+/** A passphrase file that cannot be used is a wrong setting here: no key store was opened. */
+function asConfigError(thrown: unknown, { origins }: Effective): unknown {
+  if (!(thrown instanceof BzzzError) || thrown.code !== 'KEYSTORE_LOCKED') return thrown;
+  const setting = SETTINGS.keyPassphraseFile.yaml;
+  const label = origins.get('keyPassphraseFile')?.label;
+  return new BzzzError('BAD_CONFIG', `${setting} (${label}): ${thrown.message}`, { cause: thrown });
+}
+
+/** Bootstrap peers, or the file of them, that the daemon logs at its start and leaves out. */
+async function ignoredPeers({
+  bootstrapNodes: nodes,
+  bootstrapFile: file,
+}: Config): Promise<readonly string[]> {
+  const ignored: string[] = [];
+  const warn = ({ source, reason }: Readonly<Record<string, unknown>>): void => {
+    const cause = `${reason}`.replace(`${file}: `, '');
+    const place = source ?? `${SETTINGS.bootstrapFile.yaml} ${file}`;
+    ignored.push(`${place} is ignored: ${cause}`);
+  };
+  const { loadPeers } = await import('../../../bootstrap/loader.ts');
+  await loadPeers({ nodes, file }, { log: { warn } });
+  return ignored;
+}
+
+/** What to type now that the cluster stays. */
+function afterDemo(folder: string): string {
+  const host = shellWord(join(folder, 'node1'));
+  return `the cluster runs on; data and logs are in ${visible(folder)}
+  export BZZZ_DATA_DIR=${host}   then bzzz status, bzzz peers, bzzz sign demo --message hello
+  bzzz demo --end ${shellWord(folder)}   stops and removes it`;
+}
+
+async function endDemo(context: Context, folder: string): Promise<void> {
+  const { endDemo: end } = await import('../demo/end.ts');
+  const ended = await end(folder);
+  context.result(ended, ({ daemons }) => `${daemons} daemons stopped, ${folder} removed\n`);
+}
+
+/** Defines the commands. */
+export function addLocal(program: Command, act: Act): void {
+  const config = program.command('config').description('settings and where they come from');
+  const show = config
+    .command('show')
+    .description('effective settings')
+    .option('--origin', 'with where each came from');
+  settingOptions(show).action(
+    act<{ origin?: boolean }>((context, o) => showConfig(context, o.origin === true)),
+  );
+  const check = config.command('check').description('read all settings and say what is wrong');
+  settingOptions(check).action(act((context) => checkConfig(context)));
+  addSettings(config, act);
+
+  program
+    .command('demo')
+    .description('real daemons on this machine: a key, signatures, kills, resolution')
+    .option('--nodes <n>', 'how many, 5 to 10', '5')
+    .option('--keep', 'leave the cluster running, to try commands on it')
+    .option('--end <folder>', 'stop and remove a cluster that was kept')
+    .action(
+      act<{ nodes: string; keep?: boolean; end?: string }>(async (context, o) => {
+        if (o.end !== undefined) return endDemo(context, o.end);
+        const nodes = wholeNumber('--nodes', o.nodes);
+        // The lines are the result of the command, except with `--json`.
+        const print = (line: string): void =>
+          context.json ? context.chatter(line) : context.data(`${line}\n`);
+        const { runDemo } = await import('../demo/demo.ts');
+        const { signal } = context;
+        const report = await runDemo({ nodes, keep: o.keep === true, signal, print });
+        if (context.json) context.result(report, () => '');
+        else if (report.folder !== undefined) print(afterDemo(report.folder));
+      }),
+    );
+  program
+    .command('completion')
+    .description('completion script for a shell: bash, zsh or fish')
+    .argument('<shell>')
+    .action(
+      act(async (context, _o, [shell = '']) => {
+        // The scripts themselves ask for names of keys and hosts so.
+        const { completionWords } = await import('../terminal/completion-words.ts');
+        const words = await completionWords(context, shell);
+        if (words !== undefined) {
+          context.data(words.map((word) => `${word}\n`).join(''));
+          return;
+        }
+        const { completionScript } = await import('../terminal/completion.ts');
+        context.data(completionScript(program, shell));
+      }),
+    );
+  program
+    .command('version')
+    .description('version of this program')
+    .action(
+      act(async (context) => {
+        const document = { version: programVersion(), node: process.version };
+        context.result(
+          document,
+          (v) => `bzzz ${v.version} (node ${v.node})\n`,
+          ({ version }) => [version],
+        );
+      }),
+    );
+}

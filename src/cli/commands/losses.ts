@@ -1,0 +1,148 @@
+/**
+ * Says what commands that cannot be undone take away, for the question before them.
+ * @module
+ */
+import type { KeyDocument, SessionDocument } from '../../mpc/api/documents.ts';
+import { memberCalled } from '../../net/members/reference.ts';
+import { hasIdentity } from '../../node/control-socket/find-socket.ts';
+import type {
+  ContentDocument,
+  RosterDocument,
+  StatusDocument,
+} from '../../node/schemas/schemas.ts';
+import type { ControlClient } from '../terminal/client.ts';
+import type { Question } from '../terminal/confirm.ts';
+import { naming } from '../terminal/naming.ts';
+import { visible } from '../terminal/text.ts';
+
+const rosterOf = (client: ControlClient): Promise<RosterDocument> =>
+  client.call<RosterDocument>('GET', '/v1/roster');
+
+const keyCalled = (client: ControlClient, name: string): Promise<KeyDocument> =>
+  client.call<KeyDocument>('GET', `/v1/keys/${encodeURIComponent(name)}`);
+
+/**
+ * The keys of which a host has a share, such as `release (2 of 3 sign)`, and those that need it.
+ * @param called the host, in the words of the question.
+ */
+async function sharesOf(client: ControlClient, peerId: string, called: string): Promise<string> {
+  const keys = await client.call<KeyDocument[]>('GET', '/v1/keys');
+  const { members } = await rosterOf(client);
+  const stay = new Set(members.map((member) => member.peerId).filter((peer) => peer !== peerId));
+  const held = keys.filter(
+    ({ status, parties }) =>
+      status !== 'retired' && parties.some((party) => party.peerId === peerId),
+  );
+  if (held.length === 0) return 'It has no share of a key.\n';
+  const list = held.map(
+    ({ name, threshold, parties }) => `${visible(name)} (${threshold} of ${parties.length} sign)`,
+  );
+  const dead = held.filter(
+    ({ threshold, parties }) => parties.filter((one) => stay.has(one.peerId)).length < threshold,
+  );
+  return (
+    `These keys then have a holder less: ${list.join(', ')}.\n` +
+    dead
+      .map(({ name }) => `${visible(name)} can then never sign again without ${called}.\n`)
+      .join('')
+  );
+}
+
+/** `leave`. */
+export async function leaving(client: ControlClient): Promise<Question> {
+  const { peerId, cluster } = await client.call<StatusDocument>('GET', '/v1/status');
+  const text =
+    `This host leaves cluster ${cluster}, and comes back only with a new invitation.\n` +
+    (await sharesOf(client, peerId, 'this host'));
+  return { text, of: 'cluster', names: [cluster] };
+}
+
+/** `roster remove`. */
+export async function removing(client: ControlClient, who: string): Promise<Question> {
+  const { members } = await rosterOf(client);
+  const peerId = memberCalled(members, who);
+  const called = naming(members)(peerId);
+  const name = members.find((member) => member.peerId === peerId)?.name;
+  const end = `..${peerId.slice(-6)}`;
+  const isClear = called === name;
+  const text =
+    `${called} is taken off the roster, and comes back only with a new invitation.\n` +
+    (await sharesOf(client, peerId, called)) +
+    (isClear ? '' : `Its name here is ${end}\n`);
+  return { text, of: 'host', names: [isClear ? called : end, name ?? peerId, peerId] };
+}
+
+/** `key retire`. */
+export async function retiring(
+  client: ControlClient,
+  who: string,
+  wipe: boolean,
+): Promise<Question> {
+  const { name, keyId, threshold, parties } = await keyCalled(client, who);
+  const text =
+    `Key ${visible(name)} stops on this host. Once ${threshold} of its ${parties.length} holders ` +
+    'agree, nobody signs\n' +
+    'with it any more, and its name stays taken. No command takes that back.\n' +
+    (wipe ? 'The share on this host is destroyed at once.\n' : '');
+  return { text, of: 'key', names: [name, keyId] };
+}
+
+/** `session approve`, which loses something where a key ends, or this host's share of it. */
+export async function consenting(client: ControlClient, id: string): Promise<Question | undefined> {
+  const path = `/v1/sessions/${encodeURIComponent(id)}`;
+  const { change, keyId } = await client.call<SessionDocument>('GET', path);
+  if (change?.state !== 'open') return undefined;
+  const { key, before, after, needs } = change;
+  const names: Question['names'] = keyId === undefined ? [key] : [key, keyId];
+  if (after === null) {
+    const when = needs > 1 ? `Once ${needs} operators, you among them, agree` : 'With your yes';
+    const text =
+      `${when}, key ${visible(key)} ends on all hosts: nobody signs\n` +
+      'with it any more, and its name stays taken. No command takes that back.\n';
+    return { text, of: 'key', names };
+  }
+  const { peerId } = await client.call<StatusDocument>('GET', '/v1/status');
+  const holds = ({ parties }: typeof before): boolean =>
+    parties.some((party) => party.peerId === peerId);
+  if (!holds(before) || holds(after)) return undefined;
+  return { text: `This host loses its share of key ${visible(key)}.\n`, of: 'key', names };
+}
+
+/** `key reshare`, which loses something only where holders are left out. */
+export async function handingOn(
+  client: ControlClient,
+  who: string,
+  next: readonly string[],
+): Promise<Question | undefined> {
+  const { name, keyId, parties } = await keyCalled(client, who);
+  const { members } = await rosterOf(client);
+  const stay = new Set(next.map((peer) => memberCalled(members, peer)));
+  const out = parties.filter(({ peerId }) => !stay.has(peerId));
+  if (out.length === 0) return undefined;
+  const list = out.map(({ peerId }) => naming(members)(peerId)).join(', ');
+  const text = `These holders of key ${visible(name)} lose their shares: ${list}.\n`;
+  return { text, of: 'key', names: [name, keyId] };
+}
+
+/** `rm`. */
+export async function givingUp(client: ControlClient, what: string): Promise<Question | undefined> {
+  const all = await client.call<ContentDocument[]>('GET', '/v1/records/contents');
+  const found = all.find(({ pin }) => what.includes(pin));
+  // The daemon says what is wrong with it.
+  if (found === undefined) return undefined;
+  const { pin, size, holders } = found;
+  const end = pin.slice(-6);
+  const text =
+    `${size} bytes on ${holders.length} hosts are given up, and lost without another copy.\n` +
+    `Its name here is the end of its pin, ${end}\n`;
+  return { text, of: 'content', names: [end, pin, what] };
+}
+
+/** `restore --force`. */
+export async function replacing(dataDir: string, cluster: string): Promise<Question | undefined> {
+  if (!(await hasIdentity(dataDir))) return undefined;
+  const text =
+    `${visible(dataDir)} has a node already. It is moved aside and serves no longer; the one\n` +
+    `of the backup, of cluster ${cluster}, takes its place.\n`;
+  return { text, of: 'cluster', names: [cluster] };
+}

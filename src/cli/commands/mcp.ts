@@ -1,0 +1,67 @@
+/**
+ * The command `mcp`: offers this host to an assistant over standard input and output.
+ * @module
+ */
+import { once } from 'node:events';
+import type { Command } from 'commander';
+import { BzzzError } from '../../base/errors.ts';
+import { programVersion } from '../../system/version.ts';
+import { readLines } from '../mcp/lines.ts';
+import type { ToolKind } from '../mcp/tools.ts';
+import type { Act } from '../terminal/command.ts';
+import type { Context } from '../terminal/context.ts';
+import { commaList } from '../terminal/input.ts';
+
+const KINDS: readonly string[] = ['read', 'sign', 'write'] satisfies readonly ToolKind[];
+
+async function serve(context: Context, may: readonly string[]): Promise<void> {
+  const strange = may.find((kind) => !KINDS.includes(kind));
+  if (strange !== undefined) {
+    throw new BzzzError('BAD_USAGE', `--may ${strange} is none of ${KINDS.join(', ')}`, {
+      hint: 'for one key or address alone, use a token: `bzzz token create --may sign:KEY`',
+    });
+  }
+  // Loaded here, because no other command needs the schemas.
+  const [{ AssistantServer }, { TOOLS }, { SIGN_WAIT_MS, SignRequests }] = await Promise.all([
+    import('../mcp/protocol.ts'),
+    import('../mcp/tools.ts'),
+    import('../mcp/sign-requests.ts'),
+  ]);
+  const { systemClock } = await import('../../system/system.ts');
+  const client = await context.client({ patient: true });
+  const signing = new SignRequests(client, systemClock, context.timeoutMs ?? SIGN_WAIT_MS);
+  const send = (line: string): void => context.data(`${line}\n`);
+  const server = new AssistantServer({
+    version: programVersion(),
+    tools: TOOLS.filter(({ kind }) => may.includes(kind)),
+    call: (tool, input, signal) => tool.call(client.until(signal), input, { signing, signal }),
+    notify: send,
+  });
+  const answerAll = async (): Promise<void> => {
+    const running = new Set<Promise<void>>();
+    for await (const { text, defect } of readLines(context.io.stdin)) {
+      // Concurrently, because a signature may wait for operators.
+      const answered = server.answer(text, defect).then((answer) => {
+        if (answer !== undefined) send(answer);
+        running.delete(answered);
+      });
+      running.add(answered);
+    }
+    await Promise.all(running);
+  };
+  try {
+    await Promise.race([answerAll(), once(context.signal, 'abort')]);
+    context.signal.throwIfAborted();
+  } finally {
+    signing.close();
+  }
+}
+
+/** Adds the command. */
+export function addMcp(program: Command, act: Act): void {
+  program
+    .command('mcp')
+    .description('offer reads, signatures and writes as tools to an assistant (MCP, on stdio)')
+    .option('--may <list>', 'read, sign, write (default all three)', commaList)
+    .action(act<{ may?: readonly string[] }>((context, { may }) => serve(context, may ?? KINDS)));
+}

@@ -1,0 +1,190 @@
+/**
+ * The commands `status`, `peers`, `health` and `events`.
+ * @module
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Command } from 'commander';
+import { plainBackend } from '../../base/backend-names.ts';
+import { durationText } from '../../base/duration-text.ts';
+import type {
+  PeerDocument,
+  StatusBeforeDocument,
+  StatusDocument,
+} from '../../node/schemas/schemas.ts';
+import type { Act } from '../terminal/command.ts';
+import type { Context } from '../terminal/context.ts';
+import { eventLine } from '../terminal/event-text.ts';
+import { fields, table } from '../terminal/text.ts';
+import { addEventChoice, type EventChoice } from './event-choice.ts';
+
+type Health = StatusDocument['components'][number];
+
+const WATCH_MS = 1_000;
+const CLEAR = '\u001b[H\u001b[2J';
+
+function leaderText({ leader, peerId }: StatusDocument): string {
+  if (leader === null) return 'none';
+  return `${leader.peerId}${leader.peerId === peerId ? ' (this node)' : ''}`;
+}
+
+const statusText = (s: StatusDocument | StatusBeforeDocument): string =>
+  s.peerId === null
+    ? fields([
+        ['cluster', 'none'],
+        ['ready', 'no'],
+        ['up', durationText(s.uptimeMs)],
+        ['version', s.version],
+        ...s.warnings.map((text) => ['warning', text] as const),
+      ])
+    : nodeText(s);
+
+const nodeText = (s: StatusDocument): string =>
+  fields([
+    ['peer id', s.peerId],
+    ['cluster', `${s.cluster} (${s.clusterId})`],
+    ['role', s.role ?? 'not admitted yet'],
+    ['ready', s.draining ? 'draining' : s.ready ? 'yes' : 'no'],
+    ['leader', leaderText(s)],
+    ['term', s.leader?.term ?? s.term],
+    ['epoch', s.epoch],
+    ['voters', s.voters],
+    ['peers', s.peers],
+    ['keys', s.keys],
+    // A daemon that runs on after an upgrade says nothing of it.
+    ...(s.backup === undefined ? [] : [['backup', s.backup.createdAt ?? 'none'] as const]),
+    ...(s.recordStoreUsed === undefined
+      ? []
+      : [['record store', `${Math.floor(100 * s.recordStoreUsed)} % full`] as const]),
+    ['up', durationText(s.uptimeMs)],
+    ['version', s.version],
+    ...versionsRow(s.versions ?? {}),
+    ...s.warnings.map((text) => ['warning', text] as const),
+  ]) + (s.components.length === 0 ? '' : `\n${healthText(s.components)}`);
+
+/** Shown only if hosts run different versions, as during an update. */
+function versionsRow(versions: StatusDocument['versions']): readonly (readonly [string, string])[] {
+  const all = Object.entries(versions);
+  if (all.length < 2) return [];
+  return [['versions', all.map(([version, hosts]) => `${version} on ${hosts}`).join(', ')]];
+}
+
+/** The components whose backend users choose. */
+const SWITCHED: ReadonlySet<string> = new Set(['dht', 'discovery']);
+
+const healthText = (list: readonly Health[]): string =>
+  table(
+    ['COMPONENT', 'STATUS', 'BACKEND', 'ERRORS', 'LATENCY', 'REASON'],
+    list.map((h) => [
+      h.component,
+      h.status,
+      SWITCHED.has(h.component) ? plainBackend(h.backend) : '',
+      String(h.error_count),
+      `${Math.round(h.latency_ms)}ms`,
+      h.reason ?? '',
+    ]),
+    // Half a reason helps nobody.
+    Number.POSITIVE_INFINITY,
+  );
+
+interface StatusOptions {
+  readonly watch?: boolean;
+  readonly ready?: boolean;
+}
+
+async function status(context: Context, { watch, ready }: StatusOptions): Promise<number> {
+  // Does not wait for a daemon that is starting, because scripts poll with this command.
+  const client = await context.client({ patient: false });
+  for (;;) {
+    const now = await client.call<StatusDocument | StatusBeforeDocument>('GET', '/v1/status');
+    const terminal = watch === true && !context.json && context.io.out.isTTY === true;
+    context.result(now, (s) => (terminal ? CLEAR : '') + statusText(s));
+    if (watch !== true) return ready === true && !now.ready ? 1 : 0;
+    await sleep(WATCH_MS, undefined, { signal: context.signal });
+  }
+}
+
+async function peers(context: Context, { can }: { readonly can?: string }): Promise<void> {
+  const client = await context.client({ patient: true });
+  const list = await client.call<PeerDocument[]>('GET', '/v1/peers', { query: { can } });
+  const number = (n: number | null): string => (n === null ? '' : String(n));
+  // The sources of addresses are shown only with `--full`.
+  const last = (sources: string): string[] => (context.full ? [sources] : []);
+  context.result(
+    list,
+    (all) =>
+      table(
+        [
+          'PEER',
+          'NAME',
+          'ROLE',
+          'VOTER',
+          'STATE',
+          'RTT',
+          'TERM',
+          'LAG',
+          'ADDRESS',
+          ...last('SOURCES'),
+        ],
+        all.map((p) => [
+          context.id(p.peerId),
+          p.name ?? '',
+          p.role,
+          p.voter ? 'yes' : '',
+          p.connected ? (p.ready ? 'ready' : 'connected') : 'away',
+          p.rttMs === null ? '' : `${p.rttMs.toFixed(1)}ms`,
+          number(p.term),
+          number(p.lag),
+          p.addrs[0] ?? '',
+          ...last(p.sources.join(',')),
+        ]),
+        context.tableWidth,
+      ),
+    (all) => all.map(({ peerId }) => peerId),
+  );
+}
+
+interface EventsOptions extends EventChoice {
+  readonly follow?: boolean;
+}
+
+async function events(
+  context: Context,
+  { follow = false, kind, session, state, role }: EventsOptions,
+): Promise<void> {
+  const client = await context.client({ patient: true });
+  const only = { kind, session, state, role };
+  for await (const event of client.events({ after: '0.0', follow, only })) {
+    context.data(eventLine(event, context));
+  }
+}
+
+/** Defines the commands. */
+export function addNode(program: Command, act: Act): void {
+  program
+    .command('status')
+    .description('identity, state and warnings of this node')
+    .option('--watch', 'again every second')
+    .option('--ready', 'end with exit code 1 while this node is not ready')
+    .action(act<StatusOptions>((context, options) => status(context, options)));
+  program
+    .command('peers')
+    .description('the other members')
+    .option('--can <words>', 'those with all of these: a suite, a role, a protocol')
+    .action(act<{ can?: string }>((context, options) => peers(context, options)));
+
+  program
+    .command('health')
+    .description('health of every component')
+    .action(
+      act(async (context) => {
+        const client = await context.client({ patient: false });
+        const list = await client.call<Health[]>('GET', '/v1/health');
+        context.result(list, healthText);
+        return list.some((h) => h.status === 'failed') ? 1 : 0;
+      }),
+    );
+  addEventChoice(program.command('events').description('what happened on this node'))
+    .option('--kind <kind>', 'events whose kind begins so, as `session.`')
+    .option('-f, --follow', 'and what happens from now on')
+    .action(act<EventsOptions>((context, options) => events(context, options)));
+}

@@ -1,0 +1,72 @@
+/**
+ * The commands `queue ls`, `queue retry` and `queue drop`: writes of this user's programs that wait
+ * for a daemon.
+ * @module
+ */
+import type { Command } from 'commander';
+import type { Connector } from '../../client/types.ts';
+import type { Act } from '../terminal/command.ts';
+import type { Context } from '../terminal/context.ts';
+import { fields, table } from '../terminal/text.ts';
+
+/** The outbox is the same for all programs of a user, whichever daemons they use. */
+async function withOutbox<T>(use: (connector: Connector) => Promise<T>): Promise<T> {
+  // No other command needs the connector.
+  const { connect, fromSettings } = await import('../../daemon/connector.ts');
+  const connector = connect(await fromSettings());
+  try {
+    return await use(connector);
+  } finally {
+    await connector.close();
+  }
+}
+
+async function list(context: Context): Promise<void> {
+  const writes = await withOutbox((connector) => connector.pending());
+  context.result(
+    writes,
+    (all) =>
+      all.length === 0
+        ? 'nothing waits\n'
+        : table(
+            ['ID', 'WHAT', 'SIZE', 'SINCE', 'STATE', 'ADDRESS'],
+            all.map(({ id, action, size, time, refused, address }) => [
+              ...[id, action, String(size), time],
+              ...[refused === null ? 'waits' : `refused: ${refused.code}`, address],
+            ]),
+            context.tableWidth,
+          ),
+    (all) => all.map(({ id }) => id),
+  );
+}
+
+async function change(context: Context, what: 'retry' | 'drop', id: string): Promise<void> {
+  await withOutbox((connector) => connector[what](id));
+  const done = what === 'retry' ? 'waits again' : 'dropped';
+  context.result(
+    { id, state: done },
+    () => fields([[done, id]]),
+    () => [id],
+  );
+}
+
+/** Adds these commands. */
+export function addQueue(program: Command, act: Act): void {
+  const queue = program
+    .command('queue')
+    .description('writes of your programs that wait for a daemon, or that one refused');
+  queue
+    .command('ls')
+    .description('list them, oldest first')
+    .action(act((context) => list(context)));
+  queue
+    .command('retry')
+    .description('send one again that was refused')
+    .argument('<id>', 'of `queue ls`')
+    .action(act((context, _options, [id = '']) => change(context, 'retry', id)));
+  queue
+    .command('drop')
+    .description('give one up')
+    .argument('<id>', 'of `queue ls`')
+    .action(act((context, _options, [id = '']) => change(context, 'drop', id)));
+}

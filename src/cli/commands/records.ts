@@ -1,0 +1,169 @@
+/**
+ * The commands `get`, `rm` and `resolve` for records at UCXL addresses.
+ * @module
+ */
+import type { Command } from 'commander';
+import { BzzzError } from '../../base/errors.ts';
+import type {
+  ContentDocument,
+  RemovedDocument,
+  ResolveDocument,
+} from '../../node/schemas/schemas.ts';
+import { SEALED_TYPE } from '../../ucxl/sealed/type.ts';
+import type { Act } from '../terminal/command.ts';
+import { confirm, YES } from '../terminal/confirm.ts';
+import type { Context } from '../terminal/context.ts';
+import { type Naming, namesOrIds } from '../terminal/naming.ts';
+import { fields, ids, mebibytes, table } from '../terminal/text.ts';
+import { whileSlow } from '../terminal/while-waiting.ts';
+import { partsAt, readersOf, recordAt } from './content/contents.ts';
+import {
+  ACK,
+  besideRows,
+  IF_VERSION,
+  REQUEST,
+  removeVersion,
+  type WriteFlags,
+} from './content/versions.ts';
+import { givingUp } from './losses.ts';
+import { idsAndNames, memberNames, type Names } from './texts/keys-text.ts';
+
+type Resolved = ResolveDocument & { readonly readers?: readonly string[] };
+
+const resolvedText = (r: Resolved, called: Naming): string =>
+  fields([
+    ['address', r.address],
+    ['version', r.version ?? 'none'],
+    ['pin', r.pin],
+    ['type', r.type],
+    ...(r.readers === undefined ? [] : [['readers', r.readers.map(called).join(', ')] as const]),
+    ['size', r.size],
+    ['author', r.writer === null ? 'unknown' : called(r.writer)],
+    ['time', r.time ?? 'unknown'],
+    ['source', r.source],
+    ['stale', r.stale ? 'yes' : 'no'],
+    ['holders', r.holders.map(called).join(', ')],
+    ...besideRows(called, 'beside it', r.siblings),
+  ]);
+
+interface GetOptions {
+  readonly fast?: boolean;
+  readonly sealed?: boolean;
+}
+
+async function get(context: Context, address: string, o: GetOptions): Promise<void> {
+  const client = await context.client({ patient: true });
+  const query = { address, fast: o.fast === true ? 'true' : undefined };
+  if (context.json) {
+    context.result(await recordAt(client, query, o.sealed), () => '');
+    return;
+  }
+  let size = 0;
+  const read = async (): Promise<void> => {
+    for await (const part of partsAt(client, query, o.sealed)) {
+      size += part.length;
+      context.data(part);
+    }
+  };
+  await whileSlow(context, read(), () => {
+    if (size === 0) return 'looks for the content on other hosts';
+    // On a terminal, the content itself shows it.
+    return context.io.out.isTTY === true ? '' : `${mebibytes(size)} so far`;
+  });
+}
+
+/** A bare pin, or an address that selects one. A file name may also look like a pin. */
+const HAS_PIN = /(?:^|\/\*=)bafkrei/;
+
+interface RemoveOptions extends WriteFlags {
+  readonly list?: boolean;
+  readonly yes?: string;
+}
+
+async function remove(context: Context, what: string | undefined, o: RemoveOptions): Promise<void> {
+  if ((what === undefined) === (o.list !== true)) {
+    throw new BzzzError('BAD_USAGE', 'name one content', {
+      hint: 'give an address, or a pin of `bzzz rm --list`',
+    });
+  }
+  const client = await context.client({ patient: true });
+  if (what === undefined) {
+    const all = await client.call<ContentDocument[]>('GET', '/v1/records/contents');
+    context.result(
+      all,
+      (rows) =>
+        table(
+          ['PIN', 'SIZE', 'STORED', 'HOLDERS', 'BY'],
+          rows.map((c) => [
+            ...[c.pin, `${c.size}`, c.storedAt ?? 'unknown', `${c.holders.length}`],
+            c.storedBy.length === 0 ? 'unknown' : ids(c.storedBy, context.full),
+          ]),
+          // Pins are never shortened, so that they can be copied.
+          Number.POSITIVE_INFINITY,
+        ),
+      (rows) => rows.map(({ pin }) => pin),
+    );
+    return;
+  }
+  if (!HAS_PIN.test(what)) return removeVersion(context, what, o);
+  await confirm(context, o.yes, () => givingUp(client, what));
+  const json = { content: what };
+  const done = await client.call<RemovedDocument>('POST', '/v1/records/rm', { json });
+  const names = await memberNames(context, client);
+  context.result(done, (r) => removedText(context, r, names));
+}
+
+const removedText = (context: Context, r: RemovedDocument, names: Names): string => {
+  const row = (name: string, peers: readonly string[], what = ''): [string, string][] =>
+    peers.length === 0 ? [] : [[name, `${idsAndNames(context, peers, names)}${what}`]];
+  return fields([
+    ['pin', r.pin],
+    ...row('gone from', r.gone),
+    ...row('kept by', r.kept, ' (other members stored it as well)'),
+    ...row('still on', r.old, ' (until bzzz is updated there)'),
+    ...row('away', r.away, ' (goes there when they are back)'),
+    ...row('held by', r.held, ` (run \`bzzz rm ${r.pin}\` there as well)`),
+  ]);
+};
+
+/** Defines the commands. */
+export function addRecords(program: Command, act: Act): void {
+  program
+    .command('get')
+    .description('the bytes at an address, to stdout')
+    .argument(
+      '<address>',
+      'its newest version; with *~7 before the path version 7, with ~~1 the last but one',
+    )
+    .option('--fast', 'take the first valid copy; every immutable record is read so anyway')
+    .option('--sealed', 'the bytes as they are stored, also if they are encrypted')
+    .action(act<GetOptions>((context, o, [address = '']) => get(context, address, o)));
+  program
+    .command('rm')
+    .description('remove what stands at an address, or give up large content for good')
+    .argument('[what]', 'an address; or a pin, or an address with the pin')
+    .option('--list', 'show the large content that there is to give up here')
+    .option(...ACK)
+    .option(...IF_VERSION)
+    .option(...REQUEST)
+    .option(...YES)
+    .action(act<RemoveOptions>((context, o, [what]) => remove(context, what, o)));
+  program
+    .command('resolve')
+    .description('what stands at an address')
+    .argument('<address>')
+    .action(
+      act(async (context, _o, [address = '']) => {
+        const client = await context.client({ patient: true });
+        const path = '/v1/records/resolve';
+        const found = await client.call<ResolveDocument>('GET', path, { query: { address } });
+        const readers = found.type === SEALED_TYPE ? await readersOf(client, found.pin) : undefined;
+        const called = await namesOrIds(context, client);
+        context.result<Resolved>(
+          readers === undefined ? found : { ...found, readers },
+          (r) => resolvedText(r, called),
+          ({ pin }) => [pin],
+        );
+      }),
+    );
+}

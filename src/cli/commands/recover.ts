@@ -1,0 +1,77 @@
+/**
+ * The command `roster recover`, which replaces the voters after a majority of them was lost. If the
+ * old voters still run, it splits the cluster. Therefore an operator must confirm it on each
+ * surviving host by typing the name of the cluster.
+ * @module
+ */
+import { BzzzError } from '../../base/errors.ts';
+import type { RecoveryDocument, RosterDocument } from '../../node/schemas/schemas.ts';
+import { answered, type Question } from '../terminal/confirm.ts';
+import type { Context } from '../terminal/context.ts';
+import { cutMiddle, fields, visible } from '../terminal/text.ts';
+
+export interface RecoverOptions {
+  readonly voters: readonly string[];
+  /** The name of the cluster, which confirms the command without a question. */
+  readonly yes?: string;
+}
+
+/** @throws BAD_USAGE without the confirmation; errors of the daemon. */
+export async function recover(context: Context, options: RecoverOptions): Promise<void> {
+  if (options.voters.length === 0) {
+    throw new BzzzError('BAD_USAGE', 'no voter is named', { hint: 'give --voters PEER,...' });
+  }
+  if (options.yes === undefined && !context.interactive) {
+    throw new BzzzError('BAD_USAGE', 'the recovery of a roster must be confirmed', {
+      why: 'this is no terminal, so nobody can type the name of the cluster',
+      hint: 'add --yes CLUSTER, with the name of the cluster',
+    });
+  }
+  const client = await context.client({ patient: true });
+  const roster = await client.call<RosterDocument>('GET', '/v1/roster');
+  await answered(context, options.yes, question(roster, options.voters));
+  const json = { voters: options.voters, confirm: roster.cluster };
+  const done = await client.call<RecoveryDocument>('POST', '/v1/roster/recover', { json });
+  context.result(done, (d) => recoveryText(d, roster));
+}
+
+/** Explains the effect. */
+function question(roster: RosterDocument, voters: readonly string[]): Question {
+  const list = (peers: readonly string[]): string => visible(peers.join(', '));
+  const before = roster.members.filter(({ voter }) => voter).map(nameOf);
+  const text =
+    `The voters of cluster ${roster.cluster} at epoch ${roster.epoch}: ${list(before)}\n` +
+    `From here on: ${list(voters)}\n` +
+    'Do this only when a majority of the voters is gone for good. If they run on somewhere,\n' +
+    'the cluster parts in two: hosts that kept to the old voters are refused by the new ones.\n';
+  return { text, of: 'cluster', names: [roster.cluster] };
+}
+
+const nameOf = ({ peerId, name }: RosterDocument['members'][number]): string =>
+  name === undefined ? cutMiddle(peerId) : `${name} (${cutMiddle(peerId)})`;
+
+/**
+ * Shows the result and the command for the other hosts. Ids are whole, so that it can be copied.
+ */
+function recoveryText(done: RecoveryDocument, roster: RosterDocument): string {
+  const command = `  bzzz roster recover --voters ${done.voters.join(',')}\n`;
+  const named = new Map(roster.members.map((member) => [member.peerId, member.name]));
+  const lines = (label: string, peers: readonly string[]): [string, string][] =>
+    peers.map((peer) => [label, `${peer} ${named.get(peer) ?? ''}`.trimEnd()]);
+  const state = fields([
+    ['state', done.state],
+    ['epoch', done.epoch],
+    ...lines('voter', done.voters),
+    ...lines('waiting for', done.waitingFor),
+  ]);
+  const next =
+    done.state === 'waiting'
+      ? '\nIt takes effect, by itself, when the same was typed on the hosts that it waits for\n' +
+        `and they are connected. The other surviving hosts need it as well:\n${command}`
+      : `\nEvery other survivor keeps to the old voters until the same is typed there:\n${command}`;
+  const rest =
+    'It also brings in hosts that come back later. One that is refused with ROSTER_FORK went on\n' +
+    'without this host, and joins anew: a new invitation, an empty data directory.\n' +
+    'Keep its old one, which has its shares.\n';
+  return state + next + rest;
+}

@@ -1,0 +1,161 @@
+/**
+ * The commands `session ls`, `show`, `watch`, `approve`, `deny`, `cancel` and `join`.
+ * @module
+ */
+import { writeFile } from 'node:fs/promises';
+import type { Command } from 'commander';
+import { BzzzError, systemCode } from '../../base/errors.ts';
+import type { ContentDocument, SessionDocument } from '../../mpc/api/documents.ts';
+import type { ControlClient } from '../terminal/client.ts';
+import type { Act } from '../terminal/command.ts';
+import type { Context } from '../terminal/context.ts';
+import { eventLine } from '../terminal/event-text.ts';
+import { type Naming, namingOf } from '../terminal/naming.ts';
+import { visible } from '../terminal/text.ts';
+import { confirmApproval } from './approval.ts';
+import { addEventChoice, type EventChoice } from './event-choice.ts';
+import { joinSession } from './gathering.ts';
+import { fetchAllDetails, fetchDetails } from './texts/details-text.ts';
+import { sessionsText, sessionText } from './texts/sessions-text.ts';
+
+async function list(context: Context): Promise<void> {
+  const client = await context.client({ patient: true });
+  const all = await client.call<SessionDocument[]>('GET', '/v1/sessions');
+  const called = await namesFor(context, client);
+  const pending = all.filter(({ approval }) => approval?.state === 'waiting');
+  const ids = context.json || context.quiet ? [] : pending.map(({ sessionId }) => sessionId);
+  const details = await fetchAllDetails(client, ids);
+  context.result(
+    all,
+    (sessions) => sessionsText(context, sessions, called, Date.now(), details),
+    (sessions) => sessions.map(({ sessionId }) => sessionId),
+  );
+}
+
+/** Documents have ids alone. */
+const namesFor = async (context: Context, client: ControlClient): Promise<Naming> =>
+  context.json ? (peerId) => peerId : namingOf(context, client);
+
+async function show(
+  context: Context,
+  client: ControlClient,
+  session: SessionDocument,
+): Promise<void> {
+  const called = await namesFor(context, client);
+  const isPending = session.approval?.state === 'waiting' && !context.json && !context.quiet;
+  const details = isPending ? await fetchDetails(client, session.sessionId) : [];
+  context.result(session, (s) => sessionText(context, s, called, details));
+}
+
+/**
+ * Writes what a signature is asked for to files of its own: the message, and beside it what the
+ * message has the hash of.
+ */
+async function writeMessage(
+  context: Context,
+  client: ControlClient,
+  { sessionId }: SessionDocument,
+  out: string,
+): Promise<void> {
+  const path = `/v1/sessions/${sessionId}/message`;
+  const { message, shown } = await client.call<ContentDocument>('GET', path);
+  await writeNew(out, Buffer.from(message, 'hex'));
+  context.chatter(`the message is in ${visible(out)}`);
+  if (shown === null) return;
+  await writeNew(`${out}.shown`, Buffer.from(shown, 'hex'));
+  context.chatter(`what the message has the hash of is in ${visible(out)}.shown`);
+}
+
+/** @throws CONFLICT for a file that is there; DISK_FAILED. */
+async function writeNew(path: string, bytes: Uint8Array): Promise<void> {
+  try {
+    await writeFile(path, bytes, { flag: 'wx', mode: 0o600 });
+  } catch (cause) {
+    if (systemCode(cause) === 'EEXIST') {
+      throw new BzzzError('CONFLICT', `${path} is there already`, { hint: 'name a new file' });
+    }
+    throw new BzzzError('DISK_FAILED', `cannot write ${path}`, { cause, hint: 'check the path' });
+  }
+}
+
+/** Changes a session, and prints its new state. */
+async function change(context: Context, id: string, verb: string, json?: object): Promise<void> {
+  const client = await context.client({ patient: true });
+  const path = `/v1/sessions/${encodeURIComponent(id)}/${verb}`;
+  const options = json === undefined ? {} : { json };
+  await show(context, client, await client.call<SessionDocument>('POST', path, options));
+}
+
+async function approve(context: Context, id: string, yes?: string | true): Promise<void> {
+  const client = await context.client({ patient: true });
+  const confirmed = await confirmApproval(context, client, id, yes);
+  const path = `/v1/sessions/${encodeURIComponent(confirmed)}/approve`;
+  const session = await client.call<SessionDocument>('POST', path);
+  const { change: asked } = session;
+  const isAgreed = asked?.state === 'agreed' || asked?.state === 'done';
+  if (isAgreed && asked.after === null) {
+    context.chatter(`key ${asked.key} is over: nobody signs with it any more`);
+  }
+  await show(context, client, session);
+}
+
+async function watch(context: Context, only: EventChoice): Promise<void> {
+  const client = await context.client({ patient: true });
+  const { session, state, role } = only;
+  const events = client.events({ follow: true, only: { kind: 'session.', session, state, role } });
+  for await (const event of events) context.data(eventLine(event, context));
+}
+
+/** Defines the commands. */
+export function addSessions(program: Command, act: Act): void {
+  const session = program.command('session').description('key generations and signings');
+  session
+    .command('ls')
+    .description('sessions that this node takes or took part in')
+    .action(act((context) => list(context)));
+  session
+    .command('show')
+    .description('one session')
+    .argument('<id>', 'id or unique prefix')
+    .option('--out <file>', 'write the message that is to be signed to a new file')
+    .action(
+      act<{ out?: string }>(async (context, { out }, [id = '']) => {
+        const client = await context.client({ patient: true });
+        const path = `/v1/sessions/${encodeURIComponent(id)}`;
+        const session = await client.call<SessionDocument>('GET', path);
+        if (out !== undefined) await writeMessage(context, client, session, out);
+        await show(context, client, session);
+      }),
+    );
+  addEventChoice(session.command('watch').description('events of sessions as they happen')).action(
+    act<EventChoice>((context, options) => watch(context, options)),
+  );
+  session
+    .command('cancel')
+    .description('cancel a session that was proposed here')
+    .argument('<id>', 'id or unique prefix')
+    .action(act((context, _o, [id = '']) => change(context, id, 'cancel')));
+  session
+    .command('approve')
+    .description('approve a signature or a key change; on a terminal, shows it and asks first')
+    .argument('<id>', 'id or unique prefix')
+    .option('--yes [name]', "do not ask; give the key's name if the key or a share is lost")
+    .action(
+      act<{ yes?: string | true }>((context, { yes }, [id = '']) => approve(context, id, yes)),
+    );
+  session
+    .command('deny')
+    .description('say no for this host; the one who asked reads the reason')
+    .argument('<id>', 'id or unique prefix')
+    .option('--reason <text>', 'why not', '')
+    .action(
+      act<{ reason: string }>((context, { reason }, [id = '']) =>
+        change(context, id, 'deny', { reason }),
+      ),
+    );
+  session
+    .command('join')
+    .description('take a seat in a key that waits on another host, with the token printed there')
+    .argument('<token>', 'as `bzzz key create` printed it')
+    .action(act((context, _o, [token = '']) => joinSession(context, token)));
+}

@@ -1,0 +1,105 @@
+/**
+ * The commands `config set`, `config unset` and `config diff`, which ask the daemon.
+ * @module
+ */
+import type { Command } from 'commander';
+import { shellWord } from '../../base/shell-word.ts';
+import { shortNameOf } from '../../net/members/reference.ts';
+import type { RosterDocument } from '../../node/schemas/schemas.ts';
+import type {
+  ChangedSettingDocument,
+  SettingsEverywhereDocument,
+} from '../../node/schemas/setting-schemas.ts';
+import type { Act } from '../terminal/command.ts';
+import type { Context } from '../terminal/context.ts';
+import { table, visible } from '../terminal/text.ts';
+
+interface SetOptions {
+  readonly afterRestart?: boolean;
+  readonly temporary?: boolean;
+}
+
+/** @param value undefined for the default. */
+async function set(context: Context, o: SetOptions, key: string, value?: string): Promise<void> {
+  const client = await context.client({ patient: true });
+  const { afterRestart = false, temporary = false } = o;
+  const changed = await client.call<ChangedSettingDocument>('POST', '/v1/config', {
+    json: { key, value: value ?? null, afterRestart, temporary },
+  });
+  context.result(changed, (done) => {
+    const text = value === undefined ? unsetText(done) : setText(done);
+    const isWritten = done.file !== null && (value !== undefined || done.wasInFile);
+    return isWritten ? `${text}\n${wayBack(done, afterRestart)}\n` : `${text}\n`;
+  });
+}
+
+const UNTIL = 'until the next start or reload';
+
+function setText({ key, file, needsRestart }: ChangedSettingDocument): string {
+  if (file === null) return `${key} is changed ${UNTIL}`;
+  return needsRestart
+    ? `${key} is written to ${file} and changes with the next start`
+    : `${key} is changed, and written to ${file}`;
+}
+
+function unsetText(done: ChangedSettingDocument): string {
+  const { key, file, needsRestart, wasInFile } = done;
+  const now = visible(done.now);
+  if (file === null) return `${key} is ${now} ${UNTIL}`;
+  const when = needsRestart ? `will be ${now} with the next start` : `is ${now} now`;
+  return wasInFile
+    ? `${key} is taken out of ${file}, and ${when}`
+    : `${key} is not in ${file}, and ${when}`;
+}
+
+/** The value before, and the command that goes back to it. */
+function wayBack({ key, ...before }: ChangedSettingDocument, afterRestart: boolean): string {
+  const { was, wasDefault, wasInFile } = before;
+  const usual = wasDefault ? ', the default' : '';
+  const what = was === '' ? 'it had no value' : `it was ${visible(was)}${usual}`;
+  const command = wasInFile ? `set ${key} ${shellWord(was)}` : `unset ${key}`;
+  const back = `bzzz config ${command}${afterRestart ? ' --after-restart' : ''}`;
+  return `before, ${what}; to go back: ${visible(back)}`;
+}
+
+async function diff(context: Context, all: boolean): Promise<void> {
+  const client = await context.client({ patient: true });
+  const found = await client.call<SettingsEverywhereDocument>('GET', '/v1/config/diff');
+  if (context.json) return context.result(found, () => '');
+  const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
+  const called = (hosts: readonly string[]): string =>
+    hosts.map((peer) => (context.full ? peer : shortNameOf(members, peer))).join(' ');
+  const rows = found.settings
+    .filter(({ same }) => all || !same)
+    .flatMap(({ key, values }) =>
+      values.map(({ value, hosts }, i) => [i === 0 ? key : '', value, called(hosts)]),
+    );
+  // Names of hosts are never shortened: they say where to look.
+  if (rows.length > 0) context.data(table(['KEY', 'VALUE', 'HOSTS'], rows, 1_000));
+  else context.data('no setting differs that should be the same on every host\n');
+  if (found.unknown.length > 0) context.data(`not known: ${called(found.unknown)}\n`);
+}
+
+/** Adds them to `config`. */
+export function addSettings(config: Command, act: Act): void {
+  config
+    .command('set')
+    .description('change a setting of the running daemon, and write it to its file')
+    .argument('<key>', 'as `config show` names it')
+    .argument('<value>')
+    .option('--after-restart', 'also write a setting that takes a restart')
+    .option('--temporary', 'until the next start or reload; write nothing')
+    .action(act<SetOptions>((context, o, [key = '', value = '']) => set(context, o, key, value)));
+  config
+    .command('unset')
+    .description('take a setting out of the file of the running daemon, so that its default holds')
+    .argument('<key>', 'as `config show` names it')
+    .option('--after-restart', 'also take out a setting that takes a restart')
+    .option('--temporary', 'until the next start or reload; write nothing')
+    .action(act<SetOptions>((context, o, [key = '']) => set(context, o, key)));
+  config
+    .command('diff')
+    .description('settings that should be the same on every host, and are not')
+    .option('--all', 'also those that are the same')
+    .action(act<{ all?: boolean }>((context, o) => diff(context, o.all === true)));
+}

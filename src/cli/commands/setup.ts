@@ -1,0 +1,304 @@
+/**
+ * The commands `init`, `join`, `invite`, `leave` and `daemon`.
+ * @module
+ */
+
+import { resolve } from 'node:path';
+import type { Command } from 'commander';
+import { counted } from '../../base/counted.ts';
+import { durationText } from '../../base/duration-text.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { isBusyOrStarting } from '../../client/node/busy-daemon.ts';
+import { isGiven } from '../../config/config.ts';
+import { hasIdentity, hasService, isNodeNamed } from '../../node/control-socket/find-socket.ts';
+import type {
+  AcceptedDocument,
+  FoundedDocument,
+  InvitationDocument,
+  InvitedDocument,
+  RevokedDocument,
+  RosterChangeDocument,
+  StatusBeforeDocument,
+  StatusDocument,
+} from '../../node/schemas/schemas.ts';
+import { dataDirPaths, writePrivateFile } from '../../storage/datadir.ts';
+import type { ControlClient } from '../terminal/client.ts';
+import { type Act, settingOptions } from '../terminal/command.ts';
+import { confirm, YES } from '../terminal/confirm.ts';
+import type { Context } from '../terminal/context.ts';
+import { durationMs, readStdin, wholeNumber } from '../terminal/input.ts';
+import { type Found, mayReplace } from '../terminal/replacing.ts';
+import { cutMiddle, fields, table } from '../terminal/text.ts';
+import { isAdmitted } from './admission.ts';
+import { leaving } from './losses.ts';
+
+async function init(context: Context): Promise<void> {
+  const effective = await context.settings();
+  const { config } = effective;
+  const daemon = await daemonToSetUp(context);
+  let made: FoundedDocument;
+  if (daemon !== undefined) {
+    // The daemon has settings of its own for what was not given here.
+    const nodeName = isGiven(effective, 'nodeName') ? config.nodeName : undefined;
+    const json = { cluster: config.cluster, nodeName };
+    made = await daemon.call<FoundedDocument>('POST', '/v1/setup/init', { json });
+  } else {
+    if (config.cluster === undefined) {
+      throw new BzzzError('BAD_USAGE', 'no cluster is named', {
+        hint: 'type `bzzz init --cluster NAME`',
+      });
+    }
+    const { initNode } = await import('../../storage/setup.ts');
+    made = await initNode(config.dataDir, config.cluster, config.nodeName);
+  }
+  context.result(
+    made,
+    (m) =>
+      fields([
+        ['peer id', m.peerId],
+        ['cluster', m.cluster],
+        ['cluster id', m.clusterId],
+      ]),
+    (m) => [m.peerId],
+  );
+  const next = daemon === undefined ? 'next: bzzz daemon' : 'next: bzzz invite, for other hosts';
+  context.chatter(made.created ? next : 'nothing changed');
+}
+
+/** Longest text that may be an invitation. */
+const MAX_TEXT = 65_536;
+
+async function join(context: Context, given: string): Promise<void> {
+  const tooLong = (): BzzzError => new BzzzError('INVALID_INVITATION', 'stdin is no invitation');
+  const text =
+    given === '-'
+      ? new TextDecoder().decode(await readStdin(context.io.stdin, MAX_TEXT, tooLong))
+      : given;
+  const daemon = text.length > MAX_TEXT ? undefined : await daemonToSetUp(context);
+  const { running, ...joined } =
+    daemon === undefined
+      ? await joinHere(context, text)
+      : await daemon.call<AcceptedDocument>('POST', '/v1/setup/join', {
+          json: { invitation: text },
+        });
+  const isMember = running === 'member';
+  context.result(
+    joined,
+    (j) =>
+      fields([
+        ['peer id', j.peerId],
+        ['cluster', j.cluster],
+        ['cluster id', j.clusterId],
+        ...(isMember
+          ? [['state', `already a member of ${j.cluster}; the invitation is not used`] as const]
+          : [['role', j.role] as const, ['expires', j.expiresAt] as const]),
+      ]),
+    (j) => [j.peerId],
+  );
+  if (isMember) return;
+  if (Date.parse(joined.expiresAt) < Date.now()) {
+    context.chatter('by the clock of this host the invitation has run out: ask for a new one');
+  }
+  if (daemon !== undefined && running === null) {
+    const isIn = await isAdmitted(daemon, context.signal);
+    const { cluster } = joined;
+    const later = `no host of ${cluster} answers yet; the daemon goes on asking: bzzz status`;
+    context.chatter(isIn ? `admitted to ${cluster}` : later);
+    return;
+  }
+  context.chatter(
+    running === 'guest'
+      ? 'the daemon asks to be admitted with it: bzzz status'
+      : 'next: bzzz daemon; it is admitted at its start',
+  );
+}
+
+/** Writes the node into the data directory of this user. */
+async function joinHere(context: Context, text: string): Promise<AcceptedDocument> {
+  const { config } = await context.settings();
+  const [{ joinNode }, { dropInvitation }] = await Promise.all([
+    import('../../storage/setup.ts'),
+    import('../../storage/cluster.ts'),
+  ]);
+  const { existed, ...joined } = await joinNode(config.dataDir, text);
+  const running = existed ? await runningAs(context, joined.peerId) : undefined;
+  if (running === 'member') await dropInvitation(dataDirPaths(config.dataDir));
+  return { ...joined, running: running ?? null };
+}
+
+/**
+ * The daemon that is to set its host up, if one answers. The command does the work itself where the
+ * data directory has a node, where no daemon runs, and in a directory that was named while the
+ * daemon is a node already: that one has another directory. Where the service is installed it never
+ * does, unless a directory was named: a second node beside the service's would serve nobody.
+ * @throws UNAUTHORISED for a daemon whose group this user is not in; BUSY, TIMEOUT, INTERRUPTED;
+ * DAEMON_UNREACHABLE for the service, and for a daemon that is starting.
+ */
+async function daemonToSetUp(context: Context): Promise<ControlClient | undefined> {
+  const effective = await context.settings();
+  if (await hasIdentity(effective.config.dataDir)) return undefined;
+  const isNamed = isNodeNamed(effective);
+  const isForService = !isNamed && (await hasService());
+  const client = await context.client({ patient: isForService });
+  try {
+    const status = await client.call<StatusDocument | StatusBeforeDocument>('GET', '/v1/status');
+    return status.peerId === null || !isNamed ? client : undefined;
+  } catch (thrown) {
+    const error = toBzzzError(thrown);
+    const isForGroup = error.details.group !== undefined;
+    const mayRun = isBusyOrStarting(error) || ['TIMEOUT', 'INTERRUPTED'].includes(error.code);
+    if (isForGroup || isForService || mayRun) throw error;
+    return undefined;
+  }
+}
+
+/** Whether a running daemon of this node is a member; undefined if none is known to run. */
+async function runningAs(
+  context: Context,
+  peerId: string,
+): Promise<'member' | 'guest' | undefined> {
+  const client = await context.client({ patient: false });
+  try {
+    const status = await client.call<StatusDocument>('GET', '/v1/status');
+    if (status.peerId !== peerId) return undefined;
+    return status.role === null ? 'guest' : 'member';
+  } catch (thrown) {
+    const { code, message } = toBzzzError(thrown);
+    if (code !== 'DAEMON_UNREACHABLE') {
+      context.chatter(`whether this host is a member already is not known: ${message}`);
+    }
+    return undefined;
+  }
+}
+
+interface InviteOptions {
+  readonly role?: string;
+  readonly voter: boolean;
+  readonly ttl?: string;
+  readonly hosts?: string;
+  readonly out?: string;
+}
+
+const isInvitation = ({ head }: Found): boolean => Buffer.from(head).toString().startsWith('bzzz');
+
+async function invite(context: Context, options: InviteOptions): Promise<void> {
+  const { ttl, hosts, out } = options;
+  const json = {
+    ...(options.role === undefined ? {} : { role: options.role }),
+    noVoter: !options.voter,
+    ...(ttl === undefined ? {} : { ttlMs: durationMs('--ttl', ttl) }),
+    // Absent for one host, so that a daemon that runs on after an upgrade knows all fields.
+    ...(hosts === undefined ? {} : { hosts: wholeNumber('--hosts', hosts) }),
+  };
+  if (out !== undefined) await mayReplace(context, out, isInvitation);
+  const client = await context.client({ patient: true });
+  const invited = await client.call<InvitedDocument>('POST', '/v1/invitations', { json });
+  const { invitation, expiresAt, id } = invited;
+  if (out === undefined)
+    context.result(
+      invited,
+      () => `${invitation}\n`,
+      () => [invitation],
+    );
+  else {
+    await writePrivateFile(resolve(out), new TextEncoder().encode(`${invitation}\n`), 'replace');
+    context.result(
+      { out, expiresAt },
+      () => `${out}\n`,
+      () => [out],
+    );
+  }
+  const life = durationText(Math.max(0, Date.parse(expiresAt) - Date.now()));
+  const admitted = counted(Number(hosts ?? 1), 'host');
+  context.chatter(`it admits ${admitted} within ${life}: bzzz join STRING`);
+  // A daemon that runs on after an upgrade says no id.
+  if (id !== undefined) context.chatter(`to take it back: bzzz invite revoke ${id.slice(0, 16)}`);
+}
+
+async function listInvitations(context: Context): Promise<void> {
+  const client = await context.client({ patient: true });
+  const list = await client.call<InvitationDocument[]>('GET', '/v1/invitations');
+  context.result(
+    list,
+    (all) =>
+      table(
+        ['ID', 'ROLE', 'STATE', 'EXPIRES', 'USED BY'],
+        all.map((i) => [
+          context.full ? i.id : i.id.slice(0, 16),
+          i.role,
+          i.state,
+          i.expiresAt,
+          context.full ? (i.usedBy ?? '') : cutMiddle(i.usedBy ?? ''),
+        ]),
+        context.full ? 1_000 : undefined,
+      ),
+    (all) => all.map(({ id }) => id),
+  );
+}
+
+async function daemon(context: Context, wait: boolean): Promise<void> {
+  const effective = await context.settings();
+  const { runDaemon } = await import('../../daemon/daemon.ts');
+  await runDaemon(effective, (fileText) => context.settings(undefined, fileText), wait);
+}
+
+/** Defines the commands. */
+export function addSetup(program: Command, act: Act): void {
+  const founding = program
+    .command('init')
+    .description('make identity and genesis of a new cluster');
+  settingOptions(founding, ['cluster', 'nodeName']).action(act((context) => init(context)));
+
+  program
+    .command('join')
+    .description('write identity and invitation; the next `daemon` is admitted at its start')
+    .argument('<string>', 'what `bzzz invite` printed, or - to read it from stdin')
+    .action(act((context, _options, [text = '']) => join(context, text)));
+
+  const inviting = program
+    .command('invite')
+    .description('print one string that admits one host, or several')
+    .option('--role <role>', 'persistent, delegate, temporary or observer')
+    .option('--no-voter', 'do not let the host become a voter')
+    .option('--ttl <duration>', 'how long the string is good (default 1h)')
+    .option('--hosts <n>', 'so many hosts may join with the string, up to 32')
+    .option('--out <file>', 'write the string there, mode 0600')
+    .action(act<InviteOptions>((context, options) => invite(context, options)));
+  inviting
+    .command('ls')
+    .description('list invitations; without their secrets')
+    .action(act((context) => listInvitations(context)));
+  inviting
+    .command('revoke')
+    .description('revoke an invitation, for all hosts that have not joined with it')
+    .argument('<id>', 'id or unique prefix')
+    .action(
+      act(async (context, _options, [id = '']) => {
+        const client = await context.client({ patient: true });
+        const path = `/v1/invitations/${encodeURIComponent(id)}`;
+        const done = await client.call<RevokedDocument>('DELETE', path);
+        context.result(done, (d) => fields([['revoked', d.revoked]]));
+      }),
+    );
+
+  program
+    .command('leave')
+    .description('take this node off the roster')
+    .option(...YES)
+    .action(
+      act<{ yes?: string }>(async (context, { yes }) => {
+        const client = await context.client({ patient: true });
+        await confirm(context, yes, () => leaving(client));
+        const left = await client.call<RosterChangeDocument>('POST', '/v1/leave');
+        context.result(left, (l) => fields([['left at epoch', l.epoch]]));
+      }),
+    );
+
+  const running = program
+    .command('daemon')
+    .description('run in the foreground; SIGTERM drains and stops, a second signal forces')
+    .option('--wait', 'wait for `init` or `join`, and for addresses to listen on, if need be');
+  settingOptions(running).action(
+    act<{ wait?: boolean }>((context, o) => daemon(context, o.wait === true)),
+  );
+}

@@ -1,0 +1,34 @@
+/**
+ * The command `key export --format openpgp`. An OpenPGP key has a signature of its own under its
+ * name. It is asked for here, and as the request is the same on every host, so is the key.
+ * @module
+ */
+import { createHash } from 'node:crypto';
+import { BzzzError } from '../../../base/errors.ts';
+import type { KeyDocument } from '../../../mpc/api/documents.ts';
+import { openPgpKey, userIdOf } from '../../../mpc/forms/files/openpgp-write.ts';
+import type { StatusDocument } from '../../../node/schemas/schemas.ts';
+import type { ControlClient } from '../../terminal/client.ts';
+import type { Context } from '../../terminal/context.ts';
+import { askToSign } from './ask-to-sign.ts';
+
+/** @returns the armoured key. @throws NOT_SUPPORTED for a key that makes no such signatures. */
+export async function openPgpExport(
+  context: Context,
+  client: ControlClient,
+  name: string,
+): Promise<string> {
+  const key = await client.call<KeyDocument>('GET', `/v1/keys/${encodeURIComponent(name)}`);
+  if (key.suite !== 'ed25519') {
+    throw new BzzzError('NOT_SUPPORTED', `a ${key.suite} key has no openpgp form`, {
+      why: 'bzzz writes OpenPGP keys with Ed25519 only',
+      hint: 'make a key of the suite ed25519 for it',
+    });
+  }
+  const { cluster } = await client.call<StatusDocument>('GET', '/v1/status');
+  const publicKey = Buffer.from(key.publicKey, 'hex');
+  const { shown, text } = openPgpKey(publicKey, userIdOf(key.name, cluster));
+  const digest = createHash('sha512').update(shown).digest();
+  const { signature } = await askToSign(context, client, { key: key.keyId }, digest, shown);
+  return text(Buffer.from(signature, 'hex'));
+}

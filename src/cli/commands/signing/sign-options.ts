@@ -1,0 +1,42 @@
+/**
+ * The options of `sign` that only some formats have.
+ * @module
+ */
+import { BzzzError } from '../../../base/errors.ts';
+import type { FileFormat } from '../../../mpc/forms/files/types.ts';
+
+export interface FileOptions {
+  readonly namespace?: string;
+  readonly comment?: string;
+  readonly clearsign?: boolean;
+}
+
+/** Which option belongs to which formats. */
+const OWNERS: Readonly<Record<keyof FileOptions, readonly FileFormat[]>> = {
+  namespace: ['ssh'],
+  comment: ['minisign', 'signify', 'openpgp'],
+  clearsign: ['openpgp'],
+};
+/** minisign and signify read lines of 1,024 bytes. */
+const COMMENT_BYTES = 900;
+
+/** @throws BAD_USAGE for an option that a format does not have, or a text that it cannot hold. */
+export function checkOptions(format: FileFormat, o: FileOptions): void {
+  for (const [option, formats] of Object.entries(OWNERS)) {
+    if (o[option as keyof FileOptions] === undefined || formats.includes(format)) continue;
+    throw new BzzzError('BAD_USAGE', `--format ${format} has no --${option}`, {
+      hint: `leave it out, or give --format ${formats.join(' or ')}`,
+    });
+  }
+  if (o.namespace === '') throw new BzzzError('BAD_USAGE', '--namespace is empty');
+  const { comment = '' } = o;
+  if (/\p{Cc}/u.test(comment.replaceAll('\t', '')) || Buffer.byteLength(comment) > COMMENT_BYTES) {
+    throw new BzzzError('BAD_USAGE', '--comment does not fit', {
+      why: `it is one line of at most ${COMMENT_BYTES} bytes`,
+      hint: 'give a shorter text, without line ends',
+    });
+  }
+}
+
+/** The largest key ring or signature file that `verify` reads. A signature may include its text. */
+export const VERIFY_FILE_BYTES = 4 * 1_048_576;

@@ -1,0 +1,122 @@
+/**
+ * Shows a user who waits for a session what it waits for: the operators who must approve it, and
+ * the hosts that take part.
+ * @module
+ */
+import { createHash } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { systemCode, toBzzzError } from '../../../base/errors.ts';
+import type { SessionDocument } from '../../../mpc/api/documents.ts';
+import type { PeerDocument, StatusDocument } from '../../../node/schemas/schemas.ts';
+import type { ControlClient } from '../../terminal/client.ts';
+import type { Context } from '../../terminal/context.ts';
+import { type Naming, namingOf } from '../../terminal/naming.ts';
+import { SLOW_MS, whileWaiting } from '../../terminal/while-waiting.ts';
+import { shortId, someOf } from '../texts/key-changes.ts';
+import { isWaiting, refusalTexts } from '../texts/sessions-text.ts';
+
+const isOpen = ({ endedAt, state }: SessionDocument): boolean =>
+  endedAt === undefined && state !== 'completed';
+
+/** Pause before a daemon is looked for that ended while a request waited. */
+const LOOK_MS = 2_000;
+
+/**
+ * Makes a request that may wait for hours. When the daemon is restarted meanwhile, it is made
+ * again: what operators answered still counts.
+ * @param timeoutMs of the user; undefined: the request is made once.
+ * @param ask gets the time that is left.
+ */
+export async function whileDaemonReturns<T>(
+  context: Context,
+  timeoutMs: number | undefined,
+  ask: (leftMs: number | undefined) => Promise<T>,
+): Promise<T> {
+  if (timeoutMs === undefined) return ask(undefined);
+  const end = performance.now() + timeoutMs;
+  let wasThere = false;
+  for (;;) {
+    const leftMs = Math.ceil(end - performance.now());
+    try {
+      return await ask(leftMs);
+    } catch (thrown) {
+      const { code, cause, details } = toBzzzError(thrown);
+      const isGone = code === 'DAEMON_UNREACHABLE';
+      wasThere ||= isGone && !['ENOENT', 'ECONNREFUSED'].includes(systemCode(cause));
+      const isRestarting = code === 'BUSY' && details.sent === false;
+      const isOver = end - performance.now() < 2 * LOOK_MS;
+      if (!(isGone || isRestarting) || !wasThere || isOver) throw thrown;
+      context.chatter('the daemon has ended; the request goes on when it is back');
+      await sleep(LOOK_MS, undefined, { signal: context.signal }).catch(() => {
+        throw thrown;
+      });
+    }
+  }
+}
+
+/** Waits for a signature, and says which operators have to approve it. */
+export function whileApproving<T>(
+  context: Context,
+  client: ControlClient,
+  message: Uint8Array,
+  request: Promise<T>,
+): Promise<T> {
+  const messageHash = createHash('sha256').update(message).digest('hex');
+  return whileRunning(context, client, 'the signature', request, (session) => {
+    return session.messageHash === messageHash;
+  });
+}
+
+/**
+ * Waits for a request that runs a session, and prints what it waits for whenever that changes. What
+ * operators must do is printed without a terminal too.
+ * @param isOwn whether an open session is the one of this request.
+ */
+export function whileRunning<T>(
+  context: Context,
+  client: ControlClient,
+  what: string,
+  request: Promise<T>,
+  isOwn: (session: SessionDocument) => boolean,
+): Promise<T> {
+  const since = performance.now();
+  let said = '';
+  let self: string | undefined;
+  return whileWaiting(context, what, request, async (over) => {
+    const sessions = await client.call<SessionDocument[]>('GET', '/v1/sessions');
+    const session = sessions.find((one) => isOpen(one) && isOwn(one));
+    if (session === undefined) return false;
+    const isAsked = isWaiting(session);
+    if (!isAsked && performance.now() - since < SLOW_MS) return false;
+    const called = await namingOf(context, client);
+    const peers = await client.call<PeerDocument[]>('GET', '/v1/peers');
+    self ??= (await client.call<StatusDocument>('GET', '/v1/status')).peerId;
+    const here = new Set([self, ...peers.flatMap((p) => (p.connected ? [p.peerId] : []))]);
+    const host: Naming = (peer) => `${called(peer)}${here.has(peer) ? '' : ' (not connected)'}`;
+    const id = shortId(context, session.sessionId);
+    const text = isAsked
+      ? [...refusalTexts(session, called), waitingLine(session, host, id)].join('; ')
+      : workingLine(session, host, self);
+    if (text === said || text === '' || over.aborted) return false;
+    said = text;
+    if (isAsked) context.io.err.write(`${text}\n`);
+    else context.chatter(text);
+    return false;
+  });
+}
+
+const waitingLine = (session: SessionDocument, host: Naming, id: string): string =>
+  `waits for ${someOf(session, host)}; type there: bzzz session approve ${id}`;
+
+/** The other hosts that have not reported an end; none where enough operators have said yes. */
+function workingLine({ parties, needs }: SessionDocument, host: Naming, self: string): string {
+  if (needs === 0) return '';
+  const others = parties.filter(({ peerId, state }) => peerId !== self && WORKING.has(state));
+  if (others.length === 0) return '';
+  return `waits for ${others
+    .map(({ peerId }) => host(peerId))
+    .sort()
+    .join(', ')}`;
+}
+
+const WORKING: ReadonlySet<string> = new Set(['invited', 'joined', 'running']);

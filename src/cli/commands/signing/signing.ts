@@ -1,0 +1,234 @@
+/**
+ * The commands `sign` and `verify`.
+ * @module
+ */
+import { writeFile } from 'node:fs/promises';
+import type { Command } from 'commander';
+import { BzzzError } from '../../../base/errors.ts';
+import { LIMITS } from '../../../base/limits.ts';
+import type { KeyDocument, VerifyDocument } from '../../../mpc/api/documents.ts';
+import { checkMeta } from '../../../mpc/api/meta-text.ts';
+import { pastedText } from '../../../mpc/forms/files/pasted-text.ts';
+import { FILE_FORMATS, type FileFormat } from '../../../mpc/forms/files/types.ts';
+import { SIGNATURE_BYTES } from '../../../mpc/suites/sizes.ts';
+import type { ControlClient } from '../../terminal/client.ts';
+import type { Act } from '../../terminal/command.ts';
+import type { Context } from '../../terminal/context.ts';
+import {
+  hexBytes,
+  type MessageOptions,
+  oneOf,
+  readInput,
+  readMessage,
+  tooLargeToSign,
+} from '../../terminal/input.ts';
+import { namesOrIds } from '../../terminal/naming.ts';
+import { type Found, mayReplace } from '../../terminal/replacing.ts';
+import { fields } from '../../terminal/text.ts';
+import { whileSlow } from '../../terminal/while-waiting.ts';
+import { askToSign, signTimes } from './ask-to-sign.ts';
+import { checkOptions, type FileOptions, VERIFY_FILE_BYTES } from './sign-options.ts';
+import type { CheckOptions } from './verify-file.ts';
+
+const isRawSize = (size: number): boolean => Object.values(SIGNATURE_BYTES).includes(size);
+const isSignature = ({ size }: Found): boolean => isRawSize(size);
+
+interface SignOptions extends MessageOptions, FileOptions {
+  readonly format: FileFormat;
+  readonly out?: string;
+  readonly share?: string;
+  readonly fresh?: boolean;
+  readonly meta?: string;
+}
+
+async function sign(
+  context: Context,
+  key: string,
+  dash: string | undefined,
+  o: SignOptions,
+): Promise<void> {
+  const signer = { key, share: o.share, fresh: o.fresh, meta: checkMeta(o.meta) };
+  const { format } = o;
+  if (format !== 'raw') {
+    // Other commands start faster without the libraries behind this.
+    const { signFile } = await import('./sign-file.ts');
+    return signFile(context, signer, dash, { ...o, format });
+  }
+  checkOptions('raw', o);
+  if (o.out !== undefined) await mayReplace(context, o.out, isSignature);
+  // A share travels in JSON, with the message beside it.
+  const most = o.share === undefined ? LIMITS.termMessageBytes : LIMITS.signMessageBytes;
+  const octets = await readMessage(o, dash, context.io.stdin, most);
+  signTimes(context);
+  const client = await context.client({ patient: true });
+  const done = await askToSign(context, client, signer, octets);
+  if (o.out !== undefined) await writeOut(o.out, hexBytes('signature', done.signature));
+  const called = await namesOrIds(context, client);
+  context.result(
+    done,
+    (s) =>
+      fields([
+        ['signature', s.signature],
+        ['public key', s.publicKey],
+        ['suite', s.suite],
+        ['message hash', s.messageHash],
+        ['signers', s.signers.map(called).join(', ')],
+        ['address', s.address ?? 'none: it is a credential'],
+        [
+          'made',
+          s.cached ? 'earlier, for the same request' : `now, in ${Math.round(s.elapsedMs)}ms`,
+        ],
+      ]),
+    ({ signature }) => [signature],
+  );
+}
+
+async function writeOut(path: string, bytes: Uint8Array): Promise<void> {
+  try {
+    await writeFile(path, bytes);
+  } catch (cause) {
+    throw new BzzzError('DISK_FAILED', `cannot write ${path}`, {
+      cause,
+      hint: 'check the path; the same request gives the same signature again',
+    });
+  }
+}
+
+interface VerifyOptions extends CheckOptions {
+  readonly key?: string;
+}
+
+/** Whether the file has another tool's format: a marker, or a binary OpenPGP signature packet. */
+function isOfTool(file: Uint8Array): boolean {
+  if (isRawSize(file.length)) return false;
+  const isPacket =
+    [0x88, 0x89, 0xc2].includes(file[0] ?? 0) && file.length > SIGNATURE_BYTES.ed25519;
+  return isPacket || /-----BEGIN |untrusted comment: /.test(pastedText(file));
+}
+
+/** Returns a raw signature, or the whole file if it has another tool's format. */
+async function signatureOf(o: VerifyOptions): Promise<Uint8Array> {
+  const given = [o.signature, o.signatureFile].filter((s) => s !== undefined);
+  if (given.length !== 1) {
+    throw new BzzzError('BAD_USAGE', 'give one signature', {
+      hint: 'use --signature HEX or --signature-file FILE',
+    });
+  }
+  if (o.signature !== undefined) {
+    const hint = 'a file as `sign --out` writes it goes with --signature-file FILE';
+    return hexBytes('--signature', o.signature, hint);
+  }
+  const tooLarge = (what: string): BzzzError =>
+    new BzzzError('TOO_LARGE', `${what} is no signature`, {
+      why: 'it is too long for one',
+      hint: 'name the file that `sign --out` wrote',
+    });
+  const path = o.signatureFile ?? '';
+  const bytes = await readInput(path, VERIFY_FILE_BYTES, tooLarge);
+  if (isOfTool(bytes)) return bytes;
+  // Imported here, because its libraries would slow down the start of every command.
+  const { readBareValue } = await import('../../../mpc/forms/files/bare-value.ts');
+  const bare = readBareValue(pastedText(bytes), 'signature')?.bytes;
+  const signature = bare !== undefined && bare.length >= SIGNATURE_BYTES.ed25519 ? bare : bytes;
+  if (signature.length > 512) throw tooLarge(path);
+  return signature;
+}
+
+/** Only a daemon knows which key a name means. */
+const KNOWER = {
+  patient: true,
+  startHint: '`bzzz daemon` knows keys by their names; without it, give a public key by --key FILE',
+} as const;
+
+async function verify(
+  context: Context,
+  key: string | undefined,
+  dash: string | undefined,
+  o: VerifyOptions,
+): Promise<number> {
+  if (o.key !== undefined) {
+    const { verifyFile } = await import('./verify-file.ts');
+    return verifyFile(context, o.key, [key, dash], o);
+  }
+  if (key === undefined) {
+    throw new BzzzError('BAD_USAGE', "missing required argument 'key'", {
+      hint: 'give the name of a key, or a public key with --key FILE',
+    });
+  }
+  const given = await signatureOf(o);
+  if (isOfTool(given)) {
+    const { verifyNamed } = await import('./verify-file.ts');
+    const client = await context.client(KNOWER);
+    const known = await client.call<KeyDocument>('GET', `/v1/keys/${encodeURIComponent(key)}`);
+    return verifyNamed(context, known, given, dash, o);
+  }
+  const signature = Buffer.from(given).toString('hex');
+  const octets = await readMessage(o, dash, context.io.stdin, LIMITS.termMessageBytes);
+  const client = await context.client(KNOWER);
+  const path = `/v1/keys/${encodeURIComponent(key)}`;
+  const asked =
+    octets.length > LIMITS.signMessageBytes
+      ? verifyLarge(await client.call<KeyDocument>('GET', path), octets, given)
+      : client.call<VerifyDocument>('POST', `${path}/verify`, { query: { signature }, octets });
+  const done = await whileSlow(context, asked, () => 'waits for the daemon of this host');
+  const why =
+    done.valid || context.json ? '' : await wrongLength(client, key, signature.length / 2);
+  context.result(done, ({ valid }) =>
+    valid
+      ? `valid: key ${key} signed this message\n`
+      : `NOT valid for key ${key} and this message${why}\n`,
+  );
+  return done.valid ? 0 : 1;
+}
+
+/** As the daemon does with messages that fit into a request. @throws TOO_LARGE. */
+async function verifyLarge(
+  { suite, publicKey }: KeyDocument,
+  message: Uint8Array,
+  signature: Uint8Array,
+): Promise<VerifyDocument> {
+  if (suite !== 'ed25519') throw tooLargeToSign(LIMITS.signMessageBytes)('the message');
+  const { signs } = await import('../../../mpc/forms/files/plain-check.ts');
+  return { valid: signs(Buffer.from(publicKey, 'hex'), message, signature) };
+}
+
+/** Says so where the bytes cannot be a signature of the key; '' where they can. */
+async function wrongLength(client: ControlClient, key: string, length: number): Promise<string> {
+  const { suite } = await client.call<KeyDocument>('GET', `/v1/keys/${encodeURIComponent(key)}`);
+  const right = SIGNATURE_BYTES[suite];
+  return length === right ? '' : `: its signatures have ${right} bytes, this has ${length}`;
+}
+
+const addMessage = (command: Command): Command =>
+  command
+    .argument('[-]', 'read the message from stdin')
+    .option('--file <file>', 'the message is this file')
+    .option('--message <text>', 'the message is this text')
+    .option('--hex <hex>', 'the message is these bytes');
+
+/** Defines the commands. */
+export function addSigning(program: Command, act: Act): void {
+  const signing = program.command('sign').description('a threshold signature');
+  addMessage(signing.argument('<key>', 'name or id of the key'))
+    .option(
+      '--format <format>',
+      `for other tools: ${FILE_FORMATS.join(', ')}`,
+      oneOf('--format', FILE_FORMATS),
+      'raw',
+    )
+    .option('--out <file>', 'write the signature there; raw: its 64 bytes')
+    .option('--namespace <name>', 'ssh: what the signature is for (default: file)')
+    .option('--comment <text>', 'minisign: signed too; signify and openpgp: a line in the file')
+    .option('--clearsign', 'openpgp: the text and its signature in one file')
+    .option('--share <file>', 'bring a delegated share')
+    .option('--fresh', 'sign again although a result exists')
+    .option('--meta <text>', 'a note for operators and policy programs; it is not signed')
+    .action(act<SignOptions>((context, o, [name = '', dash]) => sign(context, name, dash, o)));
+  const verifying = program.command('verify').description('exit 0 if valid, 1 if not');
+  addMessage(verifying.argument('[key]', 'name or id of the key'))
+    .option('--signature <hex>', 'the signature')
+    .option('--signature-file <file>', 'a file with the signature')
+    .option('--key <file>', 'a public key in place of a name: needs no daemon')
+    .option('--namespace <name>', 'ssh: what the signature must be for (default: file)')
+    .action(act<VerifyOptions>((context, o, [name, dash]) => verify(context, name, dash, o)));
+}

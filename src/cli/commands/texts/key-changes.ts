@@ -1,0 +1,86 @@
+/**
+ * Describes changes of a key to operators: on a holder's host what they are asked to approve, and
+ * on the requester's host whose approval is missing. Every changed term must be shown.
+ * @module
+ */
+import type { KeyDocument, SessionDocument } from '../../../mpc/api/documents.ts';
+import { changeDetails } from '../../../mpc/review/change.ts';
+import type { StatusDocument } from '../../../node/schemas/schemas.ts';
+import type { ControlClient } from '../../terminal/client.ts';
+import type { Context } from '../../terminal/context.ts';
+import { type Naming, namingOf } from '../../terminal/naming.ts';
+import { visible } from '../../terminal/text.ts';
+import { whileWaiting } from '../../terminal/while-waiting.ts';
+import { detailsText } from './details-text.ts';
+
+/** The part of a session id that commands accept. */
+export const shortId = (context: Context, id: string): string =>
+  context.full ? id : id.slice(0, 16);
+
+const list = (peers: readonly string[], called: Naming): string =>
+  peers.map(called).sort().join(', ');
+
+/** Who asks for a key change, and every difference that it makes. */
+export function changeText(
+  context: Context,
+  { initiator, change }: SessionDocument,
+  called: Naming,
+): string {
+  if (change === undefined) return '';
+  return (
+    `  change of key ${visible(change.key)}, asked by ${called(initiator)}\n` +
+    detailsText(changeDetails(change, called), context.columns) +
+    (change.reason === undefined ? '' : `  ${visible(change.reason)}\n`)
+  );
+}
+
+type Open = NonNullable<KeyDocument['changes']>[number];
+
+/** Such as `1 of cellar, shed`: not all need to answer. */
+export const someOf = (
+  { waitingFor = [], needs }: Pick<SessionDocument, 'waitingFor' | 'needs'>,
+  called: Naming,
+): string => {
+  const some = needs !== undefined && needs < waitingFor.length ? `${needs} of ` : '';
+  return `${some}${list(waitingFor, called)}`;
+};
+
+/** Names the hosts whose operators must still answer, and the command for them. */
+export function waitingText(
+  context: Context,
+  { sessionId, state, waitingFor, needs, reason }: Open,
+  called: Naming,
+): string {
+  if (state === 'agreed') {
+    return `agreed; its new shares are not made yet${reason === undefined ? '' : `: ${reason}`}`;
+  }
+  const id = shortId(context, sessionId);
+  const who = someOf({ waitingFor, needs }, called);
+  return `waits for ${who}; type there: bzzz session approve ${id}`;
+}
+
+/** Waits for a change of a key, and prints which hosts it waits for whenever that changes. */
+export function whileConsenting(
+  context: Context,
+  client: ControlClient,
+  name: string,
+  request: Promise<KeyDocument>,
+): Promise<KeyDocument> {
+  let said = '';
+  let self: string | undefined;
+  return whileWaiting(context, `key ${name}`, request, async (over) => {
+    const path = `/v1/keys/${encodeURIComponent(name)}`;
+    self ??= (await client.call<StatusDocument>('GET', '/v1/status')).peerId;
+    const key = await client.call<KeyDocument>('GET', path);
+    // Leaves out changes that other hosts requested.
+    const changes = (key.changes ?? []).filter(
+      ({ answer, initiator }) => answer === 'approved' || (answer === 'none' && initiator === self),
+    );
+    if (changes.length === 0) return false;
+    const called = await namingOf(context, client);
+    const text = changes.map((one) => `${waitingText(context, one, called)}\n`).join('');
+    if (text !== said && !over.aborted) context.io.err.write(text);
+    said = text;
+    return false;
+  });
+}

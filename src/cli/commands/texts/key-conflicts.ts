@@ -1,0 +1,47 @@
+/**
+ * Describes how another holder's configuration of a key differs from this host's.
+ * @module
+ */
+import { counted } from '../../../base/counted.ts';
+import type { KeyDocument } from '../../../mpc/api/documents.ts';
+import { changeDetails } from '../../../mpc/review/change.ts';
+import { row } from '../../../mpc/review/detail.ts';
+import type { Context } from '../../terminal/context.ts';
+import type { Naming } from '../../terminal/naming.ts';
+import { visible } from '../../terminal/text.ts';
+import { detailsText } from './details-text.ts';
+
+type Conflict = NonNullable<KeyDocument['conflicts']>[number];
+
+/** One holder's configuration, as the change that would lead to it from this host's. */
+export function conflictText(
+  context: Context,
+  key: KeyDocument,
+  conflict: Conflict,
+  called: Naming,
+): string {
+  const { peerId, configHash, configNumber, epoch, terms, localTerms } = conflict;
+  const progress = (changes = 0, at = 0): string => `${counted(changes, 'change')}, epoch ${at}`;
+  const details =
+    terms === undefined
+      ? [row('warning', 'its certificate does not prove this configuration')]
+      : [
+          row(
+            'history',
+            `${progress(configNumber, epoch)}; here ${progress(key.configNumber, key.epoch)}`,
+          ),
+          ...changeDetails({ before: localTerms, after: terms }, called),
+        ];
+  return `${called(peerId)} has another configuration:\n${detailsText([row('config hash', configHash), ...details], context.columns)}`;
+}
+
+/** All conflicts of a key, with the remedies; empty if there is none. */
+export function conflictsText(context: Context, key: KeyDocument, called: Naming): string {
+  if (key.conflicts === undefined) return '';
+  const name = visible(key.name);
+  return (
+    `\n${key.conflicts.map((conflict) => conflictText(context, key, conflict, called)).join('')}` +
+    `If two changes were agreed at once:  bzzz key resolve ${name} --with HOST\n` +
+    `If this host has the wrong history:  bzzz key trust ${name} HASH\n`
+  );
+}

@@ -1,0 +1,114 @@
+/**
+ * Formats keys and member names for users.
+ * @module
+ */
+import { counted } from '../../../base/counted.ts';
+import type { KeyDocument } from '../../../mpc/api/documents.ts';
+import type { RosterDocument } from '../../../node/schemas/schemas.ts';
+import type { ControlClient } from '../../terminal/client.ts';
+import type { Context } from '../../terminal/context.ts';
+import { naming } from '../../terminal/naming.ts';
+import { fields, visible } from '../../terminal/text.ts';
+import { conflictsText } from './key-conflicts.ts';
+
+const limitRows = ({ limits }: KeyDocument): readonly (readonly [string, string])[] => [
+  ...(limits.messageBytes === undefined
+    ? []
+    : [['longest message', counted(limits.messageBytes, 'byte')] as const]),
+  ...(limits.perMinute === undefined
+    ? []
+    : [['rate', `${counted(limits.perMinute, 'request')} a minute, each requester`] as const]),
+];
+
+const changeHint = (id: string): string =>
+  `a change of its terms: bzzz session show ${id.slice(0, 16)}`;
+
+/** Names of members by their ids; '' for one without a name. */
+export type Names = ReadonlyMap<string, string>;
+
+/** Returns no names with `--json`, whose documents contain only ids. */
+export async function memberNames(context: Context, client: ControlClient): Promise<Names> {
+  if (context.json) return new Map();
+  const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
+  return new Map(members.map(({ peerId, name = '' }) => [peerId, name]));
+}
+
+/**
+ * The status of a key for people. A key that this host retired and others did not is only stopped;
+ * one of whose holders too few are members signs nothing, whatever this host has.
+ * @param members empty if they are not known.
+ */
+export function statusText(
+  { status, waitingFor, parties, threshold }: KeyDocument,
+  members: Names,
+) {
+  if (status === 'retired') return waitingFor === undefined ? status : 'stopped';
+  const left = parties.filter(({ peerId }) => members.has(peerId)).length;
+  return members.size > 0 && left < threshold ? 'lacks holders' : status;
+}
+
+/** What helps a key that cannot be used as it is. */
+function statusRows(key: KeyDocument, members: Names): readonly (readonly [string, string])[] {
+  const { name, parties, status, threshold } = key;
+  if (key.restored) {
+    const start = `or run \`bzzz key start ${name}\``;
+    return [['restored', `waits until ${threshold} other holders confirm its rules; ${start}`]];
+  }
+  const text = statusText(key, members);
+  if (text === 'stopped' && status === 'retired') {
+    const back = `\`bzzz key start ${name}\` takes it back`;
+    return [['its end', `waits for operators of other holders; until they agree, ${back}`]];
+  }
+  if (text !== 'lacks holders') return [];
+  const gone = parties.flatMap(({ peerId }) => (members.has(peerId) ? [] : [peerId]));
+  return [['removed', `${gone.join(' ')}; invite them again, to join on their old data`]];
+}
+
+/** Describes a key, one line for each field. @param names shown beside the ids. */
+export const keyText = (context: Context, k: KeyDocument, names: Names = new Map()): string =>
+  fields([
+    ['name', k.shadowed ? `${k.name} (another key has this name; use the key id)` : k.name],
+    ['key id', k.keyId],
+    ['suite', k.suite],
+    ['threshold', `${k.threshold} of ${k.parties.length}`],
+    ['public key', k.publicKey],
+    ...(k.taproot === undefined ? [] : [['taproot script', k.taproot.scriptPubKey] as const]),
+    ['address', k.address],
+    ['epoch', String(k.epoch)],
+    ['status', `${statusText(k, names)}${k.imported ? ', made elsewhere' : ''}`],
+    ...statusRows(k, names),
+    // A daemon that runs on after an upgrade says nothing of it.
+    ...(k.validity === undefined ? [] : [['shares', k.validity] as const]),
+    ...(k.changes ?? []).map(({ sessionId }) => ['asked', changeHint(sessionId)] as const),
+    ['purpose', k.purpose],
+    ['policy', k.policy],
+    ...limitRows(k),
+    ...(k.allow ?? []).map((rule) => ['may sign', visible(rule)] as const),
+    ['created', k.createdAt ?? 'unknown'],
+    ['session', k.sessionId],
+    ...(k.creator === undefined
+      ? []
+      : [['creator', idsAndNames(context, [k.creator], names)] as const]),
+    ...(k.configHash === undefined ? [] : [['config hash', k.configHash] as const]),
+    ...k.parties.map(
+      (p) => [`party ${p.index}`, `${p.peerId} ${p.role}${beside(names, p.peerId)}`] as const,
+    ),
+    ['requesters', idsAndNames(context, k.requesters, names)],
+  ]) +
+  conflictsText(
+    context,
+    k,
+    naming(
+      [...names].map(([peerId, name]) => ({ peerId, name })),
+      context.full,
+    ),
+  );
+
+/** Lists ids with their names on one line. */
+export const idsAndNames = (context: Context, peers: readonly string[], names: Names): string =>
+  peers.map((peer) => `${context.id(peer)}${beside(names, peer)}`).join(' ');
+
+const beside = (names: Names, peer: string): string => {
+  const name = names.get(peer);
+  return name === undefined || name === '' ? '' : ` (${name})`;
+};

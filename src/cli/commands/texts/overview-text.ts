@@ -1,0 +1,203 @@
+/**
+ * Formats the overview of the cluster for `top`: in full, or fitted to a screen. Pure.
+ * @module
+ */
+import { counted } from '../../../base/counted.ts';
+import { durationText } from '../../../base/duration-text.ts';
+import type { Detail } from '../../../mpc/review/detail.ts';
+import type { OverviewDocument } from '../../../node/schemas/overview-schemas.ts';
+import { naming } from '../../terminal/naming.ts';
+import type { Size } from '../../terminal/screen.ts';
+import { clip, fold, table, visible, widthOf } from '../../terminal/text.ts';
+import { listedDetailsText } from './details-text.ts';
+import { metaLine } from './sessions-text.ts';
+
+/** The decoded messages of signing requests, by session id. */
+export type Decoded = ReadonlyMap<string, readonly Detail[]>;
+
+interface Approval {
+  /** The abbreviated session id. */
+  readonly id: string;
+  readonly summary: string;
+  readonly details: readonly string[];
+}
+
+/** The parts of the overview, as lines. */
+interface Sections {
+  readonly header: string;
+  readonly warnings: readonly string[];
+  readonly approvals: readonly Approval[];
+  readonly keys: readonly string[];
+  readonly hosts: readonly string[];
+  readonly signatures: readonly string[];
+}
+
+const SIGNATURES = 5;
+/** On a narrow screen, the summary of an approval keeps at least this many columns. */
+const SUMMARY_COLUMNS = 16;
+
+const linesOf = (text: string): string[] => text.split('\n').slice(0, -1);
+const approveCommand = (id: string): string => `: bzzz session approve ${id}`;
+
+/** The whole overview. @param width of tables. @param columns at which details are wrapped. */
+export function overviewText(
+  overview: OverviewDocument,
+  decoded: Decoded,
+  width: number,
+  columns: number,
+): string {
+  const sections = sectionsOf(overview, decoded, width, columns);
+  const { header, warnings, approvals, keys, hosts, signatures } = sections;
+  const lines = [
+    header,
+    ...warnings,
+    ...approvals.flatMap(({ id, summary, details }) => [summary + approveCommand(id), ...details]),
+    '',
+    ...keys,
+    '',
+    ...hosts,
+    ...(signatures.length === 0 ? [] : ['', ...signatures]),
+  ];
+  return `${lines.join('\n')}\n`;
+}
+
+/**
+ * The overview in at most `rows` lines. Rows go first to the header and to one line for each pending
+ * approval. Warnings get up to half of the rest, the details of approvals two thirds of what is
+ * then left, and the tables the remainder.
+ */
+export function overviewScreen(
+  overview: OverviewDocument,
+  decoded: Decoded,
+  { columns, rows }: Size,
+): readonly string[] {
+  const sections = sectionsOf(overview, decoded, columns, columns);
+  const header = withSuffix(sections.header, '  (q: quit)', columns);
+  const { approvals } = sections;
+  const summaries = approvals.map(({ id, summary }) => {
+    return withSuffix(summary, approveCommand(id), columns);
+  });
+  let free = rows - 1;
+  if (summaries.length > free) return [header, ...shortened(summaries, free, 'session ls')];
+  free -= summaries.length;
+
+  const warningLines = sections.warnings.flatMap((line) => fold(line, columns, '  '));
+  const warnings = shortened(warningLines, Math.ceil(free / 2), 'top --once');
+  free -= warnings.length;
+
+  // Details are shown completely or not at all, because a part could mislead the operator.
+  let detailRows = Math.floor((free * 2) / 3);
+  const pending = approvals.flatMap(({ id, details }, i) => {
+    const all = details.flatMap((line) => fold(line, columns, '  + '));
+    const pointer = [`  details: bzzz session show ${id}`];
+    const shown = [all, pointer].find(({ length }) => length <= detailRows) ?? [];
+    detailRows -= shown.length;
+    free -= shown.length;
+    return [summaries[i] ?? '', ...shown];
+  });
+
+  const { keys, hosts, signatures } = sections;
+  // Each table follows an empty line. The keys leave up to half of the rows to the hosts.
+  const limits = [free - Math.min(hosts.length + 1, Math.floor(free / 2)), free, free];
+  const tables = [keys, hosts, signatures].flatMap((lines, i) => {
+    const room = Math.min(free, limits[i] ?? 0) - 1;
+    if (lines.length === 0 || room < Math.min(2, lines.length)) return [];
+    const shown = ['', ...shortened(lines, room, 'top --once')];
+    free -= shown.length;
+    return shown;
+  });
+  return [header, ...pending, ...warnings, ...tables];
+}
+
+/** Clips `text` so that the suffix stays whole. A very narrow screen loses the suffix instead. */
+function withSuffix(text: string, suffix: string, columns: number): string {
+  const room = columns - widthOf(suffix);
+  return room < SUMMARY_COLUMNS ? clip(text, columns) : clip(text, room) + suffix;
+}
+
+/** At most `rows` lines. If some are left out, the last one names the command that shows all. */
+function shortened(lines: readonly string[], rows: number, command: string): readonly string[] {
+  if (lines.length <= rows) return lines;
+  if (rows < 1) return [];
+  const more = counted(lines.length - rows + 1, 'more line');
+  return [...lines.slice(0, rows - 1), `... ${more}: bzzz ${command}`];
+}
+
+function sectionsOf(
+  overview: OverviewDocument,
+  decoded: Decoded,
+  width: number,
+  columns: number,
+): Sections {
+  const { cluster, keys, questions, hosts, leader, warnings, signatures } = overview;
+  const called = naming(hosts);
+  const since = (time: string): string =>
+    durationText(Math.max(0, Date.parse(overview.at) - Date.parse(time)));
+  const more = keys.found - keys.rows.length;
+  const leads = leader === null ? 'nobody leads' : `${called(leader.peerId)} leads`;
+  const keyRows = keys.rows.map((key) => [
+    key.name,
+    outlookText(key),
+    key.holders
+      .map(({ peerId, state }) => called(peerId) + (state === 'signs' ? '' : ` (${state})`))
+      .join(', '),
+  ]);
+  const hostRows = hosts.map((host) => [
+    `${called(host.peerId)}${host.self ? ' (here)' : ''}`,
+    host.state,
+    host.role,
+    host.version ?? '',
+    host.rttMs === null ? '' : `${host.rttMs.toFixed(1)}ms`,
+    host.lastSeen === null ? 'not yet' : `${since(host.lastSeen)} ago`,
+    neededText(host.neededFor),
+  ]);
+  const signatureRows = signatures
+    .slice(0, SIGNATURES)
+    .map(({ time, key, asker, purpose, what, outcome, reason }) => [
+      `${since(time)} ago`,
+      key,
+      `by ${called(asker)}`,
+      purpose,
+      outcome === 'ok' ? 'signed' : (reason ?? outcome),
+      what ?? '',
+    ]);
+  return {
+    header: `${cluster}: ${counted(hosts.length, 'host')}, ${leads}, ${counted(keys.total, 'key')}`,
+    warnings: warnings.map(({ text, command }) => {
+      const advice = command === null || text.includes(command) ? '' : `: ${command}`;
+      return `! ${visible(text + advice)}`;
+    }),
+    approvals: questions.map(({ key, purpose, asker, sessionId, message, meta, details }) => {
+      const id = sessionId.slice(0, 16);
+      const reason = purpose === '' ? '' : `, for "${visible(purpose)}"`;
+      return {
+        id,
+        summary: `? ${visible(key)}${reason}, asked by ${called(asker)}`,
+        details: [
+          ...(message?.text === undefined ? [] : [`  ${visible(message.text)}`]),
+          ...linesOf(metaLine(meta)),
+          ...linesOf(listedDetailsText(details ?? decoded.get(sessionId) ?? [], columns, id)),
+        ],
+      };
+    }),
+    keys: [
+      ...linesOf(table(['KEY', 'CAN IT SIGN', 'HOLDERS'], keyRows, width)),
+      ...(more > 0 ? [`and ${more} more, with more hosts to spare: --find NAME`] : []),
+    ],
+    hosts: linesOf(
+      table(['HOST', 'STATE', 'ROLE', 'VERSION', 'RTT', 'SEEN', 'NEEDED FOR'], hostRows, width),
+    ),
+    signatures: linesOf(table([], signatureRows, width)),
+  };
+}
+
+/** What a key can do, such as `signs, 1 host to spare`. */
+function outlookText({ spare, own, overdue }: OverviewDocument['keys']['rows'][number]): string {
+  const here = own === null ? '' : `; its share here is ${own}`;
+  if (spare < 0) return `cannot sign: ${counted(-spare, 'host')} missing${here}`;
+  if (overdue) return `overdue: does not sign here${here}`;
+  return `signs, ${spare === 0 ? 'no host' : counted(spare, 'host')} to spare${here}`;
+}
+
+const neededText = ({ count, names }: OverviewDocument['hosts'][number]['neededFor']): string =>
+  names.join(', ') + (count > names.length ? ` and ${count - names.length} more` : '');

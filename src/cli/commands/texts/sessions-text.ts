@@ -1,0 +1,225 @@
+/**
+ * Formats sessions for people: what each was about, who asked, and what waits for an operator.
+ * @module
+ */
+import { counted } from '../../../base/counted.ts';
+import { durationText } from '../../../base/duration-text.ts';
+import { escapeText } from '../../../base/escape.ts';
+import type { ApprovalDocument, SessionDocument } from '../../../mpc/api/documents.ts';
+import { changeDetails } from '../../../mpc/review/change.ts';
+import type { Detail } from '../../../mpc/review/detail.ts';
+import type { Context } from '../../terminal/context.ts';
+import type { Naming } from '../../terminal/naming.ts';
+import { fields, table, visible } from '../../terminal/text.ts';
+import { detailsText, listedDetailsText } from './details-text.ts';
+import { changeText, shortId, someOf } from './key-changes.ts';
+
+type Row = readonly [string, string];
+
+const KINDS = {
+  keygen: 'new key',
+  sign: 'sign',
+  reshare: 'new holders',
+  repair: 'repair',
+} as const;
+
+/** What a session does; of a signature with the beginning of the message's hash. */
+function whatText({ kind, refresh, change, messageHash }: SessionDocument): string {
+  if (refresh === true) return 'refresh';
+  if (change !== undefined) return change.after === null ? 'retirement' : 'new terms';
+  return messageHash === undefined ? KINDS[kind] : `${KINDS[kind]} ${messageHash.slice(0, 8)}`;
+}
+
+/** Whether an operator's yes is missing, here or on another host. */
+export const isWaiting = ({ waitingFor = [], needs }: SessionDocument): boolean =>
+  waitingFor.length > 0 && needs !== 0;
+
+/** Who refused a signature, such as `cellar said no: not on a Friday`. */
+export const refusalTexts = ({ refusals = [] }: SessionDocument, called: Naming): string[] =>
+  refusals.map(({ peerId, rule, reason }) => {
+    const what = rule === 'approval' ? 'said no' : 'refused';
+    return `${called(peerId)} ${what}${reason === undefined ? '' : `: ${visible(reason)}`}`;
+  });
+
+/** A retirement is in force as soon as it is agreed; new holders also need their shares. */
+const agreedText = ({ state, after }: NonNullable<SessionDocument['change']>): string =>
+  after === null ? 'retired' : state === 'done' ? 'completed' : 'agreed';
+
+function stateText(session: SessionDocument): string {
+  const { state, error, reported, change } = session;
+  if (isWaiting(session)) return 'waiting';
+  if (change?.state === 'agreed' || change?.state === 'done') return agreedText(change);
+  if (reported === true) return `${state}, as others report`;
+  return state === 'failed' && error !== undefined ? `${state}: ${error.code}` : state;
+}
+
+/** Whether this host's own operator has to answer. */
+const waitsForYou = ({ approval, change }: SessionDocument): boolean =>
+  approval?.state === 'waiting' || (change?.state === 'open' && change.answer === 'waiting');
+
+/** A session, and when the request that it belongs to was made. */
+interface Listed {
+  readonly session: SessionDocument;
+  readonly sinceMs: number;
+}
+
+/**
+ * Shows a request that waits for hours as one line, that of its last session, though it takes many.
+ * @param sessions newest first.
+ */
+export function requestsOf(sessions: readonly SessionDocument[]): readonly Listed[] {
+  const requests = new Map<string, Listed>();
+  for (const session of sessions) {
+    const { sessionId, initiator, askId } = session;
+    const request = askId === undefined ? sessionId : `${askId} ${initiator}`;
+    const last = requests.get(request)?.session ?? session;
+    requests.set(request, { session: last, sinceMs: Date.parse(session.createdAt) });
+  }
+  return [...requests.values()];
+}
+
+/**
+ * The table of `session ls`, followed by the pending approvals.
+ * @param details of pending signing requests, by session ID.
+ */
+export const sessionsText = (
+  context: Context,
+  sessions: readonly SessionDocument[],
+  called: Naming,
+  nowMs: number,
+  details: ReadonlyMap<string, readonly Detail[]> = new Map(),
+): string =>
+  [
+    table(
+      ['SESSION', 'KEY', 'WHAT', 'ASKED BY', 'STATE', 'AGE'],
+      requestsOf(sessions).map(({ session, sinceMs }) => [
+        shortId(context, session.sessionId),
+        session.key ?? '',
+        whatText(session),
+        called(session.initiator),
+        stateText(session),
+        durationText(Math.max(0, nowMs - sinceMs)),
+      ]),
+      context.tableWidth,
+    ),
+    ...sessions.filter(waitsForYou).map((session) => {
+      const { sessionId, approval } = session;
+      const id = shortId(context, sessionId);
+      const request =
+        approval === undefined
+          ? changeText(context, session, called)
+          : signingText(approval, called) +
+            listedDetailsText(details.get(sessionId) ?? [], context.columns, id);
+      return `\nwaits for you: bzzz session approve ${id}\n${request}`;
+    }),
+  ].join('');
+
+/** Who asks for a signature, and a summary of the message. */
+export function signingText(approval: ApprovalDocument, called: Naming): string {
+  const { key, purpose, requester, messageSize, messageHash, what, meta } = approval;
+  const why = purpose === '' ? '' : `, for "${visible(purpose)}"`;
+  return (
+    `  key ${visible(key)}${why}, asked by ${called(requester)}\n` +
+    (what === undefined ? '' : `  ${visible(what.text)}\n`) +
+    // What no form fits is described by its size and hash already.
+    (what?.form === 'raw'
+      ? ''
+      : `  message of ${counted(messageSize, 'byte')}, SHA-256 ${messageHash}\n`) +
+    metaLine(meta)
+  );
+}
+
+const metaText = (meta: string): string => `"${escapeText(meta).replaceAll('"', '\\"')}"`;
+
+/** The requester's note, marked so that nobody takes it for a finding of this host. */
+export const metaLine = (meta: string | undefined): string =>
+  meta === undefined ? '' : `  requester's note, unverified: ${metaText(meta)}\n`;
+
+/** Notes of hosts, in words. Others are printed as they are. */
+const NOTES: Readonly<Record<string, string>> = {
+  'note.waiting': 'asks its operator',
+  'note.approved': 'its operator said yes',
+  'note.retrying': 'tries again',
+  'note.refused': 'heard a refusal',
+  'note.culprit': 'found a fault',
+  'note.superseded': 'gave way to another session',
+};
+
+/**
+ * Everything that is known of one session.
+ * @param details of its message, if it is a signing request.
+ */
+export const sessionText = (
+  context: Context,
+  s: SessionDocument,
+  called: Naming,
+  details: readonly Detail[] = [],
+): string =>
+  fields([
+    ['session', s.sessionId],
+    ['what', whatText(s)],
+    ['state', stateText(s)],
+    ...row('key', s.key),
+    ...row('key id', s.keyId),
+    ...row('purpose', s.purpose === '' ? undefined : s.purpose),
+    ...row('signs', s.approval?.what && visible(s.approval.what.text)),
+    ...row('message', messageText(s)),
+    ['asked by', `${called(s.initiator)} ${s.initiator}`],
+    ...row('meta', s.meta && `requester's note, unverified: ${metaText(s.meta)}`),
+    ...row('waits for', isWaiting(s) ? waitedFor(s, called) : undefined),
+    ...refusalTexts(s, called).map((text) => ['refused', text] as const),
+    ...row('approval', approvalText(s)),
+    ...row('reason', s.change?.reason),
+    ['attempt', String(s.attempt)],
+    ['created', s.createdAt],
+    ['expires', s.expiresAt],
+    ...row('ended', s.endedAt),
+    ...row('error', s.error && `${s.error.message} (${s.error.code})`),
+    ...row('request at', s.addresses?.proposal),
+    ...(s.addresses?.events ?? []).map((at, i) => [i === 0 ? 'reports at' : '', at] as const),
+    ...row('culprits', s.culprits?.map((peer) => `${called(peer)} ${peer}`).join(' ')),
+  ]) +
+  paragraph(
+    detailsText(
+      s.change === undefined ? details : changeDetails(s.change, called),
+      context.columns,
+      '',
+    ),
+  ) +
+  '\n' +
+  table(
+    ['PARTY', 'HOST', 'ROLE', 'STATE'],
+    s.parties.map((p) => [String(p.index), called(p.peerId), p.role, p.state]),
+  ) +
+  (s.events.length === 0 ? '' : '\n') +
+  table(
+    [],
+    s.events.map((e) => [e.time, called(e.author), NOTES[e.kind] ?? e.kind, reasonText(e, called)]),
+    Number.POSITIVE_INFINITY,
+  );
+
+/** What the author of an event saw, such as `round1 did not end in time; silent: cellar`. */
+function reasonText(
+  { message, silent }: SessionDocument['events'][number],
+  called: Naming,
+): string {
+  const names = silent === undefined ? [] : [`silent: ${silent.map(called).join(' ')}`];
+  return [...(message === undefined ? [] : [visible(message)]), ...names].join('; ');
+}
+
+const waitedFor = ({ waitingFor, needs, change }: SessionDocument, called: Naming): string =>
+  someOf({ waitingFor, needs: needs ?? change?.needs }, called);
+
+const paragraph = (text: string): string => (text === '' ? '' : `\n${text}`);
+
+const row = (name: string, text: string | undefined): readonly Row[] =>
+  text === undefined ? [] : [[name, text]];
+
+const sizeText = ({ approval }: SessionDocument): string =>
+  approval === undefined ? '' : `, ${counted(approval.messageSize, 'byte')}`;
+
+const messageText = (session: SessionDocument): string | undefined =>
+  session.messageHash && `SHA-256 ${session.messageHash}${sizeText(session)}`;
+
+const approvalText = ({ approval }: SessionDocument): string | undefined =>
+  approval && `${approval.state}${approval.reason ? `: ${approval.reason}` : ''}`;

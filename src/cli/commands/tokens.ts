@@ -1,0 +1,134 @@
+/**
+ * The commands `token create`, `token ls` and `token revoke`.
+ * @module
+ */
+import { writeFile } from 'node:fs/promises';
+import type { Command } from 'commander';
+import { parseToken } from '../../base/token-text.ts';
+import type {
+  CertificateDocument,
+  MadeTokenDocument,
+  TokenDocument,
+} from '../../node/schemas/token-schemas.ts';
+import { writePrivateFile } from '../../storage/datadir.ts';
+import type { Act } from '../terminal/command.ts';
+import type { Context } from '../terminal/context.ts';
+import { commaList, durationMs } from '../terminal/input.ts';
+import { fields, table } from '../terminal/text.ts';
+
+interface CreateOptions {
+  readonly may: readonly string[];
+  readonly ttl?: string;
+  readonly name?: string;
+  readonly out?: string;
+}
+
+async function create(context: Context, options: CreateOptions): Promise<void> {
+  const { may, name, ttl, out } = options;
+  const client = await context.client({ patient: true });
+  const ttlMs = ttl === undefined ? undefined : durationMs('--ttl', ttl);
+  const json = { may, name, ttlMs };
+  const made = await client.call<MadeTokenDocument>('POST', '/v1/tokens', { json });
+  if (out !== undefined) {
+    try {
+      await writePrivateFile(out, Buffer.from(`${made.token}\n`), 'create');
+    } catch (thrown) {
+      // Nobody has its secret, and it would keep its name.
+      await client.call('DELETE', `/v1/tokens/${made.id}`);
+      throw thrown;
+    }
+    const { token: _, ...rest } = made;
+    context.result({ ...rest, file: out }, factsOf, ({ file }) => [file]);
+    return;
+  }
+  context.chatter(`${made.name}: may ${made.may.join(', ')}, until ${made.expiresAt}`);
+  context.chatter('whoever has this line can do that; it is not shown again');
+  context.result(
+    made,
+    ({ token }) => `${token}\n`,
+    ({ token }) => [token],
+  );
+}
+
+const factsOf = (token: TokenDocument & { readonly file: string }): string =>
+  fields([
+    ['written to', token.file],
+    ['name', token.name],
+    ['may', token.may.join(', ')],
+    ['until', token.expiresAt],
+  ]);
+
+async function list(context: Context): Promise<void> {
+  const client = await context.client({ patient: true });
+  const tokens = await client.call<TokenDocument[]>('GET', '/v1/tokens');
+  context.result(
+    tokens,
+    (all) =>
+      table(
+        ['NAME', 'ID', 'UNTIL', 'USED LAST', 'MAY'],
+        all.map((one) => [
+          ...[one.name, one.id, one.expiresAt],
+          ...[one.usedAt ?? 'never', one.may.join(', ')],
+        ]),
+        context.tableWidth,
+      ),
+    (all) => all.map(({ name }) => name),
+  );
+}
+
+async function revoke(context: Context, what: string): Promise<void> {
+  const client = await context.client({ patient: true });
+  // Whoever has the whole token at hand types that. Its secret stays here.
+  const id = what.startsWith('bzzz-token1.') ? parseToken(what).id : what;
+  const path = `/v1/tokens/${encodeURIComponent(id)}`;
+  const gone = await client.call<TokenDocument>('DELETE', path);
+  context.result(
+    gone,
+    ({ name }) => fields([['revoked', name]]),
+    ({ name }) => [name],
+  );
+}
+
+async function certificate(context: Context, out: string | undefined): Promise<void> {
+  const client = await context.client({ patient: true });
+  const found = await client.call<CertificateDocument>('GET', '/v1/certificate');
+  if (out !== undefined) await writeFile(out, found.certificate);
+  context.result(
+    found,
+    (c) => (out === undefined ? c.certificate : fields([['written to', out]])),
+    (c) => [out ?? c.certificate],
+  );
+}
+
+/** Adds these commands. */
+export function addTokens(program: Command, act: Act): void {
+  const tokens = program
+    .command('token')
+    .description('access for programs on other machines, by BZZZ_HTTP_LISTEN');
+  tokens
+    .command('create')
+    .description('print one string with which a program may do some things on this host')
+    .requiredOption(
+      '--may <list>',
+      'read, sign, sign:KEY, write, write:ADDRESS, approve, operate',
+      commaList,
+    )
+    .option('--name <name>', 'how the audit log and `token ls` call it')
+    .option('--ttl <duration>', 'how long it is good (default 90d)')
+    .option('--out <file>', 'write the string there, mode 0600')
+    .action(act<CreateOptions>(create));
+  tokens
+    .command('certificate')
+    .description('print what other programs need to trust this host, in PEM')
+    .option('--out <file>', 'write it there')
+    .action(act<{ out?: string }>((context, { out }) => certificate(context, out)));
+  tokens
+    .command('ls')
+    .description('list the tokens of this host; without their secrets')
+    .action(act((context) => list(context)));
+  tokens
+    .command('revoke')
+    .description('end a token, and what runs with it')
+    .argument('<name>', 'name or id')
+    .action(act((context, _options, [what = '']) => revoke(context, what)));
+}

@@ -1,0 +1,88 @@
+/**
+ * The command `top`: the overview of the cluster at a terminal, kept up to date.
+ * @module
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Command } from 'commander';
+import type { OverviewDocument } from '../../node/schemas/overview-schemas.ts';
+import type { ControlClient } from '../terminal/client.ts';
+import type { Act } from '../terminal/command.ts';
+import type { Context } from '../terminal/context.ts';
+import { durationMs } from '../terminal/input.ts';
+import { Screen } from '../terminal/screen.ts';
+import { visible } from '../terminal/text.ts';
+import { fetchAllDetails } from './texts/details-text.ts';
+import { type Decoded, overviewScreen, overviewText } from './texts/overview-text.ts';
+
+interface TopOptions {
+  readonly find?: string;
+  readonly every?: string;
+  readonly once?: boolean;
+}
+
+interface Snapshot {
+  readonly overview: OverviewDocument;
+  readonly decoded: Decoded;
+}
+
+const EVERY_MS = 2_000;
+
+async function top(context: Context, { find, every, once = false }: TopOptions): Promise<void> {
+  const everyMs = every === undefined ? EVERY_MS : durationMs('--every', every);
+  if (!once && !context.json && context.io.out.isTTY === true) {
+    return follow(context, find, everyMs);
+  }
+  const client = await context.client({ patient: true });
+  const { overview, decoded } = await snapshot(context, client, find);
+  const { tableWidth, columns } = context;
+  context.result(overview, (one) => overviewText(one, decoded, tableWidth, columns), keyNames);
+}
+
+/** Refreshes a full-screen view until the user quits. */
+async function follow(context: Context, find: string | undefined, everyMs: number): Promise<void> {
+  const screen = new Screen(context.io);
+  const signal = AbortSignal.any([context.signal, screen.signal]);
+  const client = await context.withSignal(signal).client({ patient: true });
+  let last: Snapshot | undefined;
+  try {
+    for (;;) {
+      last = await snapshot(context, client, find, last?.decoded);
+      const { overview, decoded } = last;
+      screen.show((size) =>
+        context.quiet ? keyNames(overview).map(visible) : overviewScreen(overview, decoded, size),
+      );
+      await sleep(everyMs, undefined, { signal });
+    }
+  } catch (thrown) {
+    if (!screen.hasQuit) throw screen.signal.reason ?? thrown;
+  } finally {
+    screen.close();
+  }
+}
+
+async function snapshot(
+  { json, quiet }: Context,
+  client: ControlClient,
+  find: string | undefined,
+  known: Decoded = new Map(),
+): Promise<Snapshot> {
+  const overview = await client.call<OverviewDocument>('GET', '/v1/overview', { query: { find } });
+  const pending = json || quiet ? [] : overview.questions;
+  const ids = pending.flatMap(({ sessionId, message }) => (message === null ? [] : sessionId));
+  // A session's message never changes, so the details are fetched only for a new list.
+  const decoded = ids.every((id) => known.has(id)) ? known : await fetchAllDetails(client, ids);
+  return { overview, decoded };
+}
+
+const keyNames = ({ keys }: OverviewDocument): string[] => keys.rows.map(({ name }) => name);
+
+/** Adds the command. */
+export function addTop(program: Command, act: Act): void {
+  program
+    .command('top')
+    .description('which keys can sign, what waits for you, who is there; kept up to date')
+    .option('--find <name>', 'only keys whose name or id contains it')
+    .option('--every <duration>', 'how often to look (default 2s)')
+    .option('--once', 'print it once')
+    .action(act<TopOptions>(top));
+}

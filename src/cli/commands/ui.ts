@@ -1,0 +1,70 @@
+/**
+ * The command `ui`: opens the page.
+ * @module
+ */
+import { once } from 'node:events';
+import type { Command } from 'commander';
+import { BzzzError, textOf } from '../../base/errors.ts';
+import { findSocket } from '../../node/control-socket/find-socket.ts';
+import type { Act } from '../terminal/command.ts';
+import type { Context } from '../terminal/context.ts';
+import { wholeNumber } from '../terminal/input.ts';
+import { openInBrowser } from '../ui/browser.ts';
+
+interface UiOptions {
+  readonly port?: string;
+  /** False with `--no-open`. */
+  readonly open: boolean;
+}
+
+const REUSED =
+  'warning: the link was opened a second time. If you did not open it twice, someone else may ' +
+  'have access to the page: press Ctrl-C and run `bzzz ui` again.\n';
+
+function portOf(text = '0'): number {
+  const port = wholeNumber('--port', text);
+  if (port >= 0 && port <= 65_535) return port;
+  throw new BzzzError('BAD_USAGE', `--port ${text} is no port`, { hint: 'give 1024 to 65535' });
+}
+
+async function ui(context: Context, { port, open }: UiOptions): Promise<void> {
+  // No other command needs an HTTP server.
+  const { serveUi } = await import('../ui/server.ts');
+  // Says at once if there is no daemon.
+  await (await context.client({ patient: true })).call('GET', '/livez');
+  const effective = await context.settings();
+  const socketPath = async (): Promise<string> => (await findSocket(effective)).path;
+  let deleteRedirect: (() => void) | undefined;
+  const server = await serveUi(socketPath, portOf(port), {
+    used: () => deleteRedirect?.(),
+    reused: () => context.io.err.write(REUSED),
+  });
+  context.result(
+    { url: server.url },
+    ({ url }) => `${url}\n`,
+    ({ url }) => [url],
+  );
+  // Snap and Flatpak browsers have a private /tmp, and do not find the redirect file.
+  context.chatter('if the page does not open, paste this link into your browser');
+  context.chatter('the link is good once; Ctrl-C closes the page');
+  const { DISPLAY, WAYLAND_DISPLAY } = context.io.env;
+  const hasScreen = DISPLAY !== undefined || WAYLAND_DISPLAY !== undefined;
+  if (open && context.isRead && hasScreen) {
+    deleteRedirect = openInBrowser(server.url, context.io.env, (error) =>
+      context.chatter(`could not start a browser (${textOf(error)}); open the link yourself`),
+    );
+  }
+  if (!context.signal.aborted) await once(context.signal, 'abort');
+  server.stop();
+  deleteRedirect?.();
+}
+
+/** Adds the command. */
+export function addUi(program: Command, act: Act): void {
+  program
+    .command('ui')
+    .description('open a page that shows what `top` does, with yes and no to questions')
+    .option('--port <n>', 'of this machine; for a tunnel such as `ssh -L`')
+    .option('--no-open', 'print the link only')
+    .action(act<UiOptions>(ui));
+}

@@ -1,0 +1,265 @@
+/**
+ * A temporary cluster for `bzzz demo`: daemons as child processes on the loopback interface, with
+ * their data in one temporary folder. Afterwards no process may be left.
+ * @module
+ */
+
+import { mkdir, mkdtemp, open, readFile, rm } from 'node:fs/promises';
+import { createServer } from 'node:net';
+import { availableParallelism, loadavg, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import type { InvitedDocument, PeerDocument, StatusDocument } from '../../node/schemas/schemas.ts';
+import { dataDirPaths } from '../../storage/datadir.ts';
+import { Program } from '../../system/program.ts';
+import { installationRoot } from '../../system/version.ts';
+import { ControlClient } from '../terminal/client.ts';
+import { DEMO_FOLDER } from './end.ts';
+
+/** Time limit of a call to a daemon. */
+const CALL_MS = 90_000;
+/** Time limit of a step. Long, because a busy machine is no error, and users can stop the demo. */
+const WAIT_MS = 600_000;
+/** First pause between two polls. */
+const POLL_MS = 50;
+/** Longest pause. Frequent polls would take processor time from the daemons. */
+const SLOWEST_POLL_MS = 250;
+/** Election time-out for each process that waits for a core. */
+const ELECTION_MS = 1_000;
+const LONGEST_ELECTION_MS = 20_000;
+/** Ports below the ephemeral range, so that no outgoing connection takes the port of a node. */
+const FIRST_PORT = 24_000;
+const LAST_PORT = 31_000;
+
+/** One host of the demo. */
+export class DemoNode {
+  readonly name: string;
+  /** Data directory. */
+  readonly dir: string;
+  readonly client: ControlClient;
+  peerId = '';
+  readonly #port: number;
+  readonly #electionMs: number;
+  #child: Program | undefined;
+
+  constructor(name: string, dir: string, port: number, electionMs: number) {
+    this.name = name;
+    this.#electionMs = electionMs;
+    this.dir = dir;
+    this.#port = port;
+    const { socket } = dataDirPaths(dir);
+    this.client = new ControlClient({ socketPath: socket, timeoutMs: CALL_MS, patienceMs: 10_000 });
+  }
+
+  get running(): boolean {
+    return this.#child?.isRunning === true;
+  }
+
+  /**
+   * Runs a command that needs no daemon, such as `init` and `join`.
+   * @param input for its stdin. Secrets go here, because every user can read command lines.
+   */
+  async command(args: readonly string[], input = ''): Promise<void> {
+    const child = await this.#spawn([...args, '--json'], input, 'ignore');
+    const { code } = await child.exited;
+    if (code !== 0) {
+      throw new BzzzError('INTERNAL', `${this.name}: bzzz ${args[0]} ended with ${code}`);
+    }
+  }
+
+  /** Starts the daemon; its log goes to a file beside the data directory. */
+  async start(): Promise<void> {
+    await using log = await open(`${this.dir}.log`, 'a', 0o600);
+    this.#child = await this.#spawn(['daemon'], '', log.fd);
+  }
+
+  /** Lets this process end while the daemon runs on. */
+  release(): void {
+    this.#child?.release();
+  }
+
+  /** Waits until the node is a member that takes part in sessions. */
+  async ready(): Promise<void> {
+    const status = await eventually(`${this.name} is ready`, async () => {
+      if (!this.running) throw new BzzzError('INTERNAL', await this.#lastWords());
+      const now = await this.client.call<StatusDocument>('GET', '/v1/status');
+      return now.ready ? now : undefined;
+    });
+    this.peerId = status.peerId;
+  }
+
+  signal(signal: NodeJS.Signals): void {
+    this.#child?.signal(signal);
+  }
+
+  /** Sends a signal that ends the process, and waits for the end. */
+  async end(signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
+    const child = this.#child;
+    if (child === undefined || !this.running) return;
+    child.signal(signal);
+    await child.exited;
+  }
+
+  #spawn(args: readonly string[], input: string, output: number | 'ignore'): Promise<Program> {
+    return Program.start(join(installationRoot(), 'bin/bzzz'), args, {
+      input,
+      stdout: output,
+      stderr: output,
+      leftovers: 'keep',
+      // In a session of its own, a released daemon outlives the terminal.
+      isolated: output !== 'ignore',
+      env: {
+        ...withoutSettings(process.env),
+        BZZZ_DATA_DIR: this.dir,
+        BZZZ_LISTEN: `/ip4/127.0.0.1/tcp/${this.#port}`,
+        BZZZ_MDNS_ENABLED: 'false',
+        BZZZ_NODE_NAME: this.name,
+        BZZZ_ELECTION_TIMEOUT: `${this.#electionMs}ms`,
+        BZZZ_HEARTBEAT_INTERVAL: `${this.#electionMs / 10}ms`,
+      },
+    });
+  }
+
+  async #lastWords(): Promise<string> {
+    const log = await readFile(`${this.dir}.log`, 'utf8');
+    return `${this.name} ended; its log says: ${log.trim().split('\n').slice(-3).join(' ')}`;
+  }
+}
+
+type Role = 'persistent' | 'observer';
+
+/** All hosts of the demo and the folder that they live in. */
+export class DemoCluster {
+  readonly folder: string;
+  readonly nodes: DemoNode[] = [];
+  #port = FIRST_PORT + (process.pid % 200) * 32;
+  readonly #electionMs = electionMs();
+
+  private constructor(folder: string) {
+    this.folder = folder;
+  }
+
+  static async create(): Promise<DemoCluster> {
+    return new DemoCluster(await mkdtemp(join(tmpdir(), DEMO_FOLDER)));
+  }
+
+  /** The first host: makes the cluster. */
+  async found(): Promise<DemoNode> {
+    const founder = await this.#add('node1');
+    await founder.command(['init', '--cluster', 'demo']);
+    await founder.start();
+    await founder.ready();
+    return founder;
+  }
+
+  /** Invites and starts further hosts. Does not wait until they are ready. */
+  async join(founder: DemoNode, hosts: Readonly<Record<string, Role>>): Promise<void> {
+    const invited: [DemoNode, Role][] = [];
+    for (const [name, role] of Object.entries(hosts)) invited.push([await this.#add(name), role]);
+    await Promise.all(
+      invited.map(async ([node, role]) => {
+        const { client } = founder;
+        const call = { json: { role } };
+        const { invitation } = await client.call<InvitedDocument>('POST', '/v1/invitations', call);
+        await node.command(['join', '-'], invitation);
+        await node.start();
+      }),
+    );
+  }
+
+  /** Waits until all running nodes are ready and connected to each other. */
+  async meshed(): Promise<void> {
+    const running = this.nodes.filter((node) => node.running);
+    await Promise.all(running.map((node) => node.ready()));
+    await eventually('everybody sees everybody', async () => {
+      const views = await Promise.all(
+        running.map((node) => node.client.call<PeerDocument[]>('GET', '/v1/peers')),
+      );
+      const full = views.every(
+        (view) => view.filter((peer) => peer.connected && peer.ready).length >= running.length - 1,
+      );
+      return full || undefined;
+    });
+  }
+
+  /** Starts the daemons that were killed, and lets all run on without this process. */
+  async release(): Promise<void> {
+    await Promise.all(this.nodes.filter(({ running }) => !running).map((node) => node.start()));
+    await this.meshed();
+    for (const node of this.nodes) node.release();
+  }
+
+  /** Ends all processes. @param keep whether to keep the files. */
+  async remove(keep: boolean): Promise<void> {
+    for (const node of this.nodes) node.signal('SIGCONT');
+    await Promise.all(this.nodes.map((node) => node.end(keep ? 'SIGTERM' : 'SIGKILL')));
+    if (!keep) await rm(this.folder, { recursive: true, force: true });
+  }
+
+  async #add(name: string): Promise<DemoNode> {
+    const dir = join(this.folder, name);
+    await mkdir(dir, { mode: 0o700 });
+    const node = new DemoNode(name, dir, await this.#freePort(), this.#electionMs);
+    this.nodes.push(node);
+    return node;
+  }
+
+  async #freePort(): Promise<number> {
+    while (this.#port < LAST_PORT) {
+      const port = this.#port++;
+      if (await isFree(port)) return port;
+    }
+    throw new BzzzError('INTERNAL', `no port up to ${LAST_PORT} is free for the demo`, {
+      why: 'other programs of this host use them',
+      hint: 'end what uses them, such as an older demo: `bzzz demo --end FOLDER`',
+    });
+  }
+}
+
+/** HTTP statuses of errors that a later attempt may not have. */
+const PASSING: ReadonlySet<number> = new Set([404, 502, 503, 504]);
+
+/**
+ * Calls `probe` until it returns a value.
+ * @throws TIMEOUT with the last error as its cause; at once any error that will not pass.
+ */
+export async function eventually<T>(what: string, probe: () => Promise<T | undefined>): Promise<T> {
+  const end = performance.now() + WAIT_MS;
+  let pause = POLL_MS;
+  let cause: unknown;
+  while (performance.now() < end) {
+    try {
+      const value = await probe();
+      if (value !== undefined) return value;
+    } catch (thrown) {
+      if (!PASSING.has(toBzzzError(thrown).http)) throw thrown;
+      cause = thrown;
+    }
+    await sleep(pause);
+    pause = Math.min(SLOWEST_POLL_MS, pause * 1.2);
+  }
+  throw new BzzzError('TIMEOUT', `${what}: not within ${WAIT_MS / 1_000} s`, { cause });
+}
+
+/**
+ * The election time-out of the daemons. On a busy machine a living leader can be silent for longer
+ * than usual, and with the normal time-out there would be one election after the other.
+ */
+function electionMs(): number {
+  const waiting = Math.ceil((loadavg()[0] ?? 0) / availableParallelism());
+  return Math.min(LONGEST_ELECTION_MS, ELECTION_MS * (1 + waiting));
+}
+
+/** Removes the settings of the user's own node from the environment. */
+function withoutSettings(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  const foreign = /^(?:BZZZ|RUSTLE)_/;
+  return Object.fromEntries(Object.entries(env).filter(([name]) => !foreign.test(name)));
+}
+
+const isFree = (port: number): Promise<boolean> =>
+  new Promise((resolve) => {
+    const probe = createServer();
+    probe.once('error', () => resolve(false));
+    probe.listen(port, '127.0.0.1', () => probe.close(() => resolve(true)));
+  });

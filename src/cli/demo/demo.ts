@@ -1,0 +1,280 @@
+/**
+ * `bzzz demo`: creates a cluster on this machine, signs with it, kills two of its daemons during a
+ * request, and shows that the others finish it. Prints one line for each step.
+ * @module
+ */
+import { createPublicKey, verify } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import type { KeyDocument, SessionDocument, SignDocument } from '../../mpc/api/documents.ts';
+import type { ResolveDocument, StatusDocument } from '../../node/schemas/schemas.ts';
+import { installationRoot } from '../../system/version.ts';
+import { DemoCluster, type DemoNode, eventually } from './cluster.ts';
+import { Progress } from './progress.ts';
+
+export interface DemoOptions {
+  /** Number of persistent nodes, 5 to 10. There is also an observer. */
+  readonly nodes: number;
+  /** Whether the cluster stays. After a failure only its files do. */
+  readonly keep: boolean;
+  readonly signal: AbortSignal;
+  readonly print: (line: string) => void;
+}
+
+/** The result for `--json`. Times in ms. */
+export interface DemoReport {
+  readonly nodes: number;
+  readonly threshold: number;
+  readonly keyId: string;
+  readonly signature: string;
+  readonly address: string | null;
+  readonly meshMs: number;
+  /** Time until five members were voters. */
+  readonly votersMs: number;
+  /** The leader at the end. */
+  readonly leader: { readonly peerId: string; readonly term: number };
+  readonly keygenMs: number;
+  readonly signMs: number;
+  readonly survivedKillsMs: number;
+  readonly totalMs: number;
+  /** The folder of the cluster, if it was kept. */
+  readonly folder?: string;
+}
+
+const KEY = 'demo';
+const VOTERS = 5;
+
+/** @throws BAD_USAGE for a bad number of nodes; INTERRUPTED; the error of the step that failed. */
+export async function runDemo(options: DemoOptions): Promise<DemoReport> {
+  if (!Number.isInteger(options.nodes) || options.nodes < 5 || options.nodes > 10) {
+    throw new BzzzError('BAD_USAGE', `--nodes ${options.nodes} is not between 5 and 10`, {
+      why: 'two signers are killed, and a majority must be left',
+      hint: 'give 5',
+    });
+  }
+  const { nodes, keep, print } = options;
+  const end = keep ? 'stay' : 'go when it is done';
+  print(`${nodes} daemons and an observer start on this machine, and ${end}`);
+  const progress = new Progress(print);
+  const cluster = await DemoCluster.create();
+  let stays = false;
+  try {
+    const aborted = new Promise<never>((_, reject) => {
+      const stop = () => reject(new BzzzError('INTERRUPTED', 'the demo was interrupted'));
+      if (options.signal.aborted) stop();
+      options.signal.addEventListener('abort', stop, { once: true });
+    });
+    const report = await Promise.race([new Demo(cluster, options, progress).run(), aborted]);
+    if (keep) {
+      progress.doing('starting again what was killed');
+      await Promise.race([cluster.release(), aborted]);
+      stays = true;
+    }
+    return report;
+  } finally {
+    progress.doing('stopping the daemons');
+    if (!stays) await cluster.remove(keep);
+    progress.end();
+  }
+}
+
+class Demo {
+  readonly #cluster: DemoCluster;
+  readonly #options: DemoOptions;
+  readonly #started = performance.now();
+  readonly #threshold: number;
+  readonly #progress: Progress;
+  #keyId = '';
+
+  constructor(cluster: DemoCluster, options: DemoOptions, progress: Progress) {
+    this.#cluster = cluster;
+    this.#options = options;
+    this.#progress = progress;
+    this.#threshold = Math.floor(options.nodes / 2) + 1;
+  }
+
+  async run(): Promise<DemoReport> {
+    const { nodes } = this.#options;
+    const message = await readFile(join(installationRoot(), 'README.md'));
+    const [observer, meshMs] = await this.#timed(() => this.#gather());
+    this.#say(`${nodes} daemons and an observer found each other in ${meshMs} ms`);
+
+    const [first, votersMs] = await this.#timed(() => this.#voters());
+    this.#say(`${VOTERS} of them vote, ${this.#nameOf(first)} leads: ${votersMs} ms`);
+
+    const [key, keygenMs] = await this.#timed(() => this.#createKey());
+    this.#say(
+      `a ${this.#threshold}-of-${nodes} ed25519 key exists, in no place whole: ${keygenMs} ms`,
+    );
+    this.#say(`  ${key.address}`);
+
+    const asked = this.#node(1);
+    const [signed, signMs] = await this.#timed(() => this.#sign(asked, message));
+    this.#say(
+      `${asked.name} had README.md signed by ${signed.signers.length} of them: ${signMs} ms`,
+    );
+    this.#verify(key, message, signed);
+
+    const second = Buffer.concat([message, Buffer.from('\nsigned once more\n')]);
+    const [survived, survivedKillsMs] = await this.#timed(() => this.#signThroughKills(second));
+    this.#say(`its request was finished by the others: ${survivedKillsMs} ms, kills included`);
+    this.#verify(key, second, survived);
+    const leader = await this.#leader();
+    this.#say(`  ${this.#nameOf(leader)} leads now, elected in term ${leader.term}`);
+
+    await this.#resolveAt(observer, key.address);
+    if (survived.address !== null) await this.#resolveAt(observer, survived.address);
+    const totalMs = Math.round(performance.now() - this.#started);
+    this.#say(`done in ${(totalMs / 1_000).toFixed(1)} s`);
+    const report = {
+      ...{ nodes, threshold: this.#threshold, keyId: key.keyId, meshMs, keygenMs, signMs },
+      ...{ votersMs, leader: { peerId: leader.peerId, term: leader.term } },
+      ...{ signature: survived.signature, address: survived.address, survivedKillsMs, totalMs },
+    };
+    return this.#options.keep ? { ...report, folder: this.#cluster.folder } : report;
+  }
+
+  async #gather(): Promise<DemoNode> {
+    this.#progress.doing('node1 makes a cluster');
+    const founder = await this.#cluster.found();
+    this.#progress.doing('node1 invites the others, and they start');
+    const others = Array.from({ length: this.#options.nodes - 1 }, (_, i) => `node${i + 2}`);
+    await this.#cluster.join(founder, {
+      ...Object.fromEntries(others.map((name) => [name, 'persistent'] as const)),
+      observer: 'observer',
+    });
+    this.#progress.doing('waiting until all are members and see each other');
+    await this.#cluster.meshed();
+    return this.#node(this.#options.nodes);
+  }
+
+  async #voters(): Promise<LeaderShape> {
+    await eventually(`${VOTERS} voters`, async () => {
+      const { voters } = await this.#node(0).client.call<StatusDocument>('GET', '/v1/status');
+      this.#progress.doing(`${voters} of ${VOTERS} voters`);
+      return voters >= VOTERS ? voters : undefined;
+    });
+    return this.#leader();
+  }
+
+  /** Waits until a running node is the leader. */
+  #leader(): Promise<LeaderShape> {
+    const alive = this.#cluster.nodes.filter(({ running }) => running);
+    this.#progress.doing('waiting for a leader');
+    return eventually('a leader', async () => {
+      const status = await alive[0]?.client.call<StatusDocument>('GET', '/v1/status');
+      const leader = status?.leader ?? undefined;
+      return alive.some(({ peerId }) => peerId === leader?.peerId) ? leader : undefined;
+    });
+  }
+
+  #nameOf({ peerId }: LeaderShape): string {
+    return this.#cluster.nodes.find((node) => node.peerId === peerId)?.name ?? peerId;
+  }
+
+  async #createKey(): Promise<KeyDocument> {
+    const { client } = this.#node(0);
+    const terms = { suite: 'ed25519', threshold: this.#threshold, parties: this.#options.nodes };
+    let attempts = 0;
+    const key = await this.#persistently('making the key', async () => {
+      // An attempt that seemed to fail may have created the key after all.
+      const [made] = await client.call<readonly KeyDocument[]>('GET', '/v1/keys');
+      if (made !== undefined) return made;
+      const json = { ...terms, name: attempts++ === 0 ? KEY : `${KEY}-${attempts}` };
+      return client.call<KeyDocument>('POST', '/v1/keys', { json });
+    });
+    this.#keyId = key.keyId;
+    return key;
+  }
+
+  #ask(node: DemoNode, message: Uint8Array): Promise<SignDocument> {
+    const json = { key: this.#keyId, message: Buffer.from(message).toString('hex') };
+    return node.client.call('POST', '/v1/sign', { json });
+  }
+
+  #sign(node: DemoNode, message: Uint8Array): Promise<SignDocument> {
+    // A repeated request returns the same signature.
+    return this.#persistently('signing', () => this.#ask(node, message));
+  }
+
+  /** Repeats a step that failed, because on a busy machine the daemons may be too slow. */
+  #persistently<T>(what: string, work: () => Promise<T>): Promise<T> {
+    this.#progress.doing(what);
+    return eventually(what, () =>
+      work().catch((thrown: unknown) => {
+        this.#progress.doing(`${what} again; it failed with: ${toBzzzError(thrown).message}`);
+        throw thrown;
+      }),
+    );
+  }
+
+  /**
+   * Requests a signature at one node while all others except one are frozen, so that it cannot be
+   * finished. Then kills that node and the frozen leader. The rest continue, elect a leader, and
+   * must finish the request.
+   */
+  async #signThroughKills(message: Uint8Array): Promise<SignDocument> {
+    const leader = await this.#leader();
+    const signers = this.#cluster.nodes.slice(0, this.#options.nodes);
+    const victim = signers.find(({ peerId }) => peerId === leader.peerId);
+    const [witness, proposer, ...others] = signers.filter((node) => node !== victim);
+    if (witness === undefined || proposer === undefined || victim === undefined) {
+      throw new BzzzError('INTERNAL', 'nobody is left to kill');
+    }
+    const rest = [victim, ...others];
+    for (const node of rest) node.signal('SIGSTOP');
+    this.#progress.doing(`${proposer.name} asks for a signature that it will not live to see`);
+    const request = this.#ask(proposer, message).catch((cause: unknown) => cause);
+    await eventually('the request runs at a second node', async () => {
+      const sessions = await witness.client.call<readonly SessionDocument[]>('GET', '/v1/sessions');
+      return sessions.find((s) => s.initiator === proposer.peerId && !ENDED.has(s.state));
+    });
+    await Promise.all([proposer.end('SIGKILL'), victim.end('SIGKILL')]);
+    await request;
+    this.#say(`${proposer.name} asked again and was killed; so was the leader, ${victim.name}`);
+    for (const node of this.#cluster.nodes) node.signal('SIGCONT');
+    return this.#sign(witness, message);
+  }
+
+  #verify(key: KeyDocument, message: Uint8Array, signed: SignDocument): void {
+    const x = Buffer.from(key.publicKey, 'hex').toString('base64url');
+    const publicKey = createPublicKey({ key: { kty: 'OKP', crv: 'Ed25519', x }, format: 'jwk' });
+    if (!verify(null, message, publicKey, Buffer.from(signed.signature, 'hex'))) {
+      throw new BzzzError('INTERNAL', 'node:crypto does not accept the signature');
+    }
+    this.#say('  node:crypto verifies it with the group key');
+  }
+
+  async #resolveAt(observer: DemoNode, address: string): Promise<void> {
+    this.#progress.doing('the observer looks the address up');
+    // Results are published after the answer. If their author died, another node does so.
+    const found = await eventually(`${address} at the observer`, () =>
+      observer.client.call<ResolveDocument>('GET', '/v1/records/resolve', { query: { address } }),
+    );
+    this.#say(
+      `the observer, which took no part, resolves ${found.size} bytes from ${found.source}`,
+    );
+    this.#say(`  ${address}`);
+  }
+
+  #node(i: number): DemoNode {
+    const node = this.#cluster.nodes[i];
+    if (node === undefined) throw new BzzzError('INTERNAL', `the demo has no node ${i + 1}`);
+    return node;
+  }
+
+  async #timed<T>(work: () => Promise<T>): Promise<[T, number]> {
+    const started = performance.now();
+    const value = await work();
+    return [value, Math.round(performance.now() - started)];
+  }
+
+  #say(line: string): void {
+    this.#progress.say(line);
+  }
+}
+
+type LeaderShape = NonNullable<StatusDocument['leader']>;
+
+const ENDED: ReadonlySet<string> = new Set(['completed', 'failed', 'expired', 'cancelled']);

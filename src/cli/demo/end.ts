@@ -1,0 +1,81 @@
+/**
+ * `bzzz demo --end FOLDER`: stops the daemons that `bzzz demo --keep` left running, and removes
+ * their folder.
+ * @module
+ */
+import type { Dirent } from 'node:fs';
+import { readdir, rm } from 'node:fs/promises';
+import { basename, join, resolve } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { isBusyOrStarting } from '../../client/node/busy-daemon.ts';
+import { type DataDirPaths, dataDirPaths, exists } from '../../storage/datadir.ts';
+import { openStore } from '../../storage/store.ts';
+import { ControlClient } from '../terminal/client.ts';
+
+/** Name of each folder, up to its random part. */
+export const DEMO_FOLDER = 'bzzz-demo-';
+
+const CALL_MS = 10_000;
+/** A daemon ends what it does before it stops. */
+const STOP_MS = 60_000;
+const POLL_MS = 100;
+
+/** @throws BAD_USAGE if `given` is no folder of a demo: nothing was removed; TIMEOUT. */
+export async function endDemo(given: string): Promise<{ folder: string; daemons: number }> {
+  const folder = resolve(given);
+  const hosts = basename(folder).startsWith(DEMO_FOLDER) ? await hostsIn(folder) : [];
+  if (hosts.length === 0) {
+    throw new BzzzError('BAD_USAGE', `${folder} is no folder of a demo`, {
+      why: `\`bzzz demo --keep\` made one if its name begins with ${DEMO_FOLDER}`,
+      hint: 'give the folder that it printed; nothing was removed',
+    });
+  }
+  const stopped = await Promise.all(hosts.map(stop));
+  await rm(folder, { recursive: true, force: true });
+  return { folder, daemons: stopped.filter((ran) => ran).length };
+}
+
+async function hostsIn(folder: string): Promise<DataDirPaths[]> {
+  const entries = await readdir(folder, { withFileTypes: true }).catch((): Dirent[] => []);
+  const found: DataDirPaths[] = [];
+  for (const entry of entries.filter((one) => one.isDirectory())) {
+    const paths = dataDirPaths(join(folder, entry.name));
+    if (await exists(paths.identityKey)) found.push(paths);
+  }
+  return found;
+}
+
+/** @returns whether a daemon ran there. */
+async function stop({ dir, socket, db }: DataDirPaths): Promise<boolean> {
+  const client = new ControlClient({ socketPath: socket, dataDir: dir, timeoutMs: CALL_MS });
+  const ran = await client.call('POST', '/v1/shutdown').then(
+    () => true,
+    (thrown: unknown) => {
+      const error = toBzzzError(thrown);
+      if (error.code === 'DAEMON_UNREACHABLE' && !isBusyOrStarting(error)) return false;
+      throw thrown;
+    },
+  );
+  // The daemon closes its socket first and its store last.
+  const end = performance.now() + STOP_MS;
+  while (ran && (await isOpenElsewhere(db))) {
+    if (performance.now() > end) {
+      throw new BzzzError('TIMEOUT', `the daemon of ${db} does not end`, {
+        why: `it was told to, and still runs after ${STOP_MS / 1_000} s`,
+        hint: 'end its process yourself, then give the same command again',
+      });
+    }
+    await sleep(POLL_MS);
+  }
+  return ran;
+}
+
+async function isOpenElsewhere(db: string): Promise<boolean> {
+  try {
+    await (await openStore(db, 'existing')).close();
+    return false;
+  } catch (thrown) {
+    return toBzzzError(thrown).code === 'STORE_LOCKED';
+  }
+}

@@ -1,0 +1,139 @@
+/**
+ * Collects for `bzzz bundle` what somebody needs who helps from afar. Every document passes
+ * `redactDocument`, which leaves out what may be a secret; sessions show no purpose and no message.
+ * @module
+ */
+
+import { arch, cpus, freemem, loadavg, release, type as system, totalmem } from 'node:os';
+import { utf8Bytes } from '../../base/bytes.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import type { SessionDocument } from '../../mpc/api/documents.ts';
+import { hasService } from '../../node/control-socket/find-socket.ts';
+import { redactDocument, redactText } from '../../system/log/redact.ts';
+import { captureProgram, failureOf } from '../../system/program.ts';
+import { programVersion } from '../../system/version.ts';
+import type { ControlClient } from '../terminal/client.ts';
+import type { Context } from '../terminal/context.ts';
+import { examine } from './examine.ts';
+import type { TarFile } from './tar.ts';
+
+const LOG_LINES = 5_000;
+const LOG_MS = 5_000;
+const LOG_BYTES = 16 * 1_048_576;
+const ANSWER_MS = 5_000;
+
+/** A part that could not be had, and why. */
+interface Missing {
+  readonly name: string;
+  readonly why: string;
+}
+
+interface Collected {
+  readonly files: readonly TarFile[];
+  readonly missing: readonly Missing[];
+}
+
+/** For `JSON.stringify`. What was to be signed keeps its form only: its text quotes messages. */
+function formOnly(_name: string, value: unknown): unknown {
+  if (typeof value !== 'object' || value === null || !('form' in value)) return value;
+  const {
+    text: _text,
+    fields: _fields,
+    reason: _reason,
+    ...rest
+  } = value as Record<string, unknown>;
+  return rest;
+}
+
+const json = (value: unknown): string => `${JSON.stringify(redactDocument(value), formOnly, 2)}\n`;
+
+/** Lines of the daemon are JSON; systemd adds some of its own. */
+function logLine(line: string): string {
+  try {
+    return redactText(JSON.stringify(JSON.parse(line), formOnly));
+  } catch {
+    return redactText(line);
+  }
+}
+
+const sessionOf = (session: SessionDocument): object => {
+  const { sessionId, kind, state, keyId, initiator, parties, attempt, events } = session;
+  const { createdAt, expiresAt, endedAt, error, culprits } = session;
+  const what = { sessionId, kind, state, keyId, initiator, parties, attempt, events };
+  return { ...what, createdAt, expiresAt, endedAt, error, culprits };
+};
+
+async function eventsOf(client: ControlClient): Promise<string> {
+  const lines: string[] = [];
+  for await (const event of client.events({ after: '0.0', follow: false })) {
+    lines.push(`${JSON.stringify(redactDocument(event), formOnly)}\n`);
+  }
+  return lines.join('');
+}
+
+/** The service's log; any other daemon writes where its operator wanted it. */
+async function logOf(): Promise<string> {
+  if (!(await hasService())) {
+    throw new BzzzError(
+      'NOT_FOUND',
+      'the daemon is no service, so its log is where it was started',
+      {
+        why: 'only the service writes to the journal',
+        hint: 'look at the terminal or file that `bzzz daemon` writes to',
+      },
+    );
+  }
+  const args = ['--unit=bzzz', `--lines=${LOG_LINES}`, '--output=cat', '--no-pager'];
+  const limits = { timeoutMs: LOG_MS, maxBytes: LOG_BYTES };
+  const { exit, stdout, stderr } = await captureProgram('journalctl', args, limits);
+  if (exit.code !== 0) {
+    const reason = stderr.toString().trim() || failureOf(exit);
+    throw new BzzzError('NOT_FOUND', `journalctl failed: ${reason}`, {
+      hint: 'run the command as root, or as a member of the group systemd-journal',
+    });
+  }
+  return stdout.toString().split('\n').map(logLine).join('\n');
+}
+
+/** Takes what can be had, with and without a daemon. */
+export async function collect(context: Context): Promise<Collected> {
+  const client = await context.client({ patient: false });
+  const get = async (path: string): Promise<unknown> =>
+    client.call('GET', path, { timeoutMs: ANSWER_MS });
+  const host = {
+    ...{ version: programVersion(), node: process.version, system: system(), arch: arch() },
+    ...{ release: release(), cpus: cpus().length, load: loadavg() },
+    ...{ totalMemory: totalmem(), freeMemory: freemem() },
+  };
+  const parts: Readonly<Record<string, () => Promise<string>>> = {
+    'host.json': async () => json(host),
+    'doctor.json': async () => json(await examine(context)),
+    'settings.json': async () => json(await get('/v1/config')),
+    'status.json': async () => json(await get('/v1/status')),
+    'health.json': async () => json(await get('/v1/health')),
+    'peers.json': async () => json(await get('/v1/peers')),
+    'roster.json': async () => json(await get('/v1/roster')),
+    'sessions.json': async () => {
+      const sessions = await client.call<SessionDocument[]>('GET', '/v1/sessions');
+      return json(sessions.map(sessionOf));
+    },
+    // Also memory and processor time.
+    'metrics.txt': () => client.text('GET', '/metrics', { timeoutMs: ANSWER_MS }),
+    'events.jsonl': () => eventsOf(client),
+    'log.txt': logOf,
+  };
+  const missing: Missing[] = [];
+  const found = await Promise.all(
+    Object.entries(parts).map(async ([name, read]): Promise<readonly TarFile[]> => {
+      try {
+        return [{ name: `bzzz/${name}`, bytes: utf8Bytes(await read()) }];
+      } catch (thrown) {
+        const error = toBzzzError(thrown);
+        if (error.code === 'INTERRUPTED') throw error;
+        missing.push({ name, why: redactText(error.message) });
+        return [];
+      }
+    }),
+  );
+  return { files: found.flat(), missing };
+}

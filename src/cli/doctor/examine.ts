@@ -1,0 +1,161 @@
+/**
+ * Finds out for `bzzz doctor` what is wrong. The daemon looks at the cluster and at its own host;
+ * where none answers, the command looks for the reason.
+ * @module
+ */
+import { stat } from 'node:fs/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type BzzzError, type ErrorShape, systemCode, toBzzzError } from '../../base/errors.ts';
+import type { Logger } from '../../base/ports.ts';
+import { isBusyOrStarting, isListening } from '../../client/node/busy-daemon.ts';
+import { type Effective, isGiven } from '../../config/config.ts';
+import { loadConfig } from '../../config/load.ts';
+import { loadStartFiles } from '../../daemon/start-files.ts';
+import type { DaemonFacts } from '../../net/diagnostics/types.ts';
+import {
+  findSocket,
+  hasIdentity,
+  hasService,
+  isNodeNamed,
+  SYSTEM,
+} from '../../node/control-socket/find-socket.ts';
+import type { DiagnosisDocument } from '../../node/schemas/schemas.ts';
+import { badSettings, diagnose } from '../../status/doctor/diagnose.ts';
+import { hostFacts } from '../../status/doctor/host-facts.ts';
+import { dataDirPaths, exists } from '../../storage/datadir.ts';
+import { lastFailure } from '../../storage/last-failure.ts';
+import type { Context } from '../terminal/context.ts';
+import { whileSlow } from '../terminal/while-waiting.ts';
+
+/** The daemon needs 6 s where nobody answers it. */
+const DAEMON_MS = 9_000;
+/** For everything, whatever hangs. */
+const ALL_MS = 14_000;
+
+const silent: Logger = {
+  ...{ error: () => {}, warn: () => {}, info: () => {}, debug: () => {} },
+  child: () => silent,
+};
+
+const HANGING: DiagnosisDocument = {
+  findings: [
+    {
+      ...{ id: 'hanging', level: 'error' },
+      text: `this host did not answer simple questions within ${ALL_MS / 1_000} s`,
+      remedy: '`dmesg` says whether a disk fails; look for network disks that are away',
+    },
+  ],
+  ways: [],
+};
+
+/** @returns what was found, within 15 s. */
+export async function examine(context: Context): Promise<DiagnosisDocument> {
+  const limit = new AbortController();
+  const late = sleep(ALL_MS, HANGING, { signal: limit.signal });
+  // It is aborted when it is not needed any more.
+  late.catch(() => {});
+  try {
+    const found = Promise.race([look(context), late]);
+    const hint = 'looking at this host, and at the way to every member...';
+    return await whileSlow(context, found, () => hint);
+  } finally {
+    limit.abort();
+  }
+}
+
+async function look(context: Context): Promise<DiagnosisDocument> {
+  const own = await context.settings().catch(shapeOf);
+  if ('code' in own) return { findings: badSettings(own), ways: [] };
+  const meant = await settingsOfNode(own, context).catch(shapeOf);
+  const findings = 'code' in meant ? badSettings(meant) : [];
+  try {
+    const client = await context.client({ patient: false });
+    const timeoutMs = Math.min(context.timeoutMs ?? DAEMON_MS, DAEMON_MS);
+    const found = await client.call<DiagnosisDocument>('GET', '/v1/doctor', { timeoutMs });
+    return { ...found, findings: [...findings, ...found.findings] };
+  } catch (thrown) {
+    const error = toBzzzError(thrown);
+    if (error.code === 'INTERRUPTED') throw error;
+    if ('code' in meant) return { findings, ways: [] };
+    return { findings: await withoutDaemon(own, meant, error), ways: [] };
+  }
+}
+
+const shapeOf = (thrown: unknown): ErrorShape => toBzzzError(thrown).toShape();
+
+/** Those of the service, for whoever has no node of his own. @throws BAD_CONFIG. */
+async function settingsOfNode(own: Effective, { io }: Context): Promise<Effective> {
+  if (isNodeNamed(own) || (await hasIdentity(own.config.dataDir)) || !(await hasService())) {
+    return own;
+  }
+  const env = { ...io.env, BZZZ_DATA_DIR: SYSTEM.dataDir, BZZZ_CONFIG: SYSTEM.config };
+  return loadConfig({ env });
+}
+
+async function withoutDaemon(
+  own: Effective,
+  { config, ...rest }: Effective,
+  error: BzzzError,
+): Promise<DiagnosisDocument['findings']> {
+  const { dataDir } = config;
+  const isService = dataDir === SYSTEM.dataDir;
+  const is = stateOf(error);
+  const isRunning = is !== 'none' && is !== 'stale';
+  const host = await hostFacts({ config, isService, isRunning, log: silent });
+  const files = isRunning ? {} : await asOwner(dataDir, () => startFacts({ config, ...rest }));
+  const other = isRunning ? undefined : await otherSocket(own);
+  const { path: socket } = await findSocket(own);
+  const { group } = error.details;
+  const daemon = {
+    ...{ is, socket },
+    ...(typeof group === 'string' ? { group } : {}),
+    ...(isBusyOrStarting(error) ? { busy: error.toShape() } : {}),
+    ...(other === undefined ? {} : { other }),
+    // A directory that this user may not enter is that of a node.
+    hasNode: await exists(dataDirPaths(dataDir).identityKey).catch(() => true),
+    ...files,
+  };
+  return [...diagnose({ host, daemon })];
+}
+
+function stateOf(error: BzzzError): DaemonFacts['is'] {
+  const { code, cause } = error;
+  if (code === 'UNAUTHORISED') return 'closed';
+  if (code === 'TIMEOUT' || isBusyOrStarting(error)) return 'mute';
+  if (code !== 'DAEMON_UNREACHABLE') return 'old';
+  return systemCode(cause) === 'ECONNREFUSED' ? 'stale' : 'none';
+}
+
+async function startFacts(
+  effective: Effective,
+): Promise<Pick<DaemonFacts, 'obstacle' | 'lastFailure'>> {
+  const obstacle = await loadStartFiles(effective, () => undefined).then(() => undefined, shapeOf);
+  const last = await lastFailure(effective.config.dataDir);
+  return {
+    ...(obstacle === undefined ? {} : { obstacle }),
+    ...(last === undefined ? {} : { lastFailure: last }),
+  };
+}
+
+/** Root sees the files as the user sees them who runs the daemon. */
+async function asOwner<T>(dir: string, work: () => Promise<T>): Promise<T> {
+  const owner = await stat(dir).catch(() => undefined);
+  const { setegid, seteuid } = process;
+  if (process.geteuid?.() !== 0 || !owner?.uid || !setegid || !seteuid) return work();
+  setegid.call(process, owner.gid);
+  seteuid.call(process, owner.uid);
+  try {
+    return await work();
+  } finally {
+    seteuid.call(process, 0);
+    setegid.call(process, 0);
+  }
+}
+
+/** Where a daemon of this data directory listens, if the settings name another socket. */
+async function otherSocket(effective: Effective): Promise<string | undefined> {
+  if (!isGiven(effective, 'controlSocket')) return undefined;
+  const { controlSocket, dataDir } = effective.config;
+  const { socket } = dataDirPaths(dataDir);
+  return socket !== controlSocket && (await isListening(socket)) ? socket : undefined;
+}

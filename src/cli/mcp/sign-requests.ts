@@ -1,0 +1,174 @@
+/**
+ * Signing requests that outlive a tool call. Operators may take hours to approve a request, and MCP
+ * clients give up after a minute. So a call reports "pending" before that. The request
+ * stays open at the daemon, and a later call with the same arguments collects its outcome.
+ * @module
+ */
+import { createHash } from 'node:crypto';
+import { BzzzError, textOf } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { pause } from '../../base/pause.ts';
+import type { Clock } from '../../base/ports.ts';
+import { Slots } from '../../base/slots.ts';
+import type { SessionDocument, SignDocument } from '../../mpc/api/documents.ts';
+import { isWaiting } from '../commands/texts/sessions-text.ts';
+import type { ControlClient } from '../terminal/client.ts';
+
+/** The default wait of one call. With LOOKUP_MS, it stays below the official SDK's 60 s timeout. */
+export const SIGN_WAIT_MS = 45_000;
+/** Each open request occupies one of the daemon's 256 connections. */
+export const MAX_PENDING = 64;
+/** Further requests of a burst wait for a connection, but only as long as their call waits. */
+const MAX_QUEUED = 1_024;
+/** Outcomes that nobody has collected are evicted beyond this number, oldest first. */
+const MAX_UNCOLLECTED = 1_024;
+const LOOKUP_MS = 5_000;
+/** Lets the daemon's own timeout error, which has the reason, arrive first. */
+const SLACK_MS = 5_000;
+
+const CALL_AGAIN =
+  'call sign again with the same key and message; the request stays open, and operators are not asked twice';
+
+interface Request {
+  readonly outcome: Promise<SignDocument>;
+  readonly withdraw: AbortController;
+  /** Calls that are waiting for the outcome now. */
+  callers: number;
+  /** False while it is queued. */
+  isSent: boolean;
+  /** Whether a call has returned "pending". */
+  isReported: boolean;
+  isSettled: boolean;
+}
+
+export interface PendingSignature {
+  readonly status: 'pending';
+  readonly reason: string;
+  readonly next: string;
+  readonly sessionId?: string;
+  /** Hosts whose operators have not answered. */
+  readonly waitingFor?: readonly string[];
+}
+
+const sha256 = (text: string): string => createHash('sha256').update(text).digest('hex');
+
+const tooMany = (): BzzzError =>
+  new BzzzError('BUSY', `${MAX_PENDING} signing requests are pending already`, {
+    hint: 'have operators approve or deny them; `bzzz session ls` lists them',
+  });
+
+export class SignRequests {
+  readonly #client: ControlClient;
+  readonly #clock: Clock;
+  readonly #waitMs: number;
+  /** By message hash and key, oldest first. */
+  readonly #requests = new Map<string, Request>();
+  readonly #connections = new Slots(MAX_PENDING, MAX_QUEUED);
+
+  constructor(client: ControlClient, clock: Clock, waitMs: number) {
+    this.#client = client;
+    this.#clock = clock;
+    this.#waitMs = waitMs;
+  }
+
+  /**
+   * Starts or joins a request, and waits for it for a limited time.
+   * @param cancelled ends the wait. It also withdraws the request, unless another call is waiting
+   * for it or has been told that it stays open.
+   * @throws the error of the request, once; BUSY; INTERRUPTED.
+   */
+  async sign(
+    key: string,
+    message: string,
+    cancelled: AbortSignal,
+  ): Promise<SignDocument | PendingSignature> {
+    const messageHash = sha256(message);
+    const id = `${messageHash} ${key}`;
+    const request = this.#requests.get(id) ?? this.#start(id, key, message);
+    const done = new AbortController();
+    request.callers++;
+    await Promise.race([
+      Promise.allSettled([request.outcome]),
+      pause(this.#clock, this.#waitMs, AbortSignal.any([cancelled, done.signal])),
+    ]);
+    done.abort();
+    request.callers--;
+    if (cancelled.aborted || !request.isSent) {
+      if (request.callers === 0 && !request.isReported) {
+        this.#requests.delete(id);
+        request.withdraw.abort();
+      }
+      throw cancelled.aborted ? new BzzzError('INTERRUPTED', 'interrupted') : tooMany();
+    }
+    if (request.isSettled) {
+      this.#requests.delete(id);
+      return request.outcome;
+    }
+    request.isReported = true;
+    return { status: 'pending', ...(await this.#progressOf(key, messageHash)), next: CALL_AGAIN };
+  }
+
+  /** Withdraws all open requests. */
+  close(): void {
+    for (const { withdraw } of this.#requests.values()) withdraw.abort();
+    this.#requests.clear();
+  }
+
+  #start(id: string, key: string, message: string): Request {
+    const reported = [...this.#requests].filter(([, { isReported }]) => isReported);
+    const uncollected = reported.filter(([, { isSettled }]) => isSettled);
+    if (reported.length - uncollected.length >= MAX_PENDING) throw tooMany();
+    for (const [old] of uncollected.slice(0, -MAX_UNCOLLECTED)) this.#requests.delete(old);
+    const withdraw = new AbortController();
+    const outcome = this.#connections.enter(withdraw.signal).then(async (entry) => {
+      if (entry !== 'in') throw tooMany();
+      request.isSent = true;
+      try {
+        return await this.#client.until(withdraw.signal).call<SignDocument>('POST', '/v1/sign', {
+          json: { key, message, encoding: 'utf8', timeoutMs: LIMITS.signRequestMs },
+          timeoutMs: LIMITS.signRequestMs + SLACK_MS,
+        });
+      } finally {
+        this.#connections.leave();
+      }
+    });
+    const request: Request = {
+      outcome,
+      withdraw,
+      callers: 0,
+      isSent: false,
+      isReported: false,
+      isSettled: false,
+    };
+    const settle = (): void => {
+      request.isSettled = true;
+    };
+    outcome.then(settle, settle);
+    this.#requests.set(id, request);
+    return request;
+  }
+
+  async #progressOf(
+    key: string,
+    messageHash: string,
+  ): Promise<Omit<PendingSignature, 'status' | 'next'>> {
+    let sessions: readonly SessionDocument[];
+    try {
+      sessions = await this.#client.call('GET', '/v1/sessions', { timeoutMs: LOOKUP_MS });
+    } catch (thrown) {
+      // For example, a token may have the scope `sign` without `read`.
+      return { reason: `no signature yet, and its session cannot be read: ${textOf(thrown)}` };
+    }
+    const session = sessions.find(
+      (one) =>
+        one.endedAt === undefined &&
+        one.messageHash === messageHash &&
+        (one.key === key || one.keyId?.startsWith(key) === true),
+    );
+    if (session === undefined) return { reason: 'no signature yet' };
+    const { sessionId, waitingFor = [] } = session;
+    if (!isWaiting(session)) return { reason: 'the holders have not finished signing', sessionId };
+    const approve = `bzzz session approve ${sessionId.slice(0, 16)}`;
+    return { reason: `pending approval: operators must run \`${approve}\``, sessionId, waitingFor };
+  }
+}

@@ -1,0 +1,148 @@
+/**
+ * What `bzzz mcp` offers to an assistant: reads, signatures and writes at addresses, each as a call
+ * of the control API. Nothing that cannot be undone is among them.
+ * @module
+ */
+import { z } from 'zod';
+import type { ControlClient } from '../terminal/client.ts';
+import type { SignRequests } from './sign-requests.ts';
+
+/** What `--may` can leave out. */
+export type ToolKind = 'read' | 'sign' | 'write';
+
+/** What a tool call may use besides the control API. */
+interface ToolContext {
+  readonly signing: Pick<SignRequests, 'sign'>;
+  /** Aborts when the client cancels the call. */
+  readonly signal: AbortSignal;
+}
+
+export interface Tool<I extends z.ZodType = z.ZodType> {
+  readonly name: string;
+  readonly kind: ToolKind;
+  /** For the assistant. */
+  readonly doc: string;
+  readonly input: I;
+  /** @returns what the control API answers. */
+  call(client: ControlClient, input: z.output<I>, context: ToolContext): Promise<unknown>;
+  /** Whether a result of `call` is to be marked with `isError`. */
+  isError?(result: unknown): boolean;
+}
+
+const tool = <I extends z.ZodType>(spec: Tool<I>): Tool => spec as Tool;
+
+const nothing = z.strictObject({});
+/** A lone surrogate has no UTF-8 encoding, and would be signed or stored as U+FFFD. */
+const unicode = z
+  .string()
+  .refine((value) => value.isWellFormed(), 'valid Unicode text, without lone surrogates');
+const key = unicode.min(1).describe('name or id of a key');
+const address = unicode.describe(
+  'such as ucxl://shared:notes@CLUSTER:handbook/page.md; CLUSTER is any project name',
+);
+const message = unicode.describe('the message, as text');
+const pending = z.looseObject({ status: z.literal('pending') });
+
+interface Got {
+  readonly bytes: string;
+}
+
+/** Content that is not UTF-8 stays in hex. A byte order mark is part of the text. */
+function asText({ bytes, ...meta }: Got): object {
+  const octets = Buffer.from(bytes, 'hex');
+  try {
+    return {
+      ...meta,
+      text: new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(octets),
+    };
+  } catch {
+    return { ...meta, bytes };
+  }
+}
+
+export const TOOLS: readonly Tool[] = [
+  tool({
+    name: 'status',
+    kind: 'read',
+    input: nothing,
+    doc: 'How this host and its cluster are: ready or not, members, leader, warnings',
+    call: (client) => client.call('GET', '/v1/status'),
+  }),
+  tool({
+    name: 'peers',
+    kind: 'read',
+    input: nothing,
+    doc: 'The other hosts of the cluster, and whether they are connected and ready',
+    call: (client) => client.call('GET', '/v1/peers'),
+  }),
+  tool({
+    name: 'keys',
+    kind: 'read',
+    input: nothing,
+    doc: 'The threshold keys, with holders, threshold, rules and whether they can sign',
+    call: (client) => client.call('GET', '/v1/keys'),
+  }),
+  tool({
+    name: 'verify',
+    kind: 'read',
+    doc: 'Whether a signature of a key is valid for a message',
+    input: z.strictObject({ key, message, signature: z.string().describe('in hex') }),
+    call: (client, { key: name, ...body }) =>
+      client.call('POST', `/v1/keys/${encodeURIComponent(name)}/verify`, {
+        json: { ...body, encoding: 'utf8' },
+      }),
+  }),
+  tool({
+    name: 'find',
+    kind: 'read',
+    doc: 'The addresses that match a pattern, with the newest version of each',
+    input: z.strictObject({
+      pattern: unicode.describe('such as ucxl://any:any@any:any/**; `any` stands for a name'),
+      after: z.string().optional().describe('`next` of the page before'),
+    }),
+    call: (client, { pattern, after }) =>
+      client.call('GET', '/v1/records/discover', { query: { address: pattern, after } }),
+  }),
+  tool({
+    name: 'get',
+    kind: 'read',
+    doc: 'The newest content at an address, or the version that the address names',
+    input: z.strictObject({ address }),
+    call: async (client, query) =>
+      asText(await client.call<Got>('GET', '/v1/records/get', { query })),
+  }),
+  tool({
+    name: 'history',
+    kind: 'read',
+    doc: 'The versions of an address, oldest first: number, time, author, size',
+    input: z.strictObject({ address }),
+    call: (client, query) => client.call('GET', '/v1/records/history', { query }),
+  }),
+  tool({
+    name: 'sign',
+    kind: 'sign',
+    doc:
+      'Signs a message with a threshold key. If operators must approve it, the result can be ' +
+      '{"status":"pending"}: call sign again with the same arguments to get the signature',
+    input: z.strictObject({ key, message }),
+    call: (_client, input, { signing, signal }) => signing.sign(input.key, input.message, signal),
+    // Programs rely on finding a signature in every result that is not an error.
+    isError: (result) => pending.safeParse(result).success,
+  }),
+  tool({
+    name: 'put',
+    kind: 'write',
+    doc: 'Writes text as the next version of an address; earlier ones stay readable',
+    input: z.strictObject({
+      address,
+      text: unicode,
+      ifVersion: z
+        .int()
+        .min(0)
+        .optional()
+        .describe('fails unless this is the newest version; 0 if there is none'),
+    }),
+    call: (client, { text, ...body }) =>
+      client.call('POST', '/v1/records/put', { json: { ...body, bytes: text, encoding: 'utf8' } }),
+  }),
+];

@@ -1,0 +1,173 @@
+/**
+ * Runs one command of `bzzz`: parses the arguments, executes the command, and turns its result or
+ * error into text and an exit code. main.ts and tests call it.
+ * @module
+ */
+import { Command, CommanderError, Option } from 'commander';
+import { BzzzError } from '../base/errors.ts';
+import { addAgent } from './commands/agent.ts';
+import { addAudit } from './commands/audit.ts';
+import { addBackends } from './commands/backends.ts';
+import { addBackup } from './commands/backup.ts';
+import { addBundle } from './commands/bundle.ts';
+import { addEditing } from './commands/content/editing.ts';
+import { addFinding } from './commands/content/finding.ts';
+import { addPut } from './commands/content/putting.ts';
+import { addVersions } from './commands/content/versions.ts';
+import { addDecisions } from './commands/decisions.ts';
+import { addDoctor } from './commands/doctor.ts';
+import { addJobs } from './commands/jobs.ts';
+import { addKeys } from './commands/keys.ts';
+import { addLeader } from './commands/leader.ts';
+import { addLocal } from './commands/local.ts';
+import { addMcp } from './commands/mcp.ts';
+import { addNode } from './commands/node.ts';
+import { addQueue } from './commands/queue.ts';
+import { addRecords } from './commands/records.ts';
+import { addRoster } from './commands/roster.ts';
+import { addSessions } from './commands/sessions.ts';
+import { addSetup } from './commands/setup.ts';
+import { addGitSign } from './commands/signing/git-sign.ts';
+import { addSigning } from './commands/signing/signing.ts';
+import { addTokens } from './commands/tokens.ts';
+import { addTop } from './commands/top.ts';
+import { addUi } from './commands/ui.ts';
+import type { Act } from './terminal/command.ts';
+import { binder } from './terminal/command.ts';
+import type { Io } from './terminal/context.ts';
+import { addExamples } from './terminal/examples.ts';
+import { failureJson, failureLines } from './terminal/failure-text.ts';
+import { plainWords, usageError } from './terminal/usage.ts';
+
+/** Time for a command to end after Ctrl-C. The demo needs more, because it stops daemons. */
+const INTERRUPT_MS = 500;
+const INTERRUPT_DEMO_MS = 15_000;
+/** Commands that handle signals themselves. */
+const HANDLE_SIGNALS: ReadonlySet<string> = new Set(['daemon', 'edit']);
+
+/** Defines all commands. @param act runs the function of a command; see terminal/command.ts. */
+export function buildProgram(act: Act, io: Io): Command {
+  const program = new Command('bzzz')
+    .description('Threshold signing for a handful of hosts, with nothing in the middle.')
+    .option('--json', 'print one JSON document (one a line for streams)')
+    .option('--socket <path>', 'control socket of the daemon')
+    .option('--endpoint <url>', 'daemon of another host, such as http://attic:8750')
+    .option('--token-file <file>', 'token of that host; without --endpoint, it says where it is')
+    .option('--data-dir <dir>', 'data directory')
+    .option('--config <file>', 'configuration file')
+    .option('--timeout <duration>', 'give up after 5m, 30s, 250ms or milliseconds')
+    .option('--full', 'do not cut ids and tables')
+    .option('-q, --quiet', 'print bare results for scripts: ids, addresses, signatures')
+    .option('-V, --version', 'print the version')
+    .addOption(new Option('-v').hideHelp())
+    .exitOverride()
+    .configureOutput({
+      writeOut: (text) => void io.out.write(text),
+      writeErr: (text) => void io.err.write(text),
+      outputError: () => undefined,
+    })
+    .configureHelp({ showGlobalOptions: true, helpWidth: 100 });
+  addSetup(program, act);
+  addNode(program, act);
+  addTop(program, act);
+  addUi(program, act);
+  addDoctor(program, act);
+  addBundle(program, act);
+  addLeader(program, act);
+  addRoster(program, act);
+  addKeys(program, act);
+  addSigning(program, act);
+  addAgent(program, act);
+  addGitSign(program, act);
+  addSessions(program, act);
+  addRecords(program, act);
+  addEditing(program, act);
+  addPut(program, act);
+  addVersions(program, act);
+  addFinding(program, act);
+  addDecisions(program, act);
+  addJobs(program, act);
+  addBackends(program, act);
+  addBackup(program, act);
+  addAudit(program, act);
+  addTokens(program, act);
+  addQueue(program, act);
+  addMcp(program, act);
+  addLocal(program, act);
+  addExamples(program);
+  return program;
+}
+
+/** Aborts the command at Ctrl-C, and ends the process if the command does not end in time. */
+class Interrupt {
+  readonly #abort = new AbortController();
+  #listener: (() => void) | undefined;
+
+  get signal(): AbortSignal {
+    return this.#abort.signal;
+  }
+
+  listen(graceMs: number): void {
+    this.#listener = () => {
+      this.#abort.abort(interruption());
+      setTimeout(() => process.exit(130), graceMs).unref();
+    };
+    process.once('SIGINT', this.#listener);
+  }
+
+  release(): void {
+    if (this.#listener !== undefined) process.off('SIGINT', this.#listener);
+  }
+}
+
+/**
+ * Runs one command.
+ * @param words what follows the program's name.
+ * @returns the exit code, and whether to end although timers and calls may be left: those of a
+ *   stopped libp2p linger for a second.
+ */
+export async function run(
+  words: readonly string[],
+  io: Io,
+): Promise<{ readonly code: number; readonly exitNow: boolean }> {
+  let code = 0;
+  let exitNow = false;
+  const interrupt = new Interrupt();
+  const signal = (command: Command): AbortSignal => {
+    const isDaemon = command.name() === 'daemon';
+    // The doctor may have asked a disk or a name server that never answers.
+    exitNow = isDaemon || command.name() === 'doctor';
+    if (!HANDLE_SIGNALS.has(command.name())) {
+      interrupt.listen(command.name() === 'demo' ? INTERRUPT_DEMO_MS : INTERRUPT_MS);
+    }
+    return interrupt.signal;
+  };
+  const program = buildProgram(
+    binder(io, signal, (given) => {
+      code = given;
+    }),
+    io,
+  );
+  const argv = plainWords(words, program);
+  try {
+    await program.parseAsync(argv, { from: 'user' });
+    return { code, exitNow };
+  } catch (thrown) {
+    if (thrown instanceof CommanderError && thrown.exitCode === 0)
+      return { code: 0, exitNow: false };
+    const error = interrupt.signal.aborted ? interruption() : usageError(thrown, program, argv);
+    return { code: report(error, argv.includes('--json'), io), exitNow };
+  } finally {
+    interrupt.release();
+  }
+}
+
+const interruption = (): BzzzError => new BzzzError('INTERRUPTED', 'interrupted');
+
+function report(error: BzzzError, json: boolean, io: Io): number {
+  if (error.code === 'INTERRUPTED') return error.exit;
+  const colour = io.err.isTTY === true && (io.env.NO_COLOR ?? '') === '';
+  io.err.write(failureLines(error, colour));
+  if (json) io.out.write(failureJson(error));
+  return error.exit;
+}

@@ -1,0 +1,67 @@
+/**
+ * The names that a shell completes, as the daemon knows them. Where none answers at once there are
+ * no names: whoever presses Tab waits.
+ * @module
+ */
+import type { KeyDocument, SessionDocument } from '../../mpc/api/documents.ts';
+import { shortNameOf } from '../../net/members/reference.ts';
+import type { BackendDocument, RosterDocument } from '../../node/schemas/schemas.ts';
+import type { SettingDocument } from '../../node/schemas/setting-schemas.ts';
+import type { ControlClient } from './client.ts';
+import type { Context } from './context.ts';
+
+type Source = (client: ControlClient) => Promise<readonly string[]>;
+
+const settingsOf = (client: ControlClient): Promise<readonly SettingDocument[]> =>
+  client.call<SettingDocument[]>('GET', '/v1/config');
+
+const SOURCES = {
+  keys: async (client) => {
+    const keys = await client.call<KeyDocument[]>('GET', '/v1/keys');
+    return keys.map(({ name }) => name);
+  },
+  hosts: async (client) => {
+    const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
+    return members.map(({ peerId }) => shortNameOf(members, peerId));
+  },
+  sessions: async (client) => {
+    const sessions = await client.call<SessionDocument[]>('GET', '/v1/sessions');
+    return sessions.filter(({ endedAt }) => endedAt === undefined).map((s) => s.sessionId);
+  },
+  components: async (client) => {
+    const backends = await client.call<BackendDocument[]>('GET', '/v1/backends');
+    return backends.map(({ component }) => component);
+  },
+  backends: async () => ['local', 'dht', 'hybrid'],
+  settings: async (client) => (await settingsOf(client)).map(({ key }) => key),
+  // Those in the configuration file.
+  written: async (client) => {
+    const settings = await settingsOf(client);
+    return settings.filter(({ origin }) => origin.startsWith('file ')).map(({ key }) => key);
+  },
+} as const satisfies Record<string, Source>;
+
+export type WordKind = keyof typeof SOURCES;
+
+const ANSWER_MS = 300;
+/** Others could end the word, or be run by the shell. */
+const PLAIN = /^[\w.:-]+$/;
+
+const isKind = (text: string): text is WordKind => Object.hasOwn(SOURCES, text);
+
+/** @param kinds such as `keys,hosts`. @returns undefined if they are none. */
+export async function completionWords(
+  context: Context,
+  kinds: string,
+): Promise<readonly string[] | undefined> {
+  const asked = kinds.split(',').filter(isKind);
+  if (asked.length === 0) return undefined;
+  try {
+    const client = await context.client({ patient: false, timeoutMs: ANSWER_MS });
+    const found = await Promise.all(asked.map((kind) => SOURCES[kind](client)));
+    return found.flat().filter((word) => PLAIN.test(word));
+  } catch {
+    // A message in the middle of a line that somebody types helps nobody.
+    return [];
+  }
+}

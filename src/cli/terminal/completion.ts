@@ -1,0 +1,129 @@
+/**
+ * Generates completion scripts for shells from the defined commands. Names of keys, hosts and
+ * sessions come from the daemon, by `bzzz completion KIND`; see completion-words.ts. Pure.
+ * @module
+ */
+import type { Command } from 'commander';
+import { BzzzError } from '../../base/errors.ts';
+import type { WordKind } from './completion-words.ts';
+import { pathOf } from './examples.ts';
+
+interface Place {
+  /** The command, such as `key create`. */
+  readonly path: string;
+  readonly words: readonly string[];
+  /** What its arguments are. */
+  readonly kinds: readonly WordKind[];
+}
+
+/** Arguments by their names in the definitions. */
+const ARGUMENTS: Readonly<Record<string, WordKind>> = {
+  key: 'keys',
+  peer: 'hosts',
+  component: 'components',
+  backend: 'backends',
+};
+/** Commands whose argument `name` is that of a new key. */
+const NEW_NAMES: ReadonlySet<string> = new Set(['key create']);
+/** Commands whose argument `key` is a setting. */
+const SETTINGS: Readonly<Record<string, WordKind>> = {
+  'config set': 'settings',
+  'config unset': 'written',
+};
+
+function kindsOf(command: Command): readonly WordKind[] {
+  const path = pathOf(command);
+  return command.registeredArguments.flatMap((argument) => {
+    const name = argument.name();
+    if (name === 'id' && path.startsWith('session ')) return ['sessions'];
+    if (name === 'name' && path.startsWith('key ') && !NEW_NAMES.has(path)) return ['keys'];
+    return (name === 'key' ? SETTINGS[path] : undefined) ?? ARGUMENTS[name] ?? [];
+  });
+}
+
+/** What can follow each command. */
+function placesOf(program: Command): readonly Place[] {
+  const shared = program.options.filter(({ hidden }) => !hidden).map((o) => o.long ?? '');
+  const visit = (command: Command): readonly Place[] => {
+    const below = program.createHelp().visibleCommands(command);
+    const own = command === program ? [] : command.options.filter(({ hidden }) => !hidden);
+    const words = [...below.map((c) => c.name()), ...own.map((o) => o.long ?? ''), ...shared];
+    const place = {
+      path: pathOf(command),
+      words: words.filter((word) => word !== ''),
+      kinds: kindsOf(command),
+    };
+    return [place, ...below.filter((child) => child.name() !== 'help').flatMap(visit)];
+  };
+  return visit(program);
+}
+
+/** Options whose value is `<name>` for one of `names`, such as `--file` for `file`. */
+function optionsWith(program: Command, names: RegExp): readonly string[] {
+  const all = (command: Command): readonly string[] => [
+    ...command.options.filter(({ flags }) => names.test(flags)).map(({ long }) => long ?? ''),
+    ...command.commands.flatMap(all),
+  ];
+  return [...new Set(all(program))];
+}
+
+function bashScript(program: Command): string {
+  const cases = placesOf(program).map(
+    ({ path, words, kinds }) =>
+      `    "${path}") words="${words.join(' ')}" kinds="${kinds.join(',')}" ;;`,
+  );
+  return `_bzzz() {
+  local command="" words="" kinds="" word cur before=""
+  cur="\${COMP_WORDS[COMP_CWORD]}"
+  for word in "\${COMP_WORDS[@]:1:$((COMP_CWORD-1))}"; do
+    case $word in -*) ;; *) command="\${command:+$command }$word" ;; esac
+  done
+  while :; do
+    case $command in
+${cases.join('\n')}
+    *" "*) command="\${command% *}"; continue ;;
+    *) command=""; continue ;;
+    esac
+    break
+  done
+  COMPREPLY=()
+  case "\${COMP_WORDS[COMP_CWORD-1]}" in
+  ${optionsWith(program, /<(?:file|dir|path)>/).join('|')}) return ;;
+  ${optionsWith(program, /<peers>/).join('|')}) words="" kinds=hosts
+    case $cur in *,*) before="\${cur%,*}," cur="\${cur##*,}" ;; esac ;;
+  esac
+  case $cur in
+  -*) ;;
+  *) if [ -n "$kinds" ]; then words="$words $(bzzz completion "$kinds" 2>/dev/null)"; fi ;;
+  esac
+  COMPREPLY=($(compgen -P "$before" -W "$words" -- "$cur"))
+}
+complete -o default -F _bzzz bzzz
+`;
+}
+
+function fishScript(program: Command): string {
+  const lines = placesOf(program).map(({ path, words, kinds }) => {
+    const seen = path.split(' ').map((word) => `__fish_seen_subcommand_from ${word}`);
+    const condition = path === '' ? '__fish_use_subcommand' : seen.join('; and ');
+    const names = kinds.length === 0 ? '' : ` (bzzz completion ${kinds.join(',')} 2>/dev/null)`;
+    return `complete -c bzzz -n '${condition}' -a '${words.join(' ')}${names}'`;
+  });
+  return `${lines.join('\n')}\n`;
+}
+
+/** Serves `eval`, and as a file `_bzzz` in zsh's path, which is read at the first completion. */
+const zshScript = (program: Command): string => `#compdef bzzz
+autoload -U +X bashcompinit && bashcompinit
+${bashScript(program)}if [ "$funcstack[1]" = _bzzz ]; then _bash_complete -o default -F _bzzz; fi
+`;
+
+/** @param shell bash, zsh or fish. @throws BAD_USAGE for any other. */
+export function completionScript(program: Command, shell: string): string {
+  if (shell === 'bash') return bashScript(program);
+  if (shell === 'zsh') return zshScript(program);
+  if (shell === 'fish') return fishScript(program);
+  throw new BzzzError('BAD_USAGE', `no completion for ${shell}`, {
+    hint: 'give bash, zsh or fish',
+  });
+}

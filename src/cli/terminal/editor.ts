@@ -1,0 +1,151 @@
+/**
+ * Runs the user's editor on a text, and merges texts with `diff3`. The text is in a private
+ * temporary directory. It stays there if the command fails or is killed, so that it is never lost.
+ * @module
+ */
+import { mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { BzzzError, textOf } from '../../base/errors.ts';
+import { captureProgram, failureOf, Program } from '../../system/program.ts';
+import type { Io } from './context.ts';
+import { beforeFatalSignal } from './fatal-signals.ts';
+
+/** A text, and its label in conflict markers. */
+export interface Side {
+  readonly label: string;
+  readonly text: Buffer;
+}
+
+export interface Merged {
+  readonly text: Buffer;
+  /** Whether both sides changed the same lines, so that the text has conflict markers. */
+  readonly hasMarks: boolean;
+}
+
+const MARK = /^(?:<{7}|>{7}) /m;
+/** Larger than two contents. */
+const MERGED_BYTES = 256 * 1_048_576;
+
+/** One editing session. End it with `close` or `abandon`. */
+export class Editor {
+  readonly #folder: string;
+  readonly #command: string;
+  /** The user's text. All other files have a `+` in their name, which no address can have. */
+  readonly #file: string;
+  readonly #stopListening: () => void;
+  #hasText = false;
+  #isEditorRunning = false;
+
+  private constructor({ env, err }: Io, folder: string, name: string) {
+    this.#folder = folder;
+    this.#command = [env.VISUAL, env.EDITOR].find((one) => (one ?? '') !== '') ?? 'vi';
+    this.#file = join(folder, name);
+    this.#stopListening = beforeFatalSignal(
+      () => {
+        if (this.#hasText) err.write(`interrupted; your text is in ${this.#file}\n`);
+      },
+      // Ctrl-C is for the editor.
+      (signal) => signal === 'SIGINT' && this.#isEditorRunning,
+    );
+  }
+
+  /** @param name of the file. Editors choose the syntax by its extension. */
+  static async open(io: Io, name: string): Promise<Editor> {
+    return new Editor(io, await mkdtemp(join(tmpdir(), 'bzzz-edit-')), name);
+  }
+
+  /**
+   * Opens the text, and returns it as it is when the editor has ended.
+   * @throws BAD_USAGE if the editor fails; CONFLICT if it leaves conflict markers.
+   */
+  async edit({ text, hasMarks }: Merged): Promise<Buffer> {
+    const isFirstRun = !this.#hasText;
+    await this.keep(text);
+    const fault = await this.#run();
+    if (fault !== undefined) {
+      // The page may be encrypted, so no copy stays unless it contains the user's work.
+      if (isFirstRun && (await this.#holdsOnly(text))) this.#hasText = false;
+      throw new BzzzError('BAD_USAGE', `the editor failed: ${this.#command}: ${fault}`, {
+        why: 'nothing was written',
+        hint: 'set EDITOR to the command of your editor',
+      });
+    }
+    const edited = await readFile(this.#file);
+    if (!hasMarks || !MARK.test(edited.toString('latin1'))) return edited;
+    throw new BzzzError('CONFLICT', 'the text has marks where two people changed the same lines', {
+      why: 'nothing was written',
+      hint: 'choose between <<<<<<< and >>>>>>>, and remove these lines',
+    });
+  }
+
+  /** Whether the file still has this text, and the editor left no swap file beside it. */
+  async #holdsOnly(text: Buffer): Promise<boolean> {
+    const paths = (await readdir(this.#folder)).map((name) => join(this.#folder, name));
+    return paths.join() === this.#file && text.equals(await readFile(this.#file));
+  }
+
+  /** A shell runs it, because people set it to a command with options. @returns why it failed. */
+  async #run(): Promise<string | undefined> {
+    const args = ['-c', `${this.#command} "$1"`, this.#command, this.#file];
+    this.#isEditorRunning = true;
+    // An editor may start a server or a clipboard helper that is meant to stay.
+    const fault = await Program.run('sh', args, { leftovers: 'keep' }).then(failureOf, textOf);
+    this.#isEditorRunning = false;
+    return fault;
+  }
+
+  /**
+   * Three-way merge of two texts that were derived from `base`.
+   * @throws CONFLICT if they are binary, or this host has no program `diff3`.
+   */
+  async merge(mine: Side, base: Buffer, theirs: Side): Promise<Merged> {
+    const paths: string[] = [];
+    try {
+      for (const text of [mine.text, base, theirs.text]) {
+        const path = join(this.#folder, `+side${paths.length}`);
+        paths.push(path);
+        await writeFile(path, ended(text));
+      }
+      const args = ['-m', '-E', '-L', mine.label, '-L', 'before', '-L', theirs.label, ...paths];
+      const { exit, stdout, stderr } = await captureProgram('diff3', args, {
+        maxBytes: MERGED_BYTES,
+      }).catch((cause: unknown) => {
+        throw unmerged(textOf(cause), cause);
+      });
+      if (exit.code === 0 || exit.code === 1) return { text: stdout, hasMarks: exit.code === 1 };
+      throw unmerged(stderr.toString().trim() || `diff3: ${failureOf(exit)}`, undefined);
+    } finally {
+      await Promise.all(paths.map((path) => rm(path, { force: true })));
+    }
+  }
+
+  /** Replaces the user's text atomically, so that a full disk cannot destroy it. */
+  async keep(text: Buffer): Promise<void> {
+    const next = join(this.#folder, '+next');
+    await writeFile(next, text);
+    await rename(next, this.#file);
+    this.#hasText = true;
+  }
+
+  /** Ends the session after a failure. @returns the file with the user's text, if there is one. */
+  async abandon(): Promise<string | undefined> {
+    this.#stopListening();
+    if (this.#hasText) return this.#file;
+    await this.close();
+    return undefined;
+  }
+
+  /** Ends the session and deletes the text. */
+  async close(): Promise<void> {
+    this.#stopListening();
+    await rm(this.#folder, { recursive: true, force: true });
+  }
+}
+
+const unmerged = (why: string, cause: unknown): BzzzError =>
+  new BzzzError('CONFLICT', 'what two people wrote cannot be put together', { why, cause });
+
+/** `diff3` would join a last line that has no end with the one that follows. */
+const ended = (text: Buffer): Buffer =>
+  text.length === 0 || text.at(-1) === 10 ? text : Buffer.concat([text, Buffer.from('\n')]);

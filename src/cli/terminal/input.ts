@@ -1,0 +1,269 @@
+/**
+ * Reads the input of commands: messages, files and stdin with a limited size, and the values of
+ * options. Errors name the option or file.
+ * @module
+ */
+import { open } from 'node:fs/promises';
+import { BzzzError, type ErrorCode, systemCode } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { shellWord } from '../../base/shell-word.ts';
+import { parseDuration } from '../../config/values.ts';
+
+/** The sources of a message. Exactly one must be given. */
+export interface MessageOptions {
+  readonly file?: string;
+  readonly message?: string;
+  readonly hex?: string;
+}
+
+const usage = (message: string, hint?: string): BzzzError =>
+  new BzzzError('BAD_USAGE', message, hint === undefined ? {} : { hint });
+
+/**
+ * Finds where a message comes from.
+ * @param dash the argument `-` if it was given, which means stdin.
+ * @returns its bytes, or the path of a file; undefined is stdin.
+ * @throws BAD_USAGE unless exactly one source is given.
+ */
+function sourceOf(
+  options: MessageOptions,
+  dash: string | undefined,
+): Uint8Array | string | undefined {
+  if (dash !== undefined && dash !== '-') {
+    throw usage(
+      `unexpected argument ${dash}`,
+      `give a file with --file ${shellWord(dash)}, text with --message, or - for stdin`,
+    );
+  }
+  const sources = [options.file, options.message, options.hex, dash];
+  if (sources.filter((s) => s !== undefined).length !== 1) {
+    throw usage('give one message', 'use one of --file F, --message TEXT, --hex H, or - for stdin');
+  }
+  if (options.message !== undefined) return Buffer.from(options.message, 'utf8');
+  if (options.hex !== undefined) return hexBytes('--hex', options.hex);
+  return options.file === '-' ? undefined : options.file;
+}
+
+/**
+ * Reads the message to sign or verify.
+ * @param dash as for `sourceOf`.
+ * @throws BAD_USAGE unless exactly one source is given; TOO_LARGE over `mostBytes`; NOT_FOUND.
+ */
+export async function readMessage(
+  options: MessageOptions,
+  dash: string | undefined,
+  stdin: AsyncIterable<string | Buffer>,
+  mostBytes: number = LIMITS.signMessageBytes,
+): Promise<Uint8Array> {
+  const tooLarge = tooLargeToSign(mostBytes);
+  const source = sourceOf(options, dash);
+  if (source === undefined) return readStdin(stdin, mostBytes, tooLarge);
+  if (typeof source === 'string') return readInput(source, mostBytes, tooLarge);
+  if (source.length > mostBytes) throw tooLarge('the message');
+  return source;
+}
+
+/**
+ * Reads a message of any size. @param take gets it piece by piece.
+ * @throws BAD_USAGE unless exactly one source is given; NOT_FOUND, DISK_FAILED.
+ */
+export async function eachPiece(
+  options: MessageOptions,
+  dash: string | undefined,
+  stdin: AsyncIterable<string | Buffer>,
+  take: (piece: Uint8Array) => void,
+): Promise<void> {
+  const source = sourceOf(options, dash);
+  const read = async (stream: AsyncIterable<string | Buffer>): Promise<void> => {
+    for await (const piece of stream) take(Buffer.from(piece));
+  };
+  if (source === undefined) return read(stdin);
+  if (typeof source !== 'string') return take(source);
+  return opened(source, Number.POSITIVE_INFINITY, tooLargeToSign(0), read);
+}
+
+const DIGEST_INSTEAD =
+  'sign its digest instead, as `sha256sum FILE` prints it, with --hex; verify that one too';
+
+/** The error for a message that no signature can be of. */
+export const tooLargeToSign =
+  (mostBytes: number) =>
+  (what: string): BzzzError =>
+    new BzzzError('TOO_LARGE', `${what} is larger than ${mostBytes} bytes`, {
+      hint: DIGEST_INSTEAD,
+    });
+
+/** Parses hex. @param hint of the error. @throws BAD_USAGE that names the option. */
+export function hexBytes(option: string, text: string, hint?: string): Uint8Array {
+  if (!/^(?:[0-9a-fA-F]{2})*$/.test(text))
+    throw usage(`${option} takes pairs of the digits 0-9 and a-f`, hint);
+  return new Uint8Array(Buffer.from(text, 'hex'));
+}
+
+/** Reads a file of at most `max` bytes. @throws NOT_FOUND, DISK_FAILED, the error of `tooLarge`. */
+export async function readInput(
+  path: string,
+  max: number,
+  tooLarge: (what: string) => BzzzError,
+): Promise<Uint8Array> {
+  return opened(path, max, tooLarge, (stream) => collect(stream, max, () => tooLarge(path)));
+}
+
+async function opened<T>(
+  path: string,
+  max: number,
+  tooLarge: (what: string) => BzzzError,
+  read: (stream: AsyncIterable<string | Buffer>) => Promise<T>,
+): Promise<T> {
+  try {
+    await using file = await open(path, 'r');
+    const info = await file.stat();
+    if (info.isDirectory()) throw usage(`${path} is a directory`, 'name a file');
+    if (info.size > max) throw tooLarge(path);
+    // A pipe has no size. Therefore `read` also counts the bytes.
+    return await read(file.createReadStream());
+  } catch (thrown) {
+    const code: ErrorCode = systemCode(thrown) === 'ENOENT' ? 'NOT_FOUND' : 'DISK_FAILED';
+    if (thrown instanceof BzzzError) throw thrown;
+    const hint = code === 'NOT_FOUND' ? { hint: 'check the path' } : {};
+    throw new BzzzError(code, `cannot read ${path}`, { cause: thrown, ...hint });
+  }
+}
+
+/** Reads stdin, at most `max` bytes. */
+export const readStdin = (
+  stdin: AsyncIterable<string | Buffer>,
+  max: number,
+  tooLarge: (what: string) => BzzzError,
+): Promise<Uint8Array> => collect(stdin, max, () => tooLarge('stdin'));
+
+/** Changes what is read while it is read. */
+export type Recode = (parts: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>;
+
+/**
+ * Reads a file, or stdin without a path. Returns the pieces as they were read, because joining them
+ * would need twice the memory.
+ * @param max applies to what is read, not to what `recode` makes of it.
+ * @throws as `readInput`.
+ */
+export async function readPieces(
+  path: string | undefined,
+  stdin: AsyncIterable<string | Buffer>,
+  max: number,
+  tooLarge: (what: string) => BzzzError,
+  recode?: Recode,
+): Promise<readonly Uint8Array[]> {
+  if (path === undefined) return pieces(stdin, max, () => tooLarge('stdin'), recode);
+  return opened(path, max, tooLarge, (stream) => pieces(stream, max, () => tooLarge(path), recode));
+}
+
+/** Longest answer to a question. */
+const LINE_BYTES = 1_024;
+
+/** Reads one line and trims it. Returns `''` if the input has ended. */
+export async function readLine(stdin: AsyncIterable<string | Buffer>): Promise<string> {
+  const decoder = new TextDecoder();
+  let text = '';
+  for await (const chunk of stdin) {
+    text += typeof chunk === 'string' ? chunk : decoder.decode(chunk, { stream: true });
+    if (text.includes('\n') || text.length > LINE_BYTES) break;
+  }
+  return text.split('\n', 1)[0]?.slice(0, LINE_BYTES).trim() ?? '';
+}
+
+async function collect(
+  stream: AsyncIterable<string | Buffer>,
+  max: number,
+  tooLarge: () => BzzzError,
+): Promise<Uint8Array> {
+  const { buffer, byteOffset, length } = Buffer.concat(await pieces(stream, max, tooLarge));
+  return new Uint8Array(buffer, byteOffset, length);
+}
+
+async function pieces(
+  stream: AsyncIterable<string | Buffer>,
+  max: number,
+  tooLarge: () => BzzzError,
+  recode: Recode = (parts) => parts,
+): Promise<readonly Uint8Array[]> {
+  const chunks: Uint8Array[] = [];
+  for await (const chunk of recode(limited(stream, max, tooLarge))) chunks.push(chunk);
+  return chunks;
+}
+
+async function* limited(
+  stream: AsyncIterable<string | Buffer>,
+  max: number,
+  tooLarge: () => BzzzError,
+): AsyncGenerator<Uint8Array> {
+  let length = 0;
+  for await (const chunk of stream) {
+    const bytes = Buffer.from(chunk);
+    length += bytes.length;
+    if (length > max) throw tooLarge();
+    yield bytes;
+  }
+}
+
+/** Parses an option that accepts only certain words. @throws BAD_USAGE that lists them. */
+export const oneOf =
+  (option: string, words: readonly string[]) =>
+  (text: string): string => {
+    if (words.includes(text)) return text;
+    const list = `${words.slice(0, -1).join(', ')} or ${words.at(-1)}`;
+    throw usage(`${option} does not take ${JSON.stringify(text)}`, `give ${list}`);
+  };
+
+/**
+ * Parses a whole number, whose range the daemon checks.
+ * @throws BAD_USAGE that names the option.
+ */
+export function wholeNumber(option: string, text: string): number {
+  if (!/^-?\d{1,9}$/.test(text)) throw usage(`${option} ${text} is not a whole number`);
+  return Number(text);
+}
+
+/** Parses a duration to ms. @throws BAD_USAGE that names the option. */
+export function durationMs(option: string, text: string): number {
+  const ms = parseDuration(text);
+  if (ms !== undefined && ms >= 1) return ms;
+  throw usage(`${option} ${text} is no duration`, 'give 1h, 5m, 30s or milliseconds');
+}
+
+/**
+ * Parses an option that is a time, or how long ago it was.
+ * @returns ISO 8601.
+ * @throws BAD_USAGE that names the option.
+ */
+export function timeOf(option: string, text: string): string {
+  const agoMs = parseDuration(text);
+  const ms = agoMs === undefined ? Date.parse(text) : Date.now() - agoMs;
+  if (!Number.isNaN(ms)) return new Date(ms).toISOString();
+  throw usage(`${option} ${text} is no time`, 'give 2h, 7d, 2026-01-31 or 2026-01-31T08:00:00Z');
+}
+
+/** {@link timeOf} for an option that was given. */
+export const timeIf = (option: string, text: string | undefined): string | undefined =>
+  text === undefined ? undefined : timeOf(option, text);
+
+/** Parses an option with a list such as `a,b,c`, which may be given several times. */
+export const commaList = (text: string, before: readonly string[] = []): readonly string[] => [
+  ...before,
+  ...text
+    .split(',')
+    .map((s) => s.trim())
+    .filter((s) => s !== ''),
+];
+
+/** Parses an option `ROLE=COUNT`, which may be given once for each role. @throws BAD_USAGE. */
+export function composition(
+  text: string,
+  before: Readonly<Record<string, number>> = {},
+): Readonly<Record<string, number>> {
+  const match = /^([a-z]{1,32})=(-?\d{1,9})$/.exec(text);
+  const [, role = '', count] = match ?? [];
+  if (match === null)
+    throw usage(`--role ${text}: expected ROLE=COUNT`, 'give for instance --role persistent=3');
+  if (Object.hasOwn(before, role)) throw usage(`--role ${role} is given twice`);
+  return { ...before, [role]: Number(count) };
+}

@@ -1,0 +1,108 @@
+/**
+ * Puts errors into the words of the person who typed the command: its form, and the option that has
+ * the wrong value. Pure.
+ * @module
+ */
+import type { Command } from 'commander';
+import { durationText } from '../../base/duration-text.ts';
+import { BzzzError, ERRORS } from '../../base/errors.ts';
+import { pathOf } from './examples.ts';
+
+/** The error in the words of the command line. */
+export const inTypedWords = (
+  error: BzzzError,
+  command: Command,
+  argv: readonly string[],
+): BzzzError => withForm(ofOption(error, command, argv), command);
+
+const nameOf = (command: Command): string => `bzzz ${pathOf(command)}`.trim();
+
+/** Such as `bzzz key create <name> --threshold <t> [options]`. */
+function formOf(command: Command): string {
+  const shown = command.options.filter(({ hidden }) => !hidden);
+  const isGroup =
+    command.parent === null || shown.length + command.registeredArguments.length === 0;
+  if (command.commands.length > 0 && isGroup) return `${nameOf(command)} <command>`;
+  const [needed, others] = [true, false].map((is) => shown.filter((o) => o.mandatory === is));
+  return [
+    nameOf(command),
+    ...command.registeredArguments.map((one) => {
+      const name = one.variadic ? `${one.name()}...` : one.name();
+      return one.required ? `<${name}>` : `[${name}]`;
+    }),
+    ...(needed ?? []).map(({ flags }) => flags),
+    ...(others?.length === 0 ? [] : ['[options]']),
+  ].join(' ');
+}
+
+interface Changes {
+  readonly message?: string;
+  readonly why?: string;
+  readonly hint?: string;
+}
+
+function changed(error: BzzzError, changes: Changes): BzzzError {
+  const { code, details, cause } = error;
+  const why = changes.why ?? error.why;
+  return new BzzzError(code, changes.message ?? error.message, {
+    ...(why === undefined ? {} : { why }),
+    ...{ hint: changes.hint ?? error.hint, details, cause },
+  });
+}
+
+/** Usage errors without a reason show the form of the command. General advice leads to its help. */
+function withForm(error: BzzzError, command: Command): BzzzError {
+  const isUsage = error.code === 'BAD_USAGE';
+  const isGeneral = isUsage || error.code === 'BAD_REQUEST';
+  const why = isUsage && error.why === undefined ? { why: `the form is: ${formOf(command)}` } : {};
+  const isOwn = !isGeneral || error.hint !== ERRORS[error.code].hint;
+  return changed(error, {
+    ...why,
+    ...(isOwn ? {} : { hint: `see \`${nameOf(command)} --help\`` }),
+  });
+}
+
+/** Options whose name is not that of the request's field. */
+const OPTIONS: Readonly<Record<string, string>> = {
+  messageBytes: 'max-message',
+  perMinute: 'max-rate',
+  requesters: 'requester',
+  composition: 'role',
+};
+
+const wordOf = (field: string): string =>
+  OPTIONS[field] ??
+  field.replace(/Ms$/, '').replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
+
+/** Where a field of the request is wrong, names the option or argument that it came from. */
+function ofOption(error: BzzzError, command: Command, argv: readonly string[]): BzzzError {
+  const { field, wants } = error.details;
+  if (error.code !== 'BAD_REQUEST' || typeof field !== 'string') return error;
+  const last = field.split('.').findLast((part) => !/^\d+$/.test(part)) ?? '';
+  const word = wordOf(last);
+  const name = namedIn(command, word);
+  if (name === undefined) return error;
+  const given = name.startsWith('--') ? typedFor(name, argv) : undefined;
+  const inWords = last.endsWith('Ms')
+    ? String(wants).replace(/\d+/, (ms) => durationText(Number(ms)))
+    : String(wants);
+  return changed(error, {
+    message: `${name}${given === undefined ? '' : ` ${given}`} cannot be used`,
+    why: `${name} takes ${inWords}`,
+  });
+}
+
+function namedIn(command: Command, word: string): string | undefined {
+  if (command.registeredArguments.some((one) => one.name() === word)) return `<${word}>`;
+  for (let at: Command | null = command; at !== null; at = at.parent) {
+    if (at.options.some(({ long }) => long === `--${word}`)) return `--${word}`;
+  }
+  return undefined;
+}
+
+/** What was typed for an option, as it was typed. */
+function typedFor(option: string, argv: readonly string[]): string | undefined {
+  const at = argv.findLastIndex((word) => word === option || word.startsWith(`${option}=`));
+  const word = argv[at];
+  return word === option ? argv[at + 1] : word?.slice(option.length + 1);
+}

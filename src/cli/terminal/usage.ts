@@ -1,0 +1,138 @@
+/**
+ * What people type beside a command: the usual words for version and help, and mistakes. Errors
+ * name the nearest word that there is, and the help to read. Pure.
+ * @module
+ */
+import { type Command, CommanderError } from 'commander';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { shellWord } from '../../base/shell-word.ts';
+import { nearest } from '../../config/nearest.ts';
+import { pathOf } from './examples.ts';
+import { inTypedWords } from './typed-error.ts';
+
+const VERSION = new Set(['-v', '-V', '--version']);
+
+/** Replaces `--version` by `version`, and `help key create` by `key create --help`. */
+export function plainWords(argv: readonly string[], program: Command): readonly string[] {
+  const [first = '', ...rest] = argv;
+  if (VERSION.has(first)) return ['version', ...rest];
+  const isAll = argv.every((word) => word.startsWith('-'));
+  const at = isAll ? argv.findIndex((word) => VERSION.has(word)) : -1;
+  if (at > 0) return ['version', ...argv.filter((_, i) => i !== at)];
+  return first === 'help' ? wordsOfHelp(rest, program) : argv;
+}
+
+/** A word that is no command stays, and is refused; what a command would take does not count. */
+function wordsOfHelp(asked: readonly string[], program: Command): readonly string[] {
+  const path: string[] = [];
+  let command = program;
+  for (const word of asked.filter((one) => !one.startsWith('-'))) {
+    const next = command.commands.find((one) => one.name() === word);
+    if (next === undefined) {
+      if (command.registeredArguments.length === 0) return [...path, word];
+      break;
+    }
+    path.push(word);
+    command = next;
+  }
+  return [...path, '--help'];
+}
+
+/** The command in `argv`, as far as it exists. */
+function typedIn(program: Command, argv: readonly string[]): Command {
+  let command = program;
+  for (const word of argv) {
+    command = command.commands.find((one) => one.name() === word) ?? command;
+  }
+  return command;
+}
+
+/** The error of a command for the person who typed it. */
+export function usageError(thrown: unknown, program: Command, argv: readonly string[]): BzzzError {
+  const typed = typedIn(program, argv);
+  return inTypedWords(forOwner(asError(thrown, typed, argv), argv), typed, argv);
+}
+
+const helpOf = (typed: Command): string => `see \`${`bzzz ${pathOf(typed)}`.trim()} --help\``;
+
+/** Options that lead to a daemon by another way than its owner's. */
+const WAYS = ['--socket', '--token-file', '--endpoint'];
+
+/** Whoever came by the group's socket or with a token is told how the owner types the same. */
+function forOwner(error: BzzzError, argv: readonly string[]): BzzzError {
+  const { code, message, why = '', details, cause } = error;
+  if (code !== 'UNAUTHORISED' || details.scope !== 'owner') return error;
+  const wayIn = (word: string): string | undefined =>
+    WAYS.find((way) => word === way || word.startsWith(`${way}=`));
+  // By the same way, root would be refused as well.
+  const words = argv.filter((word, i) => !wayIn(word) && !WAYS.includes(argv[i - 1] ?? ''));
+  const isElsewhere = argv.some((word) => ![undefined, '--socket'].includes(wayIn(word)));
+  const where = isElsewhere ? 'on the host itself: ' : '';
+  const hint = `${where}sudo bzzz ${words.map(shellWord).join(' ')}`;
+  return new BzzzError(code, message, { why, hint, details, cause });
+}
+
+/** A dash that a web page or word processor made of hyphens. */
+const LONG_DASH = /^[\u2010-\u2015\u2212]+(?=[a-z])/i;
+
+/** Converts commander's errors to BAD_USAGE, with the nearest word in the hint. */
+function asError(thrown: unknown, typed: Command, argv: readonly string[]): BzzzError {
+  if (!(thrown instanceof CommanderError)) return toBzzzError(thrown);
+  if (thrown.code === 'commander.help') {
+    const below = typed.parent === null ? '' : ` after \`${pathOf(typed)}\``;
+    return new BzzzError('BAD_USAGE', `no command is given${below}`);
+  }
+  const dashed = argv.find((word) => LONG_DASH.test(word));
+  if (dashed !== undefined) {
+    return new BzzzError('BAD_USAGE', `${dashed} begins with a long dash`, {
+      why: 'options begin with hyphens, which some programs replace when text is copied',
+      hint: `type ${dashed.replace(LONG_DASH, '--')}`,
+    });
+  }
+  // Commander looks for missing options first, also when one of them is there and mistyped.
+  const option = typed.args.find((word) => /^-./.test(word));
+  const isOption =
+    thrown.code === 'commander.unknownOption' ||
+    thrown.code === 'commander.missingMandatoryOptionValue';
+  if (isOption && option !== undefined) return unknownOption(option, typed);
+  const word = typed.args[0] ?? '';
+  const isCommand = ['commander.unknownCommand', 'commander.excessArguments'].includes(thrown.code);
+  if (isCommand && typed.commands.length > 0) {
+    const names = typed.createHelp().visibleCommands(typed);
+    return unknown(
+      'command',
+      word,
+      names.map((one) => one.name()),
+      typed,
+    );
+  }
+  const [first = ''] = thrown.message.replace(/^error: /, '').split('\n');
+  return new BzzzError('BAD_USAGE', first);
+}
+
+function unknownOption(word: string, typed: Command): BzzzError {
+  const [flag = word] = word.split('=', 1);
+  const known = [typed, typed.parent, typed.parent?.parent].flatMap((one) => one?.options ?? []);
+  const names = known.flatMap(({ long, hidden }) => (hidden ? [] : (long ?? [])));
+  if (typed.opts().exec !== undefined && nearest(flag, names) === undefined) {
+    return new BzzzError('BAD_USAGE', `unknown option '${flag}'`, {
+      why: 'bzzz takes every option before -- for one of its own',
+      hint: `if it is for the program, put it after --, as in --exec PROGRAM -- ${flag}`,
+    });
+  }
+  return unknown('option', flag, names, typed);
+}
+
+function unknown(
+  what: 'command' | 'option',
+  word: string,
+  known: readonly string[],
+  typed: Command,
+): BzzzError {
+  const meant = nearest(word, known);
+  const place = typed.parent === null ? 'bzzz' : `\`bzzz ${pathOf(typed)}\``;
+  return new BzzzError('BAD_USAGE', `unknown ${what} '${word}'`, {
+    why: `${place} has no such ${what}`,
+    hint: meant === undefined ? helpOf(typed) : `did you mean ${meant}? Else ${helpOf(typed)}`,
+  });
+}

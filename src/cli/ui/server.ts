@@ -1,0 +1,173 @@
+/**
+ * Serves the page on a loopback port for the time of `bzzz ui`, and passes its requests on to the
+ * daemon's socket. Other users of this machine reach the port too, so the page needs a token: it
+ * gets one for a code that is good once.
+ * @module
+ */
+import { randomBytes, timingSafeEqual } from 'node:crypto';
+import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { bearerIn } from '../../auth/listener/authorization.ts';
+import { checkCalled } from '../../auth/listener/host-names.ts';
+import { isLingering, lingerIfUnread } from '../../auth/listener/lingering-close.ts';
+import { sha256, toHex, utf8Bytes } from '../../base/bytes.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { bearerOf, formatToken, type TokenText } from '../../base/token-text.ts';
+import { busyError, isConnectError } from '../../client/node/busy-daemon.ts';
+import { readBody } from '../../frontends/http/body.ts';
+import { failureHeaders } from '../../frontends/http/failure.ts';
+import { PAGE_PATHS, pageFile } from '../../frontends/http/page-files.ts';
+
+export interface UiServer {
+  /** With the code behind `#`. */
+  readonly url: string;
+  stop(): void;
+}
+
+/** Reports on the one-time code. Each function is called at most once. */
+export interface CodeListener {
+  /** The code was exchanged for the token. */
+  readonly used: () => void;
+  /** The code was presented again, so two clients may know it. */
+  readonly reused: () => void;
+}
+
+const NAMES = ['127.0.0.1', 'localhost'];
+/** What the page may do; the daemon sees to it. The rest is typed. */
+const MAY = 'read,approve';
+/** The daemon's response headers that are passed on. */
+const RESPONSE_HEADERS = ['content-type', 'retry-after', 'x-accel-buffering'];
+
+const isSame = (a: string, b: string): boolean =>
+  timingSafeEqual(sha256(utf8Bytes(a)), sha256(utf8Bytes(b)));
+
+/**
+ * @param socketPath finds the daemon's socket anew for each request.
+ * @param port 0 for one that is free.
+ */
+export async function serveUi(
+  socketPath: () => Promise<string>,
+  port: number,
+  listener: CodeListener,
+): Promise<UiServer> {
+  const code = randomBytes(16).toString('hex');
+  let uses = 0;
+  const own: Omit<TokenText, 'endpoints'> = {
+    id: toHex(randomBytes(8)),
+    secret: randomBytes(32).toString('base64url'),
+    pin: Buffer.alloc(32).toString('base64'),
+  };
+  const server = createServer((incoming, outgoing) => {
+    if (isLingering(incoming.socket)) return;
+    lingerIfUnread(incoming, outgoing);
+    answer(incoming, outgoing).catch((thrown: unknown) => {
+      const failure = toBzzzError(thrown);
+      const { http, message, code: error } = failure;
+      if (outgoing.headersSent) return outgoing.destroy();
+      // The rest of the body may be unread, so the connection is not reused.
+      outgoing.writeHead(http, {
+        'content-type': 'application/json',
+        connection: 'close',
+        ...failureHeaders(failure, incoming.headers.authorization),
+      });
+      outgoing.end(JSON.stringify({ error: { code: error, message } }));
+    });
+  });
+
+  async function answer(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
+    checkCalled(incoming, NAMES);
+    const { authorization } = incoming.headers;
+    const { pathname } = new URL(incoming.url ?? '/', 'http://localhost');
+    if (PAGE_PATHS.some((known) => known === pathname)) {
+      const { bytes, headers } = await pageFile(pathname, incoming.headers['accept-encoding']);
+      outgoing.writeHead(200, headers).end(bytes);
+    } else if (pathname === '/session') await beginSession(incoming, outgoing);
+    else if (authorization !== undefined && isSame(bearerIn(authorization), bearerOf(own))) {
+      await forward(incoming, outgoing, socketPath);
+    } else throw new BzzzError('NO_TOKEN', 'open the link that `bzzz ui` printed last');
+  }
+
+  async function beginSession(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
+    const use = isSame(await textOf(incoming), code) ? ++uses : 0;
+    if (use === 2) listener.reused();
+    if (use !== 1) return void outgoing.writeHead(403).end();
+    listener.used();
+    const token = formatToken({ ...own, endpoints: [`127.0.0.1:${portOf()}`] });
+    outgoing.writeHead(200, { 'content-type': 'text/plain', 'cache-control': 'no-store' });
+    outgoing.end(token);
+  }
+
+  const portOf = (): number => (server.address() as AddressInfo).port;
+  await new Promise<void>((done, fail) => {
+    server.once('error', (cause) =>
+      fail(
+        new BzzzError('CONFLICT', `the page cannot have port ${port}`, {
+          ...{ cause, hint: 'give another one with --port; without it, one that is free is taken' },
+        }),
+      ),
+    );
+    server.listen(port, '127.0.0.1', done);
+  });
+  return {
+    url: `http://127.0.0.1:${portOf()}/#${code}`,
+    stop() {
+      server.close();
+      server.closeAllConnections();
+    },
+  };
+}
+
+/** A code is short; of anything longer only the beginning is read. */
+async function textOf(incoming: IncomingMessage): Promise<string> {
+  let text = '';
+  for await (const part of incoming) {
+    text += part;
+    if (text.length > 64) break;
+  }
+  return text;
+}
+
+/**
+ * Forwards a request and streams the response, so that events arrive as they happen.
+ *
+ * To prevent request smuggling, none of the client's framing reaches the daemon: the body is read
+ * first and sent with its actual length, on a connection that carries no other request.
+ * @throws TOO_LARGE, BUSY, INTERRUPTED.
+ */
+async function forward(
+  incoming: IncomingMessage,
+  outgoing: ServerResponse,
+  findSocket: () => Promise<string>,
+): Promise<void> {
+  const { method, url: path, headers: given } = incoming;
+  const body = await readBody(incoming, LIMITS.controlBodyBytes);
+  const socketPath = await findSocket();
+  if (outgoing.destroyed) return;
+  const headers = {
+    host: 'bzzz',
+    'x-bzzz-may': MAY,
+    'content-length': body.length,
+    ...(given['content-type'] && { 'content-type': given['content-type'] }),
+    ...(given['last-event-id'] && { 'last-event-id': given['last-event-id'] }),
+  };
+  await new Promise<void>((done, fail) => {
+    const forwarded = request({ socketPath, method, path, headers, agent: false }, (answer) => {
+      for (const name of RESPONSE_HEADERS) {
+        const value = answer.headers[name];
+        if (value !== undefined) outgoing.setHeader(name, value);
+      }
+      outgoing.writeHead(answer.statusCode ?? 502);
+      answer.pipe(outgoing);
+      answer.once('error', () => outgoing.destroy());
+      answer.once('end', done);
+    });
+    forwarded.on('error', (cause) => {
+      if (outgoing.destroyed) return done();
+      const failed = { socket: socketPath, sent: !isConnectError(cause), cause };
+      void busyError(failed).then((busy) => fail(busy ?? cause));
+    });
+    outgoing.once('close', () => forwarded.destroy());
+    forwarded.end(body);
+  });
+}

@@ -1,0 +1,155 @@
+/**
+ * Reads the environment and the configuration file, and lets resolve.ts combine them with the flags
+ * of the command line. Every command and the daemon get their settings here.
+ * @module
+ */
+import { lstat, readFile, stat } from 'node:fs/promises';
+import { hostname } from 'node:os';
+import { isAbsolute, resolve } from 'node:path';
+import { BzzzError, systemCode } from '../base/errors.ts';
+import { fileText } from '../base/file-text.ts';
+import { systemAdvice } from '../base/system-reason.ts';
+import { homeDirectory } from '../client/node/home.ts';
+import { closedOnWay } from '../system/permission.ts';
+import type { Effective, SettingKey } from './config.ts';
+import { SETTING_LIST, SETTINGS } from './config.ts';
+import type { ConfigFile, ConfigSources } from './resolve.ts';
+import { firstGiven, resolveConfig } from './resolve.ts';
+import { usualDataDir } from './setting.ts';
+import { fromHome, type RawValue, unquoted } from './values.ts';
+import { parseYaml } from './yaml-file.ts';
+
+/** Largest configuration file. */
+const MAX_FILE_BYTES = 262_144;
+
+/** Placeholder home directory for a user who has none, as in Debian's passwd file. */
+const NO_HOME = '/nonexistent';
+
+/** The sources of settings. By default those of the process. */
+export interface LoadOptions {
+  readonly flags?: ReadonlyMap<SettingKey, RawValue>;
+  readonly env?: Readonly<Record<string, string | undefined>>;
+  readonly terminal?: boolean;
+  /** Stands for the text of the configuration file, to see what a change would do. */
+  readonly fileText?: string;
+}
+
+/**
+ * Loads the settings in force.
+ * @throws BAD_CONFIG that names every bad or unknown setting with its source; LOOSE_PERMISSIONS if
+ *   other users may write the file.
+ */
+export async function loadConfig(options: LoadOptions = {}): Promise<Effective> {
+  const env = options.env ?? process.env;
+  const home = homeDirectory(env) ?? NO_HOME;
+  const flags = new Map(
+    [...(options.flags ?? [])].map(([key, raw]) => [key, absolute(key, raw, home)]),
+  );
+  // The XDG specification requires that a relative path is ignored.
+  const xdg = env.XDG_DATA_HOME;
+  const xdgDataHome = xdg !== undefined && isAbsolute(xdg) ? xdg : undefined;
+  const world = {
+    home,
+    xdgDataHome,
+    hostName: hostname(),
+    terminal: options.terminal ?? process.stderr.isTTY === true,
+  };
+  const sources: Omit<ConfigSources, 'file'> = { flags, env: absolutePaths(env, home), world };
+  const givenDir = firstGiven(sources, 'dataDir');
+  const dataDir = String(givenDir ?? usualDataDir(world));
+  const named = firstGiven(sources, 'configFile');
+  const path = String(named ?? `${dataDir}/config.yaml`);
+  // `resolveConfig` reports a path with a NUL character as a bad value.
+  const isPath = !path.includes('\0');
+  const isDefault = named === undefined && givenDir === undefined && options.fileText === undefined;
+  const hasFile = isPath && !(isDefault && (await isUnreachable(dataDir)));
+  const file = hasFile ? await configFile(path, named !== undefined, options.fileText) : undefined;
+  return resolveConfig({ ...sources, file });
+}
+
+/**
+ * Whether the directories above `dir` are unusable. A service account may have inherited another
+ * user's `HOME`, or have one such as /dev/null. It then has no default configuration file.
+ */
+const isUnreachable = (dir: string): Promise<boolean> =>
+  lstat(dir).then(
+    () => false,
+    (thrown: unknown) => ['EACCES', 'EPERM', 'ENOTDIR', 'ELOOP'].includes(systemCode(thrown)),
+  );
+
+const PATHS: readonly SettingKey[] = ['dataDir', 'configFile', 'controlSocket', 'groupSocket'];
+
+function absolute(key: SettingKey, raw: RawValue, home: string): RawValue {
+  if (SETTINGS[key].kind.isPath !== true || typeof raw !== 'string') return raw;
+  const path = fromHome(unquoted(raw), home);
+  const isOff = key === 'groupSocket' && path === 'off';
+  return PATHS.includes(key) && path !== '' && !isOff ? resolve(path) : path;
+}
+
+function absolutePaths(
+  env: NonNullable<LoadOptions['env']>,
+  home: string,
+): Record<string, string | undefined> {
+  const made = { ...env };
+  for (const [key, { env: name }] of SETTING_LIST) {
+    const raw = made[name];
+    if (raw !== undefined) made[name] = String(absolute(key, raw, home));
+  }
+  return made;
+}
+
+async function configFile(
+  path: string,
+  named: boolean,
+  given: string | undefined,
+): Promise<ConfigFile | undefined> {
+  const text = given ?? (await readConfigFile(path, named));
+  return text === undefined ? undefined : { path, named, root: await parseYaml(path, text) };
+}
+
+/** @returns undefined if the file does not exist and was not named explicitly. */
+export async function readConfigFile(path: string, named: boolean): Promise<string | undefined> {
+  try {
+    const info = await (named ? stat(path) : lstat(path));
+    if (!info.isFile()) {
+      throw new BzzzError('BAD_CONFIG', `${path} is not a regular file`, {
+        why: 'the settings are one file',
+        hint: `name a file with --config or BZZZ_CONFIG`,
+      });
+    }
+    if (info.size > MAX_FILE_BYTES) {
+      throw new BzzzError('BAD_CONFIG', `${path} is too large for a configuration file`, {
+        why: `it has ${info.size} bytes, at most ${MAX_FILE_BYTES} are read`,
+        hint: `name another file with --config or BZZZ_CONFIG`,
+      });
+    }
+    if ((info.mode & 0o022) !== 0) {
+      throw new BzzzError('LOOSE_PERMISSIONS', `others may write the configuration file ${path}`, {
+        why: `its mode is ${(info.mode & 0o777).toString(8)}`,
+        hint: 'if it is for bzzz alone, let only its owner write it; else name another file',
+      });
+    }
+    return fileText(await readFile(path));
+  } catch (thrown) {
+    const missing = systemCode(thrown) === 'ENOENT';
+    if (missing && !named) return undefined;
+    if (missing) {
+      throw new BzzzError('BAD_CONFIG', `there is no configuration file ${path}`, {
+        why: `--config or BZZZ_CONFIG names it`,
+        hint: 'check the path',
+      });
+    }
+    if (thrown instanceof BzzzError) throw thrown;
+    const closed = closedOnWay(path);
+    if (closed !== undefined) {
+      const { path: dir, why } = closed;
+      const hint = `${closed.hint} with ${named ? 'BZZZ_CONFIG' : 'BZZZ_DATA_DIR'}`;
+      const details = { noPermission: dir };
+      throw new BzzzError('BAD_CONFIG', `no permission for ${dir}`, { why, hint, details });
+    }
+    throw new BzzzError('BAD_CONFIG', `cannot read the configuration file ${path}`, {
+      hint: `${systemAdvice(thrown) ?? 'check the path'}${named ? ' in BZZZ_CONFIG' : ''}`,
+      cause: thrown,
+    });
+  }
+}

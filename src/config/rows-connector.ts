@@ -1,0 +1,68 @@
+/**
+ * Settings of programs that use the connector; ../connector.ts applies them. Pure.
+ * @module
+ */
+import type { Backend } from '../base/backend-names.ts';
+import { H, optional, row, S } from './setting.ts';
+import * as is from './values.ts';
+
+const own = { ofPrograms: true } as const;
+
+export const CONNECTOR = {
+  useRealConnector: row(
+    'connector.enabled',
+    'RUSTLE_USE_REAL_CONNECTOR',
+    is.bool,
+    true,
+    'the client connector talks to daemons; if false, its backend is mock',
+    { flag: '--connector-enabled', ...own },
+  ),
+  connectorBackend: row<Backend | undefined>(
+    'connector.backend',
+    'RUSTLE_CONNECTOR_BACKEND',
+    optional(is.backend),
+    undefined,
+    'backend of the client connector: mock, real or hybrid',
+    { flag: '--connector-backend', defaultText: 'hybrid', ...own },
+  ),
+  connectorEndpoints: row(
+    'connector.endpoints',
+    'RUSTLE_BZZZ_ENDPOINTS',
+    is.listOf(is.endpoint, 32),
+    [],
+    'daemons that the client connector uses',
+    { flag: '--connector-endpoints', defaultText: 'those in the tokens, else this host', ...own },
+  ),
+  connectorTokenFile: row<string | undefined>(
+    'connector.token_file',
+    'RUSTLE_TOKEN_FILE',
+    optional(is.path),
+    undefined,
+    'file with the tokens of the client connector, one a line, mode 0600',
+    { flag: '--connector-token-file', ...own },
+  ),
+  connectorFallback: row(
+    'connector.fallback.enabled',
+    'RUSTLE_FALLBACK_ENABLED',
+    is.bool,
+    true,
+    'the client connector goes on while no daemon answers (hybrid)',
+    { flag: '--connector-fallback', ...own },
+  ),
+  connectorTimeout: row(
+    'connector.fallback.timeout_ms',
+    'RUSTLE_TIMEOUT_MS',
+    is.duration(1, H),
+    5 * S,
+    'how long the client connector tries one read or write',
+    { flag: '--connector-timeout', defaultText: '5000', ...own },
+  ),
+  connectorRetryAttempts: row(
+    'connector.retry_attempts',
+    'RUSTLE_RETRY_ATTEMPTS',
+    is.integer(0, 100),
+    3,
+    'how often the client connector asks all daemons again',
+    { flag: '--connector-retry-attempts', ...own },
+  ),
+} as const;

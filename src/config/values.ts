@@ -1,0 +1,341 @@
+/**
+ * The types of settings, such as durations and addresses. Each `Kind` parses and checks the value
+ * of a flag, an environment variable or a YAML key. Pure.
+ * @module
+ */
+import { isIP, isIPv4, isIPv6 } from 'node:net';
+import { BACKEND_SYNONYMS, BACKENDS, type Backend, plainBackend } from '../base/backend-names.ts';
+import { hostAndPort, isPort } from './host-and-port.ts';
+import { readPlace } from './http-place.ts';
+
+/** An unparsed value: text from flags and the environment, also other types from YAML. */
+export type RawValue = string | number | boolean | readonly unknown[];
+
+export interface Kind<T> {
+  /** Completes the message `expected ...`. */
+  readonly expects: string;
+  /** @returns undefined if `raw` is not valid. */
+  parse(raw: RawValue): T | undefined;
+  /** Describes the mistake in a value that `parse` refused, if `expects` does not make it clear. */
+  complaint?(raw: RawValue): string | undefined;
+  /** Set if YAML may contain a mapping, which is converted to a list of `key=value`. */
+  readonly mapping?: true;
+  /** Writes a value as people type it. */
+  format?(value: T): string;
+  /** Set if a `~` at the beginning is the home directory. */
+  readonly isPath?: true;
+}
+
+/** Pairs of quotes that shells, unit files, env files and word processors leave around a value. */
+const QUOTES: ReadonlyMap<string, string> = new Map([
+  ['"', '"'],
+  ["'", "'"],
+  ['\u201c', '\u201d'],
+  ['\u201e', '\u201c'],
+  ['\u2018', '\u2019'],
+  ['\u201a', '\u2018'],
+  ['\u00ab', '\u00bb'],
+]);
+
+/** Takes blanks, and one pair of quotes around all of it, off a value. */
+export function unquoted(value: string): string {
+  const text = value.trim();
+  const inner = text.slice(1, -1);
+  const [open = '', close] = [text[0], QUOTES.get(text[0] ?? '')];
+  const isQuoted = text.length > 1 && close !== undefined && text.endsWith(close);
+  return isQuoted && !inner.includes(open) && !inner.includes(close) ? inner.trim() : text;
+}
+
+const text = (raw: RawValue): string | undefined =>
+  typeof raw === 'string' ? unquoted(raw) : typeof raw === 'number' ? String(raw) : undefined;
+
+const textOf = (expects: string, accept: (s: string) => boolean): Kind<string> => ({
+  expects,
+  parse(raw) {
+    const s = text(raw);
+    return s !== undefined && s !== '' && accept(s) ? s : undefined;
+  },
+});
+
+/** Replaces `~` and `$HOME` at the beginning, which no shell replaces in units and files. */
+export const fromHome = (path: string, home: string): string =>
+  path.replace(/^(?:~|\$HOME|\$\{HOME\})(?=\/|$)/, () => home);
+
+/** A file system path, not empty, without NUL. */
+export const path: Kind<string> = {
+  ...textOf('a path', (s) => !s.includes('\0')),
+  isPath: true,
+};
+
+/** A path, or `off`. */
+export const pathOrOff: Kind<string> = {
+  isPath: true,
+  expects: 'off, or a path',
+  parse: (raw) => (raw === false ? 'off' : path.parse(raw)),
+};
+
+/** A path that does not depend on the working directory of the process. */
+export const absolutePath: Kind<string> = {
+  ...textOf('an absolute path', (s) => s.startsWith('/') && !s.includes('\0')),
+  isPath: true,
+};
+
+/** A name that can be part of a UCXL address. */
+export const name: Kind<string> = textOf(
+  'a name of a-z, 0-9, - and _ that begins with a letter or digit, at most 63 characters; ' +
+    '"any" is taken',
+  (s) => /^[a-z0-9][a-z0-9_-]{0,62}$/.test(s) && s !== 'any',
+);
+
+/** The name of a node. Without spaces and control characters, because other hosts print it. */
+export const hostName: Kind<string> = textOf(
+  'a host name: letters, digits, ".", "_" and "-", a letter or digit first, at most 63',
+  (s) => /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/.test(s),
+);
+
+const YES = new Set(['true', '1', 'yes', 'on']);
+const NO = new Set(['false', '0', 'no', 'off']);
+
+/** `true`, `1`, `yes`, `on` and their opposites, in any case. */
+export const bool: Kind<boolean> = {
+  expects: 'true or false',
+  parse(raw) {
+    if (typeof raw === 'boolean') return raw;
+    const s = text(raw)?.toLowerCase() ?? '';
+    return YES.has(s) ? true : NO.has(s) ? false : undefined;
+  },
+};
+
+/** A whole number within bounds. */
+export const integer = (min: number, max: number): Kind<number> => ({
+  expects: `a whole number from ${min} to ${max}`,
+  parse(raw) {
+    const s = text(raw);
+    if (s === undefined || !/^\d{1,15}$/.test(s)) return undefined;
+    const n = Number(s);
+    return n >= min && n <= max ? n : undefined;
+  },
+});
+
+const TIME_UNITS: ReadonlyMap<string, number> = new Map([
+  ['ms', 1],
+  ['s', 1_000],
+  ['m', 60_000],
+  ['h', 3_600_000],
+  ['d', 86_400_000],
+]);
+
+/** Longer names of the units. */
+const UNIT_NAMES: readonly (readonly [string, RegExp])[] = [
+  ['ms', /^m(?:illi)?sec(?:ond)?s?$/],
+  ['s', /^sec(?:ond)?s?$/],
+  ['m', /^min(?:ute)?s?$/],
+  ['h', /^h(?:ou)?rs?$/],
+  ['d', /^days?$/],
+];
+
+/** An M alone may also be a month, as in systemd. */
+function unitOf(word: string): string | undefined {
+  const unit = word.toLowerCase();
+  if (TIME_UNITS.has(unit)) return word === 'M' ? undefined : unit;
+  return UNIT_NAMES.find(([, names]) => names.test(unit))?.[0];
+}
+
+const TIME_PART = /(\d{1,12}(?:\.\d{1,3})?) ?([a-z]+)/gi;
+
+/**
+ * Converts text such as `250ms`, `30s`, `5 min`, `1h 30m`, `7d` or a plain number to ms. Units go
+ * from large to small, each once.
+ */
+export function parseDuration(raw: RawValue): number | undefined {
+  const given = text(raw) ?? '';
+  if (/^\d{1,12}(?:\.\d{1,3})?$/.test(given)) return Math.round(Number(given));
+  const parts = [...given.matchAll(TIME_PART)];
+  if (parts.length === 0 || given.replaceAll(TIME_PART, '').trim() !== '') return undefined;
+  const sizes = parts.map(([, , word = '']) => TIME_UNITS.get(unitOf(word) ?? '') ?? 0);
+  const areGood = sizes.every((size, i) => size > 0 && (i === 0 || size < (sizes[i - 1] ?? 0)));
+  if (!areGood) return undefined;
+  return Math.round(parts.reduce((sum, [, n], i) => sum + Number(n) * (sizes[i] ?? 0), 0));
+}
+
+/** The shortest text that `parseDuration` reads back. */
+export function formatDuration(ms: number): string {
+  for (const unit of ['d', 'h', 'm', 's'] as const) {
+    const size = TIME_UNITS.get(unit) ?? 1;
+    if (ms >= size && ms % size === 0) return `${ms / size}${unit}`;
+  }
+  return `${ms}ms`;
+}
+
+/** A duration within bounds, in ms. */
+export const duration = (min: number, max: number): Kind<number> => ({
+  format: formatDuration,
+  expects:
+    `a duration from ${formatDuration(min)} to ${formatDuration(max)}` +
+    ' (such as 1h30m, 5m, 30s, 250ms, or milliseconds)',
+  parse(raw) {
+    const ms = parseDuration(raw);
+    return ms !== undefined && ms >= min && ms <= max ? ms : undefined;
+  },
+});
+
+const SIZE_UNITS: ReadonlyMap<string, number> = new Map([
+  ['', 1],
+  ['b', 1],
+  ['kb', 1_000],
+  ['mb', 1_000_000],
+  ['gb', 1_000_000_000],
+  ['kib', 1_024],
+  ['mib', 1_048_576],
+  ['gib', 1_073_741_824],
+]);
+
+const MIB = 1_048_576;
+
+/** Bytes, bare or with B, KB, MB, GB, KiB, MiB, GiB. */
+export const size = (max: number): Kind<number> => ({
+  format: (bytes) => (bytes > 0 && bytes % MIB === 0 ? `${bytes / MIB}MiB` : `${bytes}`),
+  expects: `a size of at most ${max} bytes (such as 64MiB, or bytes)`,
+  parse(raw) {
+    const match = /^(\d{1,15}) ?([a-z]*)$/.exec(text(raw)?.toLowerCase() ?? '');
+    const unit = SIZE_UNITS.get(match?.[2] ?? '?');
+    if (match === null || unit === undefined) return undefined;
+    const bytes = Number(match[1]) * unit;
+    return bytes <= max ? bytes : undefined;
+  },
+});
+
+/** One of a few words. Synonyms are replaced by the words that they stand for. */
+export const oneOf = <T extends string>(
+  words: readonly T[],
+  synonyms: Readonly<Record<string, T>> = {},
+): Kind<T> => {
+  const known = new Map<string, T>([
+    ...Object.entries(synonyms),
+    ...words.map((w) => [w, w] as const),
+  ]);
+  return {
+    expects: `one of ${[...known.keys()].sort().join(', ')}`,
+    parse: (raw) => known.get(text(raw)?.toLowerCase() ?? ''),
+  };
+};
+
+/** Accepts `local` and `dht` as synonyms of the documented names `mock` and `real`. */
+export const backend: Kind<Backend> = {
+  ...oneOf(BACKENDS, BACKEND_SYNONYMS),
+  format: plainBackend,
+};
+
+/** Items separated by commas, or a YAML list. `limit` bounds their number. */
+export const listOf = (
+  item: Kind<string | readonly string[]>,
+  limit: number,
+): Kind<readonly string[]> => ({
+  expects: `at most ${limit} items, separated by commas, each ${item.expects}`,
+  parse(raw) {
+    const items: readonly unknown[] = Array.isArray(raw) ? raw : (text(raw)?.split(',') ?? [raw]);
+    const read = items
+      .filter((s) => s !== '')
+      .map((s) => (typeof s === 'string' ? item.parse(s) : undefined));
+    const good = read.filter((s) => s !== undefined);
+    return good.length === read.length && good.length <= limit ? good.flat() : undefined;
+  },
+});
+
+const isHost = (s: string): boolean =>
+  isIP(s) !== 0 || (s.length <= 253 && /^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/i.test(s));
+
+const isPeerId = (s: string): boolean => /^[1-9A-HJ-NP-Za-km-z]{46,64}$/.test(s);
+
+function isAddress(protocol: string | undefined, value: string): boolean {
+  if (protocol === 'ip4') return isIPv4(value);
+  if (protocol === 'ip6') return isIPv6(value);
+  return /^dns(4|6)?$/.test(protocol ?? '') && isHost(value) && isIP(value) === 0;
+}
+
+/** `/ip4/H/tcp/P`, `/ip6/...`, maybe `/dns...` and `/p2p/ID`: what the TCP transport can use. */
+function isTcpMultiaddr(
+  s: string,
+  allow: { dns: boolean; peer: boolean; minPort: number },
+): boolean {
+  const [empty, protocol, host = '', tcp, port, p2p, id, ...rest] = s.split('/');
+  if (empty !== '' || tcp !== 'tcp' || !isPort(port, allow.minPort) || rest.length > 0)
+    return false;
+  if (!isAddress(protocol, host) || (!allow.dns && protocol?.startsWith('dns'))) return false;
+  return p2p === undefined || (allow.peer && p2p === 'p2p' && isPeerId(id ?? ''));
+}
+
+/** Takes `host:port` where the transport needs a multiaddr. */
+const addressOf = (
+  expects: string,
+  accept: (multiaddr: string) => boolean,
+  hosts: (host: string) => readonly string[],
+): Kind<readonly string[]> => ({
+  expects,
+  parse(raw) {
+    const s = text(raw) ?? '';
+    const typed = hostAndPort(s);
+    const addrs =
+      typed === undefined ? [s] : hosts(typed.host).map((host) => `${host}/tcp/${typed.port}`);
+    return addrs.length > 0 && addrs.every(accept) ? addrs : undefined;
+  },
+});
+
+const ipOf = (host: string): readonly string[] =>
+  isIPv4(host) ? [`/ip4/${host}`] : isIPv6(host) ? [`/ip6/${host}`] : [];
+
+/** Where a host listens that gives a port alone, or `localhost`. */
+const LISTEN_HOSTS: ReadonlyMap<string, readonly string[]> = new Map([
+  ['', ['/ip4/0.0.0.0', '/ip6/::']],
+  ['*', ['/ip4/0.0.0.0', '/ip6/::']],
+  ['localhost', ['/ip4/127.0.0.1']],
+]);
+
+/** An address of this host to listen on. With port 0 the system chooses one. */
+export const listenAddress = addressOf(
+  'IP:port, :port, or a multiaddr such as /ip4/0.0.0.0/tcp/4750',
+  (s) => isTcpMultiaddr(s, { dns: false, peer: false, minPort: 0 }),
+  (host) => LISTEN_HOSTS.get(host) ?? ipOf(host),
+);
+
+/** An address at which others can reach this host. */
+export const announceAddress = addressOf(
+  'host:port, or a multiaddr such as /ip4/192.168.1.7/tcp/4750 or /dns4/host.lan/tcp/4750',
+  (s) => isTcpMultiaddr(s, { dns: true, peer: true, minPort: 1 }),
+  (host) => (isIP(host) === 0 ? [`/dns/${host}`] : ipOf(host)),
+);
+
+/**
+ * Peers to begin with: a multiaddr, with or without a peer id, `host:port`, or `srv:` and the name
+ * whose SRV records list them.
+ */
+export const bootstrapAddress: Kind<string> = textOf(
+  'a multiaddr such as /ip4/192.168.1.7/tcp/4750/p2p/12D3KooW..., host:port or srv:NAME',
+  (s) =>
+    isTcpMultiaddr(s, { dns: true, peer: true, minPort: 1 }) ||
+    isHostPort(s) ||
+    (s.startsWith('srv:') && isHost(s.slice(4))),
+);
+
+function isHostPort(s: string): boolean {
+  const { host, port } = hostAndPort(s) ?? {};
+  return host !== undefined && isPort(port) && isHost(host);
+}
+
+/** `off`, or a place as http-place.ts describes it. */
+export const httpListen: Kind<string> = {
+  expects: 'off, or an address of this host and a port, such as 127.0.0.1:8750 or :8750',
+  parse(raw) {
+    if (raw === false || raw === 'off') return 'off';
+    const s = text(raw) ?? '';
+    const { host } = readPlace(s) ?? {};
+    const isOwn = host !== undefined && (host === '' || host === 'localhost' || isIP(host) !== 0);
+    return isOwn ? s : undefined;
+  },
+};
+
+/** A daemon that the connector may use: a socket path, `unix:PATH`, or an http(s) URL. */
+export const endpoint: Kind<string> = textOf(
+  'a socket path, unix:PATH, or an http or https URL',
+  (s) => /^(unix:)?\/[^\0]+$/.test(s) || (/^https?:\/\/[^\s@]+$/.test(s) && URL.canParse(s)),
+);

@@ -1,0 +1,53 @@
+/**
+ * What programs in Node import as `bzzz/client`: the connector, and its settings from variables and
+ * the configuration file.
+ * @module
+ */
+import type { Backend } from '../base/backend-names.ts';
+import { BzzzError } from '../base/errors.ts';
+import type { ConnectOptions } from '../client/node/connect.ts';
+import { readTokens } from '../client/node/token-file.ts';
+import type { Config } from '../config/config.ts';
+
+export { BzzzError } from '../base/errors.ts';
+export * from '../client/node/connect.ts';
+export { readTokens };
+
+type Settings = Pick<
+  Config,
+  | 'useRealConnector'
+  | 'connectorBackend'
+  | 'connectorEndpoints'
+  | 'connectorTokenFile'
+  | 'connectorFallback'
+  | 'connectorTimeout'
+  | 'connectorRetryAttempts'
+>;
+
+/**
+ * The options that the settings stand for: `connect(await fromSettings())`.
+ * @param settings by default those of the process: `RUSTLE_...`, and `connector` in the file.
+ * @throws BAD_CONFIG, also for the backend mock under NODE_ENV=production; LOOSE_PERMISSIONS for a
+ *   file of tokens that others may read.
+ */
+export async function fromSettings(settings?: Settings): Promise<ConnectOptions> {
+  const config = settings ?? (await (await import('../config/load.ts')).loadConfig()).config;
+  const backend = backendOf(config);
+  if (backend === 'mock' && process.env.NODE_ENV === 'production') {
+    throw new BzzzError('BAD_CONFIG', 'the connector is on the backend mock in production', {
+      why: 'it would sign with keys that it makes up',
+      hint: 'set RUSTLE_USE_REAL_CONNECTOR=true, or RUSTLE_CONNECTOR_BACKEND=hybrid',
+    });
+  }
+  return {
+    ...{ backend, endpoints: config.connectorEndpoints, timeoutMs: config.connectorTimeout },
+    retryAttempts: config.connectorRetryAttempts,
+    tokens: await readTokens(config.connectorTokenFile),
+  };
+}
+
+function backendOf(config: Settings): Backend {
+  if (config.connectorBackend !== undefined) return config.connectorBackend;
+  if (!config.useRealConnector) return 'mock';
+  return config.connectorFallback ? 'hybrid' : 'real';
+}

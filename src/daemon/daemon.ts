@@ -1,0 +1,287 @@
+/**
+ * The process of `bzzz daemon`: reads the data directory, runs the node and its control socket, and
+ * handles signals. The first SIGTERM or SIGINT stops the node in order, a second one at once. An
+ * error that nothing handled must end the process.
+ * @module
+ */
+
+import { nodeServices } from '../api/node-services.ts';
+import { Recorder } from '../audit/recorder.ts';
+import { openNetworkAccess } from '../auth/listener/network-access.ts';
+import { BzzzError, toBzzzError } from '../base/errors.ts';
+import type { Logger } from '../base/ports.ts';
+import type { Config, Effective } from '../config/config.ts';
+import { createControlServer } from '../frontends/http/server.ts';
+import { createAgent } from '../frontends/ssh-agent/agent.ts';
+import type { NodeDeps } from '../node/assembly.ts';
+import { ConfigReloader } from '../node/config-reload.ts';
+import type { SocketPlace } from '../node/control-socket/socket.ts';
+import { Node } from '../node/node.ts';
+import type { NodeServices } from '../node/schemas/services.ts';
+import { waitForAddresses } from '../node/setup/late-addresses.ts';
+import { diagnosisOf } from '../status/doctor-answer.ts';
+import type { NodeFiles } from '../storage/cluster.ts';
+import { prepareDataDir } from '../storage/datadir.ts';
+import { forgetFailure, noteFailure } from '../storage/last-failure.ts';
+import { EventLog } from '../system/log/events.ts';
+import { openLog } from '../system/log/log.ts';
+import { systemClock, systemRandom } from '../system/system.ts';
+import { programVersion } from '../system/version.ts';
+import { openerOf } from '../ucxl/sealed/keys.ts';
+import { joinFromFile } from './setup/invitation-file.ts';
+import { hasNewInvitation } from './setup/new-invitation.ts';
+import { WaitingHost, waitingHost } from './setup/waiting-host.ts';
+import { loadStartFiles } from './start-files.ts';
+
+const SIGNALS = ['SIGTERM', 'SIGINT'] as const;
+/** After this time an orderly stop is cut short, and the process ends with code 1. */
+const STOP_MS = 4_800;
+
+/**
+ * Runs until a signal or the control socket ends it.
+ * @param reload reads the configuration, for SIGHUP and `bzzz config set`.
+ * @param wait whether to wait for `init` or `join` where there is no node yet, and for addresses to
+ * listen on that the host does not have yet.
+ * @param party options of the party service that no setting has.
+ * @throws NOT_INITIALISED without `wait` before `init` or `join`; what {@link loadStartFiles} and
+ * {@link Node.open} throw; BAD_CONFIG when the port is taken.
+ */
+export async function runDaemon(
+  effective: Effective,
+  reload: (fileText?: string) => Promise<Effective>,
+  wait: boolean,
+  party: NodeDeps['party'] = {},
+): Promise<void> {
+  try {
+    await run(effective, reload, wait, party);
+  } catch (thrown) {
+    await noteFailure(effective.config.dataDir, toBzzzError(thrown), new Date());
+    throw thrown;
+  }
+}
+
+async function run(
+  effective: Effective,
+  reload: () => Promise<Effective>,
+  wait: boolean,
+  party: NonNullable<NodeDeps['party']>,
+): Promise<void> {
+  const { config } = effective;
+  const clock = systemClock;
+  const { log, setLevel, losses } = openLog(
+    { level: config.logLevel, format: config.logFormat },
+    clock,
+  );
+  dieOnUnhandled(log);
+  const hangup = new Hangup();
+  // Recipes for log rotation send it, and its default would end the process.
+  process.on('SIGUSR1', () => undefined);
+  const found = await loadFiles(effective, wait);
+  // SIGHUP reads the configuration with it. By then an upgrade may have removed the files of this
+  // version, so everything that the daemon ever needs is loaded before it waits or is ready.
+  await import('yaml');
+  const events = new EventLog(clock);
+  const recorder = new Recorder(events, clock, log.child({ component: 'audit' }));
+  const version = programVersion();
+  const end = endSignal(log);
+  const host =
+    found ??
+    waitingHost({
+      ...{ effective, version, clock, events, shutdown: end.now },
+      diagnose: () => diagnosisOf(config, log),
+    });
+  let running = Promise.withResolvers<NodeServices>();
+  const services = (): Promise<NodeServices> =>
+    host instanceof WaitingHost ? host.services(running.promise) : running.promise;
+  const access = await openNetworkAccess(config, {
+    ...{ clock, log: log.child({ component: 'control' }) },
+    check: async (bearer, queuedBy) => (await services()).tokens.check(bearer, queuedBy),
+  });
+  const control = createControlServer(
+    {
+      socketPath: config.controlSocket,
+      groupSocketPath: config.groupSocket === 'off' ? undefined : config.groupSocket,
+      version,
+    },
+    {
+      ...{ services, clock, log: log.child({ component: 'control' }), network: access },
+      record: (act) => recorder.record(act),
+      auditsReads: () => (node?.liveSettings.current ?? config).auditReads,
+    },
+  );
+  const agent = createAgent(config.agentEnabled ? controlPlaces(config) : [], {
+    ...{ services, clock, log: log.child({ component: 'agent' }) },
+    record: (act) => recorder.record(act),
+  });
+  let opening: Promise<void> | undefined;
+  const openControl = (): Promise<void> => (opening ??= control.start().then(() => agent.start()));
+  let node: Node | undefined;
+  let isWaiting = host instanceof WaitingHost;
+  void joinFromFile(config.invitationFile, {
+    // Never for a host that was removed: it must not come back by itself.
+    isWanted: () => isWaiting || node?.joinRefusal !== undefined,
+    join: async (invitation) => (await services()).setup.join(invitation),
+    ...{ log, signal: end.signal },
+  });
+  try {
+    if (host instanceof WaitingHost) {
+      await openControl();
+      log.info({}, 'this host belongs to no cluster: waiting for `bzzz init` or `bzzz join`');
+      if ((await host.wait(end.asked)) === 'stopped') return;
+      isWaiting = false;
+    }
+    let files = host instanceof WaitingHost ? await loadFiles(effective) : host;
+    for (;;) {
+      node = await Node.open(files, {
+        ...{
+          effective,
+          version,
+          clock,
+          random: systemRandom,
+          log,
+          events,
+          recorder,
+          party,
+          access,
+        },
+      });
+      const reloader = new ConfigReloader(effective, { load: reload, node, setLogLevel: setLevel });
+      hangup.handle(() => void reloader.reload());
+      running.resolve(nodeServices(node, reloader, end.now, losses, openerOf(files.key)));
+      await openControl();
+      if (wait) await waitToListen(node, config.listen, end.signal);
+      if (!end.signal.aborted) await start(node, effective);
+      if (!(await hasNewInvitation(files, node.roster, end.signal))) break;
+      log.info({}, 'beginning anew with another invitation');
+      running = Promise.withResolvers();
+      await node.stop(() => true);
+      node = undefined;
+      files = await loadFiles(effective);
+    }
+    log.info({}, 'stopping');
+  } finally {
+    const forced = setTimeout(() => process.exit(1), STOP_MS);
+    await node?.stop(end.forced);
+    await Promise.all([agent.stop(), control.stop()]);
+    clearTimeout(forced);
+    log.info({}, 'stopped');
+  }
+}
+
+async function start(node: Node, effective: Effective): Promise<void> {
+  await node.start();
+  const { log } = node.deps;
+  log.info({ peerId: node.roster.self, addresses: node.network.addresses() }, 'started');
+  await forgetFailure(effective.config.dataDir);
+}
+
+/** The control sockets that the settings name. */
+const controlPlaces = ({ controlSocket, groupSocket }: Config): readonly SocketPlace[] => [
+  { path: controlSocket, access: 'owner' },
+  ...(groupSocket === 'off' ? [] : [{ path: groupSocket, access: 'group' as const }]),
+];
+
+/** Until then the node is not ready, and says why. */
+const waitToListen = (node: Node, listen: readonly string[], stop: AbortSignal): Promise<void> =>
+  waitForAddresses(
+    listen,
+    (missing) => {
+      node.missingAddresses = missing;
+      if (missing.length === 0) return;
+      node.deps.log.warn(
+        { missing, hint: '`ip addr` lists what the host has' },
+        'this host does not have all addresses of BZZZ_LISTEN yet; the daemon waits for them',
+      );
+    },
+    stop,
+  );
+
+/** Creates the data directory if there is none, so that the error names one that exists. */
+async function loadFiles(effective: Effective): Promise<NodeFiles>;
+async function loadFiles(effective: Effective, wait: boolean): Promise<NodeFiles | undefined>;
+async function loadFiles(effective: Effective, wait = false): Promise<NodeFiles | undefined> {
+  const { dir } = await prepareDataDir(effective.config.dataDir);
+  return loadStartFiles(effective, () => {
+    if (wait) return undefined;
+    throw new BzzzError('NOT_INITIALISED', `${dir} is not set up yet`);
+  });
+}
+
+interface End {
+  /** Resolves when the daemon should stop. */
+  readonly asked: Promise<void>;
+  /** Aborts at the same time. */
+  readonly signal: AbortSignal;
+  /** Has the same effect as a signal. */
+  readonly now: () => void;
+  /** Whether there was a second request to stop. */
+  readonly forced: () => boolean;
+}
+
+function endSignal(log: Logger): End {
+  let count = 0;
+  let resolve = (): void => {};
+  const asked = new Promise<void>((done) => {
+    resolve = done;
+  });
+  const abort = new AbortController();
+  const now = (): void => {
+    count++;
+    resolve();
+    abort.abort();
+    if (count > 1) {
+      log.warn({}, 'the daemon was stopped before it had finished: a second signal came');
+      process.exit(1);
+    }
+  };
+  for (const signal of SIGNALS) process.on(signal, now);
+  return { asked, signal: abort.signal, now, forced: () => count > 1 };
+}
+
+/**
+ * Handles SIGHUP, which asks for a reload of the configuration. It also comes when the terminal
+ * that started the daemon closes, so it must never end the process, not even during the start.
+ */
+class Hangup {
+  #isMissed = false;
+  #act = (): void => {
+    this.#isMissed = true;
+  };
+
+  constructor() {
+    process.on('SIGHUP', () => this.#act());
+  }
+
+  /** Calls `act` at each signal from now on, and at once if one came earlier. */
+  handle(act: () => void): void {
+    this.#act = act;
+    if (this.#isMissed) act();
+  }
+}
+
+/**
+ * yamux answers frames that arrive on a connection which this side has just closed, and then throws
+ * from an event listener because it cannot write the answer. That is harmless, and a peer must not
+ * be able to end the process by its timing.
+ */
+const isLateWrite = (thrown: unknown): boolean =>
+  thrown instanceof Error && thrown.name === 'StreamStateError';
+
+/** Ends the process on an unhandled error, because the node's state is unknown afterwards (P4). */
+function dieOnUnhandled(log: Logger): void {
+  const die = (thrown: unknown): void => {
+    const stack = thrown instanceof Error ? thrown.stack : undefined;
+    const { code, message } = toBzzzError(thrown);
+    if (isLateWrite(thrown)) {
+      log.warn({ stack }, `a connection closed while the daemon wrote to it: ${message}`);
+      return;
+    }
+    log.error(
+      { code, stack, hint: 'start it again, if no service does; report this line' },
+      `the daemon ends, because of a fault in bzzz: ${message}`,
+    );
+    process.exit(1);
+  };
+  process.on('unhandledRejection', die);
+  process.on('uncaughtException', die);
+}

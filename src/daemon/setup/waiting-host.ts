@@ -1,0 +1,144 @@
+/**
+ * Runs the state machine of `bzzz daemon --wait` until its host belongs to a cluster: carries
+ * orders out, looks for a node in the data directory, and decides what the control sockets answer.
+ * @module
+ */
+import { BzzzError } from '../../base/errors.ts';
+import type { Clock } from '../../base/ports.ts';
+import { describeConfig, type Effective } from '../../config/config.ts';
+import type { NodeServices } from '../../node/schemas/services.ts';
+import { setupOrders } from '../../node/setup/orders.ts';
+import { dataDirPaths, exists } from '../../storage/datadir.ts';
+import type { EventLog } from '../../system/log/events.ts';
+import { beforeCluster } from './before-cluster.ts';
+import { BEGIN, type Effect, type Input, type OrderId, type State, step } from './states.ts';
+
+/** Pause between two looks for a node that a command wrote without this daemon. */
+const LOOK_MS = 1_000;
+
+/** @property run carries the order out; the result answers its client. */
+interface Order {
+  run(): Promise<() => void>;
+  refuse(): void;
+}
+
+/** Does what `init` and `join` ask for, one after the other, until there is a node. */
+export class WaitingHost {
+  readonly #hasNode: () => Promise<boolean>;
+  readonly #before: NodeServices;
+  readonly #orders = new Map<OrderId, Order>();
+  readonly #end = Promise.withResolvers<'node' | 'stopped'>();
+  #state: State = BEGIN;
+  #last: OrderId = 0;
+  /** Resolves at the end of the setting up that is under way. */
+  #settled = Promise.withResolvers<void>();
+
+  /**
+   * @param hasNode whether the data directory has a whole node.
+   * @param before makes what answers while there is none.
+   */
+  constructor(hasNode: () => Promise<boolean>, before: (host: WaitingHost) => NodeServices) {
+    this.#hasNode = () => hasNode().catch(() => false);
+    this.#before = before(this);
+  }
+
+  /** Waits for a node. @returns `stopped` if `stop` came first. */
+  async wait(stop: Promise<void>): Promise<'node' | 'stopped'> {
+    void stop.then(() => this.#take({ is: 'stop' }));
+    let wasThere = false;
+    const look = async (): Promise<void> => {
+      const isThere = this.#state.is === 'waiting' && (await this.#hasNode());
+      // The second time, because the command that wrote it may still have the store open.
+      if (isThere && wasThere) this.#take({ is: 'found' });
+      wasThere = isThere;
+    };
+    const timer = setInterval(() => void look(), LOOK_MS);
+    return this.#end.promise.finally(() => clearInterval(timer));
+  }
+
+  /**
+   * Carries out an order when its turn comes, also if its client goes away.
+   * @throws what `work` throws; DRAINING while the daemon stops.
+   */
+  order<T>(work: () => Promise<T>): Promise<T> {
+    const id = ++this.#last;
+    return new Promise<T>((done, fail) => {
+      this.#orders.set(id, {
+        run: () =>
+          work().then(
+            (result) => () => done(result),
+            (thrown: unknown) => () => fail(thrown),
+          ),
+        refuse: () => fail(new BzzzError('DRAINING', 'this daemon is stopping')),
+      });
+      this.#take({ is: 'order', id });
+    });
+  }
+
+  /**
+   * What answers a request now. Requests wait while an order is carried out, so that `bzzz invite`
+   * right after `bzzz init` finds the node.
+   */
+  async services(node: Promise<NodeServices>): Promise<NodeServices> {
+    while (this.#state.is === 'setting up') await this.#settled.promise;
+    return this.#state.is === 'set up' ? node : this.#before;
+  }
+
+  #take(input: Input): void {
+    const { state, effects } = step(this.#state, input);
+    const hasSettled = this.#state.is === 'setting up' && state.is !== 'setting up';
+    this.#state = state;
+    for (const effect of effects) this.#run(effect);
+    if (!hasSettled) return;
+    this.#settled.resolve();
+    this.#settled = Promise.withResolvers();
+  }
+
+  #run(effect: Effect): void {
+    if (effect.do === 'end') this.#end.resolve('stopped');
+    else if (effect.do === 'run the node') this.#end.resolve('node');
+    else {
+      const order = this.#orders.get(effect.id);
+      this.#orders.delete(effect.id);
+      if (effect.do === 'refuse') order?.refuse();
+      else if (order !== undefined) void this.#carryOut(order);
+    }
+  }
+
+  /** Answers last: what the client asks next must find the new state. */
+  async #carryOut(order: Order): Promise<void> {
+    const answer = await order.run();
+    this.#take({ is: 'done', hasNode: await this.#hasNode() });
+    answer();
+  }
+}
+
+interface WaitingDeps {
+  readonly effective: Effective;
+  readonly version: string;
+  readonly clock: Clock;
+  readonly events: EventLog;
+  readonly diagnose: NodeServices['diagnose'];
+  /** Stops the daemon in order. */
+  readonly shutdown: () => void;
+}
+
+/** The waiting host of a daemon with these settings. */
+export function waitingHost({ effective, clock, ...deps }: WaitingDeps): WaitingHost {
+  const orders = setupOrders(effective, () => null);
+  const startedAt = clock.now();
+  const paths = dataDirPaths(effective.config.dataDir);
+  const hasNode = async (): Promise<boolean> =>
+    (await exists(paths.identityKey)) && (await exists(paths.genesis));
+  return new WaitingHost(hasNode, (host) =>
+    beforeCluster({
+      ...deps,
+      uptimeMs: () => clock.now() - startedAt,
+      config: () => describeConfig(effective),
+      setup: {
+        init: (request) => host.order(() => orders.init(request)),
+        join: (invitation) => host.order(() => orders.join(invitation)),
+      },
+    }),
+  );
+}

@@ -1,0 +1,156 @@
+/**
+ * Reads the bodies of requests, whole or as a stream, and streams answers. No client may be able to
+ * fill the daemon's memory.
+ * @module
+ */
+import type { IncomingMessage } from 'node:http';
+import { isDiscarded } from '../../auth/listener/lingering-close.ts';
+import { BzzzError, contentTooLarge } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { Portions } from '../../base/portions.ts';
+
+/** Response header with the media type of a content. The type of the answer is always octets. */
+export const TYPE_HEADER = 'bzzz-media-type';
+
+const beforeReading = new WeakMap<IncomingMessage, () => void>();
+
+/**
+ * For requests with `Expect: 100-continue`. Calls `invite` when the body is about to be read, so
+ * that a request that is refused earlier is never uploaded.
+ */
+export function onFirstRead(incoming: IncomingMessage, invite: () => void): void {
+  beforeReading.set(incoming, invite);
+}
+
+/** @throws INTERRUPTED if the client has disconnected while the request waited. */
+function beginReading(incoming: IncomingMessage): void {
+  if (incoming.destroyed) throw disconnected();
+  beforeReading.get(incoming)?.();
+  beforeReading.delete(incoming);
+}
+
+/**
+ * Reads a whole body.
+ * @throws TOO_LARGE as soon as the declared or the received length exceeds `maxBytes`; INTERRUPTED
+ *   if the client disconnects.
+ */
+export async function readBody(incoming: IncomingMessage, maxBytes: number): Promise<Uint8Array> {
+  const declared = Number(incoming.headers['content-length'] ?? 0);
+  if (declared > maxBytes) throw tooLarge(maxBytes);
+  beginReading(incoming);
+  const chunks: Buffer[] = [];
+  let length = 0;
+  return new Promise((done, fail) => {
+    const stop = (): void => {
+      incoming.off('data', take).off('end', finish).off('error', broken).off('close', broken);
+    };
+    const take = (chunk: Buffer): void => {
+      length += chunk.length;
+      chunks.push(chunk);
+      if (length <= maxBytes) return;
+      stop();
+      incoming.pause();
+      fail(tooLarge(maxBytes));
+    };
+    const finish = (): void => {
+      stop();
+      done(new Uint8Array(Buffer.concat(chunks)));
+    };
+    const broken = (): void => {
+      stop();
+      fail(disconnected());
+    };
+    incoming.on('data', take).on('end', finish).on('error', broken).on('close', broken);
+  });
+}
+
+const disconnected = (cause?: unknown): BzzzError =>
+  new BzzzError('INTERRUPTED', 'the client went away', { cause });
+
+const tooLarge = (maxBytes: number): BzzzError =>
+  new BzzzError('TOO_LARGE', `the body is larger than ${maxBytes} bytes`);
+
+/**
+ * Reads a message to sign: whole up to 1 MiB, otherwise as a stream of up to 128 MiB.
+ * @throws TOO_LARGE, INTERRUPTED; both also while the stream is read.
+ */
+export async function messageBody(
+  incoming: IncomingMessage,
+): Promise<{ octets: Uint8Array } | { parts: AsyncIterable<Uint8Array> }> {
+  const most = LIMITS.signMessageBytes;
+  const declared = Number(incoming.headers['content-length'] ?? Number.NaN);
+  if (declared <= most) return { octets: await readBody(incoming, most) };
+  const parts = new Portions(bodyParts(incoming, LIMITS.termMessageBytes, messageTooLarge));
+  const begin = await parts.peek(most + 1);
+  return begin.length > most ? { parts: parts.rest() } : { octets: begin };
+}
+
+const messageTooLarge = (): BzzzError =>
+  new BzzzError('TOO_LARGE', `the message has more than ${LIMITS.termMessageBytes} bytes`, {
+    hint: 'sign its digest instead, such as its SHA-256',
+  });
+
+/**
+ * Reads a body of up to `maxBytes` as a stream. A slow reader slows the client down.
+ * @throws TOO_LARGE, INTERRUPTED; both while the stream is read.
+ */
+export async function* bodyParts(
+  incoming: IncomingMessage,
+  maxBytes: number = LIMITS.chunkedBytes,
+  tooLong: () => BzzzError = contentTooLarge,
+): AsyncGenerator<Uint8Array> {
+  const declared = Number(incoming.headers['content-length'] ?? 0);
+  if (declared > maxBytes) throw tooLong();
+  beginReading(incoming);
+  let length = 0;
+  try {
+    // If the reader stops early, the socket must stay open for the answer.
+    for await (const part of incoming.iterator({ destroyOnReturn: false })) {
+      length += part.length;
+      if (length > maxBytes) throw tooLong();
+      yield part;
+    }
+  } catch (thrown) {
+    if (thrown instanceof BzzzError) throw thrown;
+    throw disconnected(thrown);
+  }
+  if (!incoming.complete || isDiscarded(incoming)) throw disconnected();
+}
+
+/** The same parts, until `ended` aborts. @throws its reason then, also at the end. */
+export async function* partsUntil(
+  ended: AbortSignal,
+  parts: AsyncIterable<Uint8Array>,
+): AsyncGenerator<Uint8Array> {
+  for await (const part of parts) {
+    ended.throwIfAborted();
+    yield part;
+  }
+  ended.throwIfAborted();
+}
+
+/**
+ * Makes a response body that reads the source only as fast as the client reads the body. Resolves
+ * after the first part, so that content that cannot be read gives an error response.
+ * @throws what the source throws before its first part.
+ */
+export async function bodyOfParts(
+  source: AsyncIterable<Uint8Array>,
+): Promise<ReadableStream<Uint8Array>> {
+  const parts = source[Symbol.asyncIterator]();
+  let next: IteratorResult<Uint8Array> | undefined = await parts.next();
+  return new ReadableStream(
+    {
+      async pull(controller) {
+        const { value, done } = next ?? (await parts.next());
+        next = undefined;
+        if (done === true) controller.close();
+        else controller.enqueue(value);
+      },
+      async cancel() {
+        await parts.return?.();
+      },
+    },
+    { highWaterMark: 0 },
+  );
+}

@@ -1,0 +1,245 @@
+/**
+ * Builds /openapi.json from the table of routes. OpenAPI 3.1 uses JSON Schema draft 2020-12, as zod
+ * does. Pure.
+ * @module
+ */
+import { z } from 'zod';
+import { eventQuery } from '../../api/event-filter.ts';
+import { flagParam, type Route } from '../../api/route.ts';
+import type { Scope } from '../../auth/scope.ts';
+import { failure, readiness } from '../../node/schemas/schemas.ts';
+import { TYPE_HEADER } from './body.ts';
+
+function schemaOf(schema: z.ZodType, io: 'input' | 'output'): object {
+  const { $schema: _, ...rest } = z.toJSONSchema(schema, { io, unrepresentable: 'any' });
+  // Many generators cannot read `items: false` in tuples. `maxItems` says the same.
+  return JSON.parse(JSON.stringify(rest), (_key, value) =>
+    value?.items === false ? { ...value, items: tupleItems(value.prefixItems) } : value,
+  );
+}
+
+/** The schema that all members of a tuple fit. */
+function tupleItems(members: readonly object[]): object {
+  const [only = {}, ...others] = new Map(members.map((one) => [JSON.stringify(one), one])).values();
+  return others.length === 0 ? only : { anyOf: [only, ...others] };
+}
+
+const content = (schema: object): object => ({ 'application/json': { schema } });
+
+/** `/v1/keys/:name` as OpenAPI writes it: `/v1/keys/{name}`. */
+const templateOf = (path: string): string => path.replaceAll(/:(\w+)/g, '{$1}');
+
+/**
+ * Generators name their functions after it, so it must stay the same for a released route:
+ * `postKeysByNameRefresh` for `POST /v1/keys/:name/refresh`.
+ */
+const operationIdOf = ({ method, path }: Route): string =>
+  method.toLowerCase() +
+  path
+    .replace(/^\/v1/, '')
+    .replaceAll(':', 'by-')
+    .replaceAll(/[/-](\w)/g, (_, first: string) => first.toUpperCase());
+
+const SECURITY_SCHEMES = {
+  token: {
+    type: 'http',
+    scheme: 'bearer',
+    description:
+      'The line that `bzzz token create` prints. `x-scope` names the permission that an operation ' +
+      'needs. The unix control socket takes no token, and only it serves the scope `owner`.',
+  },
+};
+const WITH_TOKEN = { token: [] };
+
+/** The fields that say who may call an operation. An empty requirement makes the token optional. */
+const accessOf = (scope: Scope): object => ({
+  'x-scope': scope,
+  security: scope === 'open' ? [{}, WITH_TOKEN] : [WITH_TOKEN],
+});
+
+const refused = {
+  description: 'refused',
+  headers: {
+    'Retry-After': {
+      description: 'seconds to wait, with the code BUSY',
+      schema: { type: 'integer' },
+    },
+  },
+  content: content({ $ref: '#/components/schemas/Failure' }),
+};
+
+const idempotencyKey = {
+  name: 'Idempotency-Key',
+  in: 'header',
+  required: false,
+  description:
+    'text of up to 255 bytes by which the call can be repeated, on any host; ' +
+    'reusing it for a different write gives 409, which a retry does not change',
+  schema: { type: 'string' },
+};
+
+function parametersOf(route: Route): object[] {
+  const inPath = [...route.path.matchAll(/:(\w+)/g)].map(([, name]) => ({
+    name,
+    in: 'path',
+    required: true,
+    schema: { type: 'string' },
+  }));
+  const query = schemaOf(route.query, 'input') as {
+    properties?: Record<string, object>;
+    required?: string[];
+  };
+  const inQuery = Object.entries(query.properties ?? {}).map(([name, schema]) => ({
+    name,
+    in: 'query',
+    required: query.required?.includes(name) ?? false,
+    schema,
+  }));
+  return [...inPath, ...inQuery, ...(route.repeatable ? [idempotencyKey] : [])];
+}
+
+function responseOf(route: Route): object {
+  const data = schemaOf(route.response, 'output');
+  if (route.wrapping === 'bare') return data;
+  const text = { type: 'string' };
+  const properties = { code: text, message: text, data, request_id: text, timestamp: text };
+  const response = { type: 'object', properties, required: Object.keys(properties) };
+  return { type: 'object', properties: { response }, required: ['response'] };
+}
+
+function operationOf(route: Route): object {
+  const octets = { 'application/octet-stream': { schema: { type: 'string', format: 'binary' } } };
+  return {
+    operationId: operationIdOf(route),
+    summary: route.doc,
+    ...accessOf(route.scope),
+    parameters: parametersOf(route),
+    ...(route.body === undefined
+      ? {}
+      : {
+          requestBody: {
+            required: true,
+            content: {
+              ...content(schemaOf(route.body, 'input')),
+              ...(route.octets ? octets : {}),
+            },
+          },
+        }),
+    responses: {
+      [route.status]: {
+        description: 'done',
+        content: {
+          ...content(responseOf(route)),
+          ...(route.stream === undefined ? {} : octets),
+        },
+      },
+      default: refused,
+    },
+  };
+}
+
+const stream = {
+  operationId: 'getEvents',
+  summary: 'Events of this node, as server-sent events; resume with Last-Event-ID',
+  ...accessOf('read'),
+  parameters: [
+    { name: 'Last-Event-ID', in: 'header', required: false, schema: { type: 'string' } },
+    { name: 'after', in: 'query', required: false, schema: { type: 'string' } },
+    { name: 'follow', in: 'query', required: false, schema: { type: 'string', enum: ['0', '1'] } },
+    ...Object.entries(eventQuery.shape).map(([name, schema]) => {
+      return { name, in: 'query', required: false, schema: schemaOf(schema, 'input') };
+    }),
+  ],
+  responses: {
+    200: {
+      description: 'a stream',
+      content: { 'text/event-stream': { schema: { type: 'string' } } },
+    },
+    default: refused,
+  },
+};
+
+const watch = {
+  operationId: 'getRecordsWatch',
+  summary: 'New versions of the addresses that match, as server-sent events; resume as /v1/events',
+  ...accessOf('read'),
+  parameters: [
+    { name: 'Last-Event-ID', in: 'header', required: false, schema: { type: 'string' } },
+    { name: 'address', in: 'query', required: true, schema: { type: 'string' } },
+    { name: 'from', in: 'query', required: false, schema: { type: 'string' } },
+  ],
+  responses: stream.responses,
+};
+
+const contentOctets = {
+  operationId: 'getRecordsContent',
+  summary: 'The content at an address, of any size',
+  ...accessOf('read'),
+  parameters: [
+    { name: 'address', in: 'query', required: true, schema: { type: 'string' } },
+    { name: 'fast', in: 'query', required: false, schema: schemaOf(flagParam, 'input') },
+  ],
+  responses: {
+    200: {
+      description: 'the content; a connection that breaks off left it incomplete',
+      headers: {
+        [TYPE_HEADER]: { description: 'media type of the content', schema: { type: 'string' } },
+      },
+      content: { 'application/octet-stream': { schema: { type: 'string', format: 'binary' } } },
+    },
+    default: refused,
+  },
+};
+
+const readinessProbe = {
+  operationId: 'getReadyz',
+  summary: 'Whether this node takes part in sessions',
+  ...accessOf('open'),
+  parameters: [{ name: 'verbose', in: 'query', required: false, schema: { type: 'string' } }],
+  responses: {
+    200: { description: 'ready', content: content(schemaOf(readiness, 'output')) },
+    503: {
+      description: 'not ready, with reasons; or refused',
+      content: content({
+        anyOf: [schemaOf(readiness, 'output'), { $ref: '#/components/schemas/Failure' }],
+      }),
+    },
+    default: refused,
+  },
+};
+
+const prometheus = {
+  operationId: 'getPrometheusMetrics',
+  summary: 'Metrics in the text format of Prometheus',
+  ...accessOf('read'),
+  responses: {
+    200: { description: 'metrics', content: { 'text/plain': { schema: { type: 'string' } } } },
+    404: { ...refused, description: 'metrics are switched off' },
+    default: refused,
+  },
+};
+
+/** The OpenAPI document, with the routes that `createApp` adds. */
+export function openApiDocument(routes: readonly Route[], version: string): object {
+  const paths: Record<string, Record<string, object>> = {
+    '/v1/events': { get: stream },
+    '/v1/records/watch': { get: watch },
+    '/v1/records/content': { get: contentOctets },
+    '/readyz': { get: readinessProbe },
+    '/metrics': { get: prometheus },
+  };
+  for (const route of routes) {
+    const path = templateOf(route.path);
+    paths[path] = { ...paths[path], [route.method.toLowerCase()]: operationOf(route) };
+  }
+  return {
+    openapi: '3.1.0',
+    info: { title: 'bzzz control API', version },
+    security: [WITH_TOKEN],
+    paths,
+    components: {
+      securitySchemes: SECURITY_SCHEMES,
+      schemas: { Failure: schemaOf(failure, 'output') },
+    },
+  };
+}

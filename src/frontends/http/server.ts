@@ -1,0 +1,272 @@
+/**
+ * Serves the control API over HTTP/1.1 on the owner's socket, on that of the group, and on the
+ * network, where the latter two are set. One HTTP server has the connections of all.
+ * @module
+ */
+import { randomUUID } from 'node:crypto';
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { createServer as createEntry, type Server as Entry, type Socket } from 'node:net';
+import { getRequestListener } from '@hono/node-server';
+import { blankTrailingReturns } from '../../auth/listener/authorization.ts';
+import { Callers, type NetworkCallers } from '../../auth/listener/callers.ts';
+import { Knocks } from '../../auth/listener/knocks.ts';
+import {
+  isLingering,
+  type LingerLimits,
+  linger,
+  lingerIfUnread,
+} from '../../auth/listener/lingering-close.ts';
+import { type HttpListener, SETUP_MS } from '../../auth/listener/listener.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import type { Clock, Logger, Service } from '../../base/ports.ts';
+import { listenAt, type SocketPlace } from '../../node/control-socket/socket.ts';
+import type { NodeServices } from '../../node/schemas/services.ts';
+import { connectionPoolSize } from '../../system/open-files.ts';
+import { type AppDependencies, createApp } from './app.ts';
+import { onFirstRead } from './body.ts';
+import { failureDocument } from './failure.ts';
+import { watchBody } from './slow-clients.ts';
+
+export interface ControlOptions {
+  readonly socketPath: string;
+  /** The socket of the daemon's group. Without it there is none. */
+  readonly groupSocketPath?: string | undefined;
+  readonly version: string;
+  /** Time limit for the request line and headers. @default 5,000 */
+  readonly headerMs?: number;
+  /** Time limit for each 64 KiB of a body. @default 15,000 */
+  readonly bodyMs?: number;
+  /** Interval of comments on an idle event stream. @default 15,000 */
+  readonly heartbeatMs?: number;
+  /** Further connections to a socket are answered with BUSY. @default 256 */
+  readonly maxConnections?: number;
+  /** Limits for discarding the body of a refused request. */
+  readonly linger?: LingerLimits;
+  /** Time for running requests to end after `stop`. @default 1,000 */
+  readonly graceMs?: number;
+}
+
+export interface ControlDependencies {
+  services(): Promise<NodeServices>;
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** Writes the acts of clients to the audit log. */
+  readonly record: AppDependencies['record'];
+  readonly auditsReads?: AppDependencies['auditsReads'];
+  /** Without it the API is on the sockets only. */
+  readonly network?: NetworkEntry | undefined;
+}
+
+interface NetworkEntry extends NetworkCallers {
+  readonly listener: Pick<HttpListener, 'start' | 'stop' | 'connections'>;
+}
+
+const MAX_HEADER_BYTES = 16_384;
+const MAX_CONNECTIONS = 256;
+/** The error that Node itself reports for late headers. */
+const TOO_SLOW = Object.assign(new Error('the request did not come'), {
+  code: 'ERR_HTTP_REQUEST_TIMEOUT',
+});
+
+/** Creates the server. It listens from `start` to `stop`. */
+export function createControlServer(options: ControlOptions, deps: ControlDependencies): Service {
+  const stopping = new AbortController();
+  const { network } = deps;
+  const callers = new Callers(deps.clock, network);
+  const app = createApp({
+    ...deps,
+    version: options.version,
+    heartbeatMs: options.heartbeatMs ?? 15_000,
+    stopping: stopping.signal,
+    callers,
+  });
+  const headerMs = options.headerMs ?? LIMITS.controlHeaderMs;
+  const bodyMs = options.bodyMs ?? LIMITS.controlBodyMs;
+  const listener = getRequestListener(app.fetch, {
+    overrideGlobalObjects: false,
+    hostname: 'bzzz',
+    // Hono would reset a connection whose body is still arriving 500 ms after the response.
+    autoCleanupIncoming: false,
+  });
+  const knocks = network && new Knocks(network.strangers, () => deps.clock.now());
+  const refuse = (error: NodeJS.ErrnoException, socket: Socket): void =>
+    // Strangers could fill the log.
+    refuseConnection(deps, callers.isFromAfar(socket) ? 'debug' : 'warn', error, socket);
+  /** Connections whose first request was repaired. A second one could not be. */
+  const singleUse = new WeakSet<Socket>();
+  const serve = (incoming: IncomingMessage, outgoing: ServerResponse, expects = false): void => {
+    const { socket } = incoming;
+    if (isLingering(socket)) return;
+    callers.restrict(incoming);
+    if (callers.isFromAfar(socket) && knocks?.admits(incoming, outgoing) === false) return;
+    if (singleUse.has(socket)) outgoing.shouldKeepAlive = false;
+    lingerIfUnread(incoming, outgoing, options.linger);
+    const watch = (): void =>
+      watchBody(incoming, outgoing, bodyMs, () => {
+        if (outgoing.headersSent) socket.destroy();
+        else refuse(TOO_SLOW, socket);
+      });
+    if (expects) {
+      onFirstRead(incoming, () => {
+        outgoing.writeContinue();
+        watch();
+      });
+    } else if (!incoming.complete) watch();
+    void listener(incoming, outgoing);
+  };
+  const server = createServer(
+    {
+      headersTimeout: headerMs,
+      requestTimeout: 0,
+      // With Node's default of 30 s, late headers would be noticed far too late.
+      connectionsCheckingInterval: Math.max(50, Math.floor(headerMs / 5)),
+      maxHeaderSize: MAX_HEADER_BYTES,
+    },
+    serve,
+  );
+  server.on('checkContinue', (incoming, outgoing) => serve(incoming, outgoing, true));
+  server.on('clientError', (error, socket) => refuse(error, socket as Socket));
+  const group = createEntry({ allowHalfOpen: true, noDelay: true }, (socket) => {
+    callers.came(socket, 'group');
+    limitGroup(socket);
+    server.emit('connection', socket);
+  });
+  const most = options.maxConnections ?? MAX_CONNECTIONS;
+  const limitOwner = limitConnections(server, most, callers, deps.log);
+  const limitGroup = limitConnections(group, most, callers, deps.log);
+  server.on('connection', (socket) => {
+    // All other connections were noted before the server got them.
+    if (callers.came(socket, 'owner')) limitOwner(socket);
+  });
+  const { socketPath, groupSocketPath } = options;
+  return {
+    name: 'control',
+    async start() {
+      await open(server, { path: socketPath, access: 'owner' }, deps.log);
+      if (groupSocketPath !== undefined) {
+        await open(group, { path: groupSocketPath, access: 'group' }, deps.log);
+      }
+      await network?.listener.start((connection) =>
+        peek(connection, Math.max(headerMs, SETUP_MS), (bytes) => {
+          if (blankTrailingReturns(bytes)) singleUse.add(connection);
+          callers.came(connection, 'network');
+          server.emit('connection', connection);
+        }),
+      );
+    },
+    async stop() {
+      stopping.abort();
+      const graceMs = options.graceMs ?? 1_000;
+      await Promise.all([close(server, group, graceMs), network?.listener.stop(graceMs)]);
+    },
+  };
+}
+
+/**
+ * Limits the connections to a unix socket. Those above `most` are answered with BUSY. Only if they
+ * pile up as well are further ones dropped.
+ * @returns the function to call with each new connection.
+ */
+function limitConnections(
+  entry: Entry,
+  most: number,
+  callers: Callers,
+  log: Logger,
+): (socket: Socket) => void {
+  const warn = (): void =>
+    log.warn(
+      { hint: 'see which programs keep connections open' },
+      'a program was turned away at the control socket: too many are connected',
+    );
+  entry.maxConnections = most + connectionPoolSize();
+  entry.on('drop', warn);
+  let served = 0;
+  return (socket) => {
+    if (served < most) {
+      served++;
+      socket.once('close', () => served--);
+    } else {
+      callers.turnAway(socket);
+      warn();
+    }
+  };
+}
+
+/** Shows the first bytes of a connection without consuming them. Closes it if none come in time. */
+function peek(socket: Socket, limitMs: number, look: (bytes: Buffer) => void): void {
+  const close = (): void => void socket.destroy();
+  const late = setTimeout(close, limitMs);
+  const read = (): void => {
+    const bytes: Buffer | null = socket.read();
+    if (bytes === null) return;
+    clearTimeout(late);
+    socket.off('readable', read).off('end', close);
+    socket.unshift(bytes);
+    look(bytes);
+  };
+  socket.on('readable', read).on('end', close).on('error', close);
+  socket.once('close', () => clearTimeout(late));
+  read();
+}
+
+/** Closes a connection whose request is slow, too large in its headers, or not HTTP. */
+function refuseConnection(
+  { log, clock }: Pick<ControlDependencies, 'log' | 'clock'>,
+  level: 'warn' | 'debug',
+  error: NodeJS.ErrnoException,
+  socket: Socket,
+): void {
+  // The parser reports its error again for each piece that is discarded.
+  if (isLingering(socket)) return;
+  log[level](
+    { code: error.code ?? error.name },
+    'a program sent something to the control socket that is not HTTP',
+  );
+  const status =
+    error.code === 'ERR_HTTP_REQUEST_TIMEOUT'
+      ? '408 Request Timeout'
+      : error.code === 'HPE_HEADER_OVERFLOW'
+        ? '431 Request Header Fields Too Large'
+        : '400 Bad Request';
+  if (error.code === 'ECONNRESET' || !socket.writable) {
+    socket.destroy();
+    return;
+  }
+  const head = `HTTP/1.1 ${status}\r\nConnection: close\r\n`;
+  if (error.code === TOO_SLOW.code) {
+    // Without `destroy`, a slow client could keep its half of the connection open.
+    socket.end(`${head}Content-Length: 0\r\n\r\n`, () => socket.destroy());
+    return;
+  }
+  const refusal = new BzzzError('BAD_REQUEST', 'the request is not valid HTTP', {
+    why: error.message,
+    hint: 'check the headers: they must not contain line breaks, or exceed 16 KiB together',
+  });
+  const at = { path: '', requestId: randomUUID(), wallMs: clock.wallMs(), ucxi: false };
+  const body = JSON.stringify(failureDocument(refusal, at));
+  const length = Buffer.byteLength(body);
+  socket.write(`${head}Content-Type: application/json\r\nContent-Length: ${length}\r\n\r\n${body}`);
+  linger(socket);
+}
+
+async function open(entry: Entry, place: SocketPlace, log: Logger): Promise<void> {
+  await listenAt(entry, place);
+  entry.on('error', (err) =>
+    log.error(
+      { err, hint: 'start the daemon again' },
+      'the control socket failed: commands may not reach this daemon',
+    ),
+  );
+  log.info({ path: place.path }, 'control socket open');
+}
+
+/** Lets running requests end for `graceMs`, then closes their connections. */
+async function close(server: Server, group: Entry, graceMs: number): Promise<void> {
+  const open = [server, group].filter((entry) => entry.listening);
+  const closed = open.map((entry) => new Promise<void>((done) => entry.close(() => done())));
+  server.closeIdleConnections();
+  const timer = setTimeout(() => server.closeAllConnections(), graceMs);
+  await Promise.all(closed);
+  clearTimeout(timer);
+}

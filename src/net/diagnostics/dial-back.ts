@@ -1,0 +1,101 @@
+/**
+ * Asks members to dial this host afresh, which tells whether a firewall lets others in. A member
+ * that is asked dials the asker's own announced addresses, and of these only the ones at the host
+ * that its connection comes from: nobody can be made to dial another one.
+ *
+ * ```
+ * request  {v}
+ * answer   {dialled: {address, reach} | null}     null: no announced address is where it comes from
+ * ```
+ * @module
+ */
+import { peerIdFromString } from '@libp2p/peer-id';
+import { z } from 'zod';
+import type { PeerId } from '../../base/brands.ts';
+import { decode, encode, field, wireObject } from '../../base/codec.ts';
+import type { Clock, Logger } from '../../base/ports.ts';
+import type { Network } from '../network.ts';
+import { bestOf, dial } from './dial.ts';
+import { type Dialled, REACHES } from './types.ts';
+
+const DIAL_TOPICS = { back: 'dial/back' } as const;
+
+export const requestSchema = wireObject({ v: z.literal(1) });
+export const answerSchema = wireObject({
+  dialled: wireObject({ address: field.text(256), reach: z.enum(REACHES) }).nullable(),
+});
+
+const MESSAGE_BYTES = 512;
+const DIAL_MS = 3_000;
+const ANSWER_MS = 5_000;
+/** A member that asks again within this time gets the same answer. */
+const SAME_MS = 5_000;
+/** Addresses that one request has dialled. */
+const ADDRESSES = 2;
+
+export interface DialBackDeps {
+  readonly network: {
+    readonly host: Pick<Network['host'], 'getConnections'>;
+    readonly direct: Pick<Network['direct'], 'handle' | 'request'>;
+    readonly announcer: Pick<Network['announcer'], 'latest'>;
+    readonly tags: Network['tags'];
+  };
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** @default dial.ts */
+  readonly dial?: typeof dial;
+}
+
+/** Dials for other members, and asks them to. */
+export class DialBack {
+  readonly #deps: DialBackDeps;
+  readonly #answers = new Map<
+    PeerId,
+    { readonly at: number; readonly bytes: Promise<Uint8Array> }
+  >();
+
+  constructor(deps: DialBackDeps) {
+    this.#deps = deps;
+    deps.network.direct.handle(DIAL_TOPICS.back, (from, body) => {
+      decode('request to dial', requestSchema, body, MESSAGE_BYTES);
+      return this.#answer(from);
+    });
+  }
+
+  /** Has a member dial this host. @returns null if it cannot, or does not answer. */
+  async ask(peer: PeerId): Promise<Dialled | null> {
+    const { network, log } = this.#deps;
+    if (!network.tags.supports(peer, 'dial/1')) return null;
+    try {
+      const body = encode({ v: 1 });
+      const bytes = await network.direct.request(peer, DIAL_TOPICS.back, body, ANSWER_MS);
+      return decode('answer to a request to dial', answerSchema, bytes, MESSAGE_BYTES).dialled;
+    } catch (thrown) {
+      log.debug({ peer, error: String(thrown) }, 'a member did not dial back');
+      return null;
+    }
+  }
+
+  #answer(from: PeerId): Promise<Uint8Array> {
+    const now = this.#deps.clock.now();
+    for (const [peer, { at }] of this.#answers) if (now - at >= SAME_MS) this.#answers.delete(peer);
+    const known = this.#answers.get(from);
+    if (known !== undefined) return known.bytes;
+    const bytes = this.#dial(from).then((dialled) => encode({ dialled }));
+    this.#answers.set(from, { at: now, bytes });
+    return bytes;
+  }
+
+  async #dial(peer: PeerId): Promise<Dialled | null> {
+    const { network, dial: reach = dial } = this.#deps;
+    const open = network.host.getConnections(peerIdFromString(peer));
+    const hosts = new Set(open.filter((c) => c.direct).map((c) => hostOf(c.remoteAddr.toString())));
+    const announced = network.announcer.latest(peer)?.announcement.addrs ?? [];
+    // The owner of a name can have it lead to any host.
+    const numeric = announced.filter((addr) => /^\/ip[46]\//.test(addr));
+    const own = numeric.filter((addr) => hosts.has(hostOf(addr))).slice(0, ADDRESSES);
+    return bestOf(await Promise.all(own.map((addr) => reach(addr, DIAL_MS))));
+  }
+}
+
+const hostOf = (addr: string): string => addr.split('/')[2] ?? '';

@@ -1,0 +1,268 @@
+/**
+ * Implements the port {@link Direct}, over which members send each other messages, requests and
+ * notes. It has one channel for each member, whose stream stays open. Nothing is ever sent to a
+ * host that is not a member.
+ * @module
+ */
+import type { Connection, PeerId as LibPeerId, Stream } from '@libp2p/interface';
+import { peerIdFromString } from '@libp2p/peer-id';
+import type { PeerId } from '../../base/brands.ts';
+import type { Topic } from '../../base/budgets.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import type {
+  Cancel,
+  Clock,
+  Direct,
+  DirectHandler,
+  Logger,
+  NoteHandler,
+} from '../../base/ports.ts';
+import {
+  checkResponse,
+  checkTopic,
+  type PeerDispatcher,
+} from '../../system/limits/peer-dispatcher.ts';
+import type { Gate } from '../members/gate.ts';
+import type { Offences } from '../members/offences.ts';
+import { tooLong } from '../wire/too-long.ts';
+import { DirectChannel, type DirectCounters } from './channel.ts';
+import type { Run } from './session.ts';
+import { traceFrame } from './trace.ts';
+
+/** The times are explained in link.ts, inbox.ts and channel.ts. */
+export interface DirectOptions {
+  readonly self: PeerId;
+  readonly run: Run;
+  readonly protocol: string;
+  readonly helloMs?: number;
+  readonly frameMs?: number;
+  readonly slowMs?: number;
+  readonly reopenMs?: readonly [number, number];
+}
+
+/** The parts of libp2p that direct streams use. */
+export interface DirectHost {
+  handle(
+    protocol: string,
+    handler: (stream: Stream, connection: Connection) => void | Promise<void>,
+    options: { maxInboundStreams: number; maxOutboundStreams: number },
+  ): Promise<void>;
+  unhandle(protocol: string): Promise<void>;
+  getConnections(peer?: LibPeerId): Connection[];
+}
+
+export interface DirectDeps {
+  readonly host: DirectHost;
+  readonly gate: Gate;
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** By the roster, whether the peer is connected or not. */
+  readonly isMember: (peer: PeerId) => boolean;
+  readonly anomaly: (peer: PeerId, kind: 'two-runs' | 'boot-not-higher') => void;
+  readonly offences: Pick<Offences, 'broke' | 'refused'>;
+  readonly dispatcher: PeerDispatcher;
+}
+
+const QUEUE_BYTES = 16 * 1_048_576;
+const OPEN_MS = 3_000;
+const STREAMS = 4;
+
+/** Register handlers before `start`: messages of unknown topics are refused. */
+export class DirectService implements Direct {
+  readonly #options: DirectOptions;
+  readonly #deps: DirectDeps;
+  readonly #handlers = new Map<string, DirectHandler>();
+  readonly #noteHandlers = new Map<string, NoteHandler>();
+  readonly #channels = new Map<PeerId, DirectChannel>();
+  readonly #listeners = new Set<(peer: PeerId, live: boolean) => void>();
+  readonly counters: DirectCounters = {
+    dropped: 0,
+    expired: 0,
+    repeated: 0,
+    duplicates: 0,
+    faults: 0,
+    overloads: 0,
+    lostNotes: 0,
+    idleNotes: 0,
+  };
+  #stopped = false;
+
+  constructor(options: DirectOptions, deps: DirectDeps) {
+    this.#options = options;
+    this.#deps = deps;
+  }
+
+  async start(): Promise<void> {
+    const { host, gate } = this.#deps;
+    const inbound = gate.guard((stream, connection) => {
+      if (this.#stopped) throw stopping();
+      this.#channel(idOf(connection.remotePeer)).adopt(stream, 'peer');
+    });
+    await host.handle(this.#options.protocol, inbound, {
+      maxInboundStreams: STREAMS,
+      maxOutboundStreams: STREAMS,
+    });
+    const listener = {
+      onConnect: (peer: LibPeerId) => {
+        if (!this.#stopped) this.#channel(idOf(peer)).connection(true);
+      },
+      onDisconnect: (peer: LibPeerId) => this.#channels.get(idOf(peer))?.connection(false),
+    };
+    gate.topology(listener, true);
+  }
+
+  /** Calls that wait for a peer fail with PEER_UNREACHABLE. */
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    const reason = stopping();
+    for (const channel of this.#channels.values()) channel.close(reason);
+    this.#channels.clear();
+    await this.#deps.host.unhandle(this.#options.protocol);
+  }
+
+  /** Closes the channels of peers that are no longer members. */
+  membersChanged(): void {
+    for (const [peer, channel] of this.#channels) {
+      if (this.#deps.isMember(peer)) continue;
+      this.#channels.delete(peer);
+      channel.close(new BzzzError('NOT_A_MEMBER', `${peer} is no longer a member`));
+    }
+  }
+
+  /** Resets the streams to a peer. Unacknowledged messages are sent again on new ones. */
+  reset(peer: PeerId, reason: BzzzError): void {
+    this.#channels.get(peer)?.reset(reason);
+  }
+
+  async send(to: PeerId, topic: string, body: Uint8Array, ttlMs?: number): Promise<void> {
+    this.#check(to, topic, body);
+    traceFrame(to, topic, body);
+    await this.#channel(to).send(topic, body, ttlMs ?? LIMITS.directTtlMs);
+  }
+
+  async request(
+    to: PeerId,
+    topic: Topic,
+    body: Uint8Array,
+    timeoutMs?: number,
+  ): Promise<Uint8Array> {
+    this.#check(to, topic, body);
+    traceFrame(to, topic, body);
+    const response = await this.#channel(to).request(
+      topic,
+      body,
+      timeoutMs ?? LIMITS.directRequestMs,
+    );
+    try {
+      checkResponse(topic, response);
+    } catch (thrown) {
+      this.#deps.offences.refused(to, toBzzzError(thrown));
+      throw thrown;
+    }
+    return response;
+  }
+
+  handle(topic: Topic, handler: DirectHandler): void {
+    checkTopic(topic);
+    if (this.#handlers.has(topic)) throw new BzzzError('INTERNAL', `${topic} has a handler`);
+    this.#handlers.set(topic, handler);
+  }
+
+  note(to: PeerId, topic: string, body: Uint8Array): boolean {
+    if (body.length > LIMITS.noteBytes) {
+      throw tooLong(topic, body, LIMITS.noteBytes);
+    }
+    // Members without a channel have not been connected yet.
+    const channel = this.#deps.isMember(to) ? this.#channels.get(to) : undefined;
+    if (channel !== undefined) return channel.note(topic, body);
+    this.counters.lostNotes++;
+    return false;
+  }
+
+  onNote(topic: Topic, handler: NoteHandler): void {
+    checkTopic(topic);
+    if (this.#noteHandlers.has(topic)) throw new BzzzError('INTERNAL', `${topic} has a handler`);
+    this.#noteHandlers.set(topic, handler);
+  }
+
+  connected(): readonly PeerId[] {
+    return [...this.#channels].flatMap(([peer, channel]) => (channel.live ? [peer] : []));
+  }
+
+  onPeer(listener: (peer: PeerId, live: boolean) => void): Cancel {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
+  #check(to: PeerId, topic: string, body: Uint8Array): void {
+    if (this.#stopped) throw stopping();
+    if (to === this.#options.self) throw new BzzzError('INTERNAL', `${topic} to this node itself`);
+    if (!this.#deps.isMember(to)) throw new BzzzError('NOT_A_MEMBER', `${to} is no member`);
+    const most = LIMITS.directFrameBytes - 1_024;
+    if (body.length > most) throw tooLong(topic, body, most);
+  }
+
+  #channel(peer: PeerId): DirectChannel {
+    const existing = this.#channels.get(peer);
+    if (existing !== undefined) return existing;
+    const { self, run } = this.#options;
+    const { clock, log, anomaly, offences, dispatcher } = this.#deps;
+    const channel = new DirectChannel(
+      {
+        self,
+        peer,
+        run,
+        session: { frames: LIMITS.directQueue, bytes: QUEUE_BYTES },
+        inbox: {
+          items: LIMITS.directQueue,
+          bytes: QUEUE_BYTES,
+          slowMs: this.#options.slowMs ?? LIMITS.directRequestMs,
+        },
+        link: {
+          helloMs: this.#options.helloMs ?? LIMITS.streamFirstByteMs,
+          frameMs: this.#options.frameMs ?? LIMITS.streamIdleMs,
+        },
+        reopenMs: this.#options.reopenMs ?? [25, 2_000],
+      },
+      {
+        clock,
+        log,
+        counters: this.counters,
+        handlers: this.#handlers,
+        noteHandlers: this.#noteHandlers,
+        open: () => this.#open(peer),
+        up: (live) => this.#up(peer, live),
+        anomaly: (kind) => anomaly(peer, kind),
+        broke: (reason) => offences.broke(peer, reason),
+        refused: (reason) => offences.refused(peer, reason),
+        dispatcher,
+      },
+    );
+    this.#channels.set(peer, channel);
+    return channel;
+  }
+
+  #up(peer: PeerId, live: boolean): void {
+    this.#deps.log.debug({ peer, live }, 'direct stream');
+    for (const listener of this.#listeners) listener(peer, live);
+  }
+
+  async #open(peer: PeerId): Promise<Stream> {
+    const connections = this.#deps.host
+      .getConnections(peerIdFromString(peer))
+      .filter((connection) => connection.status === 'open');
+    // Peering closes one of two connections and keeps the one that the smaller id dialled.
+    const kept = this.#options.self < peer ? 'outbound' : 'inbound';
+    const open = connections.find((c) => c.direction === kept) ?? connections[0];
+    if (open === undefined) throw new BzzzError('PEER_UNREACHABLE', `no connection to ${peer}`);
+    return open.newStream(this.#options.protocol, { signal: AbortSignal.timeout(OPEN_MS) });
+  }
+}
+
+const stopping = (): BzzzError =>
+  new BzzzError('PEER_UNREACHABLE', 'this node is stopping', {
+    hint: 'try again when its daemon runs again',
+  });
+
+const idOf = (peer: LibPeerId): PeerId => peer.toString() as PeerId;

@@ -1,0 +1,196 @@
+/**
+ * One stream of a channel: exchanges hellos, then reads and writes frames. `channel.ts` creates it.
+ * A peer must not be able to hold memory by sending incomplete frames or by not reading.
+ * @module
+ */
+import type { Stream } from '@libp2p/interface';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import type { Cancel, Clock } from '../../base/ports.ts';
+import { encodeFrame, FrameDecoder } from '../wire/frames.ts';
+import { decodeDirectFrame, encodeDirectFrame, type Frame, type Hello, type Note } from './wire.ts';
+
+export interface LinkOptions {
+  /** Time for the peer's first frame. */
+  readonly helloMs: number;
+  /**
+   * Time for the rest of a frame that has begun, and for the peer to read again when it is full.
+   */
+  readonly frameMs: number;
+}
+
+interface LinkEvents {
+  greeted(link: DirectLink, hello: Hello): void;
+  /** Called with all frames that one received chunk completes. */
+  frames(link: DirectLink, frames: readonly Frame[]): void;
+  drained(link: DirectLink): void;
+  /** Called once. @param fault how the peer broke the protocol, if it did. */
+  closed(link: DirectLink, fault: BzzzError | undefined): void;
+}
+
+export interface LinkDeps {
+  readonly clock: Clock;
+  readonly events: LinkEvents;
+  readonly greeting: Hello;
+}
+
+/**
+ * Notes that may be written although the stream's buffer is full. Otherwise large messages, which
+ * fill the buffer again whenever it drains, would keep out heartbeats for ever.
+ */
+const NOTES_BEHIND = 16;
+
+/** States: greeting (hello sent, none received) -> live -> closed. */
+export class DirectLink {
+  readonly opener: 'self' | 'peer';
+  readonly #stream: Stream;
+  readonly #options: LinkOptions;
+  readonly #deps: LinkDeps;
+  readonly #decoder = new FrameDecoder(LIMITS.directFrameBytes);
+  #state: 'greeting' | 'live' | 'closed' = 'greeting';
+  #instance: Uint8Array | undefined;
+  #full = false;
+  #notesBehind = 0;
+  #patience: Cancel | undefined;
+  #stall: Cancel | undefined;
+
+  constructor(stream: Stream, opener: 'self' | 'peer', options: LinkOptions, deps: LinkDeps) {
+    this.#stream = stream;
+    this.opener = opener;
+    this.#options = options;
+    this.#deps = deps;
+  }
+
+  /** Begins to use the stream. Not in the constructor, because events may come at once. */
+  begin(): void {
+    const stream = this.#stream;
+    this.#expect(this.#options.helloMs, 'no hello');
+    stream.addEventListener('close', () => this.#end(undefined));
+    stream.addEventListener('remoteCloseWrite', () => this.close());
+    stream.addEventListener('drain', () => {
+      this.#full = false;
+      this.#notesBehind = 0;
+      this.#cancelStall();
+      if (this.#state === 'live') this.#deps.events.drained(this);
+    });
+    stream.addEventListener('message', (event) => this.#received(event.data.subarray()));
+    this.#put(this.#deps.greeting);
+    if (stream.status !== 'open') this.#end(undefined);
+  }
+
+  get live(): boolean {
+    return this.#state === 'live';
+  }
+
+  /** Whether frames can be written now: the link is live and its buffer is not full. */
+  get writable(): boolean {
+    return this.#state === 'live' && !this.#full;
+  }
+
+  /** The peer's run; undefined until its hello has arrived. */
+  get instance(): Uint8Array | undefined {
+    return this.#instance;
+  }
+
+  /** Writes all frames in one write, which is most of the cost of a small frame. */
+  write(...frames: readonly Frame[]): void {
+    if (this.#state === 'live' && frames.length > 0) this.#put(...frames);
+  }
+
+  /** @returns false when the note was dropped. */
+  note(note: Note): boolean {
+    if (this.#state !== 'live') return false;
+    if (this.#full && this.#notesBehind++ >= NOTES_BEHIND) return false;
+    this.#put(note);
+    return this.live;
+  }
+
+  /** Closes the stream. Unacknowledged frames are repeated on the next one. */
+  close(): void {
+    if (this.#state === 'closed') return;
+    this.#end(undefined);
+    this.#stream
+      .close({ signal: AbortSignal.timeout(1_000) })
+      .catch((error: unknown) => this.#stream.abort(toBzzzError(error)));
+  }
+
+  /** Resets the stream. */
+  abort(reason: BzzzError, fault = false): void {
+    if (this.#state === 'closed') return;
+    this.#end(fault ? reason : undefined);
+    this.#stream.abort(reason);
+  }
+
+  #put(...frames: readonly Frame[]): void {
+    try {
+      const parts = frames.map((frame) => encodeFrame(encodeDirectFrame(frame)));
+      const [only] = parts;
+      const one = parts.length === 1 && only !== undefined ? only : Buffer.concat(parts);
+      this.#full = !this.#stream.send(one);
+      if (this.#full) this.#stalls();
+    } catch {
+      // The stream has closed; its close event may still come, or came before `begin`.
+      this.#end(undefined);
+    }
+  }
+
+  #received(chunk: Uint8Array): void {
+    if (this.#state === 'closed') return;
+    try {
+      const frames = this.#decoder.push(chunk).map(decodeDirectFrame);
+      if (this.#state === 'live' && frames.length > 0) this.#cancelPatience();
+      const rest = this.#state === 'greeting' ? this.#greeted(frames) : frames;
+      if (rest.length > 0) this.#deps.events.frames(this, rest);
+      if (this.live && this.#decoder.partial && this.#patience === undefined) {
+        this.#expect(this.#options.frameMs, 'a frame began and did not end');
+      }
+    } catch (thrown) {
+      this.abort(toBzzzError(thrown, 'BAD_MESSAGE'), true);
+    }
+  }
+
+  #greeted(frames: readonly Frame[]): readonly Frame[] {
+    const [hello, ...rest] = frames;
+    if (hello === undefined) return [];
+    if (hello.kind !== 'hello') {
+      throw new BzzzError('BAD_MESSAGE', 'a stream began without a greeting (hello)');
+    }
+    this.#cancelPatience();
+    this.#state = 'live';
+    this.#instance = hello.instance;
+    this.#deps.events.greeted(this, hello);
+    return rest;
+  }
+
+  #expect(ms: number, what: string): void {
+    this.#patience = this.#deps.clock.after(ms, () => {
+      this.abort(new BzzzError('TIMEOUT', `${what} for ${ms} ms`), true);
+    });
+  }
+
+  /** Resets the stream if the peer does not read: its buffer would stay in memory for ever. */
+  #stalls(): void {
+    this.#stall ??= this.#deps.clock.after(this.#options.frameMs, () => {
+      const ms = this.#options.frameMs;
+      this.abort(new BzzzError('TIMEOUT', `the other host read nothing for ${ms} ms`), true);
+    });
+  }
+
+  #cancelStall(): void {
+    this.#stall?.();
+    this.#stall = undefined;
+  }
+
+  #cancelPatience(): void {
+    this.#patience?.();
+    this.#patience = undefined;
+  }
+
+  #end(fault: BzzzError | undefined): void {
+    if (this.#state === 'closed') return;
+    this.#state = 'closed';
+    this.#cancelPatience();
+    this.#cancelStall();
+    this.#deps.events.closed(this, fault);
+  }
+}

@@ -1,0 +1,263 @@
+/**
+ * Publishes short messages to all members over gossipsub. Messages may be lost, so they only carry
+ * hints. Each is signed by its author. A message of a stranger must never reach a handler, and a
+ * flood must cost its sender more than this node.
+ * @module
+ */
+
+import type { GossipSub, Message, SignedMessage } from '@libp2p/gossipsub';
+import { TopicValidatorResult } from '@libp2p/gossipsub';
+import type { PeerId as LibPeerId } from '@libp2p/interface';
+import { REPORT_IT } from '../base/advice.ts';
+import type { PeerId } from '../base/brands.ts';
+import type { Topic } from '../base/budgets.ts';
+import { BzzzError, isBadMessage, textOf } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
+import type { Clock, Gossip, Logger } from '../base/ports.ts';
+import { checkTopic, type PeerDispatcher } from '../system/limits/peer-dispatcher.ts';
+import { runAs } from '../system/limits/sender.ts';
+import type { ProtocolNames } from './wire/protocols.ts';
+import { tooLong } from './wire/too-long.ts';
+
+export interface GossipDeps {
+  readonly pubsub: GossipSub;
+  readonly names: ProtocolNames;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly dispatcher: PeerDispatcher;
+  readonly isMember: (peer: PeerId) => boolean;
+  /** Disconnects a peer that floods. */
+  readonly cut: (peer: PeerId, reason: string) => void;
+  /** Counts an invalid message against the member that published it or passed it on. */
+  readonly refused: (peer: PeerId, reason: BzzzError) => void;
+}
+
+/** Messages that no handler saw. */
+export interface GossipCounters {
+  rejected: number;
+  ignored: number;
+  flooded: number;
+}
+
+/** Messages and control entries that a peer may send in one second; more are not verified. */
+const RPC_BUDGET = 1_000;
+/** Consecutive seconds over the budget after which the peer is disconnected. */
+const STRIKES = 3;
+
+/**
+ * Private parts of gossipsub, needed to allow topics after its creation and to count messages
+ * before their signatures are checked. The version is pinned.
+ */
+interface Insides {
+  readonly streamsOutbound: Map<string, { readonly rawStream: { readonly status: string } }>;
+  readonly allowedTopics: Set<string> | null;
+  readonly score: {
+    addPenalty(peer: string, penalty: number, label: string): void;
+    /** The message has no valid signature. */
+    rejectInvalidMessage(from: string, topic: string): void;
+  };
+  handleReceivedRpc(from: LibPeerId, rpc: Rpc): Promise<void>;
+}
+
+interface Rpc {
+  readonly messages: readonly { readonly topic: string }[];
+  readonly subscriptions: readonly unknown[];
+  readonly control?: Readonly<Record<string, readonly unknown[]>>;
+}
+
+/** The {@link Gossip} port. */
+export class GossipService implements Gossip {
+  readonly #deps: GossipDeps;
+  readonly #handlers = new Map<string, (from: PeerId, body: Uint8Array) => void>();
+  readonly #onMessage = (event: CustomEvent<Message>): void => this.#received(event.detail);
+  readonly counters: GossipCounters = { rejected: 0, ignored: 0, flooded: 0 };
+  /** When each peer's last complete frame arrived, by the monotonic clock. */
+  readonly #frames = new Map<string, number>();
+  #started = false;
+
+  constructor(deps: GossipDeps) {
+    this.#deps = deps;
+    budget(deps, this.counters, (peer, rpc) => {
+      this.#frames.set(peer, deps.clock.now());
+      this.#checkTopics(peer as PeerId, rpc);
+    });
+    const { score } = insidesOf(deps.pubsub);
+    const reject = score.rejectInvalidMessage.bind(score);
+    score.rejectInvalidMessage = (from, topic) => {
+      // An honest peer checks the signature before it passes a message on.
+      this.#refuse(from as PeerId, `gossip without a valid signature: ${topic}`);
+      reject(from, topic);
+    };
+    deps.pubsub.addEventListener('message', this.#onMessage);
+  }
+
+  /** Call it after the host's start: before that gossipsub accepts no subscription. */
+  start(): void {
+    this.#started = true;
+    for (const name of this.#handlers.keys()) this.#deps.pubsub.subscribe(name);
+  }
+
+  stop(): void {
+    this.#started = false;
+    this.#deps.pubsub.removeEventListener('message', this.#onMessage);
+  }
+
+  /** Resolves when the message was passed to the connected peers, even if there are none. */
+  async publish(topic: string, body: Uint8Array): Promise<void> {
+    if (body.length > LIMITS.gossipBytes) {
+      throw tooLong(topic, body, LIMITS.gossipBytes);
+    }
+    await this.#deps.pubsub.publish(this.#deps.names.topic(topic), body);
+  }
+
+  subscribe(
+    topic: Topic,
+    accept: (from: PeerId, body: Uint8Array) => boolean,
+    handler: (from: PeerId, body: Uint8Array) => void,
+  ): void {
+    checkTopic(topic);
+    const { pubsub, names } = this.#deps;
+    const name = names.topic(topic);
+    if (this.#handlers.has(name)) throw new BzzzError('INTERNAL', `${topic} has a subscriber`);
+    this.#handlers.set(name, handler);
+    insidesOf(pubsub).allowedTopics?.add(name);
+    pubsub.topicValidators.set(name, (_source, message) => this.#judge(topic, message, accept));
+    if (this.#started) pubsub.subscribe(name);
+  }
+
+  /** When the peer's last complete frame arrived; unread-streams.ts needs it. */
+  lastFrame(peer: string): number | undefined {
+    return this.#frames.get(peer);
+  }
+
+  /** Forgets peers that are no longer members. */
+  forget(isMember: (peer: PeerId) => boolean): void {
+    for (const peer of this.#frames.keys()) {
+      if (!isMember(peer as PeerId)) this.#frames.delete(peer);
+    }
+  }
+
+  /**
+   * Removes streams that were reset before gossipsub listened for their end. Gossipsub would keep
+   * using them and send nothing. The gate's sweep then makes it open new ones.
+   */
+  dropDeadStreams(): void {
+    const { streamsOutbound } = insidesOf(this.#deps.pubsub);
+    for (const [peer, { rawStream }] of streamsOutbound) {
+      if (rawStream.status !== 'open') streamsOutbound.delete(peer);
+    }
+  }
+
+  /**
+   * Refuses messages of topics that this node did not subscribe to; gossipsub only ignores them.
+   */
+  #checkTopics(peer: PeerId, { messages }: Rpc): void {
+    const { allowedTopics } = insidesOf(this.#deps.pubsub);
+    const foreign = messages.find(({ topic }) => allowedTopics?.has(topic) === false);
+    if (foreign !== undefined) this.#refuse(peer, `gossip of no topic here: ${foreign.topic}`);
+  }
+
+  #refuse(peer: PeerId, reason: string): void {
+    this.counters.rejected++;
+    this.#deps.log.warn(
+      { peer, reason: reason.slice(0, 200) },
+      'a message that another host passed on is not valid, and is dropped',
+    );
+    this.#deps.refused(peer, new BzzzError('BAD_MESSAGE', reason.slice(0, 200)));
+  }
+
+  #judge(topic: Topic, message: Message, accept: (from: PeerId, body: Uint8Array) => boolean) {
+    if (message.type !== 'signed' || message.data.length > LIMITS.gossipBytes) {
+      this.counters.rejected++;
+      return TopicValidatorResult.Reject;
+    }
+    const from = authorOf(message);
+    // Not a fault of the peer that passed it on: its roster may be newer than ours.
+    if (!this.#deps.isMember(from)) {
+      this.counters.ignored++;
+      return TopicValidatorResult.Ignore;
+    }
+    try {
+      if (!this.#deps.dispatcher.admit(from, topic, message.data)) {
+        this.counters.flooded++;
+        return TopicValidatorResult.Ignore;
+      }
+      if (runAs(from, () => accept(from, message.data))) return TopicValidatorResult.Accept;
+    } catch (thrown) {
+      // A message above its size limit is refused below, like any other invalid one.
+      if (!isBadMessage(thrown)) throw thrown;
+    }
+    // The author's fault: hosts of another version may have passed it on in good faith.
+    this.#refuse(from, `gossip of wrong form: ${message.topic}`);
+    return TopicValidatorResult.Reject;
+  }
+
+  #received(message: Message): void {
+    const handler = this.#handlers.get(message.topic);
+    if (handler === undefined || message.type !== 'signed') return;
+    const from = authorOf(message);
+    const handle = () => handler(from, new Uint8Array(message.data));
+    this.#deps.dispatcher.schedule(from, handle).catch((thrown: unknown) => {
+      const { topic } = message;
+      this.#deps.log.error(
+        { topic, error: textOf(thrown), hint: REPORT_IT },
+        'a message that is for all hosts could not be handled',
+      );
+    });
+  }
+}
+
+const authorOf = (message: SignedMessage): PeerId => message.from.toString() as PeerId;
+
+function insidesOf(pubsub: GossipSub): Insides {
+  return pubsub as unknown as Insides;
+}
+
+/** Counts a peer's messages before anything is verified, and drops those over the budget. */
+function budget(
+  deps: GossipDeps,
+  counters: GossipCounters,
+  arrived: (peer: string, rpc: Rpc) => void,
+): void {
+  const insides = insidesOf(deps.pubsub);
+  const process = insides.handleReceivedRpc.bind(deps.pubsub);
+  const windows = new Map<string, { second: number; spent: number; strikes: number }>();
+  insides.handleReceivedRpc = async (from, rpc) => {
+    const peer = from.toString();
+    arrived(peer, rpc);
+    const second = Math.floor(deps.clock.now() / 1_000);
+    const old = windows.get(peer);
+    const window =
+      old?.second === second ? old : { second, spent: 0, strikes: nextStrikes(old, second) };
+    windows.set(peer, window);
+    if (windows.size > LIMITS.rosterMembers) windows.delete(windows.keys().next().value ?? '');
+    window.spent += weight(rpc);
+    if (window.spent <= RPC_BUDGET) return process(from, rpc);
+    counters.flooded++;
+    insides.score.addPenalty(peer, 1, 'flood');
+    if (window.strikes >= STRIKES) deps.cut(peer as PeerId, 'gossip flood');
+    return undefined;
+  };
+}
+
+/** Consecutive seconds over budget. */
+function nextStrikes(
+  old: { second: number; spent: number; strikes: number } | undefined,
+  second: number,
+): number {
+  if (old === undefined || old.second !== second - 1 || old.spent <= RPC_BUDGET) return 0;
+  return old.strikes + 1;
+}
+
+function weight(rpc: Rpc): number {
+  let sum = 1 + rpc.messages.length + rpc.subscriptions.length;
+  for (const list of Object.values(rpc.control ?? {})) {
+    if (!Array.isArray(list)) continue;
+    sum += list.length;
+    for (const entry of list) {
+      const ids: unknown = (entry as { messageIDs?: unknown }).messageIDs;
+      if (Array.isArray(ids)) sum += ids.length;
+    }
+  }
+  return sum;
+}

@@ -1,0 +1,302 @@
+/**
+ * Creates the libp2p node: TCP, Noise, yamux and identify for everybody, kad-dht and gossipsub for
+ * members only. `network.ts` creates and starts it. No service of libp2p may dial by itself.
+ *
+ * The limits and time-outs suit a LAN. libp2p's defaults are made for the internet, where a dial
+ * may take 10 s, and five connections a second from one host are an attack.
+ * @module
+ */
+
+import { noise } from '@chainsafe/libp2p-noise';
+import { type GossipSub, gossipsub, StrictSign } from '@libp2p/gossipsub';
+import { type Identify, identify } from '@libp2p/identify';
+import type {
+  ConnectionGater,
+  Ed25519PrivateKey,
+  PeerId as LibPeerId,
+  Libp2p,
+  Listener,
+  MultiaddrConnection,
+  PeerDiscoveryEvents,
+  TypedEventTarget,
+} from '@libp2p/interface';
+import { type KadDHT, type KadDHTInit, kadDHT } from '@libp2p/kad-dht';
+import { tcp } from '@libp2p/tcp';
+import { yamux } from '@libp2p/yamux';
+import { CODE_P2P, type Multiaddr } from '@multiformats/multiaddr';
+import { createLibp2p, type Libp2pOptions } from 'libp2p';
+import type { PeerId } from '../base/brands.ts';
+import { BzzzError } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
+import type { Logger } from '../base/ports.ts';
+import { systemReason } from '../base/system-reason.ts';
+import { chanceOf, systemClock, systemRandom } from '../system/system.ts';
+import { MdnsService, type Whereabouts } from './mdns/mdns.ts';
+import { ConnectionLimit, hostOf } from './members/connection-limit.ts';
+import type { Gate } from './members/gate.ts';
+import { normalise } from './peering/address-book.ts';
+import { isLoopback } from './peering/dial-order.ts';
+import { PATIENCE_MS } from './peering/peering-core.ts';
+import { PingService } from './ping.ts';
+import { relayTransport } from './relay.ts';
+import { sharedPort, type Visitors } from './shared-port.ts';
+import { overGatheredWrites } from './wire/gathered-writes.ts';
+import type { ProtocolNames } from './wire/protocols.ts';
+import { ReusedStreams, type StreamOpener } from './wire/reused-streams.ts';
+import { sendFewerWindowUpdates } from './wire/window-updates.ts';
+
+/** @property listen,announce multiaddrs without a peer id; an empty `announce` means all. */
+export interface HostOptions {
+  readonly key: Ed25519PrivateKey;
+  readonly names: ProtocolNames;
+  readonly listen: readonly string[];
+  readonly announce: readonly string[];
+  readonly maxConnections: number;
+  readonly mdns: boolean;
+  readonly version: string;
+}
+
+export interface HostDeps {
+  readonly gate: Gate;
+  readonly log: Logger;
+  /** From `dht/kad-init.ts`: protocol id, validators, time-outs. */
+  readonly kad: KadDHTInit;
+  /**
+   * The guarded store of the DHT's records. The peer store stays in memory: the address book keeps
+   * members' addresses over a restart.
+   */
+  readonly datastore: NonNullable<Libp2pOptions['datastore']>;
+  /** Called each time that mDNS or the DHT reports a peer. */
+  readonly sighted: (source: 'mdns' | 'dht', peer: PeerId, addrs: readonly string[]) => void;
+  /** Whom mDNS asks for, and whom it need not hear of. */
+  readonly whereabouts: () => Whereabouts;
+  /** Whether peering is dialling this peer; every other dial is refused. */
+  readonly mayDial: (peer: PeerId) => boolean;
+  /** Gets programs that come on the port of the peers, where they share it. */
+  readonly visitors?: Visitors | undefined;
+}
+
+interface HostServices extends Record<string, unknown> {
+  readonly identify: Identify;
+  readonly ping: PingService;
+  readonly dht: KadDHT;
+  readonly pubsub: GossipSub;
+}
+
+export type Host = Libp2p<HostServices>;
+
+const GOSSIP_RPC_BYTES = 4 * LIMITS.gossipBytes;
+const GOSSIP_LIST = 512;
+
+/** Connections beyond `maxConnections`, for strangers, second connections and closing ones. */
+const SPARE = 4 * LIMITS.strangers;
+
+/** Limits the connections whose peer has not identified itself yet; the oldest are closed first. */
+function limitUnidentified(): ConnectionGater {
+  const places = new ConnectionLimit<MultiaddrConnection>(LIMITS.strangers);
+  return {
+    denyInboundConnection(connection) {
+      connection.addEventListener('close', () => places.leave(connection));
+      const oldest = places.take(connection, hostOf(connection));
+      oldest?.abort(new BzzzError('BUSY', 'too many connections without a greeting'));
+      return false;
+    },
+    denyInboundUpgradedConnection(_peer, connection) {
+      places.leave(connection);
+      return false;
+    },
+  };
+}
+
+/** Creates the node without starting it, so that handlers can be registered first. */
+export async function createHost(options: HostOptions, deps: HostDeps): Promise<Host> {
+  sendFewerWindowUpdates();
+  const listeners = new Set<Listener>();
+  const host = await createLibp2p<HostServices>({
+    start: false,
+    privateKey: options.key,
+    nodeInfo: { name: 'bzzz', version: options.version },
+    addresses: {
+      listen: [...options.listen],
+      announce: [...options.announce],
+      announceFilter: (checked) =>
+        announced(options.announce.length > 0 ? checked : listenedOn(listeners, checked)),
+    },
+    transports: [
+      deps.visitors === undefined ? tcp() : sharedPort(tcp(), deps.visitors),
+      relayTransport(options.names.relay, deps),
+    ],
+    streamMuxers: [yamux()],
+    connectionEncrypters: [overGatheredWrites(noise())],
+    connectionGater: { denyDialPeer: (peer) => !deps.mayDial(idOf(peer)), ...limitUnidentified() },
+    // By default an address is gone an hour after it was first seen, also that of a connected peer,
+    // and the DHT answers without it.
+    peerStore: { maxAddressAge: Number.POSITIVE_INFINITY },
+    connectionManager: {
+      // Generous, because at its own limits libp2p refuses members too.
+      maxConnections: options.maxConnections + SPARE,
+      inboundConnectionThreshold: 100,
+      maxIncomingPendingConnections: SPARE,
+      // Upper limits only: peering sets a shorter time for each dial.
+      dialTimeout: PATIENCE_MS.longest,
+      addressDialTimeout: PATIENCE_MS.longest,
+      // Only peering decides who is dialled again.
+      reconnectRetries: 0,
+      inboundUpgradeTimeout: PATIENCE_MS.longest,
+      outboundStreamProtocolNegotiationTimeout: 3_000,
+      inboundStreamProtocolNegotiationTimeout: 3_000,
+    },
+    // `pulse.ts` does this over the direct streams, for a fraction of the cost.
+    connectionMonitor: { enabled: false },
+    services: services(options, deps),
+  });
+  host.addEventListener('transport:listening', ({ detail }) => void listeners.add(detail));
+  host.addEventListener('transport:close', ({ detail }) => void listeners.delete(detail));
+  return host;
+}
+
+/**
+ * Starts listening.
+ * @throws BAD_CONFIG when no socket could be bound.
+ */
+export async function startHost(host: Host, listen: readonly string[]): Promise<void> {
+  try {
+    await host.start();
+  } catch (cause) {
+    throw new BzzzError('BAD_CONFIG', `cannot listen on ${listen.join(', ')}`, {
+      why: reasonsOf(cause instanceof Error ? cause.message : String(cause)),
+      hint: 'set BZZZ_LISTEN to an address that `ip addr` lists, with a free port',
+      cause,
+    });
+  }
+}
+
+/**
+ * The reason for each address. libp2p's message advises on its own options, and has a stack after
+ * each line such as `  /ip4/10.0.0.1/tcp/4750: Error: listen EADDRINUSE: address already in use`.
+ */
+function reasonsOf(message: string): string {
+  const lines = message.matchAll(/^ *(\/\S+): (?:\w*Error: )?(?:listen (E[A-Z]+): )?(.+)$/gm);
+  const reasons = [...lines].map(([, address, code = '', reason]) => {
+    return `${address}: ${systemReason(Object.assign(new Error(), { code })) ?? reason}`;
+  });
+  return reasons.length > 0 ? reasons.join('; ') : (message.split('\n', 1)[0] ?? '');
+}
+
+type Factories = NonNullable<Libp2pOptions<HostServices>['services']>;
+type Components = Parameters<Factories[string]>[0];
+
+function services(options: HostOptions, deps: HostDeps): Factories {
+  const { names } = options;
+  const { gate } = deps;
+  const factories: Factories = {
+    identify: identify({ protocolPrefix: names.prefix, timeout: 3_000, maxMessageSize: 8_192 }),
+    ping: (components) => new PingService(names.prefix, components),
+    dht: (components) => {
+      const connections = membersOnly(components.connectionManager, gate);
+      const extra = { datastore: deps.datastore, connectionManager: connections };
+      const dht = kadDHT(deps.kad)(gate.components(components, extra));
+      const events = dht as unknown as TypedEventTarget<PeerDiscoveryEvents>;
+      events.addEventListener('peer', (event) => {
+        const { id, multiaddrs } = event.detail;
+        deps.sighted('dht', idOf(id), multiaddrs.map(String));
+      });
+      return dht;
+    },
+    pubsub: (components) => ownWire(pubsub(gate.components(components)), names.gossip),
+  };
+  if (options.mdns) factories.mdns = (components) => mdns(names.mdns, components, deps);
+  return factories;
+}
+
+function mdns(service: string, components: Components, deps: HostDeps): MdnsService {
+  const { addressManager, events, peerId } = components;
+  const found = new MdnsService(
+    { self: idOf(peerId), service },
+    {
+      ...{ clock: systemClock, log: deps.log, members: deps.whereabouts },
+      chance: chanceOf(systemRandom),
+      addrs: () => addressManager.getAddresses().flatMap((addr) => normalise(String(addr)) ?? []),
+      seen: (peer, addrs) => deps.sighted('mdns', peer, addrs),
+    },
+  );
+  events.addEventListener('peer:connect', () => found.membersChanged());
+  events.addEventListener('peer:disconnect', () => found.membersChanged());
+  return found;
+}
+
+const pubsub = gossipsub({
+  globalSignaturePolicy: StrictSign,
+  fallbackToFloodsub: false,
+  allowPublishToZeroTopicPeers: true,
+  emitSelf: false,
+  doPX: false,
+  // More than ten members at one address, as on a container host, are not an attack here.
+  scoreParams: { IPColocationFactorWeight: 0 },
+  allowedTopics: [],
+  maxInboundDataLength: GOSSIP_RPC_BYTES,
+  maxOutboundBufferSize: 4 * 1_048_576,
+  decodeRpcLimits: {
+    maxSubscriptions: GOSSIP_LIST,
+    maxMessages: GOSSIP_LIST,
+    maxControlMessages: GOSSIP_LIST,
+    maxIhaveMessageIDs: GOSSIP_LIST,
+    maxIwantMessageIDs: GOSSIP_LIST,
+    maxIdontwantMessageIDs: GOSSIP_LIST,
+    maxPeerInfos: 0,
+  },
+});
+
+/** Replaces gossipsub's protocol ids, for which it has no option, by one that names the cluster. */
+function ownWire(service: GossipSub, protocol: string): GossipSub {
+  Reflect.set(service, 'protocols', [protocol]);
+  return service;
+}
+
+/**
+ * Lets kad-dht open streams to connected members only. Otherwise it would dial every address in a
+ * peer's answer, and a query would wait seconds for each unplugged member.
+ */
+function membersOnly<M extends { getConnections(peer: LibPeerId): unknown[] }>(
+  manager: M,
+  gate: Gate,
+): M {
+  const streams = new ReusedStreams(systemClock);
+  const openStream = async (peer: LibPeerId, protocol: string, options?: object) => {
+    const connections = manager.getConnections(peer) as OpenConnection[];
+    const open = connections.find((c) => c.status === 'open');
+    if (open === undefined || !gate.isMember(idOf(peer))) {
+      throw new BzzzError('PEER_UNREACHABLE', `${peer} is no connected member`);
+    }
+    return streams.open(open, protocol, options);
+  };
+  return new Proxy(manager, {
+    get: (target, key, receiver) => {
+      if (key === 'openStream') return openStream;
+      const value: unknown = Reflect.get(target, key, receiver);
+      return typeof value === 'function' ? value.bind(target) : value;
+    },
+  });
+}
+
+interface OpenConnection extends StreamOpener {
+  readonly status: string;
+}
+
+const idOf = (peer: LibPeerId): PeerId => peer.toString() as PeerId;
+
+/**
+ * Adds the addresses that libp2p leaves out: it announces one that is not private only after a host
+ * on the internet has confirmed it. On a LAN with public addresses, nobody would.
+ */
+function listenedOn(listeners: ReadonlySet<Listener>, checked: readonly Multiaddr[]): Multiaddr[] {
+  const known = new Set(checked.map((addr) => addr.decapsulateCode(CODE_P2P).toString()));
+  const others = [...listeners].flatMap((listener) => listener.getAddrs());
+  return [...checked, ...others.filter((addr) => !known.has(addr.toString()))];
+}
+
+/** Leaves out loopback addresses, unless the node has no others, as in tests and the demo. */
+function announced(addrs: Multiaddr[]): Multiaddr[] {
+  const outside = addrs.filter((addr) => !isLoopback(addr.toString()));
+  return (outside.length > 0 ? outside : addrs).slice(0, LIMITS.addressesPerPeer);
+}

@@ -1,0 +1,256 @@
+/**
+ * Finds other hosts by mDNS on every interface, and reports them to discovery. `core.ts` decides
+ * when to speak. Nothing that is heard is stored here or in libp2p's peer store: a false answer
+ * only adds an address to dial, where Noise fails.
+ * @module
+ */
+import { networkInterfaces } from 'node:os';
+import type { PeerId } from '../../base/brands.ts';
+import type { Cancel, Clock, Logger } from '../../base/ports.ts';
+import { type Rate, TokenBuckets } from '../../base/token-buckets.ts';
+import { emptyMdns, type MdnsEffect, type MdnsEvent, type MdnsState, stepMdns } from './core.ts';
+import {
+  type Interfaces,
+  type Link,
+  LinkSocket,
+  linksOf,
+  type Sender,
+  withoutZone,
+} from './links.ts';
+import {
+  type Advertised,
+  answerPacket,
+  asksForHost,
+  instanceOf,
+  questionPackets,
+  readPacket,
+  unicastPacket,
+} from './packets.ts';
+
+export interface MdnsOptions {
+  readonly self: PeerId;
+  /** Such as `_bzzz-TAG._udp.local`. */
+  readonly service: string;
+  /** @default 5353 */
+  readonly port?: number;
+}
+
+/** The members that this host looks for, and those that it has a connection to. */
+export interface Whereabouts {
+  readonly missing: readonly string[];
+  readonly connected: readonly PeerId[];
+}
+
+export interface MdnsServiceDeps {
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly chance: () => number;
+  /** Multiaddrs of this host, without its peer id. */
+  readonly addrs: () => readonly string[];
+  readonly members: () => Whereabouts;
+  readonly seen: (peer: PeerId, addrs: readonly string[]) => void;
+  /** @default node:os */
+  readonly interfaces?: () => Interfaces;
+}
+
+/** Time between two looks at the interfaces and the roster. */
+const LOOK_MS = 5_000;
+/** IPv6 stays silent for so long where IPv4 may find everybody before. */
+const SECOND_FAMILY_MS = 1_000;
+/** For so long a link whose socket failed is left alone; its port may be free again then. */
+const BROKEN_MS = 60_000;
+/** For so long a question may come back to the host that sent it. */
+const ECHO_MS = 1_000;
+/** Unicast responses of this host, for all senders together, because a sender can be forged. */
+const UNICAST_RATE: Rate = { burst: 8, everyMs: 1_000 };
+
+/** Runs the effects of `stepMdns` on one socket for each link. */
+export class MdnsService {
+  readonly #options: MdnsOptions;
+  readonly #deps: MdnsServiceDeps;
+  readonly #port: number;
+  readonly #links = new Map<string, { readonly link: Link; readonly socket: LinkSocket }>();
+  /** Links whose socket failed -> when. */
+  readonly #broken = new Map<string, number>();
+  /** Sent questions -> when. */
+  readonly #sent = new Map<string, number>();
+  readonly #unicasts = new TokenBuckets(1);
+  #own: ReadonlySet<string> = new Set();
+  #state: MdnsState = emptyMdns;
+  #wake: Cancel | undefined;
+  #look: Cancel | undefined;
+  #warned = false;
+  #stopped = true;
+
+  constructor(options: MdnsOptions, deps: MdnsServiceDeps) {
+    this.#options = options;
+    this.#deps = deps;
+    this.#port = options.port ?? 5_353;
+  }
+
+  async start(): Promise<void> {
+    this.#stopped = false;
+    this.#lookAround();
+  }
+
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    this.#wake?.();
+    this.#look?.();
+    for (const { socket } of this.#links.values()) socket.close();
+    this.#links.clear();
+  }
+
+  /** Call it when a connection opened or closed. */
+  membersChanged(): void {
+    this.#step({ type: 'missing', peers: this.#deps.members().missing });
+  }
+
+  #lookAround(): void {
+    this.#look = this.#deps.clock.after(LOOK_MS, () => this.#lookAround());
+    this.membersChanged();
+    const found = linksOf((this.#deps.interfaces ?? networkInterfaces)());
+    this.#own = new Set(found.flatMap((link) => link.addresses));
+    const ids = new Set(found.map((link) => link.id));
+    for (const [id, at] of this.#broken) {
+      if (!ids.has(id) || this.#deps.clock.now() - at > BROKEN_MS) this.#broken.delete(id);
+    }
+    let changed = false;
+    for (const [id, { socket }] of this.#links) {
+      if (ids.has(id)) continue;
+      socket.close();
+      changed = this.#links.delete(id);
+    }
+    for (const link of found) {
+      if (this.#links.has(link.id) || this.#broken.has(link.id)) continue;
+      this.#links.set(link.id, { link, socket: this.#open(link) });
+      changed = true;
+    }
+    if (changed) this.#linksChanged();
+  }
+
+  #open(link: Link): LinkSocket {
+    return new LinkSocket(link, this.#port, {
+      heard: (bytes, from) => this.#heard(link, bytes, from),
+      heardOneShot: (bytes, from) => this.#heardOneShot(link, bytes, from),
+      failed: (error) => {
+        this.#deps.log.debug({ link: link.id, error: error.message }, 'no mDNS on an interface');
+        this.#links.delete(link.id);
+        this.#broken.set(link.id, this.#deps.clock.now());
+        this.#linksChanged();
+        if (this.#links.size > 0 || this.#warned) return;
+        this.#warned = true;
+        this.#deps.log.warn(
+          {
+            error: error.message,
+            hint: 'name a host that all can reach in BZZZ_DHT_BOOTSTRAP_NODES',
+          },
+          'mDNS does not work on this host',
+        );
+      },
+    });
+  }
+
+  #linksChanged(): void {
+    const present = [...this.#links.values()].map(({ link }) => link);
+    const first = new Set(present.filter((l) => l.family === 'IPv4').map((l) => l.name));
+    const later = (link: Link): number =>
+      link.family === 'IPv6' && first.has(link.name) ? SECOND_FAMILY_MS : 0;
+    this.#step({ type: 'links', links: new Map(present.map((link) => [link.id, later(link)])) });
+  }
+
+  #heard(link: Link, bytes: Buffer, from: string): void {
+    if (this.#stopped || this.#isElsewhere(link, from) || this.#isEcho(bytes, from)) return;
+    const packet = readPacket(this.#options.service, bytes);
+    if (packet === undefined) return;
+    const { self, service } = this.#options;
+    if (packet.type === 'answer') {
+      for (const { peer, addrs } of packet.hosts) if (peer !== self) this.#deps.seen(peer, addrs);
+      return;
+    }
+    const { asks, truncated, known } = packet;
+    // A known PTR record says nothing about this host's other records.
+    const isDirect = asksForHost(service, self, packet);
+    const knowsMe = !isDirect && known.includes(instanceOf(self));
+    if (asks || isDirect) {
+      const mine = new Set([self, ...this.#deps.members().connected].map(instanceOf));
+      const same = asks && known.every((instance) => mine.has(instance));
+      this.#step({ type: 'asked', link: link.id, from, knowsMe, same, truncated });
+    } else if (knowsMe) {
+      this.#step({ type: 'knows', link: link.id, from });
+    }
+  }
+
+  /**
+   * Answers a one-shot query by unicast (RFC 6762, section 6.7). To be useless as a traffic
+   * amplifier, it answers only senders in the link's subnets, and only at a low rate.
+   */
+  #heardOneShot(link: Link, bytes: Buffer, from: Sender): void {
+    if (this.#stopped || !link.isNear(from.address)) return;
+    const { self, service } = this.#options;
+    const query = readPacket(service, bytes);
+    if (query?.type !== 'question') return;
+    if (!query.asks && !asksForHost(service, self, query)) return;
+    if (this.#unicasts.take('all', UNICAST_RATE, this.#deps.clock.now()) > 0) return;
+    const packet = unicastPacket(service, this.#advertised(link), query);
+    if (packet !== undefined) this.#links.get(link.id)?.socket.send(packet, from);
+  }
+
+  /** Whether the packet belongs to another link; see `links.ts`. */
+  #isElsewhere(link: Link, from: string): boolean {
+    if (link.family === 'IPv6' || link.isNear(from)) return false;
+    return [...this.#links.values()].some((o) => o.link.family === 'IPv4' && o.link.isNear(from));
+  }
+
+  /** Whether this host sent the question. Another daemon on this machine may ask the same later. */
+  #isEcho(bytes: Buffer, from: string): boolean {
+    const sentAt = this.#sent.get(bytes.toString('base64'));
+    const isOwn = this.#own.has(withoutZone(from));
+    return isOwn && sentAt !== undefined && this.#deps.clock.now() - sentAt < ECHO_MS;
+  }
+
+  #step(event: MdnsEvent): void {
+    if (this.#stopped) return;
+    const { clock, chance } = this.#deps;
+    const input = { ...event, now: clock.now() };
+    const { state, effects } = stepMdns(this.#state, input, { chance });
+    this.#state = state;
+    this.#wake?.();
+    for (const effect of effects) this.#run(effect);
+  }
+
+  #run(effect: MdnsEffect): void {
+    const { clock } = this.#deps;
+    if (effect.type === 'wake') {
+      const ms = Math.max(1, effect.at - clock.now());
+      this.#wake = clock.after(ms, () => this.#step({ type: 'tick' }));
+      return;
+    }
+    const place = this.#links.get(effect.link);
+    if (place === undefined) return;
+    if (effect.type === 'ask') this.#ask(place.socket);
+    else this.#answer(place.link, place.socket);
+  }
+
+  #ask(socket: LinkSocket): void {
+    const now = this.#deps.clock.now();
+    for (const [packet, at] of this.#sent) if (now - at >= ECHO_MS) this.#sent.delete(packet);
+    const known = [...this.#deps.members().connected].sort();
+    for (const packet of questionPackets(this.#options.service, known)) {
+      this.#sent.set(Buffer.from(packet).toString('base64'), now);
+      socket.send(packet);
+    }
+  }
+
+  #answer(link: Link, socket: LinkSocket): void {
+    const packet = answerPacket(this.#options.service, this.#advertised(link));
+    if (packet !== undefined) socket.send(packet);
+  }
+
+  /** This host with its addresses on the link, or with all if it has none there, as behind a NAT. */
+  #advertised(link: Link): Advertised {
+    const all = this.#deps.addrs();
+    const near = all.filter((addr) => link.addresses.includes(addr.split('/')[2] ?? ''));
+    return { peer: this.#options.self, addrs: near.length > 0 ? near : all };
+  }
+}

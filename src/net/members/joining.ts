@@ -1,0 +1,237 @@
+/**
+ * Both sides of the join protocol. A joining node sends its request to connected peers until it is
+ * admitted or a member refuses it for good; a stranger's refusal must not end that. A member passes
+ * received requests to the roster's `JoinDesk`.
+ *
+ * | peer                                       | gets the request                            |
+ * | ------------------------------------------ | ------------------------------------------- |
+ * | known as a member, or dialled by this node | at once                                     |
+ * | another, perhaps a member not known yet    | few at a time, the least recently asked first |
+ * @module
+ */
+import type { Connection, PeerId as LibPeerId, Stream } from '@libp2p/interface';
+import { BoundedMap } from '../../base/bounded.ts';
+import type { PeerId } from '../../base/brands.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import type { Cancel, Clock, Logger } from '../../base/ports.ts';
+import { isFinalRefusal } from '../../roster/join.ts';
+import { frameStream } from '../wire/frames.ts';
+import type { JoinPort } from './ports.ts';
+
+export interface JoiningOptions {
+  /** `ProtocolNames.join`. */
+  readonly protocol: string;
+  /** Shortest and longest pause between two rounds of requests, in ms. */
+  readonly retryMs?: readonly [number, number];
+}
+
+/** The parts of libp2p that joining uses. */
+interface JoiningHost {
+  handle(
+    protocol: string,
+    handler: (stream: Stream, connection: Connection) => void | Promise<void>,
+    options: { maxInboundStreams: number; maxOutboundStreams: number },
+  ): Promise<void>;
+  unhandle(protocol: string): Promise<void>;
+  getConnections(): Connection[];
+  addEventListener(type: 'peer:connect', listener: () => void): void;
+  removeEventListener(type: 'peer:connect', listener: () => void): void;
+}
+
+export interface JoiningDeps {
+  readonly host: JoiningHost;
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** A random number, 0 <= x < 1. */
+  readonly chance: () => number;
+  readonly serveJoin: (request: Uint8Array, from: PeerId) => Promise<Uint8Array>;
+  /** This node's own request; absent when it is a member already. */
+  readonly own: JoinPort | undefined;
+  readonly isAdmitted: () => boolean;
+  /** Only a member's refusal is final. */
+  readonly isMember: (peer: PeerId) => boolean;
+  /** Called once, after a final refusal. */
+  readonly refused: (reason: BzzzError) => void;
+}
+
+/** Time for an answer. The member may forward the request, and the leader writes to its disk. */
+const ANSWER_MS = 8_000;
+/** Simultaneous requests to peers that connected by themselves, and may never answer. */
+const STRANGERS = 4;
+const REQUEST_BYTES = 16_384;
+
+/** Answers requests from `start` on, and sends this node's own if it has one. */
+export class Joining {
+  readonly #options: Required<JoiningOptions>;
+  readonly #deps: JoiningDeps;
+  readonly #onConnect = (): void => this.#soon(0);
+  #timer: Cancel | undefined;
+  /** Peers that have not answered yet. */
+  readonly #asking = new Set<PeerId>();
+  /** Number of the last request to each peer. */
+  readonly #asked = new BoundedMap<PeerId, number>(LIMITS.rosterMembers);
+  #asks = 0;
+  #warned = false;
+  #round = 0;
+  #done = false;
+
+  constructor(options: JoiningOptions, deps: JoiningDeps) {
+    this.#options = { retryMs: [500, 15_000], ...options };
+    this.#deps = deps;
+  }
+
+  /** Whether this node still tries to join. */
+  get isAsking(): boolean {
+    return this.#deps.own !== undefined && !this.#done;
+  }
+
+  async start(): Promise<void> {
+    const { host, own } = this.#deps;
+    await host.handle(this.#options.protocol, (stream, c) => this.#serve(stream, c), {
+      maxInboundStreams: 2,
+      maxOutboundStreams: 2,
+    });
+    if (own === undefined) return;
+    host.addEventListener('peer:connect', this.#onConnect);
+    this.#soon(0);
+  }
+
+  async stop(): Promise<void> {
+    this.#end();
+    await this.#deps.host.unhandle(this.#options.protocol);
+  }
+
+  async #serve(stream: Stream, connection: Connection): Promise<void> {
+    const peer = idOf(connection.remotePeer);
+    const frames = frameStream(stream, { maxBytes: REQUEST_BYTES, stepMs: LIMITS.directRequestMs });
+    try {
+      const answer = await this.#deps.serveJoin(await frames.read(), peer);
+      await frames.write(answer);
+      await frames.close();
+    } catch (thrown) {
+      const error = toBzzzError(thrown, 'BAD_MESSAGE');
+      const { code, message } = error;
+      this.#deps.log.warn(
+        { peer, code, message },
+        'a host that wanted to join went away before it had an answer',
+      );
+      frames.abort(error);
+    }
+  }
+
+  #soon(ms: number): void {
+    if (this.#done) return;
+    this.#timer?.();
+    this.#timer = this.#deps.clock.after(ms, () => this.#try());
+  }
+
+  #try(): void {
+    const { own, chance, isAdmitted } = this.#deps;
+    if (own === undefined || this.#done) return;
+    if (isAdmitted()) {
+      this.#end();
+      return;
+    }
+    this.#checkClock(own);
+    for (const connection of this.#next()) void this.#ask(own, connection);
+    const [shortest, longest] = this.#options.retryMs;
+    const pause = Math.min(longest, shortest * 2 ** Math.min(this.#round++, 8));
+    this.#soon(pause * (0.5 + chance() / 2));
+  }
+
+  /** @returns one connection to each peer that gets the request now. */
+  #next(): readonly Connection[] {
+    const { host, isMember } = this.#deps;
+    const open = host
+      .getConnections()
+      .filter((c) => c.status === 'open' && !this.#asking.has(idOf(c.remotePeer)));
+    const peers = [...new Map(open.map((c) => [idOf(c.remotePeer), c])).entries()];
+    const isChosen = ([peer, { direction }]: readonly [PeerId, Connection]): boolean =>
+      isMember(peer) || direction === 'outbound';
+    const lastAsked = (peer: PeerId): number => this.#asked.get(peer) ?? 0;
+    const others = peers.filter((entry) => !isChosen(entry));
+    others.sort(([a], [b]) => lastAsked(a) - lastAsked(b));
+    const free = Math.max(0, STRANGERS - this.#asking.size);
+    return [...peers.filter(isChosen), ...others.slice(0, free)].map(
+      ([, connection]) => connection,
+    );
+  }
+
+  /** Warns of an expired invitation, but tries it: members decide by their own clocks. */
+  #checkClock({ expiresAt }: JoinPort): void {
+    if (this.#warned || this.#deps.clock.wallMs() <= expiresAt) return;
+    this.#warned = true;
+    const expired = new Date(expiresAt).toISOString();
+    const fields = { expired, now: new Date(this.#deps.clock.wallMs()).toISOString() };
+    this.#deps.log.warn(
+      { ...fields, hint: 'see whether the clock of this host is right' },
+      "the invitation has expired by this host's clock; asking anyway",
+    );
+  }
+
+  async #ask(own: JoinPort, connection: Connection): Promise<void> {
+    const peer = idOf(connection.remotePeer);
+    this.#asking.add(peer);
+    this.#asked.set(peer, ++this.#asks);
+    const { turn } = own;
+    try {
+      const signal = AbortSignal.timeout(LIMITS.directRequestMs);
+      const stream = await connection.newStream(this.#options.protocol, { signal });
+      const frames = frameStream(stream, {
+        maxBytes: LIMITS.rosterFrameBytes,
+        stepMs: ANSWER_MS,
+      });
+      try {
+        await frames.write(own.request());
+        const admitted = await own.accept(await frames.read());
+        await frames.close();
+        this.#deps.log.info({ peer, admitted }, 'a member answered the request to join');
+      } catch (thrown) {
+        frames.abort(toBzzzError(thrown));
+        throw thrown;
+      }
+    } catch (thrown) {
+      const error = toBzzzError(thrown, 'PEER_UNREACHABLE');
+      const { code, message, why } = error;
+      if (this.#done || this.#deps.isAdmitted()) return;
+      const isFinal = isFinalRefusal(code) && this.#deps.isMember(peer);
+      if (isFinal && code === 'INVITATION_USED' && own.skip(turn)) this.#soon(0);
+      else if (isFinal) this.#refuse(this.#dated(error));
+      else
+        this.#deps.log.warn(
+          { peer, code, message, why },
+          'this host was not admitted yet; it asks again',
+        );
+    } finally {
+      this.#asking.delete(peer);
+      if (this.#deps.isAdmitted()) this.#end();
+    }
+  }
+
+  /** Adds this host's time to an INVITATION_EXPIRED error, because either clock may be wrong. */
+  #dated(error: BzzzError): BzzzError {
+    if (error.code !== 'INVITATION_EXPIRED') return error;
+    const now = new Date(this.#deps.clock.wallMs()).toISOString();
+    return new BzzzError(error.code, error.message, {
+      why: `${error.why}; the clock of this host says ${now}`,
+      hint: 'set the clock that is wrong, or ask a voter for another `bzzz invite`',
+    });
+  }
+
+  #refuse(reason: BzzzError): void {
+    if (this.#done) return;
+    this.#end();
+    const { code, message, why, hint } = reason;
+    this.#deps.log.error({ code, message, why, hint }, 'the cluster did not admit this host');
+    this.#deps.refused(reason);
+  }
+
+  #end(): void {
+    this.#done = true;
+    this.#timer?.();
+    this.#deps.host.removeEventListener('peer:connect', this.#onConnect);
+  }
+}
+
+const idOf = (peer: LibPeerId): PeerId => peer.toString() as PeerId;

@@ -1,0 +1,124 @@
+/**
+ * The names of the members. An operator renames a host with `BZZZ_NODE_NAME`; the roster keeps the
+ * name with which it was admitted. Every host announces its present name, and the last ones are
+ * kept on disk for hosts that are away.
+ *
+ * A name is its owner's claim. So nothing but commands and texts for operators may rely on it, and
+ * a command refuses a name that fits two members (`reference.ts`).
+ * @module
+ */
+
+import { z } from 'zod';
+import { CHECK_DISK } from '../../base/advice.ts';
+import type { PeerId } from '../../base/brands.ts';
+import { decode, encode, field, wireObject } from '../../base/codec.ts';
+import { textOf, toBzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import type { Cancel, Clock, KeyValue, Logger } from '../../base/ports.ts';
+import { isMemberName, rosterField } from '../../roster/fields.ts';
+import type { RosterView } from '../../roster/types.ts';
+
+/** A member as commands and tables name it. */
+export interface NamedMember {
+  readonly peerId: PeerId;
+  /** The name that it announced last; without one, the name in the roster. */
+  readonly name?: string;
+  /** The name in the roster, if the host has another one now. Commands accept both. */
+  readonly formerName?: string;
+}
+
+export interface MemberNamesDeps {
+  readonly self: PeerId;
+  /** This host's present name. */
+  readonly ownName: string | undefined;
+  readonly roster: () => RosterView;
+  readonly store: KeyValue;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+const KEY = 'names';
+/** Names that change within this time are written together. */
+const SAVE_MS = 1_000;
+const STORED_BYTES = LIMITS.rosterMembers * (LIMITS.nameBytes + 96);
+
+const storedSchema = z
+  .array(wireObject({ peer: field.peerId, name: rosterField.memberName }))
+  .max(LIMITS.rosterMembers);
+
+/** Names announced by members. `load` reads those of earlier runs. */
+export class MemberNames {
+  readonly #deps: MemberNamesDeps;
+  readonly #announced = new Map<PeerId, string>();
+  #save: Cancel | undefined;
+  #saving: Promise<void> = Promise.resolve();
+
+  constructor(deps: MemberNamesDeps) {
+    this.#deps = deps;
+    this.hear(deps.self, deps.ownName);
+  }
+
+  /** Reads the stored names, ignoring an invalid record. Names heard since then count more. */
+  async load(): Promise<void> {
+    const bytes = await this.#deps.store.get(KEY);
+    if (bytes === undefined) return;
+    try {
+      for (const { peer, name } of decode('stored names', storedSchema, bytes, STORED_BYTES)) {
+        if (!this.#announced.has(peer)) this.#announced.set(peer, name);
+      }
+    } catch (thrown) {
+      const reason = toBzzzError(thrown).message;
+      this.#deps.log.warn(
+        { reason, hint: CHECK_DISK },
+        'the stored names of the other hosts are damaged; the roster has the first ones',
+      );
+    }
+  }
+
+  async stop(): Promise<void> {
+    if (this.#save !== undefined) this.#store();
+    await this.#saving;
+  }
+
+  /** Takes a name from an announcement, unless it is no host name and could not be printed. */
+  hear(peer: PeerId, name: string | undefined): void {
+    if (name === undefined || !isMemberName(name) || this.#announced.get(peer) === name) return;
+    this.#announced.set(peer, name);
+    if (peer !== this.#deps.self) this.#saveSoon();
+  }
+
+  /** All members. */
+  list(): readonly NamedMember[] {
+    return [...this.#deps.roster().members.keys()].map((peer) => this.of(peer));
+  }
+
+  of(peerId: PeerId): NamedMember {
+    const admittedAs = this.#deps.roster().members.get(peerId)?.name;
+    const name = this.#announced.get(peerId) ?? admittedAs;
+    if (name === undefined) return { peerId };
+    const isRenamed = admittedAs !== undefined && admittedAs !== name;
+    return { peerId, name, ...(isRenamed ? { formerName: admittedAs } : {}) };
+  }
+
+  #saveSoon(): void {
+    this.#save ??= this.#deps.clock.after(SAVE_MS, () => this.#store());
+  }
+
+  #store(): void {
+    this.#save?.();
+    this.#save = undefined;
+    const { roster, self, store, log } = this.#deps;
+    const { members } = roster();
+    for (const peer of this.#announced.keys()) {
+      if (peer !== self && !members.has(peer)) this.#announced.delete(peer);
+    }
+    const others = [...this.#announced].filter(([peer]) => peer !== self);
+    const names = others.map(([peer, name]) => ({ peer, name }));
+    this.#saving = store.put(KEY, encode(names)).catch((thrown: unknown) => {
+      log.warn(
+        { error: textOf(thrown), hint: CHECK_DISK },
+        'the names of the other hosts could not be stored',
+      );
+    });
+  }
+}

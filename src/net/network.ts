@@ -1,0 +1,430 @@
+/**
+ * Assembles the network of one node: libp2p host, admission of members, direct streams, gossip,
+ * announcements, discovery and peering. `node.ts` registers all handlers between `create` and
+ * `start`; a message must never arrive before its handler.
+ * @module
+ */
+import { peerIdFromString } from '@libp2p/peer-id';
+import { type Entrance, parseEntrance } from '../../bootstrap/entrance.ts';
+import { Services } from '../../bootstrap/services.ts';
+import type { PeerId } from '../base/brands.ts';
+import type { Topic } from '../base/budgets.ts';
+import { BzzzError } from '../base/errors.ts';
+import type { Cancel, Service } from '../base/ports.ts';
+import { type TagSupport, tagSupport } from '../base/tags.ts';
+import { INVITATION_TOPIC, PETITION_TOPIC, Petitions } from '../roster/join.ts';
+import { PeerDispatcher } from '../system/limits/peer-dispatcher.ts';
+import { chanceOf } from '../system/system.ts';
+import type { Announcement } from './announcement.ts';
+import { Announcer } from './announcer.ts';
+import { Clocks } from './clocks.ts';
+import { Copies } from './copies.ts';
+import { DirectService } from './direct/direct.ts';
+import { GossipService } from './gossip.ts';
+import { createHost, type Host, startHost } from './host.ts';
+import { LastWords } from './last-words.ts';
+import type { Whereabouts } from './mdns/mdns.ts';
+import { Admission } from './members/admission.ts';
+import { Gate } from './members/gate.ts';
+import { Joining } from './members/joining.ts';
+import { MemberNames } from './members/names.ts';
+import { Offences } from './members/offences.ts';
+import { joinPort, rosterPort } from './members/ports.ts';
+import type { NetworkDeps, NetworkOptions } from './network-ports.ts';
+import { isOwnAddress, ownAddresses, ownResources } from './own-host.ts';
+import { type PeerStatus, statusOf } from './peer-status.ts';
+import { normalise } from './peering/address-book.ts';
+import { Discovery } from './peering/discovery.ts';
+import { finderOf, tableOf } from './peering/finder.ts';
+import { Peering } from './peering/peering.ts';
+import { Presence } from './presence.ts';
+import { Pulse } from './pulse.ts';
+import { detoursTo } from './relay.ts';
+import { protocolNames } from './wire/protocols.ts';
+import { UnreadStreams } from './wire/unread-streams.ts';
+
+/** Broken gossip and DHT streams are replaced within this time. */
+const SWEEP_MS = 2_000;
+/** Delay before the streams of removed members are closed, so that they get their last answer. */
+const FAREWELL_MS = 300;
+/** `deadMs` is long enough for a busy host, and short enough to notice an unplugged one. */
+const PULSE = { everyMs: 1_000, deadMs: 5_000, mutedMs: 10_000, measureMs: 10_000 };
+
+/** The parts that the node uses are public. */
+export class Network implements Service {
+  readonly name = 'network';
+  readonly host: Host;
+  readonly gate: Gate;
+  readonly admission: Admission;
+  readonly direct: DirectService;
+  readonly gossip: GossipService;
+  readonly announcer: Announcer;
+  readonly lastWords: LastWords;
+  readonly presence: Presence;
+  readonly discovery: Discovery;
+  readonly peering: Peering;
+  /** The protocol features that each member supports. */
+  readonly tags: TagSupport;
+  readonly offences: Offences;
+  readonly names: MemberNames;
+  readonly clocks: Clocks;
+  readonly copies: Copies;
+  /** Requests to join and to leave; `petitions.leave()` removes this node. */
+  readonly petitions: Petitions;
+  readonly #joining: Joining;
+  readonly #services: Services;
+  readonly #unread: UnreadStreams;
+  readonly #pulse: Pulse;
+  readonly #options: NetworkOptions;
+  readonly #deps: NetworkDeps;
+  #unsubscribe: (() => void)[] = [];
+  #closing: Cancel | undefined;
+
+  private constructor(host: Host, gate: Gate, options: NetworkOptions, deps: NetworkDeps) {
+    const { roster, signer, clock, random, log } = deps;
+    const names = protocolNames(roster.view.tag);
+    const self = signer.peerId;
+    const chance = chanceOf(random);
+    this.#options = options;
+    this.#deps = deps;
+    this.offences = new Offences({
+      clock,
+      reset: (peer, reason) => this.direct.reset(peer, reason),
+      cut: (peer, reason) => this.admission.cut(peer, reason),
+    });
+    this.host = host;
+    this.gate = gate;
+    const cut = (peer: PeerId, reason: string): void => this.admission.cut(peer, reason);
+    const isMember = (peer: PeerId): boolean => this.#isMember(peer);
+    this.copies = new Copies(deps);
+    const dispatcher = new PeerDispatcher({ clock, log });
+
+    this.direct = new DirectService(
+      {
+        self,
+        run: { boot: options.boot, instance: random.bytes(16) },
+        protocol: names.direct,
+        ...options.timing,
+      },
+      {
+        ...{ host, gate, clock, log, isMember, offences: this.offences },
+        dispatcher,
+        anomaly: (peer) => this.copies.seen(peer),
+      },
+    );
+    this.presence = new Presence(this.direct, clock);
+    this.clocks = new Clocks({ direct: this.direct, clock });
+    this.names = new MemberNames({
+      ...{ self, ownName: options.name, roster: () => roster.view, store: deps.store, clock, log },
+    });
+    this.#pulse = new Pulse(PULSE, {
+      ...{ direct: this.direct, clock, log },
+      linked: () => this.#linked(),
+      cut: (peer, reason) => {
+        for (const connection of host.getConnections(peerIdFromString(peer))) {
+          connection.abort(reason);
+        }
+      },
+    });
+    this.petitions = new Petitions({
+      ...deps,
+      logger: log,
+      ...deps.election,
+      forward: (to, petition) => this.#ask(to, PETITION_TOPIC, petition),
+      askIssuer: (issuer, query) => this.#ask(issuer, INVITATION_TOPIC, query),
+    });
+    this.direct.handle(PETITION_TOPIC, (from, bytes) => this.petitions.serveForwarded(bytes, from));
+    this.direct.handle(INVITATION_TOPIC, (from, query) => this.petitions.serveQuery(query, from));
+    const port = rosterPort(roster, this.petitions, clock);
+    this.admission = new Admission(
+      { self, protocol: names.roster, ...options.timing },
+      { host, gate, roster: port, clock, log },
+    );
+    gate.bind(this.admission);
+    this.#joining = new Joining(
+      { protocol: names.join },
+      {
+        host,
+        clock,
+        log,
+        chance,
+        isMember,
+        serveJoin: port.serveJoin,
+        // A host that was removed while it was off takes itself for a member until it has the
+        // newer entries, which its invitation names.
+        own:
+          options.invitation === undefined || (isMember(self) && roster.checkpointReached)
+            ? undefined
+            : joinPort(roster, options.invitation, signer, options.name),
+        isAdmitted: () => isMember(self) && roster.checkpointReached,
+        refused: (reason) => this.#refused(reason),
+      },
+    );
+    this.gossip = new GossipService({
+      pubsub: host.services.pubsub,
+      dispatcher,
+      names,
+      clock,
+      log,
+      isMember,
+      cut,
+      refused: (peer, reason) => this.offences.refused(peer, reason),
+    });
+    this.#unread = new UnreadStreams({
+      ...{ host, names, clock, log, pubsub: host.services.pubsub },
+      lastFrame: (peer) => this.gossip.lastFrame(peer),
+    });
+    this.discovery = new Discovery(
+      {
+        ...{ self, refreshMs: options.discoveryRefreshMs },
+        ...{ backend: options.discoveryBackend, thresholdErrors: options.fallbackThreshold },
+      },
+      {
+        clock,
+        log,
+        roster: () => roster.view,
+        isConnected: (peer) => this.peering.isConnected(peer),
+        finder: finderOf(host.services.dht),
+        store: deps.store,
+        found: (peer, fresh) => this.peering.hint(peer, fresh),
+        changed: (change) => deps.emit(`backend.${change}`, { component: 'discovery' }),
+      },
+    );
+    this.peering = new Peering(
+      { self, entrances: entrancesOf(options) },
+      {
+        host,
+        clock,
+        log,
+        chance,
+        roster: () => roster.view,
+        isJoining: () => this.#joining.isAsking,
+        addrs: (peer) => this.discovery.book.choice(peer),
+        detours: (peer) => detoursTo(peer, this.#linked(), this),
+        isOwn: (addr) => isOwnAddress(host, options.listen, addr),
+        entered: (peer, addr) => this.discovery.sighted('bootstrap', peer, [addr]),
+        evict: (peer) => tableOf(host.services.dht).remove(peer),
+      },
+    );
+    this.#services = new Services(options.services ?? [], {
+      ...{ clock, log, resolve: deps.resolveSrv },
+      isNeeded: () => this.peering.isIncomplete(),
+      found: (entrances) => this.peering.useEntrances(entrances),
+    });
+    this.announcer = new Announcer(
+      {
+        intervalMs: options.announceIntervalMs,
+        boot: options.boot,
+        run: random.bytes(8),
+        version: options.version,
+        name: options.name,
+        state: options.state,
+      },
+      {
+        signer,
+        clock,
+        log,
+        direct: this.direct,
+        gossip: this.gossip,
+        roster: () => roster.view,
+        addrs: () => ownAddresses(host),
+        resources: ownResources,
+        newFields: () => this.tags.allSupport('wire/2'),
+        answers: (peer) => this.tags.supports(peer, 'echo/1'),
+        heard: (announcement) => this.#heard(announcement),
+        copied: (peer) => this.copies.seen(peer),
+      },
+    );
+    this.tags = tagSupport({
+      self,
+      members: () => roster.view.members.keys(),
+      announced: (peer) => this.announcer.latest(peer)?.announcement.capabilities.protocols,
+    });
+    const { announcer, direct, tags } = this;
+    this.lastWords = new LastWords({
+      ...{ announcer, direct, tags, self, clock, log, roster: () => roster.view },
+    });
+  }
+
+  /** Creates all parts. Register handlers and topics, then call `start`. */
+  static async create(options: NetworkOptions, deps: NetworkDeps): Promise<Network> {
+    const { clock, log } = deps;
+    // The host's callbacks need the network, which is created after it. None comes before `start`.
+    const late: { network?: Network } = {};
+    const beforeSweep = () => late.network?.sweepStreams();
+    const gate = new Gate({ sweepMs: SWEEP_MS }, { clock, log, beforeSweep });
+    const host = await createHost(
+      {
+        key: options.key,
+        names: protocolNames(deps.roster.view.tag),
+        listen: options.listen,
+        announce: options.announce.flatMap((addr) => normalise(addr) ?? []),
+        maxConnections: options.maxConnections,
+        mdns: options.mdns,
+        version: options.version,
+      },
+      {
+        gate,
+        log,
+        kad: deps.kad,
+        datastore: deps.datastore,
+        visitors: deps.visitors,
+        sighted: (source, peer, addrs) => late.network?.discovery.sighted(source, peer, addrs),
+        whereabouts: () => late.network?.whereabouts() ?? { missing: [], connected: [] },
+        mayDial: (peer) => late.network?.peering.mayDial(peer) ?? false,
+      },
+    );
+    late.network = new Network(host, gate, options, deps);
+    // The control socket shows them before the network starts.
+    await late.network.names.load();
+    return late.network;
+  }
+
+  /** @throws BAD_CONFIG when no socket could be bound. Then everything is stopped again. */
+  async start(): Promise<void> {
+    const { roster, emit } = this.#deps;
+    try {
+      await this.admission.start();
+      await this.direct.start();
+      await this.#joining.start();
+      this.#listen();
+      await startHost(this.host, this.#options.listen);
+      this.gossip.start();
+      this.gate.start();
+      await this.discovery.start();
+      for (const { peerId, addr } of this.#options.entrances) {
+        if (peerId !== undefined) this.discovery.sighted('bootstrap', peerId, [addr]);
+      }
+      await this.peering.start();
+      this.#services.start();
+      await this.announcer.start();
+      this.#pulse.start();
+      this.clocks.start();
+    } catch (thrown) {
+      await this.stop();
+      throw thrown;
+    }
+    this.#unsubscribe.push(
+      roster.onChange(() => this.#rosterChanged()),
+      this.direct.onPeer((peerId, live) => {
+        emit(live ? 'peer.connected' : 'peer.disconnected', { peerId });
+      }),
+    );
+  }
+
+  async stop(): Promise<void> {
+    for (const end of this.#unsubscribe) end();
+    this.#unsubscribe = [];
+    this.#closing?.();
+    this.#pulse.stop();
+    this.clocks.stop();
+    this.presence.stop();
+    await this.names.stop();
+    await this.announcer.stop();
+    this.#services.stop();
+    await this.peering.stop();
+    await this.discovery.stop();
+    await this.#joining.stop();
+    await this.direct.stop();
+    this.gate.stop();
+    this.gossip.stop();
+    await this.admission.stop();
+    await this.host.stop();
+  }
+
+  /** Removes broken and unread streams of gossipsub and identify. */
+  sweepStreams(): void {
+    this.gossip.dropDeadStreams();
+    this.#unread.sweep();
+  }
+
+  /** This node's addresses with its peer id, for `bzzz invite` and `bzzz status`. */
+  addresses(): readonly string[] {
+    return ownAddresses(this.host).map((addr) => `${addr}/p2p/${this.#deps.signer.peerId}`);
+  }
+
+  /** The last round trip to a peer, in ms; null while there is none. */
+  roundTrip(peer: PeerId): number | null {
+    return this.#pulse.rtt(peer);
+  }
+
+  /** All other members, as `bzzz peers` shows them. */
+  peers(): readonly PeerStatus[] {
+    const { roster, signer } = this.#deps;
+    const others = [...roster.view.members.keys()].filter((peer) => peer !== signer.peerId);
+    const { direct, announcer, discovery, names, clocks } = this;
+    const sources = { direct, announcer, discovery, names, clocks, pulse: this.#pulse };
+    return statusOf(others, sources);
+  }
+
+  /** Sends a request, but fails at once without a connection, because a client waits. */
+  async #ask(to: PeerId, topic: Topic, body: Uint8Array): Promise<Uint8Array> {
+    if (this.direct.connected().includes(to)) return this.direct.request(to, topic, body);
+    throw new BzzzError('PEER_UNREACHABLE', `${to} is not connected`);
+  }
+
+  /** The members, for mDNS. A host that nobody has admitted yet misses itself. */
+  whereabouts(): Whereabouts {
+    const { roster, signer } = this.#deps;
+    const connected = this.#linked();
+    if (!this.peering.isIncomplete()) return { missing: [], connected };
+    const here = new Set([signer.peerId, ...connected]);
+    const away = [...roster.view.members.keys()].filter((peer) => !here.has(peer));
+    return { missing: away.length > 0 ? away : [signer.peerId], connected };
+  }
+
+  #linked(): readonly PeerId[] {
+    const peers = this.host.getConnections().map(({ remotePeer }) => remotePeer.toString());
+    return [...new Set(peers as PeerId[])].filter((peer) => this.#isMember(peer));
+  }
+
+  #isMember(peer: PeerId): boolean {
+    return this.#deps.roster.view.standing(peer) === 'member';
+  }
+
+  /** Subscribes to libp2p's events, before the first connection. */
+  #listen(): void {
+    this.host.addEventListener('peer:identify', (event) => {
+      const { peerId, listenAddrs } = event.detail;
+      this.discovery.sighted(undefined, peerId.toString() as PeerId, listenAddrs.map(String));
+    });
+    this.host.addEventListener('self:peer:update', () => this.announcer.poke());
+    this.host.addEventListener('connection:open', (event) => {
+      const { direction, remotePeer, remoteAddr } = event.detail;
+      if (direction !== 'outbound') return;
+      this.discovery.sighted(undefined, remotePeer.toString() as PeerId, [remoteAddr.toString()]);
+    });
+  }
+
+  #rosterChanged(): void {
+    // A host that asked to leave still gets the answer. Removed hosts are disconnected within 2 s.
+    this.#closing?.();
+    this.#closing = this.#deps.clock.after(FAREWELL_MS, () => this.direct.membersChanged());
+    this.announcer.membersChanged();
+    const isMember = (peer: PeerId) => this.#isMember(peer);
+    this.gossip.forget(isMember);
+    this.presence.keep(isMember);
+    this.offences.keep(isMember);
+    this.peering.refresh();
+    this.discovery.lookSoon();
+  }
+
+  #heard(announcement: Announcement): void {
+    const { peerId, addrs, rosterEpoch, name } = announcement;
+    this.names.hear(peerId, name);
+    this.discovery.sighted('announce', peerId, addrs);
+    if (rosterEpoch !== this.#deps.roster.view.epoch) void this.admission.exchange(peerId);
+  }
+
+  #refused(reason: BzzzError): void {
+    const { code, message } = reason;
+    this.#deps.emit('join.refused', { code, message });
+    this.#deps.joinRefused(reason);
+  }
+}
+
+/** Bootstrap peers, and those that the invitation names. */
+function entrancesOf(options: NetworkOptions): readonly Entrance[] {
+  const invited = options.invitation?.addresses ?? [];
+  return [...invited.map(parseEntrance), ...options.entrances];
+}

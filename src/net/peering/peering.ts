@@ -1,0 +1,353 @@
+/**
+ * Keeps this node connected to all members, and a joining node to hosts that can admit it. Nothing
+ * else in the daemon may dial: the connection gater refuses every dial that `mayDial` does not
+ * allow. That includes bootstrap peers, which are dialled for ever; `@libp2p/bootstrap` is not
+ * used.
+ * @module
+ */
+import type { AbortOptions, Connection, PeerId as LibPeerId } from '@libp2p/interface';
+import { peerIdFromString } from '@libp2p/peer-id';
+import { type Multiaddr, multiaddr } from '@multiformats/multiaddr';
+import type { Entrance } from '../../../bootstrap/entrance.ts';
+import type { PeerId } from '../../base/brands.ts';
+import { textOf, toBzzzError } from '../../base/errors.ts';
+import type { Cancel, Clock, Logger } from '../../base/ports.ts';
+import type { RosterView, Standing } from '../../roster/types.ts';
+import type { Addresses } from './address-book.ts';
+import { addressesToDial, turned } from './dial-order.ts';
+import {
+  emptyPeering,
+  type PeeringEffect,
+  type PeeringInput,
+  type PeeringState,
+  stepPeering,
+  type TargetKey,
+} from './peering-core.ts';
+
+export interface PeeringOptions {
+  readonly self: PeerId;
+  readonly entrances: readonly Entrance[];
+  /** Time until one of two connections to a peer is closed, in ms. */
+  readonly duplicateMs?: number;
+}
+
+/** The parts of libp2p that peering uses. */
+interface PeeringHost {
+  dial(
+    to: Multiaddr,
+    options: AbortOptions & { onProgress: (event: { readonly type: string }) => void },
+  ): Promise<Connection>;
+  getConnections(peer?: LibPeerId): Connection[];
+  addEventListener(
+    type: 'connection:open' | 'connection:close',
+    listener: (event: CustomEvent<Connection>) => void,
+  ): void;
+  removeEventListener(
+    type: 'connection:open' | 'connection:close',
+    listener: (event: CustomEvent<Connection>) => void,
+  ): void;
+}
+
+export interface PeeringDeps {
+  readonly host: PeeringHost;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly chance: () => number;
+  readonly roster: () => RosterView;
+  /** Whether this node asks to be admitted, as a removed host may do after another invitation. */
+  readonly isJoining: () => boolean;
+  readonly addrs: (peer: PeerId) => Addresses;
+  /** Multiaddrs by way of other members, for a live peer that cannot be dialled. */
+  readonly detours: (peer: PeerId) => readonly string[];
+  /** Whether an address leads to this node. */
+  readonly isOwn: (addr: string) => boolean;
+  /** Called when a peer answers at a bootstrap address. */
+  readonly entered: (peer: PeerId, addr: string) => void;
+  /** Removes a peer from the DHT's routing table. */
+  readonly evict: (peer: LibPeerId) => Promise<void>;
+}
+
+type Event = PeeringInput extends infer I ? (I extends unknown ? Omit<I, 'now'> : never) : never;
+
+type DialEffect = Extract<PeeringEffect, { readonly type: 'dial' }>;
+
+/** libp2p's progress event when a host accepted the connection and the handshake begins. */
+const ACCEPTED = 'upgrader:encrypt-outbound-connection';
+const DUPLICATE_MS = 500;
+/** Longest time between two dials that count as simultaneous. */
+const AT_ONCE_MS = 3_000;
+/** Members that one attempt asks to pass a connection on. */
+const DETOURS = 2;
+/** Slow handshakes in a row after which a host is reported; one may happen on any busy host. */
+const SLOW_DIALS = 3;
+
+/** Runs the effects of `stepPeering`. */
+export class Peering {
+  readonly #options: PeeringOptions;
+  readonly #deps: PeeringDeps;
+  readonly #dialling = new Set<PeerId>();
+  /** Bootstrap peers found at run time. */
+  #found: readonly Entrance[] = [];
+  /** The peer that answered at an address without a known peer id; `self` at this node's own. */
+  readonly #owners = new Map<TargetKey, PeerId>();
+  readonly #onOpen = (event: CustomEvent<Connection>): void => this.#opened(event.detail);
+  readonly #onClose = (event: CustomEvent<Connection>): void => this.#closed(event.detail);
+  #state: PeeringState = emptyPeering;
+  #wake: Cancel | undefined;
+  #stopped = true;
+
+  constructor(options: PeeringOptions, deps: PeeringDeps) {
+    this.#options = options;
+    this.#deps = deps;
+  }
+
+  async start(): Promise<void> {
+    this.#stopped = false;
+    this.#deps.host.addEventListener('connection:open', this.#onOpen);
+    this.#deps.host.addEventListener('connection:close', this.#onClose);
+    this.refresh();
+  }
+
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    this.#wake?.();
+    this.#deps.host.removeEventListener('connection:open', this.#onOpen);
+    this.#deps.host.removeEventListener('connection:close', this.#onClose);
+  }
+
+  /** Whether peering is dialling this peer; the connection gater refuses all other dials. */
+  mayDial(peer: PeerId): boolean {
+    return this.#dialling.has(peer);
+  }
+
+  /** Updates the targets after a change of the roster or of the connections. */
+  refresh(): void {
+    if (this.#stopped) return;
+    const { self } = this.#options;
+    const view = this.#deps.roster();
+    const standing = this.#standing(view);
+    const members = [...view.members.keys()].filter((peer) => peer !== self);
+    const keys = standing === 'removed' ? [] : members.map(peerKey);
+    // While a member is missing, a bootstrap peer may know its address.
+    if (this.isIncomplete()) keys.push(...this.#entrances());
+    this.#step({ type: 'want', keys });
+    for (const key of keys) {
+      const peer = this.#ownerOf(key);
+      if (peer !== undefined && this.#isDirect(peer)) this.#step({ type: 'connected', key });
+    }
+  }
+
+  /** Notes that discovery found a peer. @param fresh whether at a new address. */
+  hint(peer: PeerId, fresh: boolean): void {
+    this.#step({ type: 'hint', key: peerKey(peer), fresh });
+  }
+
+  /** Replaces the bootstrap peers that were found at run time. */
+  useEntrances(found: readonly Entrance[]): void {
+    this.#found = found;
+    this.refresh();
+  }
+
+  /** Whether this node is joining, or lacks a connection to a member. */
+  isIncomplete(): boolean {
+    const { self } = this.#options;
+    const view = this.#deps.roster();
+    const standing = this.#standing(view);
+    const isAway = (peer: PeerId): boolean => peer !== self && !this.isConnected(peer);
+    return standing === 'member' ? [...view.members.keys()].some(isAway) : standing === 'stranger';
+  }
+
+  #standing(view: RosterView): Standing {
+    const standing = view.standing(this.#options.self);
+    return standing === 'removed' && this.#deps.isJoining() ? 'stranger' : standing;
+  }
+
+  isConnected(peer: PeerId): boolean {
+    return this.#open(peer).length > 0;
+  }
+
+  /** A peer that only others lead to is dialled on. */
+  #isDirect(peer: PeerId): boolean {
+    return this.#open(peer).some(({ direct }) => direct);
+  }
+
+  /** Connected members that no direct connection leads to. */
+  relayed(): readonly PeerId[] {
+    const members = [...this.#deps.roster().members.keys()];
+    return members.filter((peer) => this.isConnected(peer) && !this.#isDirect(peer));
+  }
+
+  #entrances(): readonly TargetKey[] {
+    const { self, entrances } = this.#options;
+    const keys = [...entrances, ...this.#found].map(({ addr, peerId }) =>
+      peerId === undefined ? addrKey(addr) : peerKey(peerId),
+    );
+    return [...new Set(keys)].filter((key) => this.#ownerOf(key) !== self);
+  }
+
+  #ownerOf(key: TargetKey): PeerId | undefined {
+    return key.startsWith('peer:') ? (key.slice(5) as PeerId) : this.#owners.get(key);
+  }
+
+  #keysOf(peer: PeerId): readonly TargetKey[] {
+    const addresses = [...this.#owners].filter(([, owner]) => owner === peer).map(([key]) => key);
+    return [peerKey(peer), ...addresses];
+  }
+
+  // -- connections
+
+  #opened(connection: Connection): void {
+    const peer = idOf(connection.remotePeer);
+    if (connection.direct) {
+      for (const key of this.#keysOf(peer)) this.#step({ type: 'connected', key });
+    }
+    if (this.#open(peer).length > 1) {
+      const ms = this.#options.duplicateMs ?? DUPLICATE_MS;
+      this.#deps.clock.after(ms, () => this.#dropDuplicates(peer));
+    }
+    this.refresh();
+  }
+
+  #closed(connection: Connection): void {
+    const peer = idOf(connection.remotePeer);
+    if (this.#open(peer).some((c) => c.id !== connection.id)) return;
+    for (const key of this.#keysOf(peer)) {
+      this.#step(connection.direct ? { type: 'lost', key } : { type: 'hint', key, fresh: false });
+    }
+    this.refresh();
+  }
+
+  /**
+   * After both sides dialled at once, closes all connections but the one that the smaller id
+   * dialled. A direct one is kept before relayed ones, and a new one before old ones, which a peer
+   * that dials again has lost. Only that side closes them, and only when both had time to notice
+   * them. Otherwise each side might close a different one.
+   */
+  #dropDuplicates(peer: PeerId): void {
+    if (this.#stopped) return;
+    const open = [...this.#open(peer)].sort((a, b) => a.timeline.open - b.timeline.open);
+    if (open.length < 2 || this.#options.self > peer) return;
+    const direct = open.some((c) => c.direct) ? open.filter((c) => c.direct) : open;
+    const last = direct.at(-1)?.timeline.open ?? 0;
+    const best = direct.filter((c) => last - c.timeline.open < AT_ONCE_MS);
+    const keep = best.find((c) => c.direction === 'outbound') ?? best[0];
+    for (const connection of open) {
+      if (connection === keep) continue;
+      this.#deps.log.debug({ peer, direction: connection.direction }, 'dropped a duplicate');
+      connection
+        .close({ signal: AbortSignal.timeout(1_000) })
+        .catch((error: unknown) => connection.abort(toBzzzError(error)));
+    }
+  }
+
+  #open(peer: PeerId): readonly Connection[] {
+    return this.#deps.host
+      .getConnections(peerIdFromString(peer))
+      .filter((connection) => connection.status === 'open');
+  }
+
+  /** Members that accept connections, but are too slow to finish the handshake. */
+  slowToGreet(): readonly PeerId[] {
+    return [...this.#state.targets].flatMap(([key, { state, slow }]) =>
+      key.startsWith('peer:') && state !== 'connected' && slow >= SLOW_DIALS
+        ? [key.slice(5) as PeerId]
+        : [],
+    );
+  }
+
+  // -- the core
+
+  #step(event: Event): void {
+    if (this.#stopped) return;
+    const { clock, chance } = this.#deps;
+    const first = (key: TargetKey): boolean =>
+      !key.startsWith('peer:') || this.#options.self < key.slice(5);
+    const input = { ...event, now: clock.now() } as PeeringInput;
+    const { state, effects } = stepPeering(this.#state, input, { chance, first });
+    this.#state = state;
+    for (const effect of effects) this.#run(effect);
+  }
+
+  #run(effect: PeeringEffect): void {
+    const { clock, log } = this.#deps;
+    if (effect.type === 'wake') {
+      this.#wake?.();
+      const ms = Math.max(1, effect.at - clock.now());
+      this.#wake = clock.after(ms, () => this.#step({ type: 'tick' }));
+    } else if (effect.type === 'dial') {
+      void this.#dial(effect);
+    } else {
+      const peer = this.#ownerOf(effect.key);
+      if (peer === undefined || this.isConnected(peer)) return;
+      this.#deps.evict(peerIdFromString(peer)).catch((error: unknown) => {
+        log.debug({ peer, error: textOf(error) }, 'could not evict a peer from the routing table');
+      });
+    }
+  }
+
+  async #dial({ key, attempt, patienceMs }: DialEffect): Promise<void> {
+    const peer = key.startsWith('peer:') ? (key.slice(5) as PeerId) : undefined;
+    try {
+      const addrs = peer === undefined ? [multiaddr(key.slice(5))] : this.#addrsOf(peer, attempt);
+      if (peer !== undefined) this.#dialling.add(peer);
+      const { connection, slow } = await this.#dialOne(addrs, { key, attempt, patienceMs });
+      if (connection === undefined) this.#step({ type: 'failed', key, slow });
+      else this.#answered(key, connection);
+    } finally {
+      if (peer !== undefined) this.#dialling.delete(peer);
+    }
+  }
+
+  /** Tries one address after the other. `slow`: one accepted, but did not finish the handshake. */
+  async #dialOne(
+    addrs: readonly Multiaddr[],
+    { key, attempt, patienceMs }: Omit<DialEffect, 'type'>,
+  ): Promise<{ readonly connection: Connection | undefined; readonly slow: boolean }> {
+    const { host, log } = this.#deps;
+    let slow = false;
+    for (const addr of addrs) {
+      const signal = AbortSignal.timeout(patienceMs);
+      // By way of another, several messages come before the handshake, and a refusal comes at once.
+      let isAccepted = addr.toString().includes('/p2p-circuit/');
+      const onProgress = ({ type }: { readonly type: string }): void => {
+        isAccepted ||= type === ACCEPTED;
+      };
+      try {
+        return { connection: await host.dial(addr, { signal, onProgress }), slow };
+      } catch (thrown) {
+        const error = String(thrown);
+        log.debug({ key, addr: addr.toString(), attempt, patienceMs, error }, 'a dial failed');
+        // A dead host accepts no connection, and with another peer the handshake fails at once.
+        slow ||= isAccepted && signal.aborted;
+      }
+    }
+    return { connection: undefined, slow };
+  }
+
+  #answered(key: TargetKey, connection: Connection): void {
+    const owner = idOf(connection.remotePeer);
+    if (key.startsWith('addr:')) this.#owners.set(key, owner);
+    if (owner === this.#options.self) {
+      connection.abort(toBzzzError(new Error('this node dialled itself')));
+      this.refresh();
+    } else if (connection.status === 'open' && connection.direct) {
+      if (key.startsWith('addr:')) this.#deps.entered(owner, key.slice(5));
+      this.#step({ type: 'connected', key });
+    } else {
+      this.#step({ type: 'failed', key, slow: false });
+    }
+  }
+
+  #addrsOf(peer: PeerId, attempt: number): readonly Multiaddr[] {
+    const { addrs, isOwn } = this.#deps;
+    const listed = this.#options.entrances.filter((e) => e.peerId === peer).map((e) => e.addr);
+    const chosen = addressesToDial({ ...addrs(peer), listed }, attempt, isOwn);
+    const isCutOff = attempt > 0 && !this.isConnected(peer);
+    const detours = isCutOff ? turned(this.#deps.detours(peer), attempt, DETOURS) : [];
+    return [...chosen.map((addr) => `${addr}/p2p/${peer}`), ...detours].map((a) => multiaddr(a));
+  }
+}
+
+const idOf = (peer: LibPeerId): PeerId => peer.toString() as PeerId;
+const peerKey = (peer: PeerId): TargetKey => `peer:${peer}`;
+const addrKey = (addr: string): TargetKey => `addr:${addr}`;

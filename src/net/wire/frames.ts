@@ -1,0 +1,225 @@
+/**
+ * Cuts byte streams into frames: a 32-bit big-endian length, then that many bytes. All our
+ * protocols use it. Memory must grow with the bytes received, never with the length that a header
+ * claims.
+ * @module
+ */
+import type { Stream, StreamMessageEvent } from '@libp2p/interface';
+import { CHECK_VERSIONS } from '../../base/advice.ts';
+import { BzzzError } from '../../base/errors.ts';
+import type { FrameStream } from '../../roster/types.ts';
+
+const HEADER_BYTES = 4;
+/** Frames that may wait for a reader before the stream is closed. */
+const WAITING_FRAMES = 64;
+
+/** Puts the length in front of a payload. */
+export function encodeFrame(payload: Uint8Array): Uint8Array {
+  const frame = new Uint8Array(HEADER_BYTES + payload.length);
+  new DataView(frame.buffer).setUint32(0, payload.length);
+  frame.set(payload, HEADER_BYTES);
+  return frame;
+}
+
+/** First buffer of a frame that arrives in parts; it doubles as bytes arrive. */
+const FIRST_BYTES = 1_024;
+
+/** Copies the received bytes, because they are views into a shared buffer. */
+export class FrameDecoder {
+  readonly #maxBytes: number;
+  readonly #header = new Uint8Array(HEADER_BYTES);
+  #headerFilled = 0;
+  #body = new Uint8Array(0);
+  #bodyFilled = 0;
+  #length = 0;
+
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
+  }
+
+  /** Whether a frame is incomplete. */
+  get partial(): boolean {
+    return this.#headerFilled > 0;
+  }
+
+  /**
+   * @returns the frames that `chunk` completes.
+   * @throws TOO_LARGE when a header claims more than the limit.
+   */
+  push(chunk: Uint8Array): Uint8Array[] {
+    const frames: Uint8Array[] = [];
+    let at = 0;
+    while (at < chunk.length) {
+      if (this.#headerFilled < HEADER_BYTES) {
+        this.#header[this.#headerFilled++] = chunk[at++] ?? 0;
+        if (this.#headerFilled < HEADER_BYTES) continue;
+        this.#length = new DataView(this.#header.buffer).getUint32(0);
+        if (this.#length > this.#maxBytes) {
+          throw new BzzzError(
+            'TOO_LARGE',
+            'another host sent a message that is too large (frame)',
+            {
+              why: `${this.#length} bytes, at most ${this.#maxBytes}`,
+              hint: CHECK_VERSIONS,
+            },
+          );
+        }
+      }
+      const part = chunk.subarray(at, at + this.#length - this.#bodyFilled);
+      at += part.length;
+      this.#makeRoom(this.#bodyFilled + part.length);
+      this.#body.set(part, this.#bodyFilled);
+      this.#bodyFilled += part.length;
+      if (this.#bodyFilled === this.#length) frames.push(this.#finish());
+    }
+    return frames;
+  }
+
+  /** Enlarges the buffer; a frame that arrives in one chunk gets one of the right size at once. */
+  #makeRoom(bytes: number): void {
+    if (bytes <= this.#body.length) return;
+    const doubled = Math.max(bytes, FIRST_BYTES, 2 * this.#body.length);
+    const body = new Uint8Array(Math.min(this.#length, doubled));
+    body.set(this.#body.subarray(0, this.#bodyFilled));
+    this.#body = body;
+  }
+
+  #finish(): Uint8Array {
+    const frame = this.#body;
+    this.#body = new Uint8Array(0);
+    this.#bodyFilled = 0;
+    this.#headerFilled = 0;
+    return frame;
+  }
+}
+
+export interface FrameStreamOptions {
+  readonly maxBytes: number;
+  /** A read or a write that takes longer fails. */
+  readonly stepMs: number;
+}
+
+export interface ClosableFrameStream extends FrameStream {
+  /** Closes the stream in order. Never throws. */
+  close(): Promise<void>;
+  /** Resets the stream. */
+  abort(reason: Error): void;
+  /** Leaves the stream to another reader, for bytes that are no frames. */
+  release(): void;
+}
+
+/**
+ * Reads and writes frames on a stream, for short exchanges.
+ * @throws (from `read`) PEER_UNREACHABLE when the other side closed, TIMEOUT when it is slow,
+ *   TOO_LARGE; the stream is reset then.
+ */
+export function frameStream(stream: Stream, options: FrameStreamOptions): ClosableFrameStream {
+  const decoder = new FrameDecoder(options.maxBytes);
+  const waiting: Uint8Array[] = [];
+  let failure: BzzzError | undefined;
+  let wake: (() => void) | undefined;
+
+  const fail = (error: BzzzError): void => {
+    failure ??= error;
+    wake?.();
+  };
+  const received = (event: StreamMessageEvent): void => {
+    try {
+      waiting.push(...decoder.push(event.data.subarray()));
+      if (waiting.length > WAITING_FRAMES) {
+        throw new BzzzError('TOO_LARGE', 'another host sent too many messages at once', {
+          why: `at most ${WAITING_FRAMES} wait here`,
+          hint: CHECK_VERSIONS,
+        });
+      }
+      wake?.();
+    } catch (thrown) {
+      const error =
+        thrown instanceof BzzzError
+          ? thrown
+          : new BzzzError('BAD_MESSAGE', 'another host sent data that cannot be read (frame)');
+      fail(error);
+      stream.abort(error);
+    }
+  };
+  stream.addEventListener('message', received);
+  const closed = (): void =>
+    fail(new BzzzError('PEER_UNREACHABLE', 'the other host closed the connection'));
+  stream.addEventListener('close', closed);
+  stream.addEventListener('remoteCloseWrite', closed);
+  if (stream.status !== 'open') closed();
+
+  const read = (): Promise<Uint8Array> =>
+    new Promise((resolve, reject) => {
+      const end = (settle: () => void): void => {
+        clearTimeout(timer);
+        wake = undefined;
+        settle();
+      };
+      const timer = setTimeout(() => {
+        const error = new BzzzError(
+          'TIMEOUT',
+          `the other host sent nothing for ${options.stepMs} ms`,
+        );
+        end(() => reject(error));
+        stream.abort(error);
+      }, options.stepMs);
+      timer.unref();
+      wake = () => {
+        const frame = waiting.shift();
+        const error = failure;
+        if (frame !== undefined) end(() => resolve(frame));
+        else if (error !== undefined) end(() => reject(error));
+      };
+      wake();
+    });
+
+  return {
+    read,
+    async write(frame) {
+      if (failure !== undefined && stream.status !== 'open') throw failure;
+      if (stream.send(encodeFrame(frame))) return;
+      await drained(stream, options.stepMs);
+    },
+    close: async () => {
+      await stream
+        .close({ signal: AbortSignal.timeout(options.stepMs) })
+        .catch((error: unknown) => stream.abort(asError(error)));
+    },
+    abort: (reason) => stream.abort(reason),
+    release() {
+      stream.removeEventListener('message', received);
+      stream.removeEventListener('close', closed);
+      stream.removeEventListener('remoteCloseWrite', closed);
+    },
+  };
+}
+
+/**
+ * Waits until a full stream accepts bytes again. `stream.onDrain()` is not used, because its
+ * promise may reject unhandled, which would end the process.
+ */
+function drained(stream: Stream, ms: number): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const end = (settle: () => void): void => {
+      clearTimeout(timer);
+      stream.removeEventListener('drain', onDrain);
+      stream.removeEventListener('close', onClose);
+      settle();
+    };
+    const onDrain = (): void => end(resolve);
+    const onClose = (): void =>
+      end(() => reject(new BzzzError('PEER_UNREACHABLE', 'the other host closed the connection')));
+    const timer = setTimeout(() => {
+      const error = new BzzzError('TIMEOUT', `the other host read nothing for ${ms} ms`);
+      end(() => reject(error));
+      stream.abort(error);
+    }, ms);
+    timer.unref();
+    stream.addEventListener('drain', onDrain);
+    stream.addEventListener('close', onClose);
+  });
+}
+
+const asError = (thrown: unknown): Error =>
+  thrown instanceof Error ? thrown : new Error(String(thrown));

@@ -1,0 +1,76 @@
+/**
+ * Resets inbound streams that a library has stopped reading, so that a peer cannot collect them.
+ * Identify leaves a stream open if the peer does. Gossipsub stops reading after a frame that it
+ * cannot decode, without resetting the stream. `network.ts` calls `sweep` every few seconds.
+ * @module
+ */
+import type { GossipSub } from '@libp2p/gossipsub';
+import type { Connection, Stream } from '@libp2p/interface';
+import { BzzzError } from '../../base/errors.ts';
+import type { Clock, Logger } from '../../base/ports.ts';
+import type { ProtocolNames } from './protocols.ts';
+
+export interface UnreadDeps {
+  readonly host: { getConnections(): Connection[] };
+  readonly pubsub: GossipSub;
+  readonly names: ProtocolNames;
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** When a peer's last complete gossip frame arrived, by the monotonic clock. */
+  readonly lastFrame: (peer: string) => number | undefined;
+}
+
+/** Time for identify to finish, and for the first frame of a gossip stream. */
+const PATIENCE_MS = 10_000;
+/** A sweep may notice a stream only this long after its first frame. */
+const SWEEP_MARGIN_MS = 4_000;
+
+/** A private part of gossipsub. */
+interface Insides {
+  readonly streamsInbound: Map<string, { readonly rawStream: Stream }>;
+}
+
+/** Remembers when it first saw each stream. */
+export class UnreadStreams {
+  readonly #deps: UnreadDeps;
+  readonly #seen = new WeakMap<Stream, number>();
+
+  constructor(deps: UnreadDeps) {
+    this.#deps = deps;
+  }
+
+  sweep(): void {
+    const { host, log } = this.#deps;
+    for (const connection of host.getConnections()) {
+      for (const stream of connection.streams) {
+        if (stream.direction !== 'inbound' || stream.status !== 'open') continue;
+        const reason = this.#reason(stream, connection.remotePeer.toString());
+        if (reason === undefined) continue;
+        const { protocol } = stream;
+        log.warn(
+          { peer: connection.remotePeer.toString(), protocol, reason },
+          'another host left a line open without using it; it was closed',
+        );
+        stream.abort(new BzzzError('BAD_MESSAGE', `${protocol}: ${reason}`));
+      }
+    }
+  }
+
+  #reason(stream: Stream, peer: string): string | undefined {
+    const { names, clock, pubsub } = this.#deps;
+    const now = clock.now();
+    const since = this.#seen.get(stream) ?? now;
+    this.#seen.set(stream, since);
+    if (stream.protocol === `/${names.prefix}/id/1.0.0`) {
+      return now - since > PATIENCE_MS ? 'left open' : undefined;
+    }
+    if (stream.protocol !== names.gossip) return undefined;
+    const { streamsInbound } = pubsub as unknown as Insides;
+    if (streamsInbound.get(peer)?.rawStream !== stream) {
+      return now > since ? 'not in use any more' : undefined;
+    }
+    const last = this.#deps.lastFrame(peer);
+    const silent = last === undefined || last < since - SWEEP_MARGIN_MS;
+    return silent && now - since > PATIENCE_MS ? 'no frame was completed' : undefined;
+  }
+}

@@ -1,0 +1,132 @@
+/**
+ * Opens the unix sockets of the control API. It replaces the socket of a daemon that has ended,
+ * never that of a running one, and refuses a directory that strangers can enter.
+ * @module
+ */
+import type { Stats } from 'node:fs';
+import { chmod, lstat, unlink } from 'node:fs/promises';
+import { connect, type Server } from 'node:net';
+import { dirname, resolve } from 'node:path';
+import { BzzzError, systemCode, toBzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { makeDirs } from '../../client/node/make-dirs.ts';
+import { checkPrivateDir, exists } from '../../storage/datadir.ts';
+import { LISTEN_BACKLOG } from '../../system/open-files.ts';
+
+/** If neither a connection nor an error comes within this time, the daemon counts as running. */
+const PROBE_MS = 1_000;
+
+/** Where a socket is, and who may connect to it. */
+export interface SocketPlace {
+  readonly path: string;
+  readonly access: 'owner' | 'group';
+}
+
+/** @property dir what the directory has to keep strangers out, whatever the umask is. */
+const ACCESS = {
+  owner: { dir: '700', mode: 0o600, setting: 'BZZZ_CONTROL_SOCKET' },
+  group: { dir: '750', mode: 0o660, setting: 'BZZZ_GROUP_SOCKET' },
+} as const;
+
+/**
+ * Listens on a socket, and creates its directory if needed. Until the socket has its mode, that of
+ * the directory keeps others out.
+ * @throws as {@link checkSocketPath}; CONFLICT also if a running daemon has it; DISK_FAILED.
+ */
+export async function listenAt(server: Server, place: SocketPlace): Promise<void> {
+  const { path, access } = place;
+  await claimSocketPath(place);
+  await new Promise<void>((done, fail) => {
+    server.once('error', fail);
+    server.listen({ path, backlog: LISTEN_BACKLOG }, () => {
+      server.off('error', fail);
+      done();
+    });
+  }).catch((thrown: unknown) => {
+    throw toBzzzError(thrown, 'DISK_FAILED');
+  });
+  await chmod(path, ACCESS[access].mode);
+}
+
+/**
+ * Makes the path free to listen on. To be called after the database is open: its lock keeps two
+ * daemons with the same data directory from replacing a stale socket at the same time.
+ */
+async function claimSocketPath(place: SocketPlace): Promise<void> {
+  const { path, access } = place;
+  checkLength(place);
+  try {
+    await makeDir(resolve(dirname(path)), Number.parseInt(ACCESS[access].dir, 8));
+  } catch (thrown) {
+    throw toBzzzError(thrown, 'DISK_FAILED');
+  }
+  if (!(await checkSocketPath(place))) return;
+  if (await isAlive(path)) {
+    throw new BzzzError('CONFLICT', `another daemon listens on ${path}`, {
+      hint: `use that one, or set ${ACCESS[access].setting} to another path`,
+    });
+  }
+  await unlink(path);
+}
+
+/** Creates a directory and those above it with this mode, whatever the umask is. */
+async function makeDir(dir: string, mode: number): Promise<void> {
+  const first = await makeDirs(dir, mode);
+  if (first === undefined) return;
+  for (let made = dir; made.startsWith(first); made = dirname(made)) await chmod(made, mode);
+}
+
+/**
+ * Checks whether a daemon can listen at a place, and changes nothing.
+ * @returns whether a socket is there, of a daemon that runs or has ended.
+ * @throws PATH_TOO_LONG; LOOSE_PERMISSIONS for the directory; CONFLICT if the path is a symbolic
+ *   link or another file.
+ */
+export async function checkSocketPath(place: SocketPlace): Promise<boolean> {
+  const { path, access } = place;
+  checkLength(place);
+  const dir = dirname(path);
+  if (!(await exists(dir))) return false;
+  await checkPrivateDir(dir, ACCESS[access].dir);
+  const found = await whatIsThere(path);
+  if (found === undefined || found.isSocket()) return found !== undefined;
+  const what = found.isSymbolicLink() ? 'a symbolic link' : 'a file that is no socket';
+  throw new BzzzError('CONFLICT', `${path} is ${what}`, {
+    why: 'a daemon only replaces the socket that an earlier run left behind',
+    hint: `set ${ACCESS[access].setting} to a path where nothing is`,
+  });
+}
+
+function checkLength({ path, access }: SocketPlace): void {
+  const length = Buffer.byteLength(path);
+  if (length <= LIMITS.socketPathBytes) return;
+  throw new BzzzError('PATH_TOO_LONG', `the socket path ${path} is too long`, {
+    why: `it has ${length} bytes, at most ${LIMITS.socketPathBytes}`,
+    hint: `set ${ACCESS[access].setting} to a shorter path, such as /run/user/$(id -u)/bzzz.sock`,
+    details: { path, bytes: length, most: LIMITS.socketPathBytes },
+  });
+}
+
+async function whatIsThere(path: string): Promise<Stats | undefined> {
+  try {
+    return await lstat(path);
+  } catch (thrown) {
+    if (systemCode(thrown) === 'ENOENT') return undefined;
+    throw toBzzzError(thrown, 'DISK_FAILED');
+  }
+}
+
+/** Whether a process listens on the socket. The kernel refuses connections if its process ended. */
+function isAlive(path: string): Promise<boolean> {
+  return new Promise((done) => {
+    const socket = connect(path);
+    const end = (alive: boolean): void => {
+      clearTimeout(timer);
+      socket.destroy();
+      done(alive);
+    };
+    const timer = setTimeout(end, PROBE_MS, true);
+    socket.once('connect', () => end(true));
+    socket.once('error', (e) => end(!('code' in e) || e.code !== 'ECONNREFUSED'));
+  });
+}

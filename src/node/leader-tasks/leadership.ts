@@ -1,0 +1,306 @@
+/**
+ * The election on this node, and everything that depends on it: the leader's duties, the jobs, and
+ * the record at the leader's address. `node.ts` creates it. With the election switched off only the
+ * recovery of a roster remains. Keys, signatures and records must never depend on any of this.
+ * @module
+ */
+import type { PeerId } from '../../base/brands.ts';
+import { BzzzError, textOf } from '../../base/errors.ts';
+import { pause } from '../../base/pause.ts';
+import type { Cancel, Clock, KeyValue, Logger, Random, Signer } from '../../base/ports.ts';
+import type { Config } from '../../config/config.ts';
+import { type DutyHealth, DutyRunner } from '../../election/duty.ts';
+import { JobService } from '../../election/jobs/service.ts';
+import { LeaderPublisher } from '../../election/record/publisher.ts';
+import { ElectionService } from '../../election/service.ts';
+import { warmUp } from '../../election/warm-up.ts';
+import type { Party } from '../../mpc/party/party.ts';
+import { SUITE_TABLE } from '../../mpc/suites/index.ts';
+import type { Network } from '../../net/network.ts';
+import { RecoveryService } from '../../roster/recovery.ts';
+import type { RosterService } from '../../roster/service.ts';
+import { nextTurn } from '../../system/system.ts';
+import type { Silence } from '../backup/silence-after-restore.ts';
+import type { Records } from '../records/records.ts';
+import { executorsOf } from './executors.ts';
+import { checkSubmission, refreshDuty } from './refreshes.ts';
+import { Repairs } from './repairs.ts';
+import { VoterRanking } from './voter-ranking.ts';
+import { votersDuty } from './voters-duty.ts';
+
+export interface LeadershipDeps {
+  readonly config: Config;
+  /** Those that change at run time. */
+  readonly settings: () => Pick<Config, 'autoPromote' | 'keyRefresh'>;
+  readonly roster: RosterService;
+  readonly network: Network;
+  readonly records: Records;
+  /** A function, because the party service is created later. */
+  readonly party: () => Party;
+  /** The root of the store; every part uses its own namespace. */
+  readonly store: KeyValue;
+  readonly signer: Signer;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logOf: (component: string) => Logger;
+  readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
+  /** Present on a restored voter, which takes no part in elections. */
+  readonly silence: Silence | undefined;
+}
+
+interface Elected {
+  readonly election: ElectionService;
+  readonly ranking: VoterRanking;
+}
+
+/** Announced protocols that count as capabilities in a voter's score; tags do not. */
+export const PROTOCOLS: readonly string[] = ['mpc/1', 'election/1'];
+
+/**
+ * Time between the candidacies of two ranks, and before a refused pre-vote is repeated: one vote on
+ * a busy LAN takes as long.
+ */
+const STAGGER_MS = 20;
+/** Time to hand over the leadership; a stop of the node may take 5 s in all. */
+const HAND_OVER_MS = 1_000;
+/**
+ * Delay of a new leader's duties, so that changes of the roster that waited for a leader go first.
+ */
+const DUTIES_AFTER_MS = 300;
+/**
+ * Delay of a former leader's end, so that closing its connections does not delay the next leader.
+ */
+const SUCCESSION_MS = 150;
+/** Time from the start to the warm-up, see election/warm-up.ts. */
+const WARM_UP_AFTER_MS = 2_000;
+/** Enough to warm up the code of a failover; together they take a third of a second on one core. */
+const WARM_UP_RUNS = 12;
+/** A leader without a connection for this long is gone, even if its heartbeat is not overdue. */
+const GONE_MS = 2_000;
+
+/** The constructor registers all handlers; nothing happens before `start`. */
+export class Leadership {
+  readonly recovery: RecoveryService;
+  readonly #election: ElectionService | undefined;
+  readonly #jobs: JobService | undefined;
+  readonly #voters: DutyRunner | undefined;
+  readonly #keys: DutyRunner | undefined;
+  readonly #publisher: LeaderPublisher;
+  readonly #deps: LeadershipDeps;
+  #searching: Cancel | undefined;
+  #beginning: Cancel | undefined;
+  #warmingUp: Cancel | undefined;
+  #stopped = false;
+
+  private constructor(elected: Elected | undefined, deps: LeadershipDeps) {
+    const { roster, network, records, signer, clock, logOf } = deps;
+    this.#deps = deps;
+    this.#election = elected?.election;
+    this.recovery = new RecoveryService({
+      ...{ roster, signer, clock, direct: network.direct, logger: logOf('roster') },
+    });
+    const log = logOf('election');
+    const chain = () => roster.chain;
+    this.#publisher = new LeaderPublisher(
+      {},
+      { resolver: records.resolver, chain, signer, clock, log },
+    );
+    if (elected === undefined) return;
+    const { election, ranking } = elected;
+    const jobs = jobsOf(election, deps);
+    this.#jobs = jobs;
+    const { config, settings } = deps;
+    const duty = votersDuty(
+      { autoPromote: () => settings().autoPromote, minTermMs: config.minTerm },
+      {
+        ...{ roster, network, election, ranking, clock, logger: log },
+        settled: () => jobs.settled,
+      },
+    );
+    this.#voters = new DutyRunner(duty, { clock, logger: log });
+    const refreshes = refreshDuty(() => settings().keyRefresh, {
+      keys: () => deps.party().keyAges(),
+      submit: (subject, id) => jobs.submit('refresh', subject, id),
+      ...{ clock, logger: log },
+    });
+    this.#keys = new DutyRunner(refreshes, { clock, logger: log });
+  }
+
+  /** @throws DISK_FAILED, SCHEMA_TOO_NEW for the election's stored state. */
+  static async open(deps: LeadershipDeps): Promise<Leadership> {
+    const { silence } = deps;
+    if (silence !== undefined) {
+      deps.roster.useCertifier(undefined, () => silence.error('NOT_SUPPORTED'));
+      return new Leadership(undefined, deps);
+    }
+    if (!deps.config.electionEnabled) return new Leadership(undefined, deps);
+    const { config, roster, network, signer, store, clock, random, logOf, emit } = deps;
+    let ranking: VoterRanking | undefined;
+    const election = await ElectionService.open({
+      ...{ roster, direct: network.direct, tags: network.tags, signer },
+      store: store.sub('election'),
+      ...{ clock, random, logger: logOf('election'), nextTurn, emit },
+      timing: {
+        heartbeatMs: config.heartbeatInterval,
+        timeoutMs: config.electionTimeout,
+        minTermMs: config.minTerm,
+        ...{ staggerMs: STAGGER_MS, retryMs: STAGGER_MS },
+      },
+      ranking: () => ranking?.order() ?? roster.view.voters,
+      roundTripMs: () => ranking?.roundTripMs() ?? 0,
+      rttOf: (voter) => network.peers().find(({ peerId }) => peerId === voter)?.rttMs ?? null,
+      exchange: (peer) => network.admission.exchange(peer),
+    });
+    ranking = rankingOf(deps, election);
+    roster.useCertifier(election);
+    return new Leadership({ election, ranking }, deps);
+  }
+
+  /** @throws NO_LEADER when the election is switched off, or this voter was restored. */
+  get election(): ElectionService {
+    return this.#election ?? switchedOff(this.#deps.silence);
+  }
+
+  get isEnabled(): boolean {
+    return this.#election !== undefined;
+  }
+
+  /** Why the election ended on this host until the next start; mostly empty. */
+  ended(): readonly string[] {
+    const { status, reason } = this.#election?.health() ?? {};
+    return status === 'failed' ? [`the election on this host ${reason}`] : [];
+  }
+
+  get jobs(): JobService {
+    return this.#jobs ?? switchedOff(this.#deps.silence);
+  }
+
+  /** State of the leader's duties; empty with the election switched off. */
+  duties(): readonly DutyHealth[] {
+    const duties = [this.#voters, this.#keys, this.#jobs];
+    return duties.flatMap((duty) => duty?.health() ?? []);
+  }
+
+  async start(): Promise<void> {
+    await this.recovery.start();
+    const [election, jobs, voters] = [this.#election, this.#jobs, this.#voters];
+    if (election === undefined || jobs === undefined || voters === undefined) return;
+    await jobs.start();
+    const { clock } = this.#deps;
+    election.onDuty({
+      start: (term, won) => {
+        this.#beginning = clock.after(DUTIES_AFTER_MS, () => {
+          this.#publisher.elected(won);
+          jobs.onDuty.start(term);
+          voters.promote(term);
+          this.#keys?.promote(term);
+        });
+      },
+      stop: (term) => {
+        this.#beginning?.();
+        this.#publisher.deposed();
+        void jobs.onDuty.stop(term);
+        void voters.demote(term);
+        void this.#keys?.demote(term);
+      },
+    });
+    await election.start();
+    this.#search(election);
+    this.#warmUp();
+  }
+
+  #warmUp(): void {
+    const { clock, random, logOf } = this.#deps;
+    const options = { random, nextTurn, isOver: () => this.#stopped };
+    this.#warmingUp = clock.after(WARM_UP_AFTER_MS, () => {
+      warmUp(WARM_UP_RUNS, options).catch((error: unknown) => {
+        logOf('election').warn(
+          { error: textOf(error) },
+          'the daemon could not prepare for elections: its first one may take longer',
+        );
+      });
+    });
+  }
+
+  /**
+   * Stands for election when the leader has had no connection for a while, and repeats the check.
+   */
+  #search(election: ElectionService): void {
+    const { clock, network, roster } = this.#deps;
+    const leader = election.leader()?.peerId;
+    const known = leader !== undefined && leader !== roster.self;
+    const gone = known && network.presence.absentMs(leader) > GONE_MS;
+    if (gone) election.campaign('discovery');
+    this.#searching = clock.after(GONE_MS, () => this.#search(election));
+  }
+
+  /** Calls back when the leader changes or is lost. @returns a function that unsubscribes. */
+  onLeader(listener: () => void): Cancel {
+    return this.#election?.onLeader(listener) ?? (() => undefined);
+  }
+
+  /** Hands the leadership to another voter before this node stops or leaves. Never throws. */
+  async handOver(): Promise<void> {
+    const led = this.#election?.isLeader ?? false;
+    await this.#election?.handOver(HAND_OVER_MS);
+    if (led) await pause(this.#deps.clock, SUCCESSION_MS);
+  }
+
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    this.#warmingUp?.();
+    this.#searching?.();
+    this.#beginning?.();
+    await this.#election?.stop();
+    await this.#jobs?.stop();
+    await this.recovery.stop();
+  }
+}
+
+function switchedOff(silence: Silence | undefined): never {
+  if (silence !== undefined) throw silence.error('NO_LEADER');
+  throw new BzzzError('NO_LEADER', 'the election is switched off on this host', {
+    why: 'BZZZ_ELECTION_ENABLED is false',
+    hint: 'remove that setting on every host and start the daemons again',
+  });
+}
+
+function rankingOf(deps: LeadershipDeps, election: ElectionService): VoterRanking {
+  const { roster, network, clock, config } = deps;
+  return new VoterRanking({
+    ...{ self: roster.self, network, clock, weights: config.electionWeights },
+    roster: () => roster.view,
+    known: { suites: [...SUITE_TABLE.keys()], protocols: PROTOCOLS },
+    term: () => election.term,
+    history: () => election.history(),
+  });
+}
+
+function jobsOf(election: ElectionService, deps: LeadershipDeps): JobService {
+  const { roster, network, records, party, store, signer, clock, random, logOf, emit } = deps;
+  const jobs = new JobService({
+    ...{ self: roster.self, clusterId: roster.view.clusterId, direct: network.direct },
+    ...{ signer, clock, random, emit, store: store.sub('jobs'), logger: logOf('jobs') },
+    voters: () => roster.view.voters,
+    members: () => [...roster.view.members.keys()] as readonly PeerId[],
+    isReady: (peer) => network.announcer.isReady(peer),
+    leader: () => election.leader(),
+    fence: (from, term) => election.fence(from, term),
+    admit: (from, job) => checkSubmission(party(), from, job),
+    executors: executorsOf(records, party, () => repairs),
+  });
+  const repairs: Repairs = new Repairs({
+    ...{ self: roster.self, clock, direct: network.direct },
+    repairer: records.backends.dht.repairer,
+    leader: () => election.leader()?.peerId,
+    submit: (subject) => jobs.submit('repair', subject),
+    log: logOf('dht'),
+    async isOrdered(from, subject) {
+      const leader = election.leader()?.peerId;
+      // A leader of an earlier version cannot say who has the job.
+      if (leader !== undefined && !network.tags.supports(leader, 'jobs/2')) return true;
+      return jobs.isOwner(from, 'repair', subject);
+    },
+  });
+  return jobs;
+}

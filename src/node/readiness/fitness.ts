@@ -1,0 +1,103 @@
+/**
+ * Watches whether disk, clock and network let this host do its part. `node.ts` tells operators and
+ * the other members.
+ * @module
+ */
+import type { Cancel, Clock, Logger } from '../../base/ports.ts';
+import type { Network } from '../../net/network.ts';
+import type { RosterService } from '../../roster/service.ts';
+import { DiskProbe } from '../../storage/disk-probe.ts';
+import type { Store } from '../../storage/store.ts';
+import { isCutOff, isSlow, type Links, type Trouble, troublesOf } from './troubles.ts';
+
+const TICK_MS = 1_000;
+/** After a longer pause of this process, its connections are given time to open again. */
+const PAUSE_MS = 5_000;
+
+export interface FitnessDeps {
+  readonly store: Pick<Store, 'root' | 'refusal' | 'freeBytes'>;
+  readonly network: Pick<Network, 'peers' | 'clocks'>;
+  readonly roster: Pick<RosterService, 'view'>;
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** Called when a trouble begins or ends. */
+  readonly changed: () => void;
+}
+
+/** Looks once a second, from `start` on. */
+export class Fitness {
+  readonly #deps: FitnessDeps;
+  readonly #disk: DiskProbe;
+  /** When this host last had enough links, or could not have. */
+  #linkedAt: number;
+  #tickedAt: number;
+  #known = '';
+  #timer: Cancel | undefined;
+
+  constructor(deps: FitnessDeps) {
+    this.#deps = deps;
+    this.#disk = new DiskProbe(deps.store, deps.clock);
+    this.#linkedAt = deps.clock.now();
+    this.#tickedAt = this.#linkedAt;
+  }
+
+  start(): void {
+    this.#tick();
+  }
+
+  stop(): void {
+    this.#timer?.();
+  }
+
+  /** Of the data directory's disk; undefined until that was looked at. */
+  get freeBytes(): number | undefined {
+    const { freeBytes } = this.#disk.state;
+    return Number.isFinite(freeBytes) ? freeBytes : undefined;
+  }
+
+  troubles(): readonly Trouble[] {
+    return this.#troublesWith(this.#links());
+  }
+
+  #troublesWith(links: Omit<Links, 'cutOffMs'>): readonly Trouble[] {
+    const { store, network, clock } = this.#deps;
+    return troublesOf({
+      disk: { ...this.#disk.state, refusal: store.refusal() },
+      clockErrorMs: network.clocks.ownErrorMs(),
+      links: { ...links, cutOffMs: clock.now() - this.#linkedAt },
+    });
+  }
+
+  #tick(): void {
+    const { store, clock, log, changed } = this.#deps;
+    const now = clock.now();
+    const links = this.#links();
+    if (!isCutOff(links) || now - this.#tickedAt > PAUSE_MS) this.#linkedAt = now;
+    this.#tickedAt = now;
+    this.#disk.tick(store.refusal() !== undefined || isSlow(this.#disk.state));
+    const troubles = this.#troublesWith(links);
+    const kinds = troubles.map((trouble) => trouble.with).join();
+    if (kinds !== this.#known) {
+      this.#known = kinds;
+      for (const { reason } of troubles)
+        log.warn({ hint: '`bzzz status` says whether it is over' }, `not ready: ${reason}`);
+      if (troubles.length === 0) log.info({}, 'disk, clock and network are in order again');
+      changed();
+    }
+    this.#timer = clock.after(TICK_MS, () => this.#tick());
+  }
+
+  #links(): Omit<Links, 'cutOffMs'> {
+    const { network, roster } = this.#deps;
+    const { members } = roster.view;
+    const peers = network.peers();
+    const isLinked = peers.some((peer) => peer.connected);
+    const parties = peers.filter(({ peerId }) => members.get(peerId)?.role === 'persistent');
+    const heard = parties.filter(
+      ({ connected, fresh, announcement }) =>
+        connected || (fresh && announcement?.draining === false),
+    );
+    const connected = parties.filter((peer) => peer.connected).length;
+    return { parties: parties.length, connected, isLinked, heard: heard.length };
+  }
+}

@@ -1,0 +1,475 @@
+/**
+ * Schemas of the JSON documents about the node, the cluster and records. They check requests, give
+ * answers their types, and make up /openapi.json. Schemas of documents about keys are in mpc/api.
+ * @module
+ */
+import { z } from 'zod';
+import { violations } from '../../audit/violations.ts';
+import { BACKEND_SYNONYMS, BACKENDS } from '../../base/backend-names.ts';
+import {
+  count,
+  type DocumentOf,
+  encoding,
+  hex,
+  peerId,
+  reference,
+  text,
+  time,
+} from '../../base/documents.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { healthStatus } from '../../dht/health.ts';
+import { jobField } from '../../election/jobs/types.ts';
+import { LEVELS, REACHES } from '../../net/diagnostics/types.ts';
+import { ROLES } from '../../roster/types.ts';
+
+const role = z.enum(ROLES);
+const ack = z.enum(['local', 'one', 'quorum']);
+
+/** A UCXL address before it is parsed. */
+export const address = text(LIMITS.addressBytes);
+
+const backend = z.enum(BACKENDS);
+
+const backupStatus = z.strictObject({
+  /** When this host's last confirmed backup was made; null if there is none. */
+  createdAt: time.nullable(),
+  missing: z.array(z.string()).meta({ description: 'keys whose share here is in no backup' }),
+  /** Members, this one included, whose shares have been newer than their backup for an hour. */
+  outdated: z.array(peerId).meta({ description: 'members with a backup older than its shares' }),
+});
+export type BackupStatus = DocumentOf<typeof backupStatus>;
+
+export const status = z.strictObject({
+  version: z.string(),
+  versions: z
+    .record(z.string(), count)
+    .meta({ description: 'how many members run each version, as they announced last' }),
+  peerId,
+  cluster: z.string(),
+  clusterId: hex,
+  /** null until the node is admitted. */
+  role: role.nullable(),
+  ready: z.boolean(),
+  draining: z.boolean(),
+  epoch: count,
+  leader: z.strictObject({ peerId, term: count }).nullable(),
+  /** The highest term this node has seen; 0 before the first election. */
+  term: count,
+  /** How many voters the roster has. */
+  voters: count,
+  /** Connected members other than this node. */
+  peers: count,
+  keys: count,
+  uptimeMs: z.number(),
+  /** Lines that could not be written to the log since the start. */
+  logLinesLost: count,
+  /** Used part of this host's record store, 0 to 1. From 0.8 on there is a warning. */
+  recordStoreUsed: z.number(),
+  backup: backupStatus,
+  components: z.array(healthStatus),
+  /** Conditions that an operator should know about, one sentence each; see warnings.ts. */
+  warnings: z.array(z.string()),
+});
+export type StatusDocument = DocumentOf<typeof status>;
+
+/** The status of a daemon whose host belongs to no cluster yet. */
+export const statusBefore = status.extend({
+  peerId: z.null(),
+  cluster: z.null(),
+  clusterId: z.null(),
+});
+export type StatusBeforeDocument = DocumentOf<typeof statusBefore>;
+
+const reach = z.enum(REACHES);
+
+/** What `bzzz doctor` found; docs/doctor.md lists the ids. */
+export const diagnosis = z.strictObject({
+  /** The most important first. */
+  findings: z.array(
+    z.strictObject({
+      id: z.string(),
+      level: z.enum(LEVELS),
+      text: z.string(),
+      remedy: z.string(),
+    }),
+  ),
+  /** How each other member is reached, and reaches this node, by a fresh dial. */
+  ways: z.array(
+    z.strictObject({
+      peerId,
+      name: z.string(),
+      connected: z.boolean(),
+      detour: z.boolean().meta({ description: 'whether only other members lead there' }),
+      there: reach.nullable().meta({ description: 'null if no address is known' }),
+      back: reach.nullable().meta({ description: 'null if the member cannot tell' }),
+      rttMs: z.number().nullable(),
+    }),
+  ),
+});
+export type DiagnosisDocument = DocumentOf<typeof diagnosis>;
+
+export const initRequest = z.strictObject({
+  cluster: text(LIMITS.nameBytes).optional(),
+  nodeName: text(LIMITS.nameBytes).optional(),
+});
+export type InitRequest = z.output<typeof initRequest>;
+export const founded = z.strictObject({
+  peerId,
+  cluster: z.string(),
+  clusterId: hex,
+  dataDir: z.string(),
+  /** false if the host had founded this cluster before. */
+  created: z.boolean(),
+});
+export type FoundedDocument = DocumentOf<typeof founded>;
+
+export const joinRequest = z.strictObject({ invitation: z.string().max(65_536) });
+export const accepted = z.strictObject({
+  peerId,
+  cluster: z.string(),
+  clusterId: hex,
+  role,
+  expiresAt: time,
+  dataDir: z.string(),
+  /**
+   * What the node was before: a member does not use the invitation, a guest begins anew with it.
+   * null if there was no node.
+   */
+  running: z.enum(['member', 'guest']).nullable(),
+});
+export type AcceptedDocument = DocumentOf<typeof accepted>;
+
+/** The leader. Its certificate is at `ucxl://leader:slurp@CLUSTER:election/current`. */
+export const leader = z.strictObject({
+  peerId,
+  term: count,
+  /** When this node learned of the leader. */
+  since: time,
+  /** The voters that elected it, as far as this node knows them. */
+  votes: z.array(peerId),
+  /** Epoch of the roster whose voters elected it. */
+  epoch: count,
+  /** Whether this node is the leader. */
+  self: z.boolean(),
+});
+export type LeaderDocument = DocumentOf<typeof leader>;
+
+/** A term whose leader this node has seen. */
+export const term = z.strictObject({
+  term: count,
+  leader: peerId,
+  since: time,
+  /** null while it lasts. */
+  until: time.nullable(),
+  /** Why the election was held: `start`, `timeout`, `closed`, `transfer`, ... */
+  trigger: z.string(),
+});
+export type TermDocument = DocumentOf<typeof term>;
+
+/** Without `to` the best-ranked other voter becomes leader. */
+export const transferRequest = z.strictObject({ to: reference.optional() });
+export const transferred = z.strictObject({ peerId, term: count });
+export type TransferDocument = DocumentOf<typeof transferred>;
+/** The term that ended. */
+export const steppedDown = z.strictObject({ term: count });
+export type StepDownDocument = DocumentOf<typeof steppedDown>;
+
+export const peer = z.strictObject({
+  peerId,
+  name: z.string().optional(),
+  addrs: z.array(z.string()),
+  role,
+  voter: z.boolean(),
+  ready: z.boolean(),
+  connected: z.boolean(),
+  rttMs: z.number().nullable(),
+  version: z.string().nullable(),
+  epoch: count.nullable(),
+  /** The highest term that it acknowledged or announced; null if none is known. */
+  term: count.nullable(),
+  /** Number of epochs that its roster is behind the newest known one; null if it announced none. */
+  lag: count.nullable(),
+  /** Suites and protocols that it announces; empty for one that has not since this node's start. */
+  capabilities: z.array(z.string()),
+  sources: z.array(z.enum(['mdns', 'dht', 'bootstrap', 'announce', 'token'])),
+  violations,
+});
+export type PeerDocument = DocumentOf<typeof peer>;
+
+export const roster = z.strictObject({
+  cluster: z.string(),
+  clusterId: hex,
+  epoch: count,
+  term: count,
+  head: hex,
+  members: z.array(
+    z.strictObject({
+      peerId,
+      name: z.string().optional(),
+      /** The name with which the host was admitted, if it has another one now. */
+      formerName: z.string().optional(),
+      role,
+      voter: z.boolean(),
+      since: count,
+    }),
+  ),
+});
+export type RosterDocument = DocumentOf<typeof roster>;
+
+/** A member by peer id, name, or unambiguous prefix of its id. */
+export const memberRequest = z.strictObject({ peer: reference });
+/** The roster's epoch after the change. */
+export const changed = z.strictObject({ epoch: count });
+export type RosterChangeDocument = DocumentOf<typeof changed>;
+export const removed = z.strictObject({ epoch: count, keysStillHeld: z.array(z.string()) });
+export type MemberRemovedDocument = DocumentOf<typeof removed>;
+export const recoverRequest = z.strictObject({
+  voters: z.array(reference).min(1).max(LIMITS.rosterMembers),
+  confirm: text(LIMITS.nameBytes).meta({ description: 'the name of the cluster' }),
+});
+/** The result of `roster recover` on this host. */
+export const recovery = z.strictObject({
+  /** `waiting` while the operators of the hosts in `waitingFor` have not run the same command. */
+  state: z.enum(['done', 'waiting']),
+  /** Epoch of the roster entry that makes `voters` the voters. */
+  epoch: count,
+  voters: z.array(peerId),
+  waitingFor: z.array(peerId),
+});
+export type RecoveryDocument = DocumentOf<typeof recovery>;
+
+export const inviteRequest = z.strictObject({
+  role: role.default('persistent'),
+  noVoter: z.boolean().default(false),
+  ttlMs: z.int().min(1).max(LIMITS.invitationTtlMs).default(3_600_000),
+  /** How many hosts may join with the string. */
+  hosts: z.int().min(1).max(LIMITS.invitationHosts).default(1),
+});
+export type InviteRequest = DocumentOf<typeof inviteRequest>;
+export const invited = z.strictObject({
+  invitation: z.string(),
+  expiresAt: time,
+  id: z.string().optional(),
+});
+export type InvitedDocument = DocumentOf<typeof invited>;
+export const invitation = z.strictObject({
+  id: z.string(),
+  role,
+  noVoter: z.boolean(),
+  expiresAt: time,
+  state: z.enum(['open', 'used', 'expired', 'revoked']),
+  usedBy: peerId.optional(),
+});
+export type InvitationDocument = DocumentOf<typeof invitation>;
+
+export const revoked = z.strictObject({ revoked: z.string() });
+export type RevokedDocument = DocumentOf<typeof revoked>;
+
+/** The passphrase is never kept, logged or answered. */
+export const backupRequest = z.strictObject({ passphrase: text(4_096) });
+export const backup = z.strictObject({
+  peerId,
+  cluster: z.string(),
+  createdAt: time,
+  shares: count,
+  backup: z.string().meta({ description: 'base64 of the encrypted file' }),
+});
+export type BackupDocument = DocumentOf<typeof backup>;
+/** Confirms a backup by its `createdAt`, which the file contains as well. */
+export const keptRequest = z.strictObject({ createdAt: z.iso.datetime() });
+export const kept = z.strictObject({ createdAt: time });
+
+export const jobRequest = z.strictObject({
+  kind: jobField.kind,
+  /** What the job works on, such as the name of a key. Its meaning depends on the kind of job. */
+  subject: jobField.subject.min(1),
+  /** Submitting the same id again gives the same job. */
+  id: jobField.id.optional(),
+});
+export type JobRequest = DocumentOf<typeof jobRequest>;
+
+export const version = z.strictObject({
+  version: count,
+  pin: z.string().nullable().meta({ description: 'null if the content was removed' }),
+  time,
+  author: peerId,
+  size: count,
+  type: z.string().meta({ description: 'media type, as its author gave it' }),
+  deleted: z.boolean(),
+  dropped: z
+    .literal(true)
+    .optional()
+    .meta({ description: 'whether this host has dropped the content; others may have it' }),
+});
+export type VersionDocument = DocumentOf<typeof version>;
+
+/** Daemons before 0.3 omit both fields. */
+const linkedVersion = version.extend({
+  id: hex.optional().meta({ description: 'identifies the version on every host' }),
+  parents: z.array(hex).optional().meta({ description: 'ids of the versions that it replaced' }),
+});
+
+/** One number of an address, with the others that have it too. */
+export const historyEntry = linkedVersion.extend({ siblings: z.array(linkedVersion) });
+export type HistoryDocument = DocumentOf<typeof historyEntry>;
+
+/** Newest versions of the addresses that match a pattern. */
+export const discovered = z.strictObject({
+  found: z.array(
+    z.strictObject({
+      address: z.string(),
+      version: count.nullable().meta({ description: 'null for an announcement, which has none' }),
+      pin: z.string().nullable().meta({ description: 'null if the content was removed' }),
+      time,
+      writer: peerId,
+    }),
+  ),
+  partial: z.boolean().meta({ description: 'whether this host may lack newer versions' }),
+  unasked: z.array(peerId).meta({ description: 'members that are away' }),
+  next: z.string().nullable().meta({ description: '`after` of the next page; null at the end' }),
+});
+export type DiscoverDocument = DocumentOf<typeof discovered>;
+
+export const resolved = z.strictObject({
+  address: z.string(),
+  version: count.nullable(),
+  pin: z.string(),
+  type: z.string(),
+  size: count,
+  writer: peerId.nullable(),
+  time: time.nullable(),
+  source: z.enum(['cache', 'local', 'dht', 'sync']),
+  stale: z.boolean(),
+  holders: z.array(peerId),
+  siblings: z
+    .array(version)
+    .optional()
+    .meta({ description: 'other versions of a conflict, for an address with ?siblings' }),
+});
+export type ResolveDocument = DocumentOf<typeof resolved>;
+
+export const record = resolved.extend({ bytes: hex });
+export type RecordDocument = DocumentOf<typeof record>;
+
+/** By which a client repeats a write without making two versions. */
+export const writeRequest = z.string().regex(/^[0-9a-f]{32}$/, 'expected 16 bytes in hex');
+
+/** Type, subtype and parameters (RFC 9110, section 8.3.1). */
+export const mediaType = z
+  .string()
+  .max(128)
+  .regex(/^[\w!#$&^.+-]+\/[\w!#$&^.+-]+(?: *; *[ -~]+)?$/, 'a media type, such as text/plain');
+/** Who can read what is put; `some`: it is encrypted for them. */
+export const readers = z.enum(['some', 'all']);
+
+export const putRequest = z.strictObject({
+  address,
+  bytes: z.string().meta({ description: 'bytes, in `encoding`' }),
+  encoding,
+  type: mediaType.optional(),
+  ack: ack.optional(),
+  ifVersion: count.optional(),
+  request: writeRequest.optional(),
+  readers: readers.optional(),
+});
+
+export const put = z.strictObject({
+  address: z.string(),
+  version: count.nullable(),
+  pin: z.string(),
+  ack,
+  holders: z.array(peerId),
+  pending: count,
+  merged: z
+    .array(version)
+    .optional()
+    .meta({ description: 'versions that were written elsewhere meanwhile, if there were any' }),
+});
+export type PutDocument = DocumentOf<typeof put>;
+
+export const acknowledgement = ack;
+
+/** Large content that this host may remove: it stored it, or only former members did. */
+export const content = z.strictObject({
+  pin: z.string(),
+  size: count,
+  /** null if unknown. For content of version 0.1 the time of the update to a later version. */
+  storedAt: time.nullable(),
+  /** Members that had it when this host last asked them, and this host. */
+  holders: z.array(peerId),
+  storedBy: z.array(peerId).meta({ description: 'as far as that is known' }),
+});
+export type ContentDocument = DocumentOf<typeof content>;
+
+/** A version without content was made. */
+export const versionRemoved = put.omit({ pin: true, merged: true });
+export type VersionRemovedDocument = DocumentOf<typeof versionRemoved>;
+
+/** `content` is a pin, or an address that contains one. */
+export const removeRequest = z.strictObject({ content: address });
+
+/** The result of a removal: members by what they did. */
+export const contentRemoved = z.strictObject({
+  pin: z.string(),
+  gone: z.array(peerId).meta({ description: 'members that let it go' }),
+  kept: z.array(peerId).meta({ description: 'members that keep it for others who stored it' }),
+  old: z.array(peerId).meta({ description: 'members whose version cannot let it go' }),
+  away: z.array(peerId).meta({ description: 'members that let it go when they are back' }),
+  held: z.array(peerId).meta({ description: 'members where it has to be given up as well' }),
+});
+export type RemovedDocument = DocumentOf<typeof contentRemoved>;
+
+const percent = z.int().min(0).max(100);
+
+/** One component, as `bzzz backend show` prints it. */
+export const backendState = z.strictObject({
+  component: z.string(),
+  backend,
+  /** The backend that answers now: `mock` when isolated, and while `hybrid` has fallen back. */
+  active: z.enum(['mock', 'real']),
+  percent,
+  isolated: z.boolean(),
+  /** Number of changes since the start. */
+  generation: count,
+  /** Earlier choices; `rollback` returns to the last one. */
+  previous: z.array(z.strictObject({ backend, percent })),
+});
+export type BackendDocument = DocumentOf<typeof backendState>;
+
+const SYNONYMS: Readonly<Record<string, (typeof BACKENDS)[number]>> = BACKEND_SYNONYMS;
+
+/** `local` and `dht` are synonyms of `mock` and `real`. */
+export const backendRequest = z.strictObject({
+  backend: z
+    .enum([...BACKENDS, 'local', 'dht'])
+    .transform((word) => SYNONYMS[word] ?? word)
+    .pipe(backend),
+  /** 100 when absent. */
+  percent: percent.optional(),
+});
+/** Without `component` it applies to the component that was changed last. */
+export const rollbackRequest = z.strictObject({ component: reference.optional() });
+
+/** The answer of `/readyz`. Clients without a token get only `ready`. */
+export const readiness = z.strictObject({
+  ready: z.boolean(),
+  reasons: z.array(z.string()).optional(),
+  components: z.array(healthStatus).optional().meta({ description: 'only with `verbose`' }),
+});
+export type ReadinessDocument = DocumentOf<typeof readiness>;
+
+/** The answer to every request that fails. */
+export const failure = z.strictObject({
+  error: z.strictObject({
+    code: z.string(),
+    message: z.string(),
+    details: z.record(z.string(), z.unknown()).optional(),
+    source: z.string(),
+    path: z.string(),
+    request_id: z.string(),
+    timestamp: time,
+    cause: z.string().optional(),
+    why: z.string().optional(),
+    try: z.string().optional(),
+  }),
+});

@@ -1,0 +1,165 @@
+/**
+ * Causes that concern the cluster: identities, clocks, names, versions, voters, keys, backups. Pure.
+ * @module
+ */
+import { apart } from '../../base/duration-text.ts';
+import { voterWarnings } from '../../election/status.ts';
+import { commonTime } from '../../net/clocks.ts';
+import type {
+  Advice,
+  Facts,
+  MemberFacts,
+  NodeFacts,
+  Risk,
+  Rule,
+} from '../../net/diagnostics/types.ts';
+import { one } from './start-rules.ts';
+
+const NONE: readonly Advice[] = [];
+/** Notes of the time are as late as the line and the load of both hosts make them. */
+const CLOCK_MS = 30_000;
+
+const NEW_INVITATION = 'ask a voter for `bzzz invite`, then type `bzzz join STRING` here';
+const SET_CLOCK = '`timedatectl` shows whether the clock is kept right; switch that on, by NTP';
+
+const ofNode =
+  (find: (node: NodeFacts) => readonly Advice[]): Rule['find'] =>
+  ({ node }: Facts) =>
+    node === undefined ? NONE : find(node);
+
+type Told = MemberFacts & { readonly aheadMs: number };
+
+/** Clocks that others contradict; `own` is how far this host's is ahead. */
+function clocksOf({ members }: NodeFacts) {
+  const told = members.filter((member): member is Told => member.aheadMs !== null);
+  const common = commonTime([0, ...told.map(({ aheadMs }) => aheadMs)], CLOCK_MS);
+  const isWrong = (ms: number): boolean => Math.abs(ms) > CLOCK_MS;
+  const others = told.map(({ name, aheadMs }) => ({ name, ms: aheadMs - (common ?? 0) }));
+  const own = isWrong(common ?? 0) ? -(common ?? 0) : 0;
+  return { own, isDisputed: common === undefined, others: others.filter(({ ms }) => isWrong(ms)) };
+}
+
+/** Names that several hosts have, and how many. */
+function sharedNames({ givenName, members }: NodeFacts): readonly (readonly [string, number])[] {
+  const counts = new Map<string, number>();
+  for (const name of [givenName, ...members.map((member) => member.givenName)]) {
+    if (name !== undefined) counts.set(name, (counts.get(name) ?? 0) + 1);
+  }
+  return [...counts].filter(([, count]) => count > 1);
+}
+
+/** Those that no network trouble can cause; the most important first. */
+export const IDENTITY_RULES: readonly Rule[] = [
+  {
+    ...{ id: 'identity-copied', level: 'error' },
+    explains: ['not-admitted', 'no-majority', 'member-away', 'closed-port', 'one-way', 'detour'],
+    find: ofNode(({ copies, peerId, members }) => {
+      const isOwn = copies.includes(peerId);
+      const named = copies.map((id) => members.find((m) => m.peerId === id)?.name ?? id);
+      if (copies.length === 0) return NONE;
+      const who = isOwn ? 'this host' : named.join(', ');
+      const text = `two running daemons have the identity of ${who}, as after a copied disk`;
+      return one(text, 'stop one of both, move its data directory away, and have it join anew');
+    }),
+  },
+  {
+    ...{ id: 'removed', level: 'error' },
+    find: ofNode(({ standing }) =>
+      standing === 'removed' ? one('this host was removed from the roster', NEW_INVITATION) : NONE,
+    ),
+  },
+  {
+    ...{ id: 'invitation', level: 'error', explains: ['removed'] },
+    find: ofNode(({ refusal }) =>
+      refusal === undefined ? NONE : one(`not admitted: ${refusal.message}`, NEW_INVITATION),
+    ),
+  },
+  {
+    ...{ id: 'clock', level: 'error', explains: ['clock-elsewhere'] },
+    find: ofNode((node) => {
+      const { own, isDisputed, others } = clocksOf(node);
+      const [other] = others;
+      if (isDisputed && other !== undefined) {
+        const text = `the clock of ${other.name} is ${apart(other.ms)} that of this host`;
+        return one(`${text}, and no majority says which is right`, SET_CLOCK);
+      }
+      if (own === 0) return NONE;
+      return one(`the clock of this host is ${apart(own)} those of most members`, SET_CLOCK);
+    }),
+  },
+];
+
+/** A warning ends with what helps, behind its last colon or semicolon. */
+function adviceIn(warning: string): Advice {
+  const at = Math.max(warning.lastIndexOf('; '), warning.lastIndexOf(': '));
+  if (at < 0) return { text: warning, remedy: '`bzzz status` says whether it is over' };
+  return { text: warning.slice(0, at), remedy: warning.slice(at + 2) };
+}
+
+/** A rule that reports the risks with this id. For `member-away`, network-rules.ts finds the cause. */
+const risk = (id: Risk['id'], level: Rule['level']): Rule => ({
+  id,
+  level,
+  find: ofNode(({ risks }) => risks.filter((found) => found.id === id)),
+});
+
+/** Consequences of other findings, and what can wait; the most important first. */
+export const CLUSTER_RULES: readonly Rule[] = [
+  risk('key-cannot-sign', 'error'),
+  risk('key-no-spare', 'warning'),
+  risk('restored', 'warning'),
+  {
+    ...{ id: 'slow-disk', level: 'warning' },
+    find: ofNode(({ slowDisk }) =>
+      slowDisk === undefined
+        ? NONE
+        : one(slowDisk, '`top` shows what waits for it; put the data directory on a quicker one'),
+    ),
+  },
+  {
+    ...{ id: 'clock-elsewhere', level: 'warning' },
+    find: ofNode((node) =>
+      clocksOf(node).others.map(({ name, ms }) => ({
+        text: `the clock of ${name} is ${apart(ms)} those of most members`,
+        remedy: `on ${name}: ${SET_CLOCK}`,
+      })),
+    ),
+  },
+  {
+    ...{ id: 'equal-names', level: 'warning' },
+    find: ofNode((node) =>
+      sharedNames(node).map(([name, count]) => ({
+        text: `${count} hosts are called ${name}, so commands refuse that name`,
+        remedy: 'give each a BZZZ_NODE_NAME of its own, and restart its daemon',
+      })),
+    ),
+  },
+  {
+    ...{ id: 'versions', level: 'warning' },
+    find: ofNode((node) => {
+      const others = node.members.filter(({ version }) => ![null, node.version].includes(version));
+      if (others.length === 0) return NONE;
+      const each = others.map(({ name, version }) => `${name} ${version}`);
+      const text = `this host runs bzzz ${node.version}, and others do not: ${each.join(', ')}`;
+      return one(text, 'install the newest version on all; `bzzz version` shows that of a host');
+    }),
+  },
+  {
+    ...{ id: 'voters', level: 'warning' },
+    find: ofNode(({ standing, members, isVoter }) => {
+      const voters = members.filter((member) => member.isVoter).length + (isVoter ? 1 : 0);
+      if (standing !== 'member') return NONE;
+      return voterWarnings(voters).map((warning) => {
+        const [text = '', remedy = ''] = warning.split('; ');
+        return { text, remedy };
+      });
+    }),
+  },
+  risk('key-needs-all', 'warning'),
+  risk('no-backup', 'warning'),
+  risk('backup', 'warning'),
+  {
+    ...{ id: 'status', level: 'warning' },
+    find: ofNode(({ warnings = [] }) => warnings.map(adviceIn)),
+  },
+];

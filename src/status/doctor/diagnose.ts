@@ -1,0 +1,60 @@
+/**
+ * Turns what is known about a host into findings, the most important one first. Pure.
+ * @module
+ */
+
+import type { ErrorShape } from '../../base/errors.ts';
+import type { Dialled, Facts, Finding, Rule } from '../../net/diagnostics/types.ts';
+import { CLUSTER_RULES, IDENTITY_RULES } from './cluster-rules.ts';
+import { NETWORK_RULES } from './network-rules.ts';
+import { START_RULES, settingsAdvice } from './start-rules.ts';
+
+/** Without settings nothing else can be looked at. */
+const SETTINGS = { id: 'settings', level: 'error' } as const;
+
+/** All causes that can be found, in the order in which they are told. */
+export const RULES: readonly Rule[] = [
+  { ...SETTINGS, find: () => [] },
+  ...START_RULES,
+  ...IDENTITY_RULES,
+  ...NETWORK_RULES,
+  ...CLUSTER_RULES,
+];
+
+/** @returns the causes, without what follows from them. */
+export function diagnose(all: Facts): readonly Finding[] {
+  const facts = withoutOwnLine(all);
+  const found = RULES.map((rule) => ({ rule, advice: rule.find(facts) })).filter(
+    ({ advice }) => advice.length > 0,
+  );
+  const explained = new Set(found.flatMap(({ rule }) => rule.explains ?? []));
+  return found.flatMap(({ rule: { id, level }, advice }) =>
+    explained.has(id) ? [] : advice.map(({ text, remedy }) => ({ id, level, text, remedy })),
+  );
+}
+
+/**
+ * No packet is too large between two daemons of one host: there a dial that breaks off after the
+ * greeting tells of load.
+ */
+function withoutOwnLine({ node, ...rest }: Facts): Facts {
+  if (node === undefined) return rest;
+  const own = rest.host.interfaces.flatMap(({ addresses }) => addresses);
+  const seen = (dialled: Dialled | null): Dialled | null => {
+    if (dialled?.reach !== 'narrow') return dialled;
+    const host = dialled.address.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
+    const isOwn = /^127\.|^::1$|^localhost$/.test(host) || own.includes(host);
+    return isOwn ? { ...dialled, reach: 'open' } : dialled;
+  };
+  const members = node.members.map((one) => ({
+    ...one,
+    ...{ there: seen(one.there), back: seen(one.back) },
+  }));
+  return { ...rest, node: { ...node, members } };
+}
+
+/** The one finding when the settings cannot be read. */
+export const badSettings = (error: ErrorShape): readonly Finding[] => {
+  const isClosed = error.details?.noPermission !== undefined;
+  return [{ ...SETTINGS, ...(isClosed ? { id: 'permissions' } : {}), ...settingsAdvice(error) }];
+};

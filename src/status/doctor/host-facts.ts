@@ -1,0 +1,145 @@
+/**
+ * Looks at this host: disk, interfaces, ports and the lists of peers. The daemon does it for
+ * itself, and `bzzz doctor` where no daemon answers. Nothing is changed, and nothing hangs longer
+ * than a dial.
+ * @module
+ */
+import { constants } from 'node:fs';
+import { access, readFile, statfs } from 'node:fs/promises';
+import { networkInterfaces } from 'node:os';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Entrance } from '../../../bootstrap/entrance.ts';
+import { loadPeers } from '../../../bootstrap/loader.ts';
+import { systemCode } from '../../base/errors.ts';
+import type { Logger } from '../../base/ports.ts';
+import type { Config } from '../../config/config.ts';
+import { dial } from '../../net/diagnostics/dial.ts';
+import type {
+  EntranceFacts,
+  HostFacts,
+  InterfaceFacts,
+  ListenFacts,
+} from '../../net/diagnostics/types.ts';
+import { LinkSocket, linksOf } from '../../net/mdns/links.ts';
+import { loadInvitation } from '../../storage/cluster.ts';
+import { dataDirPaths } from '../../storage/datadir.ts';
+import { hasAddress } from '../../system/own-address.ts';
+import { freePortAfter, whoListens } from './listeners.ts';
+
+const DIAL_MS = 3_000;
+const MDNS_PORT = 5_353;
+/** In this time the kernel refuses a socket, if it does. */
+const BIND_MS = 200;
+/** Dialled entries of a list. */
+const ENTRANCES = 16;
+
+export interface HostOptions {
+  readonly config: Config;
+  /** Whether the daemon is that of the package's service. */
+  readonly isService: boolean;
+  /** Whether the daemon runs; then it has the ports. */
+  readonly isRunning: boolean;
+  readonly log: Logger;
+}
+
+/** Never throws: what cannot be found out is left out. */
+export async function hostFacts({
+  config,
+  isService,
+  isRunning,
+  log,
+}: HostOptions): Promise<HostFacts> {
+  const { dataDir, mdnsEnabled } = config;
+  const [disk, interfaces, trouble, listen, entrances] = await Promise.all([
+    diskOf(dataDir),
+    interfacesOf(),
+    mdnsEnabled ? mdnsTrouble() : undefined,
+    isRunning ? [] : Promise.all(config.listen.map(listenFacts)),
+    entranceFacts(config, log),
+  ]);
+  const mdns = { isEnabled: mdnsEnabled, ...(trouble === undefined ? {} : { trouble }) };
+  return { isService, dataDir, disk, interfaces, mdns, listen, entrances };
+}
+
+/** A disk that hangs is reported by the node, which writes now and then. */
+async function diskOf(dir: string): Promise<HostFacts['disk']> {
+  const look = async (): Promise<HostFacts['disk']> => {
+    const { bavail, bsize } = await statfs(dir);
+    const refusal = await access(dir, constants.W_OK).then(() => '', systemCode);
+    return { freeBytes: bavail * bsize, isReadOnly: refusal === 'EROFS' };
+  };
+  const unknown = { freeBytes: Number.MAX_SAFE_INTEGER, isReadOnly: false };
+  return Promise.race([look().catch(() => unknown), sleep(DIAL_MS, unknown, { ref: false })]);
+}
+
+/** Flags of an interface; see netdevice(7). */
+const FLAGS = { up: 0x1, loopback: 0x8, multicast: 0x1000 } as const;
+const LINK_LOCAL = /^(?:fe[89ab]|169\.254\.)/i;
+
+async function interfacesOf(): Promise<readonly InterfaceFacts[]> {
+  const all = networkInterfaces();
+  const names = await namesOf(Object.keys(all));
+  const found = await Promise.all(
+    names.map(async (name) => {
+      const text = await readFile(`/sys/class/net/${name}/flags`, 'utf8').catch(() => '0x1001');
+      const flags = Number(text);
+      const addresses = (all[name] ?? []).map(({ address }) => address);
+      return {
+        ...{ name, isUp: (flags & FLAGS.up) !== 0, isLoopback: (flags & FLAGS.loopback) !== 0 },
+        hasMulticast: (flags & FLAGS.multicast) !== 0,
+        addresses: addresses.filter((address) => !LINK_LOCAL.test(address)),
+      };
+    }),
+  );
+  return found.flatMap(({ isLoopback, ...one }) => (isLoopback ? [] : [one]));
+}
+
+/** Node lists interfaces with an address only. */
+async function namesOf(known: readonly string[]): Promise<readonly string[]> {
+  const text = await readFile('/proc/self/net/dev', 'utf8').catch(() => '');
+  const names = [...text.matchAll(/^\s*([^\s:]+):/gm)].flatMap(([, name]) => name ?? []);
+  return [...new Set([...names, ...known])];
+}
+
+/** Opens the sockets that mDNS uses, which others may share. @returns undefined if one works. */
+async function mdnsTrouble(): Promise<string | undefined> {
+  const links = linksOf(networkInterfaces());
+  const errors: string[] = [];
+  const sockets = links.map(
+    (link) =>
+      new LinkSocket(link, MDNS_PORT, {
+        heard: () => {},
+        failed: (error) => errors.push(error.message),
+      }),
+  );
+  await sleep(BIND_MS);
+  for (const socket of sockets) socket.close();
+  return errors.length < links.length ? undefined : errors[0];
+}
+
+async function listenFacts(address: string): Promise<ListenFacts> {
+  const isMissing = !(await hasAddress(address));
+  const takenBy = await whoListens(address);
+  if (takenBy === undefined) return { address, isMissing };
+  const freePort = await freePortAfter(address);
+  return { address, isMissing, takenBy, ...(freePort === undefined ? {} : { freePort }) };
+}
+
+async function entranceFacts(
+  { bootstrapNodes, bootstrapFile, dataDir }: Config,
+  log: Logger,
+): Promise<readonly EntranceFacts[]> {
+  const { entrances } = await loadPeers({ nodes: bootstrapNodes, file: bootstrapFile }, { log });
+  const invitation = await loadInvitation(dataDirPaths(dataDir)).catch(() => undefined);
+  const invited = (invitation?.addresses ?? []).map((text) => ({ addr: withoutPeer(text) }));
+  const dialled = async (
+    { addr }: Pick<Entrance, 'addr'>,
+    from: EntranceFacts['from'],
+  ): Promise<EntranceFacts> => ({ ...(await dial(addr, DIAL_MS)), from });
+  return Promise.all([
+    ...entrances.slice(0, ENTRANCES).map((one) => dialled(one, 'settings')),
+    ...invited.slice(0, ENTRANCES).map((one) => dialled(one, 'invitation')),
+  ]);
+}
+
+const withoutPeer = (addr: string): string => addr.split('/').slice(0, 5).join('/');

@@ -1,0 +1,177 @@
+/**
+ * Causes for which no daemon answers, or a node cannot do its part on its own host. Pure.
+ * @module
+ */
+import type { ErrorShape } from '../../base/errors.ts';
+import { shellWord } from '../../base/shell-word.ts';
+import type {
+  Advice,
+  DaemonFacts,
+  HostFacts,
+  ListenFacts,
+  Rule,
+} from '../../net/diagnostics/types.ts';
+import { ROOM_BYTES } from '../../storage/reopen-after-failure.ts';
+
+const MIB = 1_048_576;
+
+export const one = (text: string, remedy: string): readonly Advice[] => [{ text, remedy }];
+const NONE: readonly Advice[] = [];
+
+/** What starts the daemon of this host. */
+const startOf = ({ isService }: HostFacts): string =>
+  isService ? '`sudo systemctl start bzzz`' : '`bzzz daemon`';
+
+/** Whether a daemon should run and does not, as far as this user can tell. */
+const isDown = (daemon: DaemonFacts | undefined): daemon is DaemonFacts =>
+  daemon !== undefined && ['none', 'stale'].includes(daemon.is) && daemon.hasNode;
+
+/** The error of a start: as it would be now, else that of the last one. */
+const failureOf = (daemon: DaemonFacts | undefined): ErrorShape | undefined =>
+  isDown(daemon) ? (daemon.obstacle ?? daemon.lastFailure) : undefined;
+
+const isPassphrase = ({ code, message }: ErrorShape): boolean =>
+  code === 'WRONG_PASSPHRASE' || code === 'KEYSTORE_LOCKED' || message.includes('passphrase');
+
+const told = ({ message, why, try: hint }: ErrorShape): Advice => ({
+  text: why === undefined ? message : `${message}: ${why}`,
+  remedy: hint ?? 'see the log of the daemon',
+});
+
+/** A rule about the error of a start. */
+const startError = (id: string, fits: (error: ErrorShape) => boolean): Rule => ({
+  ...{ id, level: 'error', explains: NOT_RUNNING.filter((other) => other !== id) },
+  find({ daemon }) {
+    const error = failureOf(daemon);
+    return error !== undefined && fits(error) ? [told(error)] : NONE;
+  },
+});
+
+const NOT_RUNNING = ['start-failed', 'daemon-killed', 'daemon-down'] as const;
+
+/** The most important first. */
+export const START_RULES: readonly Rule[] = [
+  {
+    ...{ id: 'no-access', level: 'error' },
+    find({ daemon }) {
+      if (daemon?.is !== 'closed') return NONE;
+      const { socket, group } = daemon;
+      if (group === undefined) {
+        return one(`you may not open ${socket}`, 'use bzzz as the user who runs the daemon');
+      }
+      const text = `you may not open ${socket}, which is for the group ${group}`;
+      return one(text, `\`sudo adduser $USER ${group}\`, then log in again`);
+    },
+  },
+  {
+    ...{ id: 'other-socket', level: 'error', explains: NOT_RUNNING },
+    find({ daemon }) {
+      if (daemon?.other === undefined) return NONE;
+      const text = `no daemon listens on ${daemon.socket}; one does on ${daemon.other}`;
+      return one(text, 'leave out --socket and BZZZ_CONTROL_SOCKET, or name that one');
+    },
+  },
+  {
+    ...{ id: 'read-only', level: 'error', explains: [...NOT_RUNNING, 'disk'] },
+    find({ host: { disk, dataDir } }) {
+      if (!disk.isReadOnly) return NONE;
+      const text = `the disk of ${dataDir} is read-only`;
+      return one(text, '`dmesg` says whether it failed; mount it for writing');
+    },
+  },
+  {
+    ...{ id: 'disk-full', level: 'error', explains: [...NOT_RUNNING, 'disk'] },
+    find({ host: { disk, dataDir } }) {
+      if (disk.freeBytes >= ROOM_BYTES) return NONE;
+      const free = Math.floor(disk.freeBytes / MIB);
+      const needed = ROOM_BYTES / MIB;
+      const text = `the disk of ${dataDir} is full: ${free} MiB are free, ${needed} are needed`;
+      return one(text, `make room; \`df -h ${shellWord(dataDir)}\` shows how much there is`);
+    },
+  },
+  startError('passphrase', isPassphrase),
+  startError('permissions', ({ code }) => code === 'LOOSE_PERMISSIONS'),
+  {
+    ...{ id: 'no-address-to-listen', level: 'error', explains: [...NOT_RUNNING, 'not-admitted'] },
+    find({ host, node }) {
+      const gone = host.listen.filter(({ isMissing }) => isMissing).map(({ address }) => address);
+      const missing = [...gone, ...(node?.missingAddresses ?? [])];
+      if (missing.length === 0) return NONE;
+      const text = `this host does not have the address ${missing.join(', ')}`;
+      return one(text, '`ip addr` shows those that it has; correct BZZZ_LISTEN');
+    },
+  },
+  {
+    ...{ id: 'port-taken', level: 'error', explains: NOT_RUNNING },
+    find({ host: { listen }, daemon }) {
+      const taken = listen.find(({ takenBy }) => takenBy !== undefined);
+      if (!isDown(daemon) || taken?.takenBy === undefined) return NONE;
+      const port = taken.address.split('/')[4] ?? '';
+      const by = taken.takenBy === '' ? 'another program' : taken.takenBy;
+      const remedy = `end that program, or give bzzz another port${otherPort(taken)}`;
+      return one(`port ${port} is taken by ${by}`, remedy);
+    },
+  },
+  startError('start-failed', () => true),
+  {
+    ...{ id: 'daemon-killed', level: 'error', explains: ['daemon-down'] },
+    find({ daemon, host }) {
+      if (!isDown(daemon) || daemon.is !== 'stale') return NONE;
+      const text = `the daemon was killed, or crashed: it left ${daemon.socket} behind`;
+      return one(text, `start it: ${startOf(host)}; its log says what happened`);
+    },
+  },
+  {
+    ...{ id: 'daemon-down', level: 'error' },
+    find: ({ daemon, host }) =>
+      isDown(daemon) ? one('the daemon does not run', `start it: ${startOf(host)}`) : NONE,
+  },
+  {
+    ...{ id: 'daemon-silent', level: 'error' },
+    find({ daemon }) {
+      if (daemon?.is !== 'mute') return NONE;
+      if (daemon.busy !== undefined) return [told(daemon.busy)];
+      const text = `the daemon is running but busy: it takes too long to answer on ${daemon.socket}`;
+      return one(text, '`top` shows whether it waits for processor or disk; then ask again');
+    },
+  },
+  {
+    ...{ id: 'daemon-old', level: 'warning' },
+    find: ({ daemon }) =>
+      daemon?.is === 'old'
+        ? one('the daemon is of an older version than this command', 'restart the daemon')
+        : NONE,
+  },
+  {
+    ...{ id: 'no-cluster', level: 'warning' },
+    find({ daemon, node }) {
+      const isNowhere = daemon === undefined || ['none', 'stale'].includes(daemon.is);
+      if (!isNowhere || node !== undefined || daemon?.hasNode === true) return NONE;
+      const remedy = '`bzzz init --cluster NAME` begins one, `bzzz join STRING` joins one';
+      return one('this host belongs to no cluster yet', remedy);
+    },
+  },
+  {
+    ...{ id: 'disk', level: 'error' },
+    find: ({ node }) =>
+      node?.disk === undefined
+        ? NONE
+        : one(node.disk, '`dmesg` says what happened to the disk; the daemon goes on by itself'),
+  },
+  {
+    ...{ id: 'election-stopped', level: 'error' },
+    find({ node }) {
+      if (node?.electionStop === undefined) return NONE;
+      const [text = ''] = node.electionStop.split('; restart');
+      return one(text, 'restart the daemon when the data directory can be written to');
+    },
+  },
+];
+
+const otherPort = ({ address, freePort }: ListenFacts): string => {
+  const [, kind, host] = address.split('/');
+  return freePort === undefined ? '' : `: BZZZ_LISTEN=/${kind}/${host}/tcp/${freePort}`;
+};
+
+/** The finding about settings that cannot be read, without which nothing else can be looked at. */
+export const settingsAdvice = (facts: ErrorShape): Advice => told(facts);

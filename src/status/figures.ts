@@ -1,0 +1,336 @@
+/**
+ * Figures of a node that are one number each, or one for each of a few things: name, meaning and
+ * where the value comes from. metrics.ts has those with several labels.
+ * @module
+ */
+import { readdirSync } from 'node:fs';
+import { performance } from 'node:perf_hooks';
+import { isOverdue } from '../mpc/policy/max-age.ts';
+import { shortNameOf } from '../net/members/reference.ts';
+import type { Node } from '../node/node.ts';
+import type { VersionFigures } from '../ucxl/versions/versions.ts';
+import { differingSettings } from './settings-everywhere.ts';
+
+/** Samples by the value of the label. */
+type Samples = number | undefined | ReadonlyMap<string, number>;
+
+export interface Figure {
+  readonly name: string;
+  readonly type: 'gauge' | 'counter';
+  readonly help: string;
+  /** Where there is one sample for each of several things. */
+  readonly label?: string;
+  /** @returns undefined where there is nothing to tell. */
+  read(node: Node): Samples;
+}
+
+const gauge = (name: string, help: string, read: Figure['read'], label?: string): Figure => ({
+  ...{ type: 'gauge', name: `bzzz_${name}`, help, read },
+  ...(label === undefined ? {} : { label }),
+});
+const counter = (name: string, help: string, read: Figure['read'], label?: string): Figure => ({
+  ...gauge(name, help, read, label),
+  type: 'counter',
+});
+const ofProcess = (name: string, help: string, read: () => number): Figure => ({
+  ...{ type: 'gauge', name, help, read },
+});
+
+const counts = (all: object): Samples => new Map(Object.entries(all));
+const seconds = (ms: number | undefined): number | undefined => ms && ms / 1_000;
+
+const ofRoom = (
+  { room }: VersionFigures,
+  read: (use: VersionFigures['room']['records']) => number,
+): Samples => new Map(Object.entries(room).map(([kind, use]) => [kind, read(use)]));
+
+/**
+ * The standard process metrics of Prometheus. Each is also exported with the prefix `bzzz_`, because
+ * node_exporter uses the standard names for itself and rejects them in a text file.
+ */
+const PROCESS_FIGURES: readonly Figure[] = [
+  ofProcess('process_resident_memory_bytes', 'Resident memory', () => process.memoryUsage.rss()),
+  {
+    type: 'counter',
+    name: 'process_cpu_seconds_total',
+    help: 'User and system CPU time',
+    read() {
+      const { user, system } = process.cpuUsage();
+      return (user + system) / 1e6;
+    },
+  },
+  ofProcess('process_start_time_seconds', 'When the daemon started', () =>
+    Math.round(performance.timeOrigin / 1_000),
+  ),
+  ofProcess(
+    'process_open_fds',
+    'Open files and sockets',
+    () => readdirSync('/proc/self/fd').length,
+  ),
+];
+
+/** All names are a contract: dashboards and alert rules use them. */
+export const FIGURES: readonly Figure[] = [
+  gauge('up', 'Always 1; the textfile script writes 0 if the daemon does not answer', () => 1),
+  gauge('uptime_seconds', 'Since the start of the daemon', ({ deps, startedAt }) =>
+    seconds(Math.round(deps.clock.now() - startedAt)),
+  ),
+  gauge('ready', 'Whether this node can do its part', (node) =>
+    node.unready().length === 0 ? 1 : 0,
+  ),
+  // Network
+  gauge(
+    'peers_connected',
+    'Members with an open stream',
+    ({ network }) => network.peers().filter(({ connected }) => connected).length,
+  ),
+  gauge(
+    'peers_away',
+    'Members without an open stream',
+    ({ network }) => network.peers().filter(({ connected }) => !connected).length,
+  ),
+  gauge(
+    'peers_unready',
+    'Connected members that say that they cannot do their part',
+    ({ network }) =>
+      network
+        .peers()
+        .filter(({ connected, announcement }) => connected && announcement?.partyReady === false)
+        .length,
+  ),
+  gauge(
+    'peer_round_trip_seconds',
+    'Last round trip to each connected member',
+    ({ network }) => {
+      const names = network.names.list();
+      return new Map(
+        network
+          .peers()
+          .flatMap(({ peerId, rttMs }) =>
+            rttMs === null ? [] : [[shortNameOf(names, peerId), rttMs / 1_000] as const],
+          ),
+      );
+    },
+    'peer',
+  ),
+  counter(
+    'direct_events_total',
+    'Messages between two members that were dropped, repeated or late, and streams closed for them',
+    ({ network }) => counts(network.direct.counters),
+    'event',
+  ),
+  counter(
+    'gossip_events_total',
+    'Messages to all members that were refused or ignored',
+    ({ network }) => counts(network.gossip.counters),
+    'event',
+  ),
+  counter(
+    'real_errors_total',
+    'Failed requests to the network',
+    ({ backends }) => backends.networkErrors(),
+    'component',
+  ),
+  // Discovery and announcements
+  counter(
+    'announcements_unused_total',
+    'Announcements that were forged, or known already',
+    ({ network }) => counts(network.announcer.counters),
+    'reason',
+  ),
+  gauge(
+    'announce_round_trip_seconds',
+    'From the last announcement that a member answered to its answer',
+    ({ network }) => seconds(network.announcer.echoes.state.roundTripMs),
+  ),
+  gauge(
+    'announce_last_answer_timestamp_seconds',
+    'When a member last answered an announcement',
+    ({ network }) => seconds(network.announcer.echoes.state.answeredAt),
+  ),
+  counter(
+    'announce_unanswered_total',
+    'Announcements that the named member did not answer',
+    ({ network }) => network.announcer.echoes.state.missed,
+  ),
+  gauge(
+    'settings_differing',
+    'Settings that should be the same on every host and are not',
+    (node) => differingSettings(node).length,
+  ),
+  // Roster and election
+  gauge('roster_members', 'Members of the cluster', ({ roster }) => roster.view.members.size),
+  gauge('roster_epoch', 'Entries of the roster', ({ roster }) => roster.view.epoch),
+  gauge('term', 'The highest term seen', ({ leadership, roster }) =>
+    leadership.isEnabled ? leadership.election.term : roster.view.term,
+  ),
+  gauge('roster_voters', 'Members that vote', ({ roster }) => roster.view.voters.length),
+  gauge('voters_connected', 'Voters with an open stream, and this node if it votes', (node) => {
+    const { roster, network } = node;
+    const there = new Set([roster.self, ...network.direct.connected()]);
+    return roster.view.voters.filter((voter) => there.has(voter)).length;
+  }),
+  gauge('leader', 'Whether this node leads', ({ leadership }) =>
+    leadership.isEnabled && leadership.election.isLeader ? 1 : 0,
+  ),
+  gauge('leader_known', 'Whether this node knows who leads', ({ leadership }) =>
+    leadership.isEnabled && leadership.election.leader() !== undefined ? 1 : 0,
+  ),
+  counter(
+    'duty_errors_total',
+    'Faults in the duties of the leader',
+    ({ leadership }) => new Map(leadership.duties().map(({ name, errors }) => [name, errors])),
+    'duty',
+  ),
+  // Records
+  gauge(
+    'records_pending',
+    'Own records with fewer copies than wanted, tried again in the background',
+    ({ records }) => records.backends.dht.backlog,
+  ),
+  gauge('records', 'Records in the store', ({ records }) => records.space.records),
+  gauge('record_store_bytes', 'Size of these records', ({ records }) => records.space.bytes),
+  gauge(
+    'record_store_used_ratio',
+    'Used part of the room for records, 0 to 1',
+    ({ records }) => records.space.fullness.part,
+  ),
+  counter(
+    'resolver_reads_total',
+    'Reads of addresses: from the cache (hits), from the store (misses), and copies refused',
+    ({ records }) => counts(records.resolver.counters),
+    'result',
+  ),
+  gauge(
+    'resolver_cache_bytes',
+    'Size of the cache',
+    ({ records }) => records.resolver.cached.bytes,
+  ),
+  gauge(
+    'resolver_cache_entries',
+    'Records in the cache',
+    ({ records }) => records.resolver.cached.entries,
+  ),
+  // Versions at addresses
+  gauge(
+    'versions',
+    'Versions at all addresses',
+    ({ records }) => records.versions.figures.versions,
+  ),
+  gauge(
+    'version_addresses',
+    'Addresses with versions',
+    ({ records }) => records.versions.figures.addresses,
+  ),
+  gauge(
+    'version_conflicts',
+    'Addresses where versions stand beside each other',
+    ({ records }) => records.versions.figures.conflicts,
+  ),
+  gauge(
+    'version_bytes',
+    'Room that versions take: their records, and their contents of up to 32 KiB',
+    ({ records }) => ofRoom(records.versions.figures, ({ bytes }) => bytes),
+    'kind',
+  ),
+  gauge(
+    'version_room_used_ratio',
+    'Used part of that room, or of the half that one member may take, 0 to 1',
+    ({ records }) => ofRoom(records.versions.figures, ({ part }) => part),
+    'kind',
+  ),
+  counter(
+    'versions_exchanged_total',
+    'Versions that came from other members, and times that one was told of a new one',
+    ({ records }) => counts(records.versions.figures.exchanged),
+    'direction',
+  ),
+  gauge(
+    'version_members_behind',
+    'Connected members of whom this node does not have all versions yet',
+    ({ records }) => records.versions.figures.behind,
+  ),
+  // Keys and sessions
+  gauge('keys', 'Keys that this node knows', ({ party }) => party.keyCount),
+  gauge('oldest_share_age_seconds', 'Age of the oldest share of a key', ({ party }) =>
+    seconds(Math.max(0, ...party.keyAges().map(({ ageMs }) => ageMs))),
+  ),
+  gauge('keys_overdue', 'Keys that do not sign here because of sessions.key_max_age', (node) => {
+    const { keyMaxAge } = node.liveSettings.current;
+    return node.party.keyAges().filter(({ ageMs }) => isOverdue(ageMs, keyMaxAge)).length;
+  }),
+  gauge(
+    'key_shares',
+    'Keys by the state of this node’s share',
+    ({ party }) => {
+      const standings = party.keyAges().map(({ standing }) => standing);
+      return new Map(
+        [...new Set(standings)].map((one) => [one, standings.filter((s) => s === one).length]),
+      );
+    },
+    'state',
+  ),
+  gauge(
+    'approvals_waiting',
+    'Questions that wait for the operator of this host',
+    ({ party }) => party.questions,
+  ),
+  gauge('last_backup_timestamp_seconds', 'When the last backup was made', ({ backups }) =>
+    seconds(backups.last?.createdAtMs),
+  ),
+  // Audit log
+  counter(
+    'audit_rows_total',
+    'Acts in the audit log since its beginning',
+    ({ audit }) => audit.log.state.last,
+  ),
+  gauge(
+    'audit_used_ratio',
+    'Used part of the room for the audit log, 0 to 1',
+    ({ audit }) => audit.log.state.used,
+  ),
+  gauge(
+    'audit_waiting',
+    'Acts that the disk has not taken yet',
+    ({ audit }) => audit.log.state.waiting,
+  ),
+  counter(
+    'audit_lost_total',
+    'Acts that could not be written',
+    ({ audit }) => audit.log.state.lost,
+  ),
+  counter(
+    'audit_dropped_total',
+    'Acts dropped because the room was full',
+    ({ audit }) => audit.log.state.dropped,
+  ),
+  // Host and process
+  gauge('disk_free_bytes', 'Free space for the data directory', ({ fitness }) => fitness.freeBytes),
+  gauge(
+    'host_troubles',
+    'Troubles with disk, clock or network of this host',
+    ({ fitness }) => fitness.troubles().length,
+  ),
+  counter('event_loop_busy_seconds_total', 'Time in which the event loop was not idle', () =>
+    seconds(performance.eventLoopUtilization().active),
+  ),
+  ...PROCESS_FIGURES.flatMap((figure) => [figure, { ...figure, name: `bzzz_${figure.name}` }]),
+  ofProcess(
+    'nodejs_heap_size_used_bytes',
+    'Memory of live and dead objects',
+    () => process.memoryUsage().heapUsed,
+  ),
+  ofProcess(
+    'nodejs_external_memory_bytes',
+    'Memory of buffers and native objects',
+    () => process.memoryUsage().external,
+  ),
+];
+
+/** One figure with its present value. */
+export interface FigureReading extends Pick<Figure, 'name' | 'type' | 'help' | 'label'> {
+  readonly samples: Samples;
+}
+
+export const readFigures = (node: Node): readonly FigureReading[] =>
+  FIGURES.map(({ read, ...figure }) => ({ ...figure, samples: read(node) }));

@@ -1,0 +1,136 @@
+/**
+ * The health of each part of a node, for `bzzz health`, `bzzz status` and the metrics. The names of
+ * parts and states are part of the API.
+ * @module
+ */
+import { mainBackend } from '../base/switch.ts';
+import type { HealthStatus } from '../dht/health.ts';
+import { type HealthCheck, toHealthStatus } from '../dht/health.ts';
+import type { Announcer } from '../net/announcer.ts';
+import type { Echoes } from '../net/echoes.ts';
+import type { MemberNames } from '../net/members/names.ts';
+import { shortNameOf } from '../net/members/reference.ts';
+import type { PeerStatus } from '../net/peer-status.ts';
+import type { Node } from '../node/node.ts';
+
+type Finding = Pick<HealthCheck, 'status' | 'reason'>;
+
+const HEALTHY: Finding = { status: 'healthy' };
+const degraded = (reason: string): Finding => ({ status: 'degraded', reason });
+
+/** The present health of every part; for the record store, the result of its last probe. */
+export function healthOf(node: Node): readonly HealthStatus[] {
+  const wallMs = node.deps.clock.wallMs();
+  const of = (component: string, finding: Finding, errors: number): HealthStatus =>
+    toHealthStatus({ component, backend: 'real', ...finding, wallMs, errors });
+  const { direct } = node.network;
+  const duties = node.leadership.duties();
+  return [
+    of('network', network(node), direct.counters.faults + direct.counters.overloads),
+    discovery(node, wallMs),
+    announceHealth(node.network, wallMs),
+    of('roster', roster(node), 0),
+    of(
+      'election',
+      electionHealth(node),
+      duties.reduce((sum, duty) => sum + duty.errors, 0),
+    ),
+    node.records.backends.health,
+    ...node.records.switched.map(({ health }) => health),
+    of('mpc', mpc(node), 0),
+  ];
+}
+
+function network({ network }: Node): Finding {
+  if (network.addresses().length > 0) return HEALTHY;
+  return { status: 'failed', reason: 'no address to be reached at' };
+}
+
+/** As of the last search. A backend that finds nothing about missing members has failed. */
+function discovery({ network }: Node, now: number): HealthStatus {
+  const { choice, live, trouble } = network.discovery;
+  const backend = mainBackend(choice.state);
+  const { last } = live;
+  const peers = network.peers();
+  const missing = peers.filter((peer) => !peer.connected).length;
+  const away = `${missing} of ${peers.length} other members not connected`;
+  const found: Finding =
+    trouble !== undefined
+      ? { status: backend === 'real' ? 'failed' : 'degraded', reason: trouble }
+      : missing === 0
+        ? HEALTHY
+        : degraded(away);
+  return toHealthStatus({
+    ...{ component: 'discovery', backend, ...found },
+    wallMs: last?.wallMs ?? now,
+    ms: last?.ms,
+    errors: live.errors,
+  });
+}
+
+/** So many members in a row that did not answer make the channel degraded. */
+const DEAF = 2;
+
+/**
+ * Announcements, as of the last answer to one of them. Members of earlier versions do not answer;
+ * where there are no others, this host only sees whether they announce themselves.
+ */
+function announceHealth(network: AnnounceView, now: number): HealthStatus {
+  const { announcer, gossip, names } = network;
+  const { roundTripMs, answeredAt, silent, missed } = announcer.echoes.state;
+  const connected = network.peers().filter((peer) => peer.connected);
+  const quiet = connected.filter((peer) => !peer.fresh).length;
+  const since = answeredAt === undefined ? '' : ` since ${new Date(answeredAt).toISOString()}`;
+  const named = [...new Set(silent)].map((peer) => shortNameOf(names.list(), peer)).join(', ');
+  const finding =
+    silent.length >= DEAF
+      ? degraded(`this host's announcements are not heard${since}: ${named} did not answer`)
+      : quiet > 0
+        ? degraded(`${quiet} of ${connected.length} connected members do not announce themselves`)
+        : HEALTHY;
+  return toHealthStatus({
+    ...{ component: 'announce', backend: 'real', ...finding },
+    wallMs: answeredAt ?? now,
+    ms: roundTripMs,
+    errors: announcer.counters.forged + gossip.counters.rejected + missed,
+  });
+}
+
+/** The parts of the network that this needs. */
+interface AnnounceView {
+  peers(): readonly Pick<PeerStatus, 'connected' | 'fresh'>[];
+  readonly announcer: Pick<Announcer, 'counters'> & { readonly echoes: Pick<Echoes, 'state'> };
+  readonly gossip: { readonly counters: { readonly rejected: number } };
+  readonly names: Pick<MemberNames, 'list'>;
+}
+
+function roster(node: Node): Finding {
+  const { standing } = node.roster;
+  if (standing === 'member') return HEALTHY;
+  const failed = standing === 'removed' || node.joinRefusal !== undefined;
+  return { status: failed ? 'failed' : 'degraded', reason: node.unready().join('; ') };
+}
+
+/**
+ * Without a majority the election is degraded, but the node stays ready: signing needs no leader.
+ */
+export function electionHealth({
+  leadership,
+  roster,
+  silence,
+}: Pick<Node, 'leadership' | 'roster' | 'silence'>): Finding {
+  if (silence !== undefined) return degraded(silence.reason);
+  if (!leadership.isEnabled) {
+    const alone = roster.view.voters.length === 1;
+    return alone ? HEALTHY : degraded('switched off: the roster cannot change');
+  }
+  const { status, reason = '' } = leadership.election.health();
+  if (status !== 'healthy') return { status, reason };
+  const trouble = leadership.duties().flatMap((duty) => duty.reason ?? []);
+  return trouble.length === 0 ? HEALTHY : degraded(trouble.join('; '));
+}
+
+function mpc({ party, fitness }: Node): Finding {
+  const reasons = [...party.unready(), ...fitness.troubles().map(({ reason }) => reason)];
+  return reasons.length === 0 ? HEALTHY : degraded(reasons.join('; '));
+}

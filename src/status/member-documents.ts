@@ -1,0 +1,88 @@
+/**
+ * What a running node tells of the members, and of who leads them.
+ * @module
+ */
+import { toHex } from '../base/bytes.ts';
+import { BzzzError } from '../base/errors.ts';
+import { decodeLeaderCertificate } from '../election/record/certificate.ts';
+import type { Announcement } from '../net/announcement.ts';
+import { isReady } from '../net/peer-status.ts';
+import type { Node } from '../node/node.ts';
+import type { LeaderDocument, PeerDocument, RosterDocument } from '../node/schemas/schemas.ts';
+
+/** @throws NO_LEADER. */
+export function leaderOf({ leadership, roster }: Node): LeaderDocument {
+  const { election } = leadership;
+  const { self, view } = roster;
+  const leader = election.leader();
+  if (leader === undefined) {
+    const { reason } = election.health();
+    throw new BzzzError('NO_LEADER', 'nobody leads', reason === undefined ? {} : { why: reason });
+  }
+  const { peerId, term, sinceMs, votes, certificate } = leader;
+  // Until the certificate arrives, the current epoch is the best guess.
+  const { epoch } = certificate === undefined ? view : decodeLeaderCertificate(certificate);
+  return {
+    peerId,
+    term,
+    since: new Date(sinceMs).toISOString(),
+    votes,
+    epoch,
+    self: peerId === self,
+  };
+}
+
+const capabilitiesOf = (announcement: Announcement | undefined): readonly string[] => {
+  const { suites = [], protocols = [] } = announcement?.capabilities ?? {};
+  return [...suites, ...protocols];
+};
+
+/** All other members. */
+export function peersOf({ network, roster, leadership, deps }: Node): readonly PeerDocument[] {
+  const { isEnabled } = leadership;
+  const peers = network.peers();
+  const newest = Math.max(
+    roster.view.epoch,
+    ...peers.flatMap(({ announcement }) => announcement?.rosterEpoch ?? []),
+  );
+  return peers.flatMap((peer) => {
+    const member = roster.view.members.get(peer.peerId);
+    if (member === undefined) return [];
+    const { announcement, connected, name } = peer;
+    // A voter's acknowledgements to the leader are newer than its announcement.
+    const acked = isEnabled ? leadership.election.positionOf(peer.peerId) : undefined;
+    const epoch = Math.max(acked?.epoch ?? -1, announcement?.rosterEpoch ?? -1);
+    return {
+      peerId: peer.peerId,
+      ...(name === undefined ? {} : { name }),
+      addrs: peer.addrs,
+      role: member.role,
+      voter: member.voter,
+      ready: isReady(peer),
+      connected,
+      rttMs: peer.rttMs,
+      version: announcement?.version ?? null,
+      epoch: epoch < 0 ? null : epoch,
+      term: acked?.term ?? announcement?.term ?? null,
+      lag: epoch < 0 ? null : Math.max(0, newest - epoch),
+      capabilities: capabilitiesOf(announcement),
+      sources: peer.sources,
+      violations: deps.recorder.violations.of(peer.peerId),
+    };
+  });
+}
+
+/** All members, with what the roster says of them. */
+export function rosterOf({ roster: { view }, network }: Node): RosterDocument {
+  return {
+    cluster: view.clusterName,
+    clusterId: view.clusterId,
+    epoch: view.epoch,
+    term: view.term,
+    head: toHex(view.head),
+    members: [...view.members.values()].map(({ peerId, role, voter, since }) => ({
+      ...network.names.of(peerId),
+      ...{ role, voter, since },
+    })),
+  };
+}

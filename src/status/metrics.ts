@@ -1,0 +1,158 @@
+/**
+ * Collects the node's metrics and formats them for Prometheus (`GET /metrics`). Names follow
+ * https://prometheus.io/docs/practices/naming/ and must not change: dashboards use them.
+ * @module
+ */
+import type { BackendMetrics } from '../base/backend-meter.ts';
+import type { BlocksStatus } from '../dht/blocks/blocks.ts';
+import type { BlockCounterName } from '../dht/blocks/counters.ts';
+import type { HealthStatus } from '../dht/health.ts';
+import type { PartyFigures } from '../mpc/party/party.ts';
+import type { Node } from '../node/node.ts';
+import type { BackendDocument } from '../node/schemas/schemas.ts';
+import { type FigureReading, readFigures } from './figures.ts';
+import { healthOf } from './health.ts';
+import { MetricsText } from './metrics-text.ts';
+
+/** The values of one scrape. */
+export interface MetricsInput {
+  readonly version: string;
+  readonly backends: readonly BackendDocument[];
+  readonly metrics: readonly BackendMetrics[];
+  readonly health: readonly HealthStatus[];
+  /** Counts of the record store's events. */
+  readonly records: ReadonlyMap<string, number>;
+  readonly sessions: PartyFigures;
+  /** Large content: the present state, and counts of events in its exchange. */
+  readonly content: {
+    readonly status: BlocksStatus;
+    readonly events: ReadonlyMap<BlockCounterName, number>;
+  };
+  /** Of all parts; see figures.ts. */
+  readonly figures: readonly FigureReading[];
+}
+
+const HEALTH_VALUE = { healthy: 1, degraded: 0.5, failed: 0 } as const;
+
+/** The text of one scrape. */
+export function prometheusText(input: MetricsInput): string {
+  const text = new MetricsText();
+  text.gauge('bzzz_info', 'The program').add(1, { version: input.version });
+  arms(input.metrics, text);
+  choices(input.backends, text);
+  health(input.health, text);
+  const records = text.counter('bzzz_record_events_total', 'Events of the record store');
+  for (const [event, n] of input.records) records.add(n, { event });
+  sessions(input.sessions, text);
+  content(input.content, text);
+  for (const figure of input.figures) writeFigure(figure, text);
+  return `${text}`;
+}
+
+function writeFigure({ type, name, help, label, samples }: FigureReading, text: MetricsText): void {
+  if (samples === undefined) return;
+  const metric = text[type](name, help);
+  if (typeof samples === 'number') metric.add(samples);
+  else for (const [of, value] of samples) metric.add(value, { [label ?? 'of']: of });
+}
+
+function arms(metrics: readonly BackendMetrics[], text: MetricsText): void {
+  const mockRequests = text.counter('bzzz_mock_requests_total', 'Requests answered locally');
+  const realRequests = text.counter('bzzz_real_requests_total', 'Requests to the network');
+  const fallbacks = text.counter('bzzz_fallback_events_total', 'Times hybrid gave up the network');
+  const recoveries = text.counter('bzzz_recovery_events_total', 'Times hybrid came back to it');
+  const mockMs = text.gauge('bzzz_avg_latency_mock_seconds', 'Mean of the local backend');
+  const realMs = text.gauge('bzzz_avg_latency_real_seconds', 'Mean of the network backend');
+  const mockErrors = text.gauge('bzzz_error_rate_mock', 'Failed share of the local requests');
+  const realErrors = text.gauge('bzzz_error_rate_real', 'Failed share of the network requests');
+  for (const one of metrics) {
+    const labels = { component: one.component };
+    mockRequests.add(one.mock_requests, labels);
+    realRequests.add(one.real_requests, labels);
+    fallbacks.add(one.fallback_events, labels);
+    recoveries.add(one.recovery_events, labels);
+    mockMs.add(one.avg_latency_mock / 1_000, labels);
+    realMs.add(one.avg_latency_real / 1_000, labels);
+    mockErrors.add(one.error_rate_mock, labels);
+    realErrors.add(one.error_rate_real, labels);
+  }
+}
+
+function choices(backends: readonly BackendDocument[], text: MetricsText): void {
+  const chosen = text.gauge('bzzz_backend', '1 for the chosen backend');
+  const percent = text.gauge('bzzz_rollout_percent', 'Share that uses it');
+  const isolated = text.gauge('bzzz_isolated', 'Served locally, whatever is chosen');
+  for (const one of backends) {
+    const { component } = one;
+    chosen.add(1, { component, backend: one.backend });
+    percent.add(one.percent, { component });
+    isolated.add(one.isolated ? 1 : 0, { component });
+  }
+}
+
+function health(list: readonly HealthStatus[], text: MetricsText): void {
+  const status = text.gauge('bzzz_health', '1 healthy, 0.5 degraded, 0 failed');
+  const errors = text.counter('bzzz_component_errors_total', 'Errors seen by a part');
+  const latency = text.gauge('bzzz_component_latency_seconds', 'Of its last check');
+  for (const one of list) {
+    const labels = { component: one.component };
+    status.add(HEALTH_VALUE[one.status], labels);
+    errors.add(one.error_count, labels);
+    latency.add(one.latency_ms / 1_000, labels);
+  }
+}
+
+function sessions(figures: PartyFigures, text: MetricsText): void {
+  text.gauge('bzzz_sessions_running', 'Sessions that have not ended').add(figures.running);
+  text
+    .gauge('bzzz_sign_requests_waiting', 'Requests that wait for their turn')
+    .add(figures.waiting);
+  const full = 'Requests that found too many waiting';
+  text.counter('bzzz_sign_requests_dropped_total', full).add(figures.dropped);
+  const ended = text.counter('bzzz_sessions_total', 'Sessions by their end');
+  const lasted = text.counter('bzzz_session_seconds_total', 'How long they took');
+  for (const { kind, name: state, count, ms } of figures.ended) {
+    ended.add(count, { kind, state });
+    lasted.add(ms / 1_000, { kind, state });
+  }
+  const phases = text.counter('bzzz_session_phases_total', 'Phases that sessions went through');
+  const spent = text.counter('bzzz_session_phase_seconds_total', 'Time in them');
+  for (const { kind, name: phase, count, ms } of figures.phases) {
+    phases.add(count, { kind, phase });
+    spent.add(ms / 1_000, { kind, phase });
+  }
+}
+
+function content({ status, events }: MetricsInput['content'], text: MetricsText): void {
+  text.gauge('bzzz_content_stored_bytes', 'Pieces of large content here').add(status.usedBytes);
+  text.gauge('bzzz_contents', 'Large contents that this node holds').add(status.contents);
+  text
+    .gauge('bzzz_contents_incomplete', 'Of those, some pieces are missing')
+    .add(status.incomplete);
+  text.gauge('bzzz_contents_waiting', 'Large contents that lack holders').add(status.backlog);
+  const bytes = text.counter('bzzz_content_bytes_total', 'Bytes of pieces exchanged');
+  const seen = text.counter('bzzz_content_events_total', 'Events of large content');
+  for (const [event, n] of events) {
+    if (event === 'sentBytes') bytes.add(n, { direction: 'sent' });
+    else if (event === 'receivedBytes') bytes.add(n, { direction: 'received' });
+    else seen.add(n, { event });
+  }
+  seen.add(status.damaged, { event: 'damaged' });
+  seen.add(status.dropped, { event: 'dropped' });
+}
+
+/** Collects the values of a scrape. */
+export function metricsInput(node: Node): MetricsInput {
+  const { party, backends, records, deps } = node;
+  const { blocks } = records.content;
+  return {
+    version: deps.version,
+    backends: backends.list(),
+    metrics: backends.metrics(),
+    health: healthOf(node),
+    records: records.counters.snapshot(),
+    sessions: party.figures(),
+    content: { status: blocks.status(), events: blocks.counters.snapshot() },
+    figures: readFigures(node),
+  };
+}

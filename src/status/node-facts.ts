@@ -1,0 +1,67 @@
+/**
+ * Collects what a running node knows for `bzzz doctor`: it dials every member afresh, and has every
+ * member dial this host.
+ * @module
+ */
+import type { PeerId } from '../base/brands.ts';
+import { bestOf, dial } from '../net/diagnostics/dial.ts';
+import type { Dialled, MemberFacts, NodeFacts } from '../net/diagnostics/types.ts';
+import { shortNameOf } from '../net/members/reference.ts';
+import type { PeerStatus } from '../net/peer-status.ts';
+import { addressesToDial } from '../net/peering/dial-order.ts';
+import type { Node } from '../node/node.ts';
+import { riskFacts } from './risk-facts.ts';
+import { risksOf } from './risks.ts';
+import { otherWarnings } from './warnings.ts';
+
+const DIAL_MS = 3_000;
+
+/** Takes as long as a dial, and a dial by another host. */
+export async function nodeFacts(node: Node): Promise<NodeFacts> {
+  const { network, roster, deps, joinRefusal, missingAddresses, fitness } = node;
+  const [electionStop] = node.leadership.ended();
+  const { view, self } = roster;
+  const troubles = new Map(fitness.troubles().map(({ with: what, reason }) => [what, reason]));
+  const [disk, slowDisk] = [troubles.get('disk'), troubles.get('slow')];
+  const peers = network.peers().filter(({ peerId }) => view.members.has(peerId));
+  const givenName = network.names.of(self).name;
+  return {
+    ...{ peerId: self, version: deps.version, standing: roster.standing, missingAddresses },
+    ...(givenName === undefined ? {} : { givenName }),
+    isVoter: view.voters.includes(self),
+    ...(joinRefusal === undefined ? {} : { refusal: joinRefusal.toShape() }),
+    copies: network.copies.recent(),
+    ...(disk === undefined ? {} : { disk }),
+    ...(slowDisk === undefined ? {} : { slowDisk }),
+    ...(electionStop === undefined ? {} : { electionStop }),
+    members: await Promise.all(peers.map((peer) => memberFacts(node, peer))),
+    risks: roster.standing === 'member' ? risksOf(riskFacts(node)) : [],
+    warnings: otherWarnings(node, node.liveSettings.current),
+  };
+}
+
+async function memberFacts(node: Node, peer: PeerStatus): Promise<MemberFacts> {
+  const { network, roster, dialBack } = node;
+  const { peerId, name, connected, rttMs, announcement } = peer;
+  const [there, back] = await Promise.all([
+    dialMember(node, peerId),
+    connected ? dialBack.ask(peerId) : null,
+  ]);
+  return {
+    ...{ peerId, name: shortNameOf(network.names.list(), peerId), rttMs, there, back },
+    ...(name === undefined ? {} : { givenName: name }),
+    isVoter: roster.view.voters.includes(peerId),
+    isConnected: connected,
+    isDetour: network.peering.relayed().includes(peerId),
+    version: announcement?.version ?? null,
+    aheadMs: network.clocks.offsetsMs().get(peerId) ?? null,
+  };
+}
+
+/** Dials the addresses that peering would. */
+async function dialMember({ network }: Node, peer: PeerId): Promise<Dialled | null> {
+  const known = { ...network.discovery.book.choice(peer), listed: [] };
+  const own = new Set(network.addresses().map((addr) => addr.replace(/\/p2p\/.*/, '')));
+  const addrs = addressesToDial(known, 0, (addr) => own.has(addr));
+  return bestOf(await Promise.all(addrs.map((addr) => dial(addr, DIAL_MS))));
+}

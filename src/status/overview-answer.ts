@@ -1,0 +1,64 @@
+/**
+ * Gives `overview/` what a running node knows.
+ * @module
+ */
+import type { PeerId } from '../base/brands.ts';
+import { BzzzError } from '../base/errors.ts';
+import type { Config } from '../config/config.ts';
+import { isOverdue } from '../mpc/policy/max-age.ts';
+import { isReady } from '../net/peer-status.ts';
+import { outlooks } from '../node/key-outlook.ts';
+import type { Node } from '../node/node.ts';
+import type { LeaderDocument } from '../node/schemas/schemas.ts';
+import type { NodeServices } from '../node/schemas/services.ts';
+import { healthOf } from './health.ts';
+import { leaderOf, peersOf, rosterOf } from './member-documents.ts';
+import { type OverviewInput, overviewOf } from './overview/overview.ts';
+import { RecentActs } from './overview/recent-acts.ts';
+import { warningsOf } from './warnings.ts';
+
+/** @param config the settings in force. */
+export function overviewOn(node: Node, config: () => Config): NodeServices['overview'] {
+  const { party, roster, network, backends, deps } = node;
+  const acts = new RecentActs(
+    (query) => node.audit.reader.page(query),
+    () => deps.clock.wallMs(),
+    ['key.signed', 'backend.switched'],
+  );
+  const weigh = outlooks();
+  return async (find) => {
+    const peers = network.peers();
+    const silent = new Map(peers.map(({ peerId, silentMs }) => [peerId, silentMs]));
+    const sessions = party.sessions.waiting();
+    // The questions themselves say as much.
+    const warnings = warningsOf(node, config(), 0);
+    const working = peers
+      .filter((peer) => isReady({ ...peer, clockErrorMs: 0 }))
+      .map(({ peerId }) => peerId);
+    const { keyMaxAge } = config();
+    const overdue = party.keyAges().filter(({ ageMs }) => isOverdue(ageMs, keyMaxAge));
+    const input: OverviewInput = {
+      working: new Set(node.takesWork() ? [roster.self, ...working] : working),
+      ...{ self: roster.self, version: deps.version, wallMs: deps.clock.wallMs(), find },
+      uptimeMs: deps.clock.now() - node.startedAt,
+      ...{ unready: node.unready(), roster: rosterOf(node), peers: peersOf(node) },
+      leader: leaderIfAny(node),
+      overdue: new Set(overdue.map(({ keyId }) => keyId)),
+      silentMs: (peerId) =>
+        silent.get(peerId as PeerId) ?? network.presence.goneMs(peerId as PeerId),
+      ...{ keys: party.glances(), sessions },
+      ...{ warnings, acts: await acts.newest() },
+      ...{ health: healthOf(node), metrics: backends.metrics() },
+    };
+    return overviewOf(input, weigh);
+  };
+}
+
+function leaderIfAny(node: Node): LeaderDocument | undefined {
+  try {
+    return leaderOf(node);
+  } catch (thrown) {
+    if (thrown instanceof BzzzError && thrown.code === 'NO_LEADER') return undefined;
+    throw thrown;
+  }
+}

@@ -1,0 +1,57 @@
+/**
+ * Collects what the security score depends on from the parts of a node.
+ * @module
+ */
+
+import { deniedCalls } from '../audit/denied-calls.ts';
+import type { AuditQuery } from '../audit/documents.ts';
+import type { Posture } from '../audit/score.ts';
+import type { Config } from '../config/config.ts';
+import { validityOf } from '../mpc/keys/key-age.ts';
+import { keysWithoutBackup } from '../node/backup/last-backup.ts';
+import type { Node } from '../node/node.ts';
+import { isEarlier } from '../system/version.ts';
+
+const DAY_MS = 24 * 3_600_000;
+/** More of them cost nothing more; see the weights. */
+const COUNTED = 5;
+/** The fewest voters of which one may fail. */
+const VOTERS = 3;
+
+/** The node's posture now. @throws DISK_FAILED. */
+export async function postureOf(node: Node, config: Config): Promise<Posture> {
+  const { audit, party, roster, network, deps, backups } = node;
+  const keys = party.keyAges();
+  const validities = keys.map(({ ageMs }) =>
+    validityOf(ageMs, config.keyRefresh ?? config.keyMaxAge),
+  );
+  const others = network.peers();
+  const since = new Date(deps.clock.wallMs() - DAY_MS).toISOString();
+  const count = async (query: AuditQuery): Promise<number> =>
+    (await audit.reader.page({ ...query, since, limit: COUNTED })).rows.length;
+  const [denied, falseSignatures] = await Promise.all([
+    deniedCalls(audit.reader, since),
+    count({ action: 'key.verify', outcome: 'failed' }),
+  ]);
+  const { lost, dropped } = audit.log.state;
+  const isOffender = (peer: (typeof others)[number]['peerId']): boolean =>
+    Object.values(deps.recorder.violations.of(peer)).some((n) => n > 0);
+  return {
+    expiredKeys: validities.filter((validity) => validity === 'expired').length,
+    expiringKeys: validities.filter((validity) => validity === 'expiring').length,
+    brokenKeys: keys.filter(
+      ({ standing, gone }) => standing === 'lost' || standing === 'stale' || gone.length > 0,
+    ).length,
+    deniedCalls: denied,
+    falseSignatures,
+    offenders: others.filter(({ peerId }) => isOffender(peerId)).length,
+    keyFile: config.keyPassphraseFile === undefined && keys.some(({ stored }) => stored) ? 1 : 0,
+    keysWithoutBackup: keysWithoutBackup(keys, backups.last).length,
+    oldMembers: others.filter(
+      ({ announcement }) =>
+        announcement !== undefined && isEarlier(announcement.version, deps.version),
+    ).length,
+    missingVoters: Math.max(0, VOTERS - roster.view.voters.length),
+    lostActs: lost + dropped,
+  };
+}

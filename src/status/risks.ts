@@ -1,0 +1,188 @@
+/**
+ * Risks to the cluster's keys: hosts that are down or were restored, keys without a spare holder,
+ * and missing backups. `bzzz status`, `bzzz doctor` and the web UI all show this list. Pure;
+ * `risk-facts.ts` collects the input.
+ *
+ * Every risk is derived from the current state, so it ends as soon as its remedy has been applied.
+ * @module
+ */
+import { counted } from '../base/counted.ts';
+import type { IgnorableWarning } from '../config/rows-host.ts';
+import { reshareCommand } from '../mpc/keys/key-age.ts';
+import type { RestoreStage } from '../net/announcement.ts';
+import type { Risk } from '../net/diagnostics/types.ts';
+import type { BackupGap } from '../node/backup/last-backup.ts';
+import type { KeyOutlook } from '../node/key-outlook.ts';
+import { majority } from '../roster/entry.ts';
+
+/** A member of the cluster, possibly this host. */
+export interface RiskHost {
+  readonly peerId: string;
+  /** As commands accept it. */
+  readonly name: string;
+  readonly isSelf: boolean;
+  readonly isVoter: boolean;
+  readonly isDown: boolean;
+  /** Set while it abstains from elections after a restore. */
+  readonly restored: RestoreStage | undefined;
+  /** Whether its disk was rolled back while it was a voter, and it was not demoted since. */
+  readonly hasOlderDisk: boolean;
+  /** What another host announces about its backup. */
+  readonly backup: BackupGap | undefined;
+}
+
+export interface RiskFacts {
+  readonly hosts: readonly RiskHost[];
+  readonly keys: readonly KeyOutlook[];
+  /** When this host's last backup was made; undefined if there is none. */
+  readonly backupAtMs: number | undefined;
+  /** Names of the keys whose current share on this host is not in that backup. */
+  readonly notInBackup: readonly string[];
+  /** The setting `node.ignore_warnings`. */
+  readonly ignored: readonly string[];
+}
+
+/** @returns the risks that the operator has not turned off. */
+export function risksOf(facts: RiskFacts): readonly Risk[] {
+  const all = [...downHosts(facts), ...restoredHosts(facts), ...keyRisks(facts), ...backups(facts)];
+  return all.filter(({ id }) => !facts.ignored.includes(id));
+}
+
+/** Names in one sentence; the rest is counted. */
+const NAMED = 3;
+
+function someOf(all: readonly { readonly name: string }[] | readonly string[]): string {
+  const names = all.slice(0, NAMED).map((one) => (typeof one === 'string' ? one : one.name));
+  return names.join(', ') + (all.length > NAMED ? ` and ${all.length - NAMED} more` : '');
+}
+
+/** The command that turns a warning off, and keeps off those that already are. */
+const ignoreCommand = ({ ignored }: RiskFacts, id: IgnorableWarning): string =>
+  `\`bzzz config set node.ignore_warnings ${[...ignored, id].join(',')}\``;
+
+function downHosts({ hosts }: RiskFacts): readonly Risk[] {
+  const down = hosts.filter(({ isDown }) => isDown);
+  if (down.length === 0) return [];
+  const [verb, daemon] = down.length === 1 ? ['is', 'its daemon'] : ['are', 'their daemons'];
+  return [
+    {
+      id: 'member-away',
+      text: `${someOf(down)} ${verb} down or unreachable`,
+      remedy: `start ${daemon}, or find the cause with \`bzzz doctor\``,
+    },
+  ];
+}
+
+function restoredHosts({ hosts }: RiskFacts): readonly Risk[] {
+  const voters = hosts.filter(({ isVoter }) => isVoter);
+  const voting = voters.filter(({ restored }) => restored === undefined);
+  const canElect = voting.length >= majority(voters.length);
+  return hosts.flatMap(({ name, isSelf, isVoter, restored, hasOlderDisk }): readonly Risk[] => {
+    const host = isSelf ? 'this host' : name;
+    const older = `${host} runs on an older copy of its disk`;
+    const demote = `run \`bzzz roster demote ${name}\` on another voter`;
+    if (restored === undefined) {
+      const text = `${older} and may have forgotten its votes`;
+      return hasOlderDisk ? [{ id: 'restored', text, remedy: demote }] : [];
+    }
+    const text = `${older}, restored from a backup, and keeps silent in elections`;
+    const restart = `restart the daemon on ${host}`;
+    if (restored === 'demoted' || !isVoter) return [{ id: 'restored', text, remedy: restart }];
+    const recover =
+      'too few other voters are left to demote it, so choose one voter, run ' +
+      '`bzzz roster recover --voters PEER` on every host';
+    const remedy = `${canElect ? demote : recover}, then ${restart}`;
+    return [{ id: 'restored', text, remedy }];
+  });
+}
+
+/** Such as `key ca has` or `5 keys (a, b, c and 2 more) have`. */
+const keysThat = (keys: readonly KeyOutlook[], singular: string, plural: string): string =>
+  keys.length === 1
+    ? `key ${someOf(keys)} ${singular}`
+    : `${keys.length} keys (${someOf(keys)}) ${plural}`;
+
+function keyRisks(facts: RiskFacts): readonly Risk[] {
+  const members = new Set(facts.hosts.map(({ peerId }) => peerId));
+  const keys = facts.keys.filter(
+    ({ spare, own, holders, threshold }) =>
+      spare <= 0 &&
+      // An operator stopped the key, or it is still being generated.
+      own !== 'stopped' &&
+      own !== 'pending' &&
+      // `keyReminders` reports keys that cannot sign because holders were removed.
+      holders.filter(({ peerId }) => members.has(peerId)).length >= threshold,
+  );
+  const blocked = keys.filter(({ spare }) => spare < 0);
+  const reduced = keys.filter((key) => key.spare === 0 && key.holders.length > key.threshold);
+  const needAll = keys.filter((key) => key.spare === 0 && key.holders.length === key.threshold);
+  const out: Risk[] = [];
+  if (blocked.length > 0) {
+    const text = keysThat(blocked, 'cannot sign', 'cannot sign');
+    out.push({ id: 'key-cannot-sign', text, remedy: restoreHolders(blocked, facts) });
+  }
+  if (reduced.length > 0) {
+    const text = `${keysThat(reduced, 'has', 'have')} no spare holder`;
+    out.push({ id: 'key-no-spare', text, remedy: restoreHolders(reduced, facts) });
+  }
+  const [first] = needAll;
+  if (first !== undefined) {
+    const who = keysThat(needAll, 'needs all of its', 'need all of their');
+    out.push({
+      id: 'key-needs-all',
+      text: `${who} holders to sign, so there is no spare`,
+      remedy:
+        `add a holder with \`${reshareCommand(first)}\`, ` +
+        `or accept the risk with ${ignoreCommand(facts, 'key-needs-all')}`,
+    });
+  }
+  return out;
+}
+
+/** The remedy for keys that lack holders: one step for each reason that a holder is missing. */
+function restoreHolders(keys: readonly KeyOutlook[], { hosts }: RiskFacts): string {
+  const holders = keys.flatMap((key) => key.holders);
+  const states = Map.groupBy(holders, ({ state }) => state);
+  const hostsThatAre = (state: 'away' | 'not ready' | 'no share'): readonly RiskHost[] => {
+    const ids = new Set(states.get(state)?.map(({ peerId }) => peerId));
+    return hosts.filter(({ peerId }) => ids.has(peerId));
+  };
+  const members = new Set(hosts.map(({ peerId }) => peerId));
+  const [away, unready] = [hostsThatAre('away'), hostsThatAre('not ready')];
+  const steps: string[] = [];
+  if (away.length > 0) steps.push(`bring ${someOf(away)} back online`);
+  if (unready.length > 0) steps.push(`run \`bzzz doctor\` on ${someOf(unready)} (not ready)`);
+  if (hostsThatAre('no share').length > 0) steps.push('repair the share on this host');
+  if (holders.some(({ peerId }) => !members.has(peerId))) {
+    steps.push('reshare to replace the holders that were removed');
+  }
+  return steps.join(', and ');
+}
+
+function backups(facts: RiskFacts): readonly Risk[] {
+  const { hosts, backupAtMs, notInBackup } = facts;
+  const command = '`bzzz backup FILE --passphrase-file FILE`';
+  const out: Risk[] = [];
+  if (notInBackup.length > 0 && backupAtMs === undefined) {
+    out.push({
+      id: 'no-backup',
+      text: `this host holds shares of ${counted(notInBackup.length, 'key')} and has no backup`,
+      remedy: `run ${command}, or accept the risk with ${ignoreCommand(facts, 'no-backup')}`,
+    });
+  } else if (notInBackup.length > 0 && backupAtMs !== undefined) {
+    const made = new Date(backupAtMs).toISOString();
+    const text = `the last backup, of ${made}, is older than the shares of ${someOf(notInBackup)}`;
+    out.push({ id: 'backup', text, remedy: command });
+  }
+  const remedy = `run ${command} there`;
+  const missing = hosts.filter(({ backup }) => backup === 'missing');
+  if (missing.length > 0) {
+    out.push({ id: 'no-backup', text: `the shares on ${someOf(missing)} have no backup`, remedy });
+  }
+  const outdated = hosts.filter(({ backup }) => backup === 'outdated');
+  if (outdated.length > 0) {
+    const text = `backups are older than the shares on ${someOf(outdated)}`;
+    out.push({ id: 'backup', text, remedy });
+  }
+  return out;
+}

@@ -1,0 +1,214 @@
+/**
+ * The warnings of `bzzz status`, one sentence each, with the command that helps. They are about
+ * conditions that an operator should know although no command failed.
+ * @module
+ */
+
+import type { AuditState } from '../audit/audit-log.ts';
+import type { PeerId } from '../base/brands.ts';
+import { counted } from '../base/counted.ts';
+import { LIMITS } from '../base/limits.ts';
+import type { Config } from '../config/config.ts';
+import type { Blocks } from '../dht/blocks/blocks.ts';
+import type { RecordGuard } from '../dht/guard.ts';
+import { voterWarnings } from '../election/status.ts';
+import { keyReminders } from '../mpc/keys/key-age.ts';
+import { maxAgeWarnings } from '../mpc/policy/max-age.ts';
+import { shortNameOf } from '../net/members/reference.ts';
+import { linkWarnings } from '../net/warnings.ts';
+import type { Node } from '../node/node.ts';
+import type { BackendDocument } from '../node/schemas/schemas.ts';
+import type { LogLosses } from '../system/log/lines.ts';
+import type { VersionFigures } from '../ucxl/versions/versions.ts';
+import { riskFacts } from './risk-facts.ts';
+import { risksOf } from './risks.ts';
+import { settingWarnings } from './settings-everywhere.ts';
+
+/** The warnings for which `bzzz doctor` has no finding of their own. */
+export function otherWarnings(node: Node, { keyRefresh, keyMaxAge }: Config): readonly string[] {
+  const { leadership, roster, records, audit, party } = node;
+  if (roster.standing !== 'member') return [];
+  const names = node.network.names.list();
+  const nameOf = (peer: PeerId): string => shortNameOf(names, peer);
+  return [
+    ...(node.deps.access?.warnings() ?? []),
+    ...settingWarnings(node),
+    ...(process.env.NODE_ENV === 'production' ? localWarnings(node.backends.list()) : []),
+    ...(leadership.isEnabled ? leadership.election.warnings() : []),
+    ...keyReminders(party.keyAges(), keyRefresh, nameOf(roster.self)),
+    ...maxAgeWarnings(party.keyAges(), keyMaxAge, keyRefresh),
+    ...party.historyWarnings(),
+    ...roomWarnings(records.space),
+    ...versionWarnings(records.versions.figures.room, nameOf),
+    ...contentWarnings(roster.self, records.content.blocks),
+    ...auditWarnings(audit.log.state),
+    ...recoveryWarnings(node),
+  ];
+}
+
+/**
+ * @param questions how many to warn of; by default all that wait for this host's operator.
+ * @returns all present warnings about this node.
+ */
+export function warningsOf(node: Node, config: Config, questions?: number): readonly string[] {
+  const { leadership, party, roster } = node;
+  const out = [...node.unready()];
+  if (roster.standing !== 'member') return out;
+  out.push(...risksOf(riskFacts(node)).map(({ text, remedy }) => `${text}: ${remedy}`));
+  out.push(...questionWarnings(questions ?? party.questions));
+  out.push(...linkWarnings(node.network));
+  out.push(...voterWarnings(roster.view.voters.length));
+  if (leadership.isEnabled) {
+    const { status, reason } = leadership.election.health();
+    // `node.unready` has the reason of a failure.
+    if (status === 'degraded' && reason !== undefined) out.push(reason);
+  }
+  return [...out, ...otherWarnings(node, config)];
+}
+
+/** Warns about a `bzzz roster recover` that this host or others have yet to confirm. */
+function recoveryWarnings({ roster, leadership }: Node): readonly string[] {
+  const out: string[] = [];
+  const refused = roster.refusedRecovery;
+  if (refused !== undefined) {
+    out.push(`not followed: ${refused.message}: ${refused.why}; ${refused.hint}`);
+  }
+  const recovery = leadership.recovery.pending();
+  if (recovery !== undefined && recovery.waitingFor.length > 0) {
+    const voters = recovery.voters.join(',');
+    const { waitingFor } = recovery;
+    const command = `bzzz roster recover --voters ${voters}`;
+    out.push(`the recovery waits for ${waitingFor.join(', ')}: run \`${command}\` there`);
+  }
+  return out;
+}
+
+/** Warns of components that do without the network, as is meant for trials. */
+export const localWarnings = (
+  backends: readonly Pick<BackendDocument, 'component' | 'backend' | 'isolated' | 'previous'>[],
+): readonly string[] =>
+  backends
+    .filter(({ backend, isolated }) => isolated || backend === 'mock')
+    .map(({ component, isolated, previous }) => {
+      const isSwitched = isolated || previous.length > 0;
+      const back = isSwitched
+        ? `backend rollback ${component}`
+        : `config set ${component}.backend hybrid`;
+      const what = `${component} is on its local backend, though NODE_ENV is production`;
+      return `${what}: \`bzzz ${back}\``;
+    });
+
+/** Requests and changes of keys that wait for this host's operator. */
+export const questionWarnings = (count: number): readonly string[] =>
+  count === 0
+    ? []
+    : [`${counted(count, 'question waits', 'questions wait')} for you: bzzz session ls`];
+
+/** Warns when the record store is 80 % full, before anything is dropped or refused. */
+export function roomWarnings(
+  room: Pick<RecordGuard['space'], 'fullness' | 'isNearlyFull'>,
+): readonly string[] {
+  if (!room.isNearlyFull) return [];
+  const { part, largest } = room.fullness;
+  const full = `the record store is ${Math.floor(100 * part)} % full`;
+  if (largest === undefined) return [`${full}: then it takes no more content`];
+  const { writer, records } = largest;
+  return [`${full}: then the oldest results go; most of them, ${records}, are by ${writer}`];
+}
+
+const percent = (part: number): string => `${Math.floor(100 * part)} %`;
+const mebibytes = (bytes: number): string => `${Math.ceil(bytes / 1_048_576)} MiB`;
+/** Used part of the space for large content from which on there is a warning. */
+const NEARLY_FULL = 0.8;
+
+/** Warns before versions, or their small contents, are refused, and names who has most. */
+export function versionWarnings(
+  room: VersionFigures['room'],
+  nameOf: (peer: PeerId) => string,
+): readonly string[] {
+  const kinds = [
+    ['versions', room.records, ''],
+    ['small contents', room.contents, ': `bzzz config set versions.keep 100` drops old ones here'],
+  ] as const;
+  return kinds.flatMap(([what, { part, bytes, largest }, remedy]) => {
+    if (part < NEARLY_FULL || largest === undefined) return [];
+    const name = nameOf(largest.author);
+    const taken = mebibytes(largest.bytes);
+    const isShare = 2 * largest.bytes > bytes;
+    const found = isShare
+      ? `${name} has taken ${percent(part)} of its half of the room for ${what}, ${taken}`
+      : `the room for ${what} is ${percent(part)} full, and ${name} has most of it, ${taken}`;
+    return [`${found}; then new ones are refused${remedy}`];
+  });
+}
+
+/** Warns about the room for large content on this host, and about this host's share on others. */
+export function contentWarnings(
+  self: PeerId,
+  {
+    room,
+    own,
+  }: {
+    readonly room: Blocks['room'];
+    readonly own: Pick<Blocks['own'], 'largestShare' | 'listOrphaned'>;
+  },
+): readonly string[] {
+  const out: string[] = [];
+  const { part, largest } = room;
+  if (part >= NEARLY_FULL && largest !== undefined) {
+    const left = own.listOrphaned();
+    const leftBytes = left.reduce((sum, { size }) => sum + size, 0);
+    const isLeft = leftBytes >= largest.bytes;
+    const { bytes, contents } = isLeft ? { bytes: leftBytes, contents: left.length } : largest;
+    const by = isLeft ? 'hosts that are no members any more' : largest.owner;
+    const where = isLeft || largest.owner === self ? 'here' : `on ${largest.owner}`;
+    out.push(
+      `the room for large content here is ${percent(part)} full, then this host takes no more; ` +
+        `most of it, ${contents} with ${mebibytes(bytes)}, is by ${by}: ` +
+        `\`bzzz rm --list\` ${where} names it, \`bzzz rm PIN\` gives it up`,
+    );
+  }
+  const share = own.largestShare();
+  const taken = (share?.bytes ?? 0) / LIMITS.blockShareBytes;
+  if (share !== undefined && taken >= NEARLY_FULL) {
+    out.push(
+      `large content of this host takes ${percent(taken)} of its place on ${share.at}, ` +
+        'then new content has fewer copies: `bzzz rm --list` names it, `bzzz rm PIN` gives it up',
+    );
+  }
+  return out;
+}
+
+/** The remedy for warnings that count losses since the start. */
+const CLEAR = 'once that is fixed, restart the daemon to clear this warning';
+
+/** Warns before the audit log gives up lines, and when it lacks some. */
+export function auditWarnings({
+  used,
+  waiting,
+  lost,
+  dropped,
+}: Pick<AuditState, 'used' | 'waiting' | 'lost' | 'dropped'>): readonly string[] {
+  const out: string[] = [];
+  const archive = '`bzzz audit archive --before TIME FILE`';
+  if (used >= NEARLY_FULL) {
+    const then = 'then its oldest lines go';
+    out.push(`the audit log is ${percent(Math.min(1, used))} full, ${then}: ${archive}`);
+  }
+  if (dropped > 0) {
+    out.push(`the audit log was full and gave up ${dropped} lines: ${archive}`);
+  }
+  if (lost > 0) {
+    out.push(`the audit log lacks ${lost} acts since the start: the disk took none; ${CLEAR}`);
+  }
+  if (waiting > 0) out.push(`${waiting} acts wait for the audit log: the disk takes none`);
+  return out;
+}
+
+/** The log may be unable to report its own lost lines, so `bzzz status` does too. */
+export function logWarnings({ lines, reason }: LogLosses): readonly string[] {
+  if (lines === 0) return [];
+  return [
+    `${lines} log lines were lost since the start: ${reason ?? 'the log takes none'}; ${CLEAR}`,
+  ];
+}

@@ -1,0 +1,105 @@
+/**
+ * Reads and writes the two files that say which cluster a data directory belongs to: the genesis,
+ * and the invitation of a node that is not admitted yet. Used by `bzzz init`, `bzzz join` and the
+ * daemon. A directory never changes its cluster.
+ * @module
+ */
+import { randomBytes } from 'node:crypto';
+import type { Ed25519PrivateKey } from '@libp2p/interface';
+import type { PeerId } from '../base/brands.ts';
+import { utf8Bytes } from '../base/bytes.ts';
+import { BzzzError } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
+import { createGenesis, decodeGenesis, type Genesis } from '../roster/genesis.ts';
+import { type Invitation, parseInvitation } from '../roster/invitation.ts';
+import { altered } from './altered.ts';
+import type { DataDirPaths } from './datadir.ts';
+import { readPrivateFile, removePrivateFile, writePrivateFile } from './datadir.ts';
+
+/** The small files of this node's data directory, as the daemon reads them at its start. */
+export interface NodeFiles {
+  readonly paths: DataDirPaths;
+  readonly key: Ed25519PrivateKey;
+  readonly genesis: Genesis;
+  /** Present until this node is admitted. */
+  readonly invitation: Invitation | undefined;
+}
+
+/** In base32, 5 bytes take 8 characters. */
+const INVITATION_TEXT_BYTES = LIMITS.invitationBytes * 2;
+
+/** @returns undefined before `init` or `join`. @throws BAD_MESSAGE when the file was altered. */
+export async function loadGenesis(paths: DataDirPaths): Promise<Genesis | undefined> {
+  const bytes = await readPrivateFile(paths.genesis, LIMITS.genesisBytes);
+  try {
+    return bytes && decodeGenesis(bytes);
+  } catch (thrown) {
+    throw altered(paths.genesis, thrown);
+  }
+}
+
+/** What a new cluster's genesis says about its name and its first member. */
+export interface Founding {
+  readonly cluster: string;
+  readonly founder: PeerId;
+  readonly founderName: string;
+}
+
+/**
+ * Creates the genesis of a new cluster. Repeating it with the same name changes nothing.
+ * @throws ALREADY_INITIALISED when the directory belongs to a cluster of another name; BAD_USAGE.
+ */
+export async function foundCluster(
+  paths: DataDirPaths,
+  founding: Founding,
+): Promise<{ readonly genesis: Genesis; readonly created: boolean }> {
+  const existing = await loadGenesis(paths);
+  if (existing !== undefined) {
+    if (existing.name !== founding.cluster) throw taken(paths, existing);
+    return { genesis: existing, created: false };
+  }
+  const genesis = createGenesis({
+    name: founding.cluster,
+    salt: new Uint8Array(randomBytes(16)),
+    founder: founding.founder,
+    founderName: founding.founderName,
+  });
+  await writePrivateFile(paths.genesis, genesis.bytes, 'create');
+  return { genesis, created: true };
+}
+
+const taken = (paths: DataDirPaths, existing: Genesis): BzzzError =>
+  new BzzzError('ALREADY_INITIALISED', `${paths.dir} belongs to cluster ${existing.name}`, {
+    why: 'this host founded that cluster, or joined it',
+    hint: 'name another directory with --data-dir; or move this one away, if nothing in it counts',
+    details: { cluster: existing.name, clusterId: existing.clusterId },
+  });
+
+/**
+ * Stores an invitation, with which the next start of the daemon asks to be admitted. Repeating it
+ * with the same string changes nothing; a newer string for the same cluster replaces the old one.
+ * @throws INVALID_INVITATION; ALREADY_INITIALISED when the directory belongs to another cluster.
+ */
+export async function acceptInvitation(paths: DataDirPaths, text: string): Promise<Invitation> {
+  const invitation = parseInvitation(text);
+  const existing = await loadGenesis(paths);
+  if (existing !== undefined && existing.clusterId !== invitation.genesis.clusterId) {
+    throw taken(paths, existing);
+  }
+  const plain = utf8Bytes(text.replace(/\s+/g, '').toLowerCase());
+  await writePrivateFile(paths.invitation, plain, 'replace');
+  if (existing === undefined) {
+    await writePrivateFile(paths.genesis, invitation.genesis.bytes, 'create');
+  }
+  return invitation;
+}
+
+/** @returns the unused invitation, if there is one. @throws INVALID_INVITATION when damaged. */
+export async function loadInvitation(paths: DataDirPaths): Promise<Invitation | undefined> {
+  const bytes = await readPrivateFile(paths.invitation, INVITATION_TEXT_BYTES);
+  return bytes === undefined ? undefined : parseInvitation(new TextDecoder().decode(bytes));
+}
+
+/** Deletes the invitation once the node is admitted; it contains a secret. */
+export const dropInvitation = (paths: DataDirPaths): Promise<void> =>
+  removePrivateFile(paths.invitation);

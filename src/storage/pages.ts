@@ -1,0 +1,86 @@
+/**
+ * Replaces the database's iterators by ones that read page by page. `store.ts` calls it.
+ *
+ * LevelDB ends an open iterator when the database is closed for reopening. And while an iterator is
+ * open, no compaction removes rows that were deleted since it began: a long pass over the records
+ * must not keep a wiped share in the files. So each page has its own short-lived iterator, and an
+ * interrupted page is read again. A pass may see rows that are written while it runs.
+ * @module
+ */
+import { systemCode } from '../base/errors.ts';
+import type { Database } from './reopen-after-failure.ts';
+
+/** Size of a page; the last entry may exceed it. */
+const PAGE_BYTES = 262_144;
+const PAGE_ENTRIES = 4_096;
+
+/** Options that limit a pass. All others are passed on for each page. */
+interface Range {
+  readonly gt?: unknown;
+  readonly gte?: unknown;
+  readonly limit?: number;
+  readonly reverse?: boolean;
+}
+
+type Entry = readonly [key: unknown, value: unknown];
+
+interface Page {
+  nextv(size: number): Promise<Entry[]>;
+  close(): Promise<void>;
+}
+
+/**
+ * Replaces `iterator`, `keys` and `values` of `db`. Reverse iterators are not paged.
+ * @param settled resolves when the database is not being reopened.
+ */
+export function iterateInPages(db: Database, settled: () => Promise<void>): void {
+  const plain = db.iterator.bind(db) as (options: object) => Page;
+
+  /** Reads a page, and again if the database was closed for reopening meanwhile. */
+  const read = async (options: object, entries: number): Promise<Entry[]> => {
+    for (;;) {
+      await settled();
+      try {
+        const page = plain({ ...options, highWaterMarkBytes: PAGE_BYTES });
+        try {
+          return await page.nextv(entries);
+        } finally {
+          await page.close();
+        }
+      } catch (thrown) {
+        if (!isClosed(thrown)) throw thrown;
+        await settled();
+        if (db.status !== 'open') throw thrown;
+      }
+    }
+  };
+  async function* pass({ gt, gte, limit, ...rest }: Range): AsyncGenerator<Entry> {
+    let left = limit === undefined || limit < 0 ? Number.POSITIVE_INFINITY : limit;
+    let begin: Range = gt === undefined ? (gte === undefined ? {} : { gte }) : { gt };
+    while (left > 0) {
+      const entries = await read({ ...rest, ...begin }, Math.min(left, PAGE_ENTRIES));
+      yield* entries;
+      const last = entries.at(-1);
+      if (last === undefined) return;
+      begin = { gt: last[0] };
+      left -= entries.length;
+    }
+  }
+  db.iterator = ((options: Range = {}) => {
+    if (options.reverse === true) return plain(options);
+    const entries = pass(options);
+    return Object.assign(entries, { close: async () => void (await entries.return(undefined)) });
+  }) as unknown as Database['iterator'];
+  // The database's own `keys` and `values` would silently find nothing with the new iterator.
+  async function* part(at: 0 | 1, options: object): AsyncGenerator<unknown> {
+    for await (const entry of db.iterator(options) as unknown as AsyncIterable<Entry>) {
+      yield entry[at];
+    }
+  }
+  const keys = (options = {}) => part(0, { ...options, values: false });
+  const values = (options = {}) => part(1, options);
+  Object.assign(db, { keys, values });
+}
+
+const isClosed = (thrown: unknown): boolean =>
+  /^LEVEL_(?:ITERATOR|DATABASE)_NOT_OPEN$/.test(systemCode(thrown));

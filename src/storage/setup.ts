@@ -1,0 +1,81 @@
+/**
+ * The work of `bzzz init` and `bzzz join`. Only these commands load this file, because it imports
+ * the identity and roster code, which would slow down every other command's start.
+ * @module
+ */
+import { readFile } from 'node:fs/promises';
+import { parseDocument, stringify } from 'yaml';
+import { utf8Bytes } from '../base/bytes.ts';
+import { systemCode } from '../base/errors.ts';
+import { parseInvitation } from '../roster/invitation.ts';
+import type { Role } from '../roster/types.ts';
+import { acceptInvitation, foundCluster } from './cluster.ts';
+import { createNode } from './creation.ts';
+import { prepareDataDir, writePrivateFile } from './datadir.ts';
+import { loadIdentity } from './identity.ts';
+
+/** Creates or completes a founder's data directory. */
+export async function initNode(
+  dir: string,
+  cluster: string,
+  nodeName: string,
+): Promise<{
+  readonly peerId: string;
+  readonly cluster: string;
+  readonly clusterId: string;
+  readonly dataDir: string;
+  readonly created: boolean;
+}> {
+  const paths = await prepareDataDir(dir);
+  const { peerId, written } = await createNode(paths, (founder) =>
+    foundCluster(paths, { cluster, founder, founderName: nodeName }),
+  );
+  const { genesis, created } = written;
+  const { name, clusterId } = genesis;
+  return { peerId, cluster: name, clusterId, dataDir: dir, created };
+}
+
+/** Creates the data directory of an invited host. */
+export async function joinNode(
+  dir: string,
+  text: string,
+): Promise<{
+  readonly peerId: string;
+  readonly cluster: string;
+  readonly clusterId: string;
+  readonly role: Role;
+  readonly expiresAt: string;
+  readonly dataDir: string;
+  /** Whether the directory already had a node of this cluster. */
+  readonly existed: boolean;
+}> {
+  // Before anything is written, so that a wrong string leaves no incomplete node behind.
+  const { genesis, token } = parseInvitation(text);
+  const paths = await prepareDataDir(dir);
+  const existed = (await loadIdentity(paths)) !== undefined;
+  const { peerId } = await createNode(paths, () => acceptInvitation(paths, text));
+  // Last: without a node, a cluster in the settings would only be in the way of another one.
+  await nameCluster(paths.config, genesis.name);
+  return {
+    peerId,
+    cluster: genesis.name,
+    clusterId: genesis.clusterId,
+    role: token.role,
+    expiresAt: new Date(token.expiresAt).toISOString(),
+    dataDir: dir,
+    existed,
+  };
+}
+
+/** Writes the cluster's name into the configuration file, unless the file has settings already. */
+async function nameCluster(path: string, cluster: string): Promise<void> {
+  const text = await readFile(path, 'utf8').catch((thrown: unknown) => {
+    if (systemCode(thrown) === 'ENOENT') return undefined;
+    throw thrown;
+  });
+  if (text !== undefined && parseDocument(text).contents !== null) return;
+  // Without a line end, a comment at the end of the file would swallow the setting.
+  const before = text === undefined || text === '' || text.endsWith('\n') ? text : `${text}\n`;
+  const setting = stringify({ node: { cluster } });
+  await writePrivateFile(path, utf8Bytes(`${before ?? ''}${setting}`), 'replace');
+}

@@ -1,0 +1,85 @@
+/**
+ * Opens this node's key shares and changes the lock on them: a passphrase file, or a key file that
+ * the node made itself. Used by the daemon and by `bzzz key passphrase`.
+ * @module
+ */
+import { BzzzError, toBzzzError } from '../base/errors.ts';
+import type { Logger, Random } from '../base/ports.ts';
+import { type KeySource, keyFile, passphraseFile } from '../mpc/keys/keyfile.ts';
+import { Keystore, type KeystoreDeps } from '../mpc/keys/keystore.ts';
+import { forgetUnusedLock, type Relocked, relock } from '../mpc/keys/relock.ts';
+import { loadGenesis } from './cluster.ts';
+import { type DataDirPaths, exists, removePrivateFile } from './datadir.ts';
+import { loadIdentity, peerIdOf } from './identity.ts';
+import { openStore, type Store } from './store.ts';
+
+/**
+ * @param passphrase path of the passphrase file in the settings; undefined selects the key file.
+ */
+export const keySource = (
+  paths: DataDirPaths,
+  passphrase: string | undefined,
+  random: Random,
+): KeySource =>
+  passphrase === undefined ? keyFile(paths.shareKey, random) : passphraseFile(passphrase);
+
+/** @throws what {@link Keystore.open} throws. */
+export async function openShares(
+  { paths, store }: { readonly paths: DataDirPaths; readonly store: Store },
+  deps: Omit<KeystoreDeps, 'kv' | 'sweep'>,
+  logger: Logger,
+): Promise<Keystore> {
+  const sweep = async (): Promise<void> => {
+    try {
+      await store.sweep('shares');
+    } catch (thrown) {
+      const { code, message } = toBzzzError(thrown);
+      logger.warn(
+        { code, hint: 'the next start tries again; make sure that the disk can be written' },
+        `destroyed shares may still be in the files of the store: ${message}`,
+      );
+      throw thrown;
+    }
+  };
+  const kv = store.root.sub('shares');
+  await forgetUnusedLock(kv, deps.source.kind);
+  const keystore = await Keystore.open({ ...deps, kv, sweep });
+  await dropKeyFile(paths, deps.source);
+  return keystore;
+}
+
+/**
+ * Locks the shares under another passphrase file, or under a new key file. No daemon may run.
+ * @param current the passphrase file in the settings. @param wanted the new one, if any.
+ * @throws NOT_INITIALISED; what {@link openStore} and {@link relock} throw.
+ */
+export async function changePassphrase(
+  paths: DataDirPaths,
+  { current, wanted }: Readonly<Record<'current' | 'wanted', string | undefined>>,
+  random: Random,
+): Promise<Relocked> {
+  const [key, genesis] = [await loadIdentity(paths), await loadGenesis(paths)];
+  if (key === undefined || genesis === undefined) {
+    throw new BzzzError('NOT_INITIALISED', `${paths.dir} is not set up yet`);
+  }
+  const store = await openStore(paths.db, 'existing');
+  try {
+    const to = keySource(paths, wanted, random);
+    const owner = { clusterId: genesis.clusterId, self: peerIdOf(key) };
+    const done = await relock(
+      { ...owner, random, kv: store.root.sub('shares'), sweep: () => store.sweep('shares') },
+      { from: (kind) => keySource(paths, kind === 'file' ? undefined : current, random), to },
+    );
+    await dropKeyFile(paths, to);
+    return done;
+  } finally {
+    await store.close();
+  }
+}
+
+/** Removes the key file once a passphrase locks the shares: now it could only help a thief. */
+async function dropKeyFile(paths: DataDirPaths, { kind }: KeySource): Promise<void> {
+  if (kind === 'passphrase' && (await exists(paths.shareKey))) {
+    await removePrivateFile(paths.shareKey);
+  }
+}

@@ -1,0 +1,153 @@
+/**
+ * Opens the embedded store: one LevelDB database with a namespace for each component. The daemon
+ * and the commands that work without one use it.
+ *
+ * A store that is missing or incomplete must never be replaced by an empty one: this node's shares
+ * and its roster are in it.
+ * @module
+ */
+import { readdir } from 'node:fs/promises';
+import { LevelDatastore } from 'datastore-level';
+import { BzzzError, systemCode, toBzzzError } from '../base/errors.ts';
+import type { KeyValue, KeyValueOp, WriteOptions } from '../base/ports.ts';
+import { formatFile, readFormat } from './format.ts';
+import { commitInGroups } from './group-commit.ts';
+import { iterateInPages } from './pages.ts';
+import { type Database, freeBytes, reopenAfterFailure } from './reopen-after-failure.ts';
+import { sweeper } from './sweep.ts';
+
+export interface Store {
+  readonly db: Database;
+  readonly root: KeyValue;
+  /**
+   * Removes deleted and replaced rows of a namespace from the files. Allowed at any time.
+   * @throws DISK_FAILED: some of these rows may still be in the files.
+   */
+  sweep(owner: string): Promise<void>;
+  /** Why writes are refused now, for example on a full disk; undefined while they are accepted. */
+  refusal(): string | undefined;
+  /** Free space on the disk. */
+  freeBytes(): Promise<number>;
+  close(): Promise<void>;
+}
+
+/** `headless`: the folder has rows, but not the file through which LevelDB finds them. */
+type StoreState = 'absent' | 'whole' | 'headless';
+
+/** In a folder without this file LevelDB creates a new database, and deletes the rows it finds. */
+const HEAD = 'CURRENT';
+/** Files with rows. LevelDB writes them after `CURRENT`, so an interrupted creation has none. */
+const ROWS = /\.(?:ldb|sst|log)$/;
+
+/**
+ * Looks at the file names only.
+ * @throws DISK_FAILED.
+ */
+async function storeState(path: string): Promise<StoreState> {
+  const names = await readdir(path).catch((thrown: unknown): string[] => {
+    if (systemCode(thrown) === 'ENOENT') return [];
+    throw toBzzzError(thrown, 'DISK_FAILED');
+  });
+  if (names.includes(HEAD)) return 'whole';
+  return names.some((name) => ROWS.test(name)) ? 'headless' : 'absent';
+}
+
+/**
+ * Opens the store of a data directory.
+ * @param mode `create` makes an empty store if there is none: for new identities only.
+ * @throws SCHEMA_TOO_NEW, STORE_MISSING: nothing was changed; STORE_CORRUPT; STORE_LOCKED when
+ * another process has it open; DISK_FAILED otherwise.
+ */
+export async function openStore(path: string, mode: 'create' | 'existing'): Promise<Store> {
+  await readFormat(formatFile(path));
+  const state = await storeState(path);
+  if (state === 'headless' || (state === 'absent' && mode === 'existing')) {
+    throw missing(path, state);
+  }
+  // The libp2p datastore for records opens the database that all components share.
+  const { db } = new LevelDatastore(path, { createIfMissing: mode === 'create' });
+  try {
+    await db.open();
+  } catch (thrown) {
+    throw openingError(thrown, path);
+  }
+  const { settled, refusal } = reopenAfterFailure(db, path);
+  const written = commitInGroups(db);
+  iterateInPages(db, settled);
+  const sweeps = sweeper(db, settled);
+  return {
+    db,
+    root: keyValueOf(db, ''),
+    sweep: (owner) => sweeps.run(owner),
+    refusal,
+    freeBytes: () => freeBytes(path),
+    async close() {
+      await sweeps.idle();
+      await written();
+      await settled();
+      await db.close();
+    },
+  };
+}
+
+/** `restore --force` moves the existing files aside and deletes nothing. */
+const RESTORE = '`bzzz restore FILE --passphrase-file F --force` goes on with a backup';
+
+function missing(path: string, state: StoreState): BzzzError {
+  const what =
+    state === 'headless' ? `the store ${path} lacks its file ${HEAD}` : `no store ${path}`;
+  return new BzzzError('STORE_MISSING', what, {
+    why: 'the shares and the roster of this node are in it, so it is never begun anew',
+    hint: `put back what is missing; or ${RESTORE}`,
+  });
+}
+
+function openingError(thrown: unknown, path: string): BzzzError {
+  const cause = thrown instanceof Error && thrown.cause !== undefined ? thrown.cause : thrown;
+  const code = cause instanceof Error && 'code' in cause ? cause.code : undefined;
+  const why = cause instanceof Error ? cause.message : String(cause);
+  if (code === 'LEVEL_LOCKED') {
+    return new BzzzError('STORE_LOCKED', `another process uses ${path}`, {
+      why: 'a daemon runs there, or a command that changes the data directory',
+      cause,
+    });
+  }
+  // The folder exists, so a missing file is one of the database's.
+  if (code === 'LEVEL_CORRUPTION' || why.includes('No such file')) {
+    const hint = `keep the folder, its shares may be whole; ${RESTORE}`;
+    return new BzzzError('STORE_CORRUPT', `the store ${path} is damaged`, { why, hint, cause });
+  }
+  return toBzzzError(cause, 'DISK_FAILED');
+}
+
+/**
+ * Keys are `namespace!namespace!key`; `!` (0x21) sorts before every character in names and keys.
+ */
+function keyValueOf(db: Database, prefix: string): KeyValue {
+  const guard = async <T>(work: Promise<T>): Promise<T> => {
+    try {
+      return await work;
+    } catch (thrown) {
+      throw toBzzzError(thrown, 'DISK_FAILED');
+    }
+  };
+  return {
+    get: (key) => guard(db.get(prefix + key)),
+    put: (key, value, options: WriteOptions = {}) => guard(db.put(prefix + key, value, options)),
+    del: (key, options: WriteOptions = {}) => guard(db.del(prefix + key, options)),
+    batch: (ops, options: WriteOptions = {}) =>
+      guard(
+        db.batch(
+          ops.map((op: KeyValueOp) => ({ ...op, key: prefix + op.key })),
+          options,
+        ),
+      ),
+    async *entries(begin = '', from = begin) {
+      const range = { gte: prefix + (from > begin ? from : begin), lt: `${prefix + begin}\uffff` };
+      for await (const [key, value] of db.iterator(range)) {
+        yield [key.slice(prefix.length), value] as const;
+      }
+    },
+    sub: (name) => keyValueOf(db, `${prefix}${name}!`),
+  };
+}

@@ -1,0 +1,78 @@
+/**
+ * Runs the operator's policy program, which decides on requests for signatures (docs/policy.md).
+ * The policy gate in `mpc/policy` calls it.
+ *
+ * Each request starts one process. It reads the request from its standard input and answers with
+ * its exit code. It runs without a shell, with an empty environment, in the root directory. After 2
+ * s it is killed with its children. Whatever goes wrong counts as a refusal, never as consent.
+ * @module
+ */
+
+import { toBzzzError } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
+import type { Clock, Logger } from '../base/ports.ts';
+import type { PolicyJudge, PolicyVerdict } from '../mpc/policy/policy-program.ts';
+import { failureOf, Program } from './program.ts';
+
+/** Time that the program may take. */
+const PROGRAM_MS = 2_000;
+/** Bytes of its standard error that are kept. */
+const STDERR_BYTES = 4_096;
+
+interface ProgramDeps {
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** @returns a judge that runs the program at `path`; its promise never rejects. */
+export function policyProgram(path: string, { clock, logger }: ProgramDeps): PolicyJudge {
+  let isLogged = false;
+  return async (question) => {
+    let stderr = Buffer.alloc(0);
+    let program: Program;
+    try {
+      program = await Program.start(path, [], {
+        input: `${JSON.stringify(question)}\n`,
+        stdout: 'ignore',
+        stderr: (chunk) => {
+          if (stderr.length < STDERR_BYTES) stderr = Buffer.concat([stderr, chunk]);
+        },
+        cwd: '/',
+        env: 'empty',
+        isolated: true,
+        leftovers: 'kill',
+      });
+    } catch (thrown) {
+      return no(`it cannot be run: ${toBzzzError(thrown).message}`);
+    }
+    const timeout = Promise.withResolvers<undefined>();
+    const cancel = clock.after(PROGRAM_MS, () => timeout.resolve(undefined));
+    const exit = await Promise.race([program.exited, timeout.promise]);
+    const failure = exit && failureOf(exit);
+    // The rest of its standard error may still be in the pipe.
+    if (failure !== undefined) await Promise.race([program.drained, timeout.promise]);
+    cancel();
+    program.kill();
+    program.closePipes();
+    // The verdict counts even if a process cannot be killed.
+    if (program.killError !== undefined && !isLogged) {
+      isLogged = true;
+      logger.warn(
+        { path, err: program.killError, hint: 'see whether it still runs' },
+        'the policy program took too long, and could not be ended',
+      );
+    }
+    if (exit === undefined) return no(`no answer within ${PROGRAM_MS} ms`);
+    return failure === undefined ? { ok: true } : no(firstLine(stderr) ?? failure);
+  };
+}
+
+const no = (reason: string): PolicyVerdict => ({ ok: false, reason });
+
+/** @returns the first line, printable and of at most 200 bytes; undefined if it is empty. */
+function firstLine(bytes: Buffer): string | undefined {
+  const [line = ''] = bytes.subarray(0, STDERR_BYTES).toString('utf8').split('\n');
+  let text = line.replaceAll(/\p{C}/gu, '').trim();
+  while (Buffer.byteLength(text) > LIMITS.policyReasonBytes) text = text.slice(0, -1);
+  return text === '' ? undefined : text;
+}

@@ -1,0 +1,300 @@
+/**
+ * Starts other programs. No other module may do so, because this one guarantees two things:
+ *
+ * - A program can reopen its standard streams as `/dev/stdin`, `/dev/stdout` and `/dev/stderr`.
+ * - A running program and its descendants end when this process ends, for whatever reason. They
+ *   get SIGTERM, and SIGKILL two seconds later.
+ *
+ * watchdog.ts provides both. The program itself is a direct child, without a shell in between, so
+ * its arguments and exit status are exact.
+ * @module
+ */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { closeSync, fstatSync } from 'node:fs';
+import { Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { BzzzError, systemCode } from '../base/errors.ts';
+import { Watchdog } from './watchdog.ts';
+
+/** The same stream of this process, `/dev/null`, a file descriptor, or a callback. */
+type Output = 'inherit' | 'ignore' | number | ((chunk: Buffer) => void);
+
+interface ProgramOptions {
+  /** The whole standard input. By default, that of this process is inherited. */
+  readonly input?: Uint8Array | string;
+  /** @default 'inherit' */
+  readonly stdout?: Output;
+  /** @default 'inherit' */
+  readonly stderr?: Output;
+  /** By default that of this process. `empty` is for `isolated` programs only. */
+  readonly env?: NodeJS.ProcessEnv | 'empty';
+  readonly cwd?: string;
+  /** Whether it gets its own session, without the terminal and its signals. */
+  readonly isolated?: boolean;
+  /** What happens to descendants that still run when the program exits. */
+  readonly leftovers: 'kill' | 'keep';
+}
+
+interface Exit {
+  /** Null if a signal ended the program. */
+  readonly code: number | null;
+  readonly signal: NodeJS.Signals | null;
+}
+
+/** The environment variable by which the watchdog recognises orphaned descendants. */
+const MARKER = 'STARTED_BY_BZZZ';
+/** How long to wait for the rest of the output while a descendant keeps the pipe open. */
+const DRAIN_MS = 100;
+
+/** A program that was started. */
+export class Program {
+  /** Resolves when the program has exited. */
+  readonly exited: Promise<Exit>;
+  /** Resolves when all processes have closed the output pipes. */
+  readonly drained: Promise<unknown>;
+  readonly #child: ChildProcess;
+  readonly #watchdog: Watchdog;
+  readonly #options: ProgramOptions;
+  readonly #pipes: Pipes;
+  #isKilled = false;
+  #killError: unknown;
+
+  private constructor(
+    child: ChildProcess,
+    watchdog: Watchdog,
+    pipes: Pipes,
+    options: ProgramOptions,
+  ) {
+    this.#child = child;
+    this.#watchdog = watchdog;
+    this.#pipes = pipes;
+    this.#options = options;
+    this.drained = pipes.drained();
+    this.exited = new Promise((resolve) => {
+      child.once('exit', (code, signal) => {
+        this.#afterExit();
+        resolve({ code, signal });
+      });
+    });
+  }
+
+  /** @throws the error of `spawn` if the program cannot be run; as `Watchdog.start`. */
+  static async start(
+    file: string,
+    args: readonly string[],
+    options: ProgramOptions,
+  ): Promise<Program> {
+    const { env = process.env, cwd, isolated = false } = options;
+    const marker = randomUUID();
+    const watchdog = await Watchdog.start(env === 'empty' ? '' : `${MARKER}=${marker}`);
+    const pipes = new Pipes(watchdog);
+    try {
+      const child = spawn(file, args, {
+        env: env === 'empty' ? {} : { ...env, [MARKER]: marker },
+        cwd,
+        detached: isolated,
+        stdio: [
+          pipes.input(options.input),
+          pipes.output(1, options.stdout),
+          pipes.output(2, options.stderr),
+        ],
+      });
+      watchdog.watch(child.pid);
+      await once(child, 'spawn');
+      return new Program(child, watchdog, pipes, options);
+    } catch (thrown) {
+      pipes.close();
+      watchdog.end('release');
+      throw thrown;
+    } finally {
+      pipes.closeProgramEnds();
+    }
+  }
+
+  /** Runs a program to its end. @throws as `start`. */
+  static async run(file: string, args: readonly string[], options: ProgramOptions): Promise<Exit> {
+    const program = await Program.start(file, args, options);
+    const exit = await program.exited;
+    await Promise.race([program.drained, sleep(DRAIN_MS, undefined, { ref: false })]);
+    // Descendants may go on writing, but must not keep this process running.
+    program.#pipes.unref();
+    return exit;
+  }
+
+  get isRunning(): boolean {
+    return this.#child.exitCode === null && this.#child.signalCode === null;
+  }
+
+  /** Sends a signal to the program alone. */
+  signal(signal: NodeJS.Signals): void {
+    this.#child.kill(signal);
+  }
+
+  /** Why `kill` failed for an isolated program: it may have changed its user. */
+  get killError(): unknown {
+    return this.#killError;
+  }
+
+  /** Kills the program and its descendants. */
+  kill(): void {
+    if (this.#isKilled) return;
+    this.#isKilled = true;
+    this.#watchdog.end('kill');
+    const { pid } = this.#child;
+    if (this.#options.isolated !== true || pid === undefined) return;
+    try {
+      process.kill(-pid, 'SIGKILL');
+    } catch (thrown) {
+      // ESRCH: no process of the group is left.
+      if (systemCode(thrown) !== 'ESRCH') this.#killError = thrown;
+    }
+  }
+
+  /** Stops reading the output, which a process that cannot be killed may keep open. */
+  closePipes(): void {
+    this.#pipes.close();
+  }
+
+  /** Lets the program outlive this process. */
+  release(): void {
+    this.#watchdog.end('release');
+    this.#child.unref();
+  }
+
+  #afterExit(): void {
+    this.#pipes.closeInput();
+    if (this.#options.leftovers === 'kill') this.kill();
+    else this.#watchdog.end('release');
+  }
+}
+
+/** Connects the standard streams of one program. */
+class Pipes {
+  readonly #watchdog: Watchdog;
+  readonly #programEnds: number[] = [];
+  readonly #readers: Socket[] = [];
+  #writer: Socket | undefined;
+
+  constructor(watchdog: Watchdog) {
+    this.#watchdog = watchdog;
+  }
+
+  input(input: ProgramOptions['input']): 'inherit' | number {
+    if (input === undefined && !isSocket(0)) return 'inherit';
+    const writer = new Socket({ fd: this.#watchdog.openPipe(0, 'write'), readable: false });
+    this.#writer = writer;
+    // A program may exit without reading its input.
+    writer.on('error', () => undefined);
+    const finish = (last: Uint8Array | string): void => {
+      writer.write(last, (error) => {
+        if (error || writer.destroyed) return;
+        writer.destroy();
+        this.#watchdog.fed();
+      });
+    };
+    if (input !== undefined) finish(input);
+    else if (process.stdin.readableEnded) finish('');
+    else {
+      const onEnd = (): void => finish('');
+      process.stdin.once('end', onEnd).pipe(writer, { end: false });
+      writer.once('close', () => process.stdin.off('end', onEnd).unpipe(writer).pause());
+    }
+    return this.#programEnd(0, 'read');
+  }
+
+  output(stream: 1 | 2, output: Output = 'inherit'): 'inherit' | 'ignore' | number {
+    if (typeof output === 'number' || output === 'ignore') return output;
+    if (output === 'inherit' && !isSocket(stream)) return output;
+    const programEnd = this.#programEnd(stream, 'write');
+    const reader = new Socket({ fd: this.#watchdog.openPipe(stream, 'read'), writable: false });
+    this.#readers.push(reader);
+    const relay = (chunk: Buffer) => (stream === 1 ? process.stdout : process.stderr).write(chunk);
+    reader.on('data', output === 'inherit' ? relay : output);
+    return programEnd;
+  }
+
+  drained(): Promise<unknown> {
+    return Promise.all(
+      this.#readers.map((reader) => new Promise((resolve) => reader.once('close', resolve))),
+    );
+  }
+
+  closeProgramEnds(): void {
+    for (const fd of this.#programEnds.splice(0)) closeSync(fd);
+  }
+
+  closeInput(): void {
+    this.#writer?.destroy();
+  }
+
+  unref(): void {
+    for (const reader of this.#readers) reader.unref();
+  }
+
+  close(): void {
+    for (const socket of [this.#writer, ...this.#readers]) socket?.destroy();
+  }
+
+  #programEnd(stream: number, end: 'read' | 'write'): number {
+    const fd = this.#watchdog.openPipe(stream, end);
+    this.#programEnds.push(fd);
+    return fd;
+  }
+}
+
+/** Under systemd, for example, the output is a socket. It is relayed through a pipe then. */
+const isSocket = (fd: number): boolean => fstatSync(fd).isSocket();
+
+/** Describes an exit status; undefined for success. */
+export function failureOf({ code, signal }: Exit): string | undefined {
+  if (code === 0) return undefined;
+  return code === null ? `it was ended by ${signal}` : `exit code ${code}`;
+}
+
+/**
+ * Runs a program without input, and returns its output. After `timeoutMs` it is killed.
+ * @throws TOO_LARGE if the output exceeds `maxBytes`; as `Program.start`.
+ */
+export async function captureProgram(
+  file: string,
+  args: readonly string[],
+  { maxBytes, timeoutMs }: { readonly maxBytes: number; readonly timeoutMs?: number },
+): Promise<{ readonly exit: Exit; readonly stdout: Buffer; readonly stderr: Buffer }> {
+  const stdout: Buffer[] = [];
+  const stderr: Buffer[] = [];
+  let size = 0;
+  const into = (chunks: Buffer[]) => (chunk: Buffer) => {
+    size += chunk.length;
+    if (size <= maxBytes) chunks.push(chunk);
+    else program.kill();
+  };
+  const program = await Program.start(file, args, {
+    input: '',
+    stdout: into(stdout),
+    stderr: into(stderr),
+    leftovers: 'kill',
+  });
+  const timer = timeoutMs === undefined ? undefined : setTimeout(() => program.kill(), timeoutMs);
+  const [exit] = await Promise.all([program.exited, program.drained]);
+  clearTimeout(timer);
+  if (size > maxBytes) {
+    throw new BzzzError('TOO_LARGE', `${file} printed more than ${maxBytes} bytes`);
+  }
+  return { exit, stdout: Buffer.concat(stdout), stderr: Buffer.concat(stderr) };
+}
+
+/**
+ * Launches a desktop application, such as the user's browser. This is the exception to the rule
+ * above: the application belongs to the user and must outlive this process.
+ * @param failed called if it cannot be started.
+ */
+export function launchApplication(
+  file: string,
+  args: readonly string[],
+  env: NodeJS.ProcessEnv,
+  failed: (error: unknown) => void,
+): void {
+  spawn(file, args, { env, stdio: 'ignore', detached: true }).once('error', failed).unref();
+}

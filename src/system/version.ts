@@ -1,0 +1,38 @@
+/**
+ * Finds the folder and the version of the running installation, for `bzzz version` and the daemon.
+ * @module
+ */
+import { existsSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { BzzzError } from '../base/errors.ts';
+
+const incomplete = (why: string): BzzzError =>
+  new BzzzError('INTERNAL', 'the installation of bzzz is incomplete', {
+    why,
+    hint: 'install it again',
+  });
+
+/** The nearest folder with a package.json above this file; sources and bundle differ in depth. */
+export function installationRoot(): string {
+  for (let folder = import.meta.dirname; folder !== dirname(folder); folder = dirname(folder)) {
+    if (existsSync(join(folder, 'package.json'))) return folder;
+  }
+  throw incomplete('package.json is missing');
+}
+
+/** The version in package.json. */
+export function programVersion(): string {
+  const manifest: unknown = JSON.parse(
+    readFileSync(join(installationRoot(), 'package.json'), 'utf8'),
+  );
+  if (manifest instanceof Object && 'version' in manifest) return String(manifest.version);
+  throw incomplete('package.json names no version');
+}
+
+/** Whether version `a` came out before `b`, by the numbers in both. */
+export function isEarlier(a: string, b: string): boolean {
+  const numbers = (version: string): readonly number[] => version.split(/[.+-]/).map(Number);
+  const [left, right] = [numbers(a), numbers(b)];
+  const at = left.findIndex((n, i) => n !== right[i]);
+  return at >= 0 && (left[at] ?? 0) < (right[at] ?? 0);
+}

@@ -1,0 +1,159 @@
+/**
+ * The watchdog of a child process: a small shell process that does two things which Node cannot.
+ *
+ * - It outlives this process, even after SIGKILL. When its standard input closes without a
+ *   `release`, it ends the program and the program's descendants.
+ * - It creates real pipes. Node's "pipes" are sockets, which a program cannot reopen as
+ *   `/dev/stdin` or `/dev/stderr`. This process opens the watchdog's pipes through `/proc`.
+ *
+ * It needs a POSIX shell, `grep`, `sleep` and `/proc`, and writes nothing to disk.
+ * @module
+ */
+import { type ChildProcessByStdio, spawn } from 'node:child_process';
+import { constants, openSync } from 'node:fs';
+import type { Socket } from 'node:net';
+import type { Readable, Writable } from 'node:stream';
+import { BzzzError } from '../base/errors.ts';
+
+/**
+ * `$1` is a string in the environment of the program, or empty. A process belongs to the program if
+ * it inherited that string, or if its parent or session leader belongs to the program. Process
+ * groups would not do: a program that uses the terminal has to stay in the group of its caller.
+ *
+ * Descriptors 4, 5 and 6 are the pipes. Descriptor 7 keeps the first one open until all input is
+ * written, so that a program never mistakes the death of this process for the end of its input.
+ */
+const SCRIPT = `
+trap '' HUP INT PIPE QUIT TERM
+marker=$1 pids=
+
+collect() {
+  for pass in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16; do
+    known=$pids any=none
+    for pid in $pids; do any="$any|$pid"; done
+    for file in $(
+      [ -z "$marker" ] || grep -lsF -e "$marker" /proc/[0-9]*/environ
+      grep -lsE "[)] . ([0-9]+ [0-9]+ )?($any) " /proc/[0-9]*/stat
+    ); do
+      file=\${file#/proc/} && pid=\${file%/*}
+      case " $pids " in *" $pid "*) ;; *) pids="$pids $pid" ;; esac
+    done
+    [ "$known" != "$pids" ] || break
+  done
+  known=$pids pids=
+  for pid in $known; do ! kill -0 "$pid" || pids="$pids $pid"; done
+  [ -n "$pids" ]
+}
+
+force() {
+  for round in 1 2 3; do
+    collect || break
+    kill -KILL $pids
+  done
+}
+
+terminate() {
+  collect || return
+  kill -TERM $pids
+  kill -CONT $pids
+  for round in 1 2 3 4 5 6 7 8 9 10; do
+    sleep 0.2
+    collect || return
+  done
+  force
+}
+
+serve() {
+  read -r self rest </proc/self/stat || return
+  echo "$self"
+  while read -r command pid; do
+    case $command in
+      watch) pids=$pid ;;
+      fed) exec 7>&- ;;
+      kill) force; return ;;
+      release) return ;;
+    esac
+  done
+  terminate
+}
+
+# The /proc of another PID namespace would name the wrong processes.
+read -r self rest </proc/self/stat && [ "$self" = $$ ] || exit
+exec 3<&0
+: | { exec 4<&0; : | { exec 5<&0; : | { exec 6<&0 <&3 7>/proc/self/fd/4; serve; }; }; }
+`;
+
+/** The watchdog's descriptor of the pipe for a program's standard input. The others follow. */
+const FIRST_PIPE = 4;
+
+type Shell = ChildProcessByStdio<Writable, Readable, null>;
+
+/** Guards one program. It never keeps this process running. */
+export class Watchdog {
+  readonly #commands: Writable;
+  readonly #pid: number;
+
+  private constructor(shell: Shell, pid: number) {
+    this.#commands = shell.stdin;
+    this.#pid = pid;
+    // If somebody killed the watchdog, the program still runs to its end.
+    shell.stdin.on('error', () => undefined);
+    shell.stdout.destroy();
+    (shell.stdin as Socket).unref();
+    shell.unref();
+  }
+
+  /**
+   * @param marker a string that occurs only in the environment of the program, or `''`.
+   * @throws NOT_SUPPORTED without a shell or `/proc`; the error of `spawn`.
+   */
+  static start(marker: string): Promise<Watchdog> {
+    return new Promise((resolve, reject) => {
+      // The script is in the environment to keep the output of `ps` short.
+      const shell = spawn('/bin/sh', ['-c', 'eval "$SCRIPT"', 'bzzz-watchdog', marker], {
+        cwd: '/',
+        env: { SCRIPT, PATH: ['/usr/bin:/bin', process.env.PATH].filter(Boolean).join(':') },
+        stdio: ['pipe', 'pipe', 'ignore'],
+        // Signals to the process group of this process must not reach it.
+        detached: true,
+      });
+      shell.once('error', reject);
+      // Without free descriptors, `spawn` creates no streams and reports an error.
+      shell.stdout?.once('data', (line) => resolve(new Watchdog(shell, Number(`${line}`))));
+      shell.once('close', () =>
+        reject(
+          new BzzzError('NOT_SUPPORTED', 'cannot start the watchdog for a child process', {
+            why: 'it needs /bin/sh, and the /proc of this PID namespace',
+            hint: 'mount /proc, and check the limit on the number of processes',
+          }),
+        ),
+      );
+    });
+  }
+
+  /** Opens one end of the pipe for a standard stream. The caller closes the descriptor. */
+  openPipe(stream: number, end: 'read' | 'write'): number {
+    const flags = end === 'read' ? constants.O_RDONLY : constants.O_WRONLY;
+    return openSync(`/proc/${this.#pid}/fd/${FIRST_PIPE + stream}`, flags);
+  }
+
+  /** Sets the process id of the program; undefined if it could not be started. */
+  watch(pid: number | undefined): void {
+    this.#send(`watch ${pid ?? ''}`);
+  }
+
+  /** Reports that the input is complete, so that the program may see its end. */
+  fed(): void {
+    this.#send('fed');
+  }
+
+  /** Ends the watchdog. With `kill`, it first kills the program and its descendants. */
+  end(how: 'kill' | 'release'): void {
+    this.#send(how);
+    this.#commands.end();
+  }
+
+  #send(command: string): void {
+    if (this.#commands.writable) this.#commands.write(`${command}\n`);
+  }
+}

@@ -1,0 +1,509 @@
+/**
+ * A node that only the control socket sees: documents of every kind, and a record of what was
+ * asked.
+ */
+
+import type { AuditRow } from '../../src/audit/row.ts';
+import type { BackendMetrics } from '../../src/base/backend-meter.ts';
+import type { PeerId } from '../../src/base/brands.ts';
+import { BzzzError } from '../../src/base/errors.ts';
+import type { JobDocument } from '../../src/election/jobs/types.ts';
+import type {
+  GatheringDocument,
+  JoinedDocument,
+  KeyDocument,
+  SessionDocument,
+  SignDocument,
+} from '../../src/mpc/api/documents.ts';
+import type { LinkedDocument } from '../../src/node/schemas/operation-schemas.ts';
+import type { OverviewDocument } from '../../src/node/schemas/overview-schemas.ts';
+import type {
+  BackendDocument,
+  LeaderDocument,
+  PeerDocument,
+  StatusDocument,
+  TermDocument,
+  VersionDocument,
+} from '../../src/node/schemas/schemas.ts';
+import type { NodeServices } from '../../src/node/schemas/services.ts';
+import { EventLog } from '../../src/system/log/events.ts';
+import { systemClock } from '../../src/system/system.ts';
+import { type Source, streamOf } from '../../src/ucxl/content.ts';
+
+export const PEER_A = '12D3KooWGyJpJDvJyEKWZ1mWBBvcVfEAc5K5mWvm1d8dS2nQ7vQb';
+export const PEER_B = '12D3KooWLr1gYejUTeriAsSu6roR2aQ423G3Q4fFTqzqSwTsMz9n';
+const HASH = 'ab'.repeat(32);
+const TIME = '2026-01-01T00:00:00.000Z';
+
+export const KEY: KeyDocument = {
+  keyId: HASH,
+  name: 'release',
+  suite: 'ed25519',
+  threshold: 2,
+  parties: [
+    { peerId: PEER_A, index: 1, role: 'persistent' },
+    { peerId: PEER_B, index: 2, role: 'persistent' },
+  ],
+  publicKey: 'cd'.repeat(32),
+  epoch: 0,
+  address: 'ucxl://g-abc:group@lab:key/public',
+  sessionId: 'ef'.repeat(32),
+  createdAt: TIME,
+  status: 'active',
+  purpose: 'any',
+  requesters: [PEER_A, PEER_B],
+  policy: 'auto',
+  limits: {},
+  imported: false,
+};
+
+export const SIGNED: SignDocument = {
+  signature: '11'.repeat(64),
+  publicKey: KEY.publicKey,
+  suite: 'ed25519',
+  messageHash: HASH,
+  signers: [PEER_A, PEER_B],
+  sessionId: 'ef'.repeat(32),
+  address: 'ucxl://mpc:sign@lab:abc/result',
+  requestId: '22'.repeat(32),
+  attempts: 1,
+  cached: false,
+  elapsedMs: 12,
+};
+
+export const SESSION: SessionDocument = {
+  sessionId: 'ef'.repeat(32),
+  kind: 'sign',
+  state: 'running',
+  initiator: PEER_A,
+  parties: [{ peerId: PEER_A, index: 1, role: 'persistent', state: 'joined' }],
+  attempt: 1,
+  createdAt: TIME,
+  expiresAt: TIME,
+  events: [{ author: PEER_A, kind: 'proposed', time: TIME }],
+};
+
+export const GATHERING: GatheringDocument = {
+  name: 'late',
+  suite: 'ed25519',
+  threshold: 2,
+  reason: 'mDNS, announcements and DHT say nothing of 2 missing members',
+  need: 3,
+  have: 1,
+  joined: [],
+  token: 'bzzz-join1aaaa',
+  expiresAt: TIME,
+};
+
+export const JOINED: JoinedDocument = {
+  name: 'late',
+  suite: 'ed25519',
+  threshold: 2,
+  proposer: PEER_A as PeerId,
+  need: 3,
+  have: 2,
+};
+
+export const LEADER: LeaderDocument = {
+  peerId: PEER_A,
+  term: 7,
+  since: TIME,
+  votes: [PEER_A, PEER_B],
+  epoch: 2,
+  self: true,
+};
+
+export const TERMS: readonly TermDocument[] = [
+  { term: 6, leader: PEER_B, since: TIME, until: TIME, trigger: 'start' },
+  { term: 7, leader: PEER_A, since: TIME, until: null, trigger: 'closed' },
+];
+
+export const JOB: JobDocument = {
+  id: '33'.repeat(16),
+  kind: 'refresh',
+  subject: 'release',
+  state: 'assigned',
+  owner: PEER_B,
+  term: 7,
+  attempt: 1,
+  createdAt: TIME,
+  endedAt: null,
+  result: null,
+};
+
+const ROW: AuditRow = {
+  ...{ seq: 1, prev: HASH, time: TIME, actor: 'owner', action: 'key.create' },
+  ...{ key: 'release', outcome: 'ok' },
+};
+
+const META = {
+  address: 'ucxl://a:b@c:d/x',
+  version: null,
+  pin: 'bafkreia',
+  type: 'application/octet-stream',
+  size: 3,
+  writer: PEER_A,
+  time: TIME,
+  source: 'local',
+  stale: false,
+  holders: [PEER_A],
+} as const;
+
+export const VERSION: VersionDocument = {
+  ...{ version: 2, pin: META.pin, time: TIME, author: PEER_A, size: 3 },
+  ...{ type: 'text/plain', deleted: false },
+};
+
+const LINK: LinkedDocument['found'][number] = {
+  ...{ address: 'ucxl://a:b@c:d/y', depth: 1, type: 'depends-on' },
+  ...{ from: META.address, to: 'ucxl://a:b@c:d/*~1/y' },
+  ...{ id: 'language', kind: 'architecture', status: 'accepted' },
+};
+
+const PEER: PeerDocument = {
+  peerId: PEER_B,
+  name: 'shelf',
+  addrs: ['/ip4/10.0.0.2/tcp/4750'],
+  role: 'persistent',
+  voter: false,
+  ready: true,
+  connected: true,
+  rttMs: 0.4,
+  version: '0.1.0',
+  epoch: 2,
+  term: 7,
+  lag: 0,
+  capabilities: ['ed25519', 'mpc/1'],
+  sources: ['mdns', 'announce'],
+  violations: { messages: 2, streams: 0, records: 0, shares: 0, requests: 0, votes: 0 },
+};
+
+const HEALTH = {
+  component: 'dht',
+  backend: 'real',
+  status: 'healthy',
+  last_check: TIME,
+  error_count: 0,
+  latency_ms: 3,
+} as const;
+
+export const BACKEND: BackendDocument = {
+  component: 'dht',
+  backend: 'hybrid',
+  active: 'real',
+  percent: 100,
+  isolated: false,
+  generation: 3,
+  previous: [{ backend: 'mock', percent: 100 }],
+};
+
+export const METRICS: BackendMetrics = {
+  component: 'dht',
+  mock_requests: 3,
+  real_requests: 5,
+  fallback_events: 2,
+  recovery_events: 1,
+  avg_latency_mock: 0.4,
+  avg_latency_real: 14,
+  error_rate_mock: 0,
+  error_rate_real: 0.25,
+};
+
+const TOKEN = {
+  ...{ id: '0123456789abcdef', name: 'ci', may: ['read'], createdAt: TIME, expiresAt: TIME },
+  usedAt: null,
+};
+
+const OVERVIEW: OverviewDocument = {
+  ...{ at: TIME, cluster: 'lab', self: PEER_A, version: '0.2.0', ready: true },
+  startedAt: '2026-01-01T00:00:00.000Z',
+  keys: { total: 0, cannot: 0, found: 0, rows: [] },
+  ...{ questions: [], hosts: [], leader: null, warnings: [], signatures: [] },
+  ...{ components: [], changes: [] },
+};
+
+type PartyServices = NodeServices['party'] & ReturnType<NodeServices['asMember']>;
+
+/** Stands for its party service as well. */
+export interface FakeNode extends NodeServices, PartyServices {
+  readonly calls: [name: string, ...args: unknown[]][];
+  status(): Promise<StatusDocument>;
+  /** Replaces one answer. */
+  set<K extends keyof FakeNode>(name: K, fn: FakeNode[K]): void;
+  reasons: string[];
+}
+
+async function whole(source: Source): Promise<Uint8Array> {
+  const parts: Uint8Array[] = [];
+  for await (const part of source instanceof Uint8Array ? streamOf(source) : source)
+    parts.push(part);
+  return new Uint8Array(Buffer.concat(parts));
+}
+
+export function fakeNode(): FakeNode {
+  const calls: FakeNode['calls'] = [];
+  const note = <T>(name: string, args: unknown[], result: T): T => {
+    calls.push([name, ...args]);
+    return result;
+  };
+  const node: Omit<FakeNode, 'party'> = {
+    calls,
+    reasons: [],
+    set: (name, fn) => void Object.assign(node, { [name]: fn }),
+    events: new EventLog(systemClock),
+    tokens: {
+      create: async (request) =>
+        note('createToken', [request], { ...TOKEN, token: 'bzzz-token1.' }),
+      certificate: () => ({ certificate: '-----BEGIN', pin: 'AA==', endpoints: ['10.0.0.5:8750'] }),
+      list: () => note('tokens', [], [TOKEN]),
+      revoke: async (what) => note('revokeToken', [what], TOKEN),
+      check: () => undefined,
+    },
+    seriesOf: (address) => address,
+    audit: {
+      page: async (query) => note('auditPage', [query], { rows: [ROW], next: 1 }),
+      verify: async () => ({
+        ...{ valid: true, peerId: PEER_A, rows: 1, first: 1, last: 1, faults: [] },
+        witnesses: [PEER_B],
+      }),
+      part: async () => ({
+        ...{ peerId: PEER_A, clusterId: HASH, seal: 'AA==', sealedAt: TIME },
+        ...{ begin: { seq: 0, hash: HASH }, end: { seq: 1, hash: HASH } },
+      }),
+      archived: async (through) => note('auditArchived', [through], 1),
+      score: async () => ({ score: 100, findings: [] }),
+    },
+    setup: {
+      init: async (request) =>
+        note('init', [request], {
+          ...{ peerId: PEER_A, cluster: 'lab', clusterId: HASH },
+          ...{ dataDir: '/var/lib/bzzz', created: true },
+        }),
+      join: async (invitation) =>
+        note('join', [invitation], {
+          ...{ peerId: PEER_A, cluster: 'lab', clusterId: HASH, role: 'persistent' },
+          ...{ expiresAt: TIME, dataDir: '/var/lib/bzzz', running: null },
+        }),
+    },
+    status: async () => ({
+      version: '0.1.0',
+      peerId: PEER_A,
+      cluster: 'lab',
+      clusterId: HASH,
+      role: 'persistent',
+      ready: true,
+      draining: false,
+      epoch: 2,
+      leader: { peerId: PEER_A, term: 7 },
+      term: 7,
+      voters: 1,
+      peers: 1,
+      keys: 1,
+      uptimeMs: 61_000,
+      logLinesLost: 0,
+      recordStoreUsed: 0.12,
+      versions: { '0.1.0': 3 },
+      backup: { createdAt: null, missing: [], outdated: [] },
+      components: [HEALTH],
+      warnings: ['1 voter: nobody else can change the roster when this host is gone'],
+    }),
+    overview: async (find) => note('overview', [find], OVERVIEW),
+    health: async () => [HEALTH],
+    diagnose: async () => ({ findings: [], ways: [] }),
+    unready: () => node.reasons,
+    peers: () => [PEER],
+    roster: () => ({
+      cluster: 'lab',
+      clusterId: HASH,
+      epoch: 2,
+      term: 0,
+      head: HASH,
+      members: [
+        { peerId: PEER_A, role: 'persistent', voter: true, since: 0 },
+        { peerId: PEER_B, name: 'shelf', role: 'persistent', voter: false, since: 1 },
+      ],
+    }),
+    removeMember: async (peer) =>
+      note('removeMember', [peer], { epoch: 3, keysStillHeld: ['release'] }),
+    promoteMember: async (peer) => note('promoteMember', [peer], { epoch: 3 }),
+    demoteMember: async (peer) => note('demoteMember', [peer], { epoch: 4 }),
+    recoverRoster: async (voters) =>
+      note('recoverRoster', [voters], { state: 'done', epoch: 3, voters, waitingFor: [] }),
+    leader: () => LEADER,
+    terms: () => TERMS,
+    transferLeadership: async (to) => note('transferLeadership', [to], { peerId: PEER_B, term: 8 }),
+    stepDown: async () => note('stepDown', [], { term: 7 }),
+    jobs: () => [JOB],
+    submitJob: async (request) => note('submitJob', [request], JOB),
+    leave: async () => note('leave', [], { epoch: 3 }),
+    invite: async (request) =>
+      note('invite', [request], { invitation: 'bzzz1abc', expiresAt: TIME }),
+    invitations: async () => [
+      { id: 'aa', role: 'persistent', noVoter: false, expiresAt: TIME, state: 'open' },
+    ],
+    revokeInvitation: async (id) => note('revokeInvitation', [id], undefined),
+    createKey: async (request) => note('createKey', [request], KEY),
+    changeKey: async (request) => note('changeKey', [request], KEY),
+    repairKey: async (request) => note('repairKey', [request], KEY),
+    retireKey: async (request) => note('retireKey', [request], { ...KEY, status: 'retired' }),
+    changeRules: async (request) => note('changeRules', [request], KEY),
+    resolveKey: async (request) =>
+      note('resolveKey', [request], { state: 'done', waitingFor: [], key: KEY }),
+    trustKey: async (request) => note('trustKey', [request], KEY),
+    forgetKeys: async (request) =>
+      note('forgetKeys', [request], { forgotten: [KEY.keyId], kept: [] }),
+    stopKey: async (name) => note('stopKey', [name], { ...KEY, status: 'stopped' }),
+    startKey: async (name) => note('startKey', [name], KEY),
+    asMember: () => node,
+    keys: () => [KEY],
+    key: (name) => {
+      if (name !== 'release') throw new BzzzError('NOT_FOUND', `no key ${name}`);
+      return KEY;
+    },
+    exportKey: (name, format) => note('exportKey', [name, format], '-----BEGIN\n'),
+    sign: async (request) => note('sign', [request], SIGNED),
+    verify: (key, message, signature) =>
+      note('verify', [key, message, signature], signature[0] === 0x11),
+    gatherings: () => [GATHERING],
+    joinGathering: async (token) => note('joinGathering', [token], JOINED),
+    sessions: {
+      list: () => [SESSION],
+      get: (id) => {
+        if (!SESSION.sessionId.startsWith(id)) throw new BzzzError('NOT_FOUND', `no session ${id}`);
+        return SESSION;
+      },
+      look: async (id) => {
+        if (!SESSION.sessionId.startsWith(id)) throw new BzzzError('NOT_FOUND', `no session ${id}`);
+        return SESSION;
+      },
+      content: (id) => note('content', [id], { message: new Uint8Array([1]), shown: undefined }),
+      review: () => ({
+        sessionId: SESSION.sessionId,
+        details: [{ name: 'text', values: ['| x'] }],
+      }),
+      cancel: async (id) => note('cancelSession', [id], { ...SESSION, state: 'cancelled' }),
+      approve: async (id) => note('approveSession', [id], SESSION),
+      deny: async (id, reason) => note('denySession', [id, reason], SESSION),
+    },
+    takeShare: (name) => note('takeShare', [name], '{}\n'),
+    lendShare: (name) => note('lendShare', [name], { text: '{}\n', receipt: 'ab' }),
+    settleShare: (...of) => note('settleShare', of, undefined),
+    exportShare: async (name) => note('exportShare', [name], '{}\n'),
+    importKey: async (request) =>
+      note('importKey', [request], { state: 'waiting', waitingFor: [], key: null }),
+    backup: async (passphrase) =>
+      note('backup', [Buffer.from(passphrase).toString()], {
+        ...{ peerId: 'ann', cluster: 'lab', createdAt: '2026-01-01T00:00:00.000Z' },
+        ...{ shares: 1, backup: 'AA==' },
+      }),
+    backupFile: async (passphrase) =>
+      note('backupFile', [Buffer.from(passphrase).toString()], streamOf(Uint8Array.of(0xa4))),
+    keepBackup: async (createdAt) => note('keepBackup', [createdAt], undefined),
+    resolve: async (address) => {
+      if (!address.startsWith('ucxl://')) {
+        throw new BzzzError('INVALID_ADDRESS', `${address} is no address`);
+      }
+      if (address.endsWith('/none')) throw new BzzzError('NOT_FOUND', `nothing at ${address}`);
+      return META;
+    },
+    get: async (address, how) =>
+      note('get', [address, how], { meta: META, bytes: Uint8Array.of(0, 255, 10) }),
+    read: async (address, _signal, how) =>
+      note('read', [address, how], streamOf(Uint8Array.of(0, 255, 10))),
+    unseal: async (address, preamble) =>
+      note('unseal', [address, preamble], Uint8Array.of(1, 2, 3)),
+    removeVersion: async (address, options) =>
+      note('removeVersion', [address, options], {
+        ...{ address, version: 3, ack: 'quorum', holders: [PEER_A], pending: 0 },
+      }),
+    history: async (address, page) => note('history', [address, page], []),
+    discover: async (pattern, page) =>
+      note('discover', [pattern, page], {
+        found: [{ address: META.address, version: 3, pin: META.pin, time: TIME, writer: PEER_A }],
+        ...{ partial: false, unasked: [PEER_B], next: null },
+      }),
+    put: async (address, source, options) =>
+      note('put', [address, await whole(source), options.require], {
+        address,
+        version: null,
+        pin: 'bafkreia',
+        ack: 'quorum',
+        holders: [PEER_A],
+        pending: 0,
+      }),
+    watch: (pattern, signal, from) => {
+      const one = { address: META.address, version: 3, pin: META.pin, kind: 'put' } as const;
+      const versions = async function* () {
+        yield { ...one, cursor: 'ab.1' };
+        await new Promise((done) => signal.addEventListener('abort', done));
+      };
+      const cursor = from ?? 'ab.0';
+      return note('watch', [pattern, from], { cursor, [Symbol.asyncIterator]: versions });
+    },
+    navigate: async (from, steps) =>
+      note('navigate', [from, steps], {
+        ...{ address: 'ucxl://a:b@c:d/*~2/x', version: 2, pin: META.pin },
+        ...{ atStart: false, atEnd: false, path: [VERSION] },
+      }),
+    announce: async (address) =>
+      note('announce', [address], {
+        ...{ address: 'ucxl://a:b@c:d/*=bafkreia', pin: META.pin },
+        ...{ ack: 'quorum', holders: [PEER_A, PEER_B], pending: 0 },
+      }),
+    announcers: async (address) => ({ address, pin: META.pin, holders: [PEER_B] }),
+    query: async (address, query) =>
+      note('query', [address, query], {
+        found: [LINK],
+        ...{ partial: false, next: null },
+      }),
+    contents: () => {
+      const content = { pin: 'bafkreia', size: 70_000, holders: [PEER_A, PEER_B] };
+      return [
+        { ...content, storedAt: TIME, storedBy: [PEER_A] },
+        { ...content, storedAt: null, storedBy: [] },
+      ];
+    },
+    remove: async (what) =>
+      note('remove', [what], {
+        pin: 'bafkreia',
+        gone: [PEER_A],
+        kept: [],
+        old: [PEER_B],
+        away: [],
+        held: [PEER_B],
+      }),
+    backends: {
+      list: () => [BACKEND],
+      set: (component, choice) => {
+        if (component !== 'dht') throw new BzzzError('NOT_FOUND', `no component ${component}`);
+        return note('setBackend', [component, choice], { ...BACKEND, backend: choice.backend });
+      },
+      isolate: (component) => note('isolate', [component], { ...BACKEND, isolated: true }),
+      rollback: (component) => note('rollbackBackend', [component], BACKEND),
+    },
+    metrics: () => [METRICS],
+    metricsText: async () => 'bzzz_info{version="0.1.0"} 1\n',
+    config: () => [{ key: 'log.level', value: 'info', origin: 'default' }],
+    changeSetting: async (change) =>
+      note('changeSetting', [change], {
+        ...{ key: change.key, value: change.value, needsRestart: change.afterRestart },
+        ...{ was: 'info', wasDefault: true, wasInFile: false, now: change.value ?? 'info' },
+        file: change.temporary ? null : '/var/lib/bzzz/config.yaml',
+      }),
+    settingsEverywhere: () => ({
+      settings: [
+        {
+          ...{ key: 'election.timeout', same: false },
+          values: [
+            { value: '1s', hosts: [PEER_A] },
+            { value: '5s', hosts: [PEER_B] },
+          ],
+        },
+        { key: 'dht.replication', same: true, values: [{ value: '5', hosts: [PEER_A, PEER_B] }] },
+      ],
+      unknown: [],
+    }),
+    shutdown: () => note('shutdown', [], undefined),
+  };
+  return Object.assign(node, { party: node });
+}

@@ -1,0 +1,76 @@
+/** Which socket the command line takes: never that of another node than the settings name. */
+import { chmod, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import type { SettingKey } from '../../src/config/config.ts';
+import { loadConfig } from '../../src/config/load.ts';
+import { findSocket, noAccess, socketPlaces } from '../../src/node/control-socket/find-socket.ts';
+
+const OWN = '/home/ann/.local/share/bzzz/control.sock';
+const SYSTEM = '/var/lib/bzzz/control.sock';
+const GROUP = '/run/bzzz/control.sock';
+
+const settings = (env: NodeJS.ProcessEnv, flags: [SettingKey, string][] = []) =>
+  loadConfig({ env: { HOME: '/home/ann', ...env }, flags: new Map(flags), terminal: false });
+
+describe('the places', () => {
+  it.each<[string, NodeJS.ProcessEnv, boolean, string[]]>([
+    ['of a user without a node', {}, false, [OWN, SYSTEM, GROUP]],
+    ['of a user with a node', {}, true, [OWN]],
+    ['with another socket for the group', { BZZZ_GROUP_SOCKET: '/g' }, false, [OWN, SYSTEM, '/g']],
+    ['with no socket for the group', { BZZZ_GROUP_SOCKET: 'off' }, false, [OWN]],
+    ['of a named node', { BZZZ_DATA_DIR: '/x' }, false, ['/x/control.sock']],
+    ['of a named socket', { BZZZ_CONTROL_SOCKET: '/x/s' }, false, ['/x/s']],
+    [
+      'of a named node with a group',
+      { BZZZ_DATA_DIR: '/x', BZZZ_GROUP_SOCKET: '/g' },
+      true,
+      ['/x/control.sock', '/g'],
+    ],
+  ])('%s', async (_, env, isOwnNode, paths) => {
+    const places = socketPlaces(await settings(env), isOwnNode);
+    expect(places.map(({ path }) => path)).toEqual(paths);
+  });
+
+  it('of the installed node, named by its data directory', async () => {
+    const places = socketPlaces(await settings({}, [['dataDir', '/var/lib/bzzz']]), true);
+    expect(new Set(places.map(({ path }) => path))).toEqual(new Set([SYSTEM, GROUP]));
+  });
+
+  it('with --socket is that one', async () => {
+    const places = socketPlaces(
+      await settings({ BZZZ_GROUP_SOCKET: '/g' }, [['controlSocket', '/s']]),
+      false,
+    );
+    expect(places).toEqual([{ path: '/s', access: 'owner' }]);
+  });
+});
+
+describe('the socket', () => {
+  let dir: string;
+  beforeEach(async () => {
+    dir = await mkdtemp(join(tmpdir(), 'bzzz-find-'));
+  });
+  afterEach(() => rm(dir, { recursive: true, force: true }));
+
+  it('is the first that is there, else the first place', async () => {
+    const group = join(dir, 'group.sock');
+    const effective = await settings({ BZZZ_DATA_DIR: dir, BZZZ_GROUP_SOCKET: group });
+    const own = { path: join(dir, 'control.sock'), access: 'owner' };
+    expect(await findSocket(effective)).toEqual(own);
+    await writeFile(group, '');
+    expect(await findSocket(effective)).toEqual({ path: group, access: 'group' });
+    await writeFile(own.path, '');
+    expect(await findSocket(effective)).toEqual(own);
+  });
+
+  it('that is closed to the user names the group to join', async () => {
+    const run = join(dir, 'run');
+    await mkdir(run);
+    await chmod(run, 0o750);
+    const error = noAccess({ path: join(run, 'control.sock'), access: 'group' }, undefined);
+    expect(error).toMatchObject({ code: 'UNAUTHORISED', exit: 7 });
+    expect(error.hint).toMatch(/^`sudo adduser \$USER [\w-]+`, then log in again$/);
+  });
+});

@@ -1,0 +1,96 @@
+/** The header by which clients repeat a write. */
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { requestIdOf, requestOf } from '../../src/node/schemas/idempotency-key.ts';
+import type { WriteRequest } from '../../src/node/schemas/services.ts';
+import { Harness } from './harness.ts';
+
+const HEX = '0123456789abcdef0123456789abcdef';
+const UUID = '8e03978e-40d5-43e8-bc93-6894a57f9324';
+
+describe('a key', () => {
+  it('of 16 bytes in hex stands for itself, any other text for its hash', () => {
+    expect(requestOf(HEX, undefined)).toBe(HEX);
+    expect(requestOf(`"${HEX}"`, undefined)).toBe(HEX);
+    // Hosts of all versions have to agree, so the hash is fixed here.
+    expect(requestOf(`"${UUID}"`, undefined)).toBe('548fb3cb0f51bbebc9b44ac147dca5b0');
+    expect(requestOf(UUID, undefined)).toBe(requestIdOf(UUID, ''));
+    expect(requestOf('"a \\"b\\" \\\\"', undefined)).toBe(requestIdOf('a "b" \\', ''));
+    expect(requestOf('a', undefined)).not.toBe(requestOf('b', undefined));
+  });
+
+  it('is the field `request`, and may stand beside it if they agree', () => {
+    expect(requestOf(undefined, HEX)).toBe(HEX);
+    expect(requestOf(undefined, undefined)).toBeUndefined();
+    expect(requestOf(HEX, HEX)).toBe(HEX);
+    expect(() => requestOf(UUID, HEX)).toThrow('name two different writes');
+  });
+
+  it.each([
+    ['', 'is malformed'],
+    ['""', 'cannot be used'],
+    ['"a', 'is malformed'],
+    ['"a", "b"', 'is malformed'],
+    ['"a\\b"', 'is malformed'],
+    ['k\u00e9y', 'is malformed'],
+    ['k'.repeat(256), 'cannot be used'],
+  ])('%j is refused', (header, message) => {
+    expect(() => requestOf(header, undefined)).toThrow(`the Idempotency-Key ${message}`);
+  });
+});
+
+describe('routes that write at addresses', () => {
+  let h: Harness;
+  const asked: (string | undefined)[] = [];
+  beforeAll(async () => {
+    h = await Harness.start();
+    for (const name of ['put', 'removeVersion'] as const) {
+      const original = h.node[name] as (...args: unknown[]) => Promise<never>;
+      h.node.set(name, async (...args: unknown[]) => {
+        asked.push((args.at(-1) as WriteRequest).request);
+        return original(...args);
+      });
+    }
+  });
+  beforeEach(() => void asked.splice(0));
+  afterAll(() => h.stop());
+
+  const AT = '?address=ucxl%3A%2F%2Fself%3Ab%40c%3Ad%2Fx';
+
+  it('take it, and refuse another one beside it', async () => {
+    const headers = { 'Idempotency-Key': `"${UUID}"` };
+    const json = { address: 'ucxl://self:b@c:d/x', bytes: '00' };
+    const calls = [
+      ['POST', '/v1/records/put', json],
+      ['POST', `/v1/records/put${AT}`, Uint8Array.of(1)],
+      ['POST', '/v1/records/post', json],
+      ['DELETE', `/v1/records${AT}`, undefined],
+    ] as const;
+    for (const [method, path, body] of calls) {
+      expect((await h.call(method, path, body, headers)).status).toBeLessThan(300);
+    }
+    expect(asked).toEqual(calls.map(() => requestIdOf(UUID, '')));
+    const both = await h.call('POST', '/v1/records/put', { ...json, request: HEX }, headers);
+    expect(both.json.error).toMatchObject({ code: 'UCXL-400-BAD_REQUEST' });
+    const long = await h.call('DELETE', `/v1/records${AT}`, undefined, {
+      'Idempotency-Key': 'k'.repeat(256),
+    });
+    expect(long.status).toBe(400);
+    expect(asked).toHaveLength(calls.length);
+  });
+
+  it('say so in /openapi.json', async () => {
+    const { paths } = (await h.get('/openapi.json')).json as unknown as {
+      paths: Record<string, Record<string, { parameters?: { name: string }[] }>>;
+    };
+    const repeatable = Object.entries(paths).flatMap(([path, methods]) =>
+      Object.entries(methods)
+        .filter(([, { parameters = [] }]) => parameters.some((p) => p.name === 'Idempotency-Key'))
+        .map(([method]) => `${method} ${path}`),
+    );
+    expect(repeatable.sort()).toEqual([
+      'delete /v1/records',
+      'post /v1/records/post',
+      'post /v1/records/put',
+    ]);
+  });
+});

@@ -1,0 +1,34 @@
+/** What generators need from the OpenAPI document. test/cluster/access.test.ts runs one. */
+import { expect, it } from 'vitest';
+import { ROUTES } from '../../src/frontends/http/app.ts';
+import { openApiDocument } from '../../src/frontends/http/openapi.ts';
+import type { OpenApi } from '../support/openapi.ts';
+
+const api = openApiDocument(ROUTES, '1.0.0') as OpenApi;
+const operations = Object.values(api.paths).flatMap((methods) => Object.values(methods));
+
+it('gives every operation its own id, which is an identifier', () => {
+  const ids = operations.map(({ operationId }) => operationId);
+  expect(new Set(ids).size).toBe(operations.length);
+  expect(ids.filter((id) => !/^(?:get|post|delete)[A-Z][A-Za-z]*$/.test(id))).toEqual([]);
+  expect(ids).toEqual(
+    expect.arrayContaining(['postSign', 'getKeysByName', 'postKeysByNameShareExport', 'getLivez']),
+  );
+});
+
+it('requires a bearer token for every operation that is not open', () => {
+  expect(api.components.securitySchemes).toMatchObject({
+    token: { type: 'http', scheme: 'bearer' },
+  });
+  for (const { operationId, security, 'x-scope': scope } of operations) {
+    expect(security, operationId).toEqual([...(scope === 'open' ? [{}] : []), { token: [] }]);
+  }
+});
+
+it('describes the errors of every operation', () => {
+  expect(operations.filter(({ responses }) => responses.default === undefined)).toEqual([]);
+});
+
+it('has no boolean schema for items, which many generators cannot read', () => {
+  expect(JSON.stringify(api)).not.toContain('"items":false');
+});

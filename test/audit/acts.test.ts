@@ -1,0 +1,333 @@
+/** Which events, control calls and violations get into the audit log, and what never does. */
+
+import { globSync, readFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { actOfEvent, isDecided, type SessionFacts } from '../../src/audit/event-acts.ts';
+import { AUDIT_ROWS, BULK_ACTIONS, Recorder } from '../../src/audit/recorder.ts';
+import type { Act } from '../../src/audit/row.ts';
+import { PAUSE_MS } from '../../src/audit/violations.ts';
+import type { PeerId } from '../../src/base/brands.ts';
+import { ROUTES } from '../../src/frontends/http/app.ts';
+import { budgetOf } from '../../src/system/limits/route-dispatcher.ts';
+import { OWNER, runAs } from '../../src/system/limits/sender.ts';
+import { EventLog } from '../../src/system/log/events.ts';
+import { quietLogger, testClock } from '../support/world.ts';
+import { directoryOf } from './world.ts';
+
+const BOB = '12D3KooWLr1gYejUTeriAsSu6roR2aQ423G3Q4fFTqzqSwTsMz9n' as PeerId;
+const root = resolve(import.meta.dirname, '../..');
+
+const SIGNING: SessionFacts = {
+  ...{ kind: 'sign', requester: BOB, key: 'release', purpose: 'any' },
+  messageHash: 'ab'.repeat(32),
+};
+
+describe('events', () => {
+  it('are all decided about: each is an act, or stands in the list of those that are none', () => {
+    const kinds = globSync('src/**/*.ts', { cwd: root }).flatMap((file) =>
+      [...readFileSync(join(root, file), 'utf8').matchAll(/emit\(\s*[^'`,)]*['`]([\w.${}-]+)/g)]
+        .map(([, kind = '']) => kind)
+        .filter((kind) => kind.includes('.')),
+    );
+    expect(kinds.length).toBeGreaterThan(30);
+    expect(kinds.filter((kind) => !isDecided(kind) && !kind.includes('${'))).toEqual([]);
+  });
+
+  it('say at each holder what was signed for whom, once, and nothing about others', () => {
+    const facts = (id: string) => (id === 'aa' ? SIGNING : undefined);
+    const what = { form: 'raw', text: '5 bytes', fields: {} };
+    expect(actOfEvent('session.completed', { sessionId: 'aa', what }, facts)).toEqual({
+      ...{ actor: BOB, action: 'key.signed', key: 'release', outcome: 'ok' },
+      details: {
+        ...{ purpose: 'any', messageHash: 'ab'.repeat(32), sessionId: 'aa' },
+        what: '5 bytes',
+      },
+    });
+    expect(actOfEvent('session.refused', { sessionId: 'aa', code: 'BUSY' }, facts)).toMatchObject({
+      ...{ action: 'key.signed', outcome: 'refused', details: { code: 'BUSY' } },
+    });
+    const told = { sessionId: 'aa', author: BOB };
+    expect(actOfEvent('session.completed', told, facts)).toBeUndefined();
+    expect(actOfEvent('session.joined', { sessionId: 'aa' }, facts)).toBeUndefined();
+  });
+
+  it('with a secret are left out', () => {
+    const data = { name: 'late', token: 'bzzz-join1secret' };
+    expect(actOfEvent('session.gathering', data, () => undefined)).toBeUndefined();
+  });
+});
+
+describe('the recorder', () => {
+  function world() {
+    const clock = testClock();
+    const events = new EventLog(clock);
+    const recorder = new Recorder(events, clock, quietLogger);
+    const acts: { act: Act; wallMs: number }[] = [];
+    const log = { append: (act: Act, wallMs = 0) => void acts.push({ act, wallMs }) };
+    const attach = () => recorder.attach({ log, facts: () => SIGNING, keys: directoryOf() });
+    return { clock, events, recorder, acts, attach };
+  }
+
+  it('writes an act down before anybody hears of the event', () => {
+    const { events, acts, attach } = world();
+    attach();
+    const queue = events.subscribe();
+    events.emit('key.created', { name: 'release', keyId: 'ab' });
+    expect(acts.map(({ act }) => act.action)).toEqual(['key.created']);
+    events.release(queue);
+  });
+
+  it('bounds what is refused to a token, which costs it nothing', () => {
+    const { recorder, acts, attach } = world();
+    attach();
+    const act = { actor: 'token ci', action: 'roster.leave' } as const;
+    for (let i = 0; i < 500; i++) recorder.record({ ...act, outcome: 'refused' });
+    expect(acts).toHaveLength(100);
+    recorder.record({ ...act, outcome: 'ok' });
+    recorder.record({ actor: 'owner', action: 'roster.leave', outcome: 'refused' });
+    expect(acts).toHaveLength(102);
+  });
+
+  it('keeps acts from before there is a log, with their times', () => {
+    const { clock, recorder, acts, attach } = world();
+    recorder.record({ actor: 'group', action: 'setup.init', outcome: 'ok' });
+    clock.advance(5_000);
+    attach();
+    expect(acts).toEqual([
+      {
+        act: { actor: 'group', action: 'setup.init', outcome: 'ok' },
+        wallMs: clock.wallMs() - 5e3,
+      },
+    ]);
+  });
+
+  it('keeps the first acts from before there is a log, and counts those it has no room for', () => {
+    const { recorder, acts, attach } = world();
+    recorder.record({ actor: 'group', action: 'setup.join', outcome: 'failed' });
+    for (let i = 0; i < 2_000; i++) {
+      recorder.record({ actor: 'owner', action: 'setup.init', outcome: 'failed' });
+    }
+    attach();
+    expect(acts[0]?.act.action).toBe('setup.join');
+    expect(acts).toHaveLength(1_025);
+    expect(acts.at(-1)?.act).toMatchObject({ action: 'audit.lost', details: { count: 977 } });
+  });
+
+  it('counts every violation of a peer, and writes down few of a flood', () => {
+    const { clock, recorder, acts, attach } = world();
+    attach();
+    for (let i = 0; i < 10_000; i++) recorder.violated(BOB, 'messages', 'forged');
+    expect(recorder.violations.of(BOB).messages).toBe(10_000);
+    expect(acts.map(({ act }) => act.details?.count)).toEqual([1]);
+    clock.advance(PAUSE_MS);
+    recorder.violated(BOB, 'messages', 'forged');
+    expect(acts.map(({ act }) => act.details?.count)).toEqual([1, 10_000]);
+  });
+
+  it('counts false shares, double votes and refused requests', () => {
+    const { events, recorder, attach } = world();
+    attach();
+    events.emit('session.progress', { sessionId: 'aa', event: 'culprit', peerId: BOB });
+    events.emit('election.equivocation', { voter: BOB, votes: [] });
+    events.emit('session.refused', { sessionId: 'aa', code: 'REFUSED_BY_POLICY', message: 'no' });
+    expect(recorder.violations.of(BOB)).toMatchObject({ shares: 1, votes: 1, requests: 1 });
+    const message = 'denied by an operator: not today';
+    events.emit('session.refused', { sessionId: 'aa', code: 'REFUSED_BY_POLICY', message });
+    expect(recorder.violations.of(BOB)).toMatchObject({ requests: 1 });
+  });
+
+  it('lets no member fill the log with requests that are refused, or with reports', () => {
+    const { clock, events, acts, attach } = world();
+    attach();
+    for (let i = 0; i < 1_000; i++) {
+      events.emit('session.refused', { sessionId: 'aa', code: 'BUSY', message: 'later' });
+    }
+    expect(acts).toHaveLength(100);
+    clock.advance(PAUSE_MS);
+    expect(acts).toHaveLength(101);
+    expect(acts.at(-1)?.act.details).toMatchObject({ code: 'BUSY', omitted: 899 });
+    for (let i = 0; i < 1_000; i++) events.emit('party.reported', { sessionId: 'aa', by: BOB });
+    expect(acts).toHaveLength(201);
+    for (let i = 0; i < 1_000; i++) events.emit('session.completed', { sessionId: 'aa' });
+    expect(acts).toHaveLength(1_201);
+  });
+
+  it.each([
+    ['author.forked', { peerId: BOB }],
+    ['session.failed', { sessionId: 'aa', code: 'TIMEOUT' }],
+    ['key.change', { state: 'open' }],
+    ['disk.older', {}],
+  ])('limits the rows of %s, in a request and in the background', (kind, data) => {
+    const { events, acts, attach } = world();
+    attach();
+    for (let i = 0; i < 1_000; i++) runAs('mallory', () => events.emit(kind, data));
+    expect(acts).toHaveLength(AUDIT_ROWS.other);
+    for (let i = 0; i < 1_000; i++) events.emit(kind, data);
+    expect(acts).toHaveLength(2 * AUDIT_ROWS.other);
+  });
+
+  it('lets a flood hide neither other senders, other actions nor agreed changes', () => {
+    const { events, acts, attach } = world();
+    attach();
+    runAs('mallory', () => {
+      for (let i = 0; i < 1_000; i++) events.emit('author.forked', { peerId: BOB });
+      acts.length = 0;
+      events.emit('identity.copied', {});
+      for (let i = 0; i < 200; i++) events.emit('key.change', { state: 'done' });
+    });
+    runAs('carol', () => events.emit('author.forked', { peerId: BOB }));
+    expect(acts).toHaveLength(202);
+  });
+
+  it("exempts the owner's requests, but not what outlives them, nor the owner's ssh-agent", async () => {
+    const { events, recorder, acts, attach } = world();
+    attach();
+    const flood = () => {
+      for (let i = 0; i < 300; i++) events.emit('party.faulty', {});
+    };
+    const later = Promise.withResolvers<void>();
+    let background: Promise<void> | undefined;
+    await runAs(OWNER, async () => {
+      flood();
+      background = later.promise.then(flood);
+    });
+    expect(acts).toHaveLength(300);
+    later.resolve();
+    await background;
+    expect(acts).toHaveLength(400);
+    const refusal = { actor: 'owner', action: 'key.sign', outcome: 'refused' } as const;
+    for (let i = 0; i < 300; i++) runAs('ssh-agent of owner', () => recorder.record(refusal));
+    expect(acts).toHaveLength(500);
+  });
+
+  it.each([
+    ['token ci', 'token ci'],
+    ['group', 'group'],
+    ['page of owner', 'owner'],
+  ])('records every administrative act of %s, whatever came before', (sender, actor) => {
+    const { events, recorder, acts, attach } = world();
+    attach();
+    runAs(sender, () => {
+      for (let i = 0; i < 11_000; i++) {
+        recorder.record({ actor, action: 'roster.promote', outcome: 'ok' });
+        events.emit('backend.switched', {});
+      }
+    });
+    expect(acts.length).toBe(22_000);
+  });
+
+  it('records more writes than a host accepts in ten minutes, then summarises only those', () => {
+    const { recorder, acts, attach } = world();
+    attach();
+    const act = { actor: 'token ci', outcome: 'ok' } as const;
+    for (let i = 0; i < 250_000; i++) recorder.record({ ...act, action: 'record.put' });
+    expect(acts.length).toBe(200_000);
+    for (let i = 0; i < 50; i++) recorder.record({ ...act, action: 'record.remove' });
+    expect(acts.length).toBe(200_050);
+  });
+
+  it.each([OWNER, 'token ci'])('limits the reads of %s apart from its other rows', (sender) => {
+    const { clock, recorder, acts, attach } = world();
+    attach();
+    const read = { actor: sender, action: 'record.get' };
+    runAs(sender, () => {
+      for (let i = 0; i < 6_000; i++) {
+        recorder.record({ ...read, action: 'record.history', outcome: 'ok' });
+        recorder.record({ ...read, outcome: 'ok' });
+      }
+      expect(acts.length).toBe(AUDIT_ROWS.reads);
+      for (let i = 0; i < 50; i++) {
+        recorder.record({ actor: sender, action: 'key.sign', outcome: 'refused' });
+      }
+    });
+    expect(acts.length).toBe(AUDIT_ROWS.reads + 50);
+    clock.advance(PAUSE_MS);
+    expect(acts.slice(-2).map(({ act }) => act.details?.omitted)).toEqual([999, 999]);
+  });
+
+  it.each(['refused', 'failed'] as const)(
+    'lets %s reads neither flood the log nor hide other rows',
+    (outcome) => {
+      const { recorder, acts, attach } = world();
+      attach();
+      const read = { actor: 'token ci', action: 'record.get' };
+      for (let i = 0; i < AUDIT_ROWS.reads; i++) recorder.record({ ...read, outcome });
+      expect(acts.length).toBe(100);
+      for (let i = 0; i < 50; i++) {
+        recorder.record({ ...read, outcome: 'ok' });
+        recorder.record({ ...read, action: 'key.sign', outcome: 'refused' });
+      }
+      expect(acts.length).toBe(200);
+    },
+  );
+
+  it('limits cached signatures, and records every new one', () => {
+    const { recorder, acts, attach } = world();
+    attach();
+    const act = { actor: 'owner', action: 'key.sign', outcome: 'ok' } as const;
+    runAs('ssh-agent of owner', () => {
+      for (let i = 0; i < 2_000; i++) recorder.record({ ...act, details: { cached: true } });
+      expect(acts.length).toBe(1_000);
+      for (let i = 0; i < 2_000; i++) recorder.record(act);
+    });
+    expect(acts.length).toBe(3_000);
+  });
+
+  it.each(['key.stale', 'key.lost', 'key.share-expired'])('records %s for every key', (kind) => {
+    const { events, acts, attach } = world();
+    attach();
+    for (let i = 0; i < 300; i++) events.emit(kind, { name: `key-${i}` });
+    expect(acts.length).toBe(300);
+  });
+
+  it.each([
+    ['returned', (start: () => void) => start()],
+    ['resolved', async (start: () => void) => start()],
+    ['rejected', (start: () => void) => Promise.reject(start())],
+  ])('does not let a peer mute a loop that began in a handler that %s', async (_how, handler) => {
+    const { events, acts, attach } = world();
+    attach();
+    const flood = () => {
+      for (let i = 0; i < 300; i++) events.emit('leader.deposed', {});
+    };
+    const later = Promise.withResolvers<void>();
+    let loop: Promise<void> | undefined;
+    const start = () => {
+      flood();
+      loop = later.promise.then(flood);
+    };
+    await Promise.allSettled([runAs('mallory', () => handler(start))]);
+    later.resolve();
+    await loop;
+    expect(acts.length).toBe(2 * AUDIT_ROWS.other);
+  });
+
+  it('reports suppressed rows before the log closes', () => {
+    const { events, recorder, acts, attach } = world();
+    attach();
+    for (let i = 0; i < 150; i++) events.emit('author.forked', { peerId: BOB });
+    recorder.attach(undefined);
+    expect(acts.at(-1)?.act).toMatchObject({ action: 'author.forked', details: { omitted: 49 } });
+  });
+});
+
+describe('routes', () => {
+  it('whose every success is recorded have a shared rate limit', () => {
+    const unbounded = ROUTES.filter(
+      ({ name, act }) => act && !BULK_ACTIONS.has(act.action) && !budgetOf(name).shared,
+    );
+    // A new signature needs a quorum, and only failed verifications are recorded.
+    expect(unbounded.map(({ act }) => act?.action)).toEqual(['key.verify', 'key.sign']);
+  });
+
+  it('that change something declare their act, and those that read have none', () => {
+    const undeclared = ROUTES.filter(
+      ({ method, act }) => (method === 'GET') !== (act === undefined),
+    );
+    expect(undeclared.map(({ method, path }) => `${method} ${path}`)).toEqual([]);
+    const actions = ROUTES.flatMap(({ act }) => act?.action ?? []);
+    expect(actions.filter((action) => !/^[a-z]+\.[a-z-]+$/.test(action))).toEqual([]);
+    expect(new Set(actions).size).toBe(actions.length);
+  });
+});

@@ -1,0 +1,414 @@
+/** The audit log on its store: crashes, full disks, room, archives, and what others remember. */
+import { beforeAll, describe, expect, it } from 'vitest';
+import { archiveOf, verifyArchive } from '../../src/audit/archive.ts';
+import type { AuditRow } from '../../src/audit/row.ts';
+import type { Signer } from '../../src/base/ports.ts';
+import { MemoryNet } from '../support/memory-net.ts';
+import { testSigner } from '../support/world.ts';
+import { AuditHost, act, delivered, peerOf, settle } from './world.ts';
+
+let ann: Signer;
+let bob: Signer;
+beforeAll(async () => {
+  ann = await testSigner('ann');
+  bob = await testSigner('bob');
+});
+
+const actionsOf = (rows: readonly AuditRow[]): readonly string[] => rows.map((r) => r.action);
+
+describe('the audit log', () => {
+  it('survives a killed process, and marks what had no seal', async () => {
+    const host = new AuditHost(ann);
+    const first = await host.open();
+    for (const name of ['key.create', 'key.sign', 'key.stop']) first.append(act(name));
+    await settle(host);
+    const second = await host.open();
+    const { rows } = await host.reader(second).page({});
+    expect(actionsOf(rows)).toEqual([
+      ...['node.started', 'key.create', 'key.sign', 'key.stop', 'node.started'],
+    ]);
+    expect(rows.at(-1)?.details).toEqual({ unsealed: 3 });
+    expect(await host.reader(second).verify()).toMatchObject({ valid: true, rows: 5, last: 5 });
+    await second.close();
+    const third = await host.open();
+    const { rows: last } = await host.reader(third).page({ limit: 2 });
+    expect(actionsOf(last)).toEqual(['node.stopped', 'node.started']);
+    expect(last[1]?.details).toEqual({ unsealed: 0 });
+  });
+
+  it('goes on when its head or its floor is damaged, and the verification says so', async () => {
+    const host = new AuditHost(ann);
+    const first = await host.open();
+    for (let i = 0; i < 9; i++) first.append(act('key.sign'));
+    await settle(host);
+    await first.seal();
+    await first.moveFloor((await host.reader(first).part(host.clock.wallMs() + 1)).end);
+    first.append(act('key.stop'));
+    await settle(host);
+    host.map.set('node!audit', Uint8Array.of(1));
+    const second = await host.open();
+    expect(await host.reader(second).verify()).toMatchObject({ valid: true, first: 11, last: 12 });
+    host.map.set('audit!floor', Uint8Array.of(1));
+    const third = await host.open();
+    const { faults } = await host.reader(third).verify();
+    expect(faults).toEqual([{ line: 1, to: 10, what: 'missing' }]);
+  });
+
+  it('writes signatures together, and every other act at once', async () => {
+    const host = new AuditHost(ann);
+    const log = await host.open();
+    const rows = (): number => [...host.map.keys()].filter((key) => key.includes('!r/')).length;
+    const turn = () => new Promise((done) => setImmediate(done));
+    log.append(act('key.sign'));
+    await turn();
+    expect(rows()).toBe(1);
+    host.clock.advance(20);
+    await turn();
+    expect(rows()).toBe(2);
+    log.append(act('key.stop'));
+    await turn();
+    expect(rows()).toBe(3);
+  });
+
+  it('signs once a minute, not for each act', async () => {
+    const host = new AuditHost(ann);
+    const log = await host.open();
+    expect(host.seals).toHaveLength(1);
+    for (let i = 0; i < 1_000; i++) log.append(act('key.sign'));
+    await settle(host);
+    host.clock.advance(59_000);
+    await settle(host);
+    expect(host.seals).toHaveLength(1);
+    host.clock.advance(2_000);
+    await settle(host);
+    expect(host.seals).toHaveLength(2);
+    host.clock.advance(600_000);
+    await settle(host);
+    expect(host.seals).toHaveLength(2);
+  });
+
+  it('lets acts wait for a full disk, counts what it cannot hold, and tells of it', async () => {
+    const host = new AuditHost(ann);
+    const log = await host.open();
+    host.isFull = true;
+    for (let i = 0; i < 5_000; i++) log.append(act('key.sign'));
+    await settle(host);
+    expect(log.state).toMatchObject({ waiting: 4_096, lost: 904 });
+    host.isFull = false;
+    host.clock.advance(5_000);
+    await settle(host);
+    expect(log.state).toMatchObject({ waiting: 0, lost: 904 });
+    const { rows } = await host.reader(log).page({ limit: 1 });
+    expect(rows).toMatchObject([{ action: 'audit.lost', details: { count: 904 } }]);
+    expect(await host.reader(log).verify()).toMatchObject({ valid: true, rows: 4_098 });
+  });
+
+  it('finds lines that were removed as if they had been archived, with any seal there is', async () => {
+    const host = new AuditHost(ann);
+    const log = await host.open();
+    for (let i = 0; i < 5; i++) log.append(act('key.sign'));
+    await log.close();
+    for (const seal of [...host.map].flatMap(([key, value]) =>
+      key.includes('!s/') ? [value] : [],
+    )) {
+      host.map.set('audit!floor', seal);
+      const again = await host.open();
+      expect(await host.reader(again).verify()).toMatchObject({ valid: true, first: 1 });
+    }
+    for (const key of [...host.map.keys()]) if (/!r\/0+[1-6]$/.test(key)) host.map.delete(key);
+    const { faults } = await host.reader(await host.open()).verify();
+    expect(faults).toEqual([{ line: 1, to: 6, what: 'missing' }]);
+  });
+
+  it('tells how many lines had no seal, also when their seals were removed', async () => {
+    const host = new AuditHost(ann);
+    const log = await host.open();
+    for (let i = 0; i < 5; i++) log.append(act('key.sign'));
+    await log.close();
+    for (const key of [...host.map.keys()]) if (key.includes('!s/')) host.map.delete(key);
+    const { rows } = await host.reader(await host.open()).page({ limit: 1 });
+    expect(rows[0]?.details).toEqual({ unsealed: 7, changed: true });
+  });
+
+  it('knows its size after a crash in the middle of a deletion', async () => {
+    const host = new AuditHost(ann);
+    const log = await host.open();
+    for (let i = 0; i < 400; i++) log.append(act('key.sign'));
+    await settle(host);
+    await log.seal();
+    const before = host.map.get('node!audit')!;
+    await log.moveFloor((await host.reader(log).part(host.clock.wallMs() + 1)).end);
+    const { used } = log.state;
+    host.map.set('node!audit', before);
+    const again = await host.open();
+    expect(again.state.used).toBeLessThan(used + 1e-5);
+    expect(again.state.floor).toBe(401);
+  });
+
+  it('is sealed and verified while lines keep coming', async () => {
+    const host = new AuditHost(ann);
+    const log = await host.open();
+    let left = 3_000;
+    host.busy = () => {
+      for (let i = 0; i < 20 && left > 0; i++, left--) log.append(act('key.stop'));
+    };
+    log.append(act('key.stop'));
+    await log.seal();
+    expect(left).toBeGreaterThan(2_000);
+    expect(await host.reader(log).verify()).toMatchObject({ valid: true, faults: [] });
+    expect(left).toBeLessThan(2_000);
+  });
+
+  it('gives up its oldest lines when its room is full, and says which', async () => {
+    const host = new AuditHost(ann);
+    const log = await host.open({ roomBytes: 64_000 });
+    for (let i = 0; i < 20; i++) {
+      for (let n = 0; n < 20; n++) log.append(act('key.sign'));
+      await settle(host);
+      await log.seal();
+    }
+    const { floor, used, dropped } = log.state;
+    expect(dropped).toBe(floor);
+    expect(floor).toBeGreaterThan(50);
+    expect(used).toBeLessThan(1.2);
+    const { rows } = await host.reader(log).page({ action: 'audit.dropped' });
+    expect(rows.at(-1)?.details).toMatchObject({ to: floor });
+    expect(await host.reader(log).verify()).toMatchObject({ valid: true, first: floor + 1 });
+    const again = await host.open({ roomBytes: 64_000 });
+    expect(again.state.used).toBeCloseTo(log.state.used, 1);
+    // The warning about dropped rows asks for an archive, and ends with it.
+    await log.moveFloor((await host.reader(log).part(host.clock.wallMs() + 1)).end);
+    expect(log.state.dropped).toBe(0);
+  });
+});
+
+describe('reading', () => {
+  it('goes forwards from a line, and backwards from the end, across blocks', async () => {
+    const host = new AuditHost(ann);
+    const log = await host.open();
+    for (let i = 0; i < 700; i++) {
+      log.append(act(i % 100 === 0 ? 'key.create' : 'key.sign', { details: { i } }));
+      host.clock.advance(1);
+    }
+    await settle(host);
+    const reader = host.reader(log);
+    expect((await reader.page({ limit: 3 })).rows.map(({ seq }) => seq)).toEqual([699, 700, 701]);
+    const created = await reader.page({ action: 'key.create', limit: 4 });
+    expect(created.rows.map(({ details }) => details?.i)).toEqual([300, 400, 500, 600]);
+    const seen: number[] = [];
+    for (let after = 0; ; ) {
+      const { rows, next } = await reader.page({ after, limit: 90, action: 'key.' });
+      if (rows.length === 0) break;
+      seen.push(...rows.map(({ seq }) => seq));
+      after = next;
+    }
+    expect(seen).toEqual(Array.from({ length: 700 }, (_, i) => i + 2));
+  });
+
+  it('goes on with a line that was not written yet when the newest were read', async () => {
+    const host = new AuditHost(ann);
+    const log = await host.open();
+    const reader = host.reader(log);
+    log.append(act('key.sign'));
+    const { rows, next } = await reader.page({});
+    await settle(host);
+    const later = await reader.page({ after: next });
+    expect(actionsOf([...rows, ...later.rows])).toEqual(['node.started', 'key.sign']);
+  });
+
+  it('finds lines by time, actor, key, peer, address and outcome', async () => {
+    const host = new AuditHost(ann);
+    const log = await host.open();
+    const peer = bob.peerId;
+    log.append(act('roster.remove', { peer, actor: 'group', outcome: 'refused' }));
+    host.clock.advance(3_600_000);
+    log.append(act('record.put', { address: 'ucxl://a:b@c:d/x' }));
+    log.append(act('key.signed', { actor: peer, key: 'spare' }));
+    await settle(host);
+    const found = async (query: object) => actionsOf((await host.reader(log).page(query)).rows);
+    expect(await found({ since: '2026-01-01T00:30:00Z' })).toEqual(['record.put', 'key.signed']);
+    expect(await found({ until: '2026-01-01T00:30:00Z', action: 'roster' })).toHaveLength(1);
+    expect(await found({ actor: 'group' })).toEqual(['roster.remove']);
+    expect(await found({ peer })).toEqual(['roster.remove', 'key.signed']);
+    expect(await found({ key: 'spare' })).toEqual(['key.signed']);
+    expect(await found({ address: 'ucxl://a:b@' })).toEqual(['record.put']);
+    expect(await found({ outcome: 'refused' })).toEqual(['roster.remove']);
+  });
+
+  it('finds the reads of an address, whichever version or spelling they asked for', async () => {
+    const host = new AuditHost(ann);
+    const log = await host.open();
+    const pinned = `ucxl://a:b@c:d/*=bafkrei${'a'.repeat(52)}/pay/May.md`;
+    const reads = [
+      'ucxl://a:b@c:d/pay/May.md',
+      'ucxl://a:b@c:d/*~1/pay/May.md',
+      'ucxl://a:b@c:d/%5E%5E1/pay/May.md?base=*~1',
+      'UCXL://A:b@c:D/pay/May.md',
+      pinned,
+    ];
+    const others = [
+      'ucxl://a:b@c:e/*~1/pay/May.md',
+      'ucxl://a:b@c:de/payroll',
+      'no address May.md',
+    ];
+    for (const address of [...reads, ...others]) log.append(act('record.get', { address }));
+    await settle(host);
+    const found = async (address: string) =>
+      (await host.reader(log).page({ address })).rows.map((row) => row.address);
+    expect(await found('ucxl://a:b@c:d/pay/May.md')).toEqual(reads);
+    expect(await found('ucxl://a:b@c:d/pay/')).toEqual(reads);
+    expect(await found('ucxl://a:b@c:d')).toEqual([...reads, 'ucxl://a:b@c:de/payroll']);
+    expect(await found('ucxl://a:b@c:d/pay/may.md')).toEqual([]);
+    expect(await found(pinned)).toEqual([pinned]);
+  });
+});
+
+describe('members that remember seals', () => {
+  async function hosts() {
+    const net = new MemoryNet();
+    const host = new AuditHost(ann, net);
+    const other = new AuditHost(bob, net);
+    const log = await host.open();
+    for (const name of ['key.create', 'key.export-share', 'key.sign']) {
+      log.append(act(name));
+      await settle(host);
+      await log.seal();
+    }
+    await host.tell(other);
+    return { net, host, other, log };
+  }
+
+  it('prove nothing against a log that is whole', async () => {
+    const { host, log } = await hosts();
+    const found = await host.reader(log).verify();
+    expect(found).toMatchObject({ valid: true, witnesses: [bob.peerId] });
+  });
+
+  it('prove that a log was written anew by somebody who has the identity key', async () => {
+    const { host } = await hosts();
+    host.map.clear();
+    const log = await host.open();
+    for (const name of ['key.create', 'key.sign', 'key.sign', 'key.sign']) log.append(act(name));
+    const found = await host.reader(log).verify();
+    expect(found.valid).toBe(false);
+    expect(found.faults).toContainEqual(
+      expect.objectContaining({ what: 'rewritten', witness: bob.peerId }),
+    );
+    const later = Date.parse('2026-06-01');
+    expect(await host.reader(log).verify(later)).toMatchObject({ valid: true });
+  });
+
+  it('prove that its end was cut, with all that this host knows of it', async () => {
+    const { host } = await hosts();
+    const before = [...host.map].filter(([key]) => !/r\/0+[34]$|s\/0+[34]$/.test(key));
+    host.map.clear();
+    for (const [key, value] of before) if (key !== 'node!audit') host.map.set(key, value);
+    const log = await host.open();
+    const found = await host.reader(log).verify();
+    expect(found.faults).not.toEqual([]);
+    expect(found.faults[0]).toMatchObject({ line: 3, to: 3, witness: bob.peerId });
+  });
+
+  it('take no seal that its host did not sign, and tell each host only its own', async () => {
+    const { host, other } = await hosts();
+    other.witness.tell(host.seals[0]!);
+    await delivered();
+    await host.witness.idle();
+    expect([...host.map.keys()].filter((key) => key.includes(peerOf(other)))).toEqual([]);
+    expect((await other.witness.ask()).proofs).toEqual([]);
+  });
+
+  it('are told again when they had no time, or were away', async () => {
+    const { net, host, other, log } = await hosts();
+    const known = async () => (await host.witness.ask()).proofs.map(({ seq }) => seq);
+    const next = async (): Promise<void> => {
+      log.append(act('key.stop'));
+      await log.seal();
+      host.witness.tell(host.seals.at(-1)!);
+      await delivered();
+    };
+    await next();
+    await next();
+    expect(await known()).toEqual([1, 2, 3, 4, 5]);
+    other.clock.advance(10_000);
+    host.witness.meet(peerOf(other));
+    await delivered();
+    expect(await known()).toEqual([1, 2, 3, 4, 5, 6]);
+    net.cut(ann.peerId, bob.peerId);
+    other.clock.advance(10_000);
+    await next();
+    net.cut(ann.peerId, bob.peerId, false);
+    await delivered();
+    host.witness.meet(peerOf(other));
+    await delivered();
+    expect((await known()).at(-1)).toBe(7);
+  });
+});
+
+describe('an archive', () => {
+  async function archived() {
+    const host = new AuditHost(ann);
+    const log = await host.open();
+    for (let i = 0; i < 6; i++) log.append(act('key.sign', { key: `k\u0007${i}` }));
+    host.clock.advance(86_400_000);
+    log.append(act('key.stop'));
+    await settle(host);
+    const reader = host.reader(log);
+    const part = await reader.part(Date.UTC(2026, 0, 1, 12));
+    const { rows } = await reader.page({ after: 0, limit: part.end.seq });
+    const file: Uint8Array[] = [];
+    const lines = (async function* () {
+      yield* rows;
+    })();
+    for await (const bytes of archiveOf(part, lines)) file.push(bytes);
+    return { host, log, reader, part, text: Buffer.concat(file).toString() };
+  }
+  const check = (text: string) =>
+    verifyArchive(
+      (async function* () {
+        yield Buffer.from(text);
+      })(),
+    );
+
+  it('is checked without a store, and the chain goes on from there', async () => {
+    const { log, reader, part, text } = await archived();
+    expect(await check(text)).toMatchObject({ valid: true, rows: 7, first: 1, last: 7 });
+    expect(await log.moveFloor(part.end)).toBe(7);
+    expect(await reader.verify()).toMatchObject({ valid: true, first: 8, last: 8 });
+    await expect(log.moveFloor({ seq: 8, hash: part.end.hash })).rejects.toThrow(/line 8/);
+  });
+
+  it('is not taken without its first lines', async () => {
+    const { text } = await archived();
+    const [first = '', , , ...rest] = text.split('\n');
+    const { seq, prev } = JSON.parse(rest[0]!) as AuditRow;
+    const begin = { seq: seq - 1, hash: prev };
+    const cut = [JSON.stringify({ ...JSON.parse(first), begin }), ...rest].join('\n');
+    await expect(check(cut)).rejects.toThrow(/was changed/);
+  });
+
+  it('has old lines, though a clock was ahead for a while', async () => {
+    const host = new AuditHost(ann);
+    const log = await host.open();
+    log.append(act('key.sign'), Date.parse('2040-01-01'));
+    log.append(act('key.stop'));
+    host.clock.advance(86_400_000);
+    log.append(act('key.start'));
+    await settle(host);
+    const { end } = await host.reader(log).part(host.clock.wallMs() - 3_600_000);
+    expect(end.seq).toBe(3);
+  });
+
+  it('names a line that was changed, removed or moved', async () => {
+    const { text } = await archived();
+    const lines = text.split('\n');
+    const changed = text.replace('k\\u00073', 'k\\u00079');
+    expect((await check(changed)).faults).toEqual([{ line: 5, what: 'changed' }]);
+    const removed = lines.toSpliced(5, 1).join('\n');
+    expect((await check(removed)).faults).toEqual([{ line: 5, to: 5, what: 'missing' }]);
+    const moved = lines.toSpliced(5, 2, lines[6]!, lines[5]!).join('\n');
+    expect((await check(moved)).faults).toContainEqual({ line: 5, what: 'moved' });
+    await expect(check(lines.slice(0, -2).join('\n'))).rejects.toThrow(/cut/);
+    await expect(check('hello\n')).rejects.toThrow(/no audit archive/);
+  });
+});

@@ -1,0 +1,141 @@
+/** The chain of the audit log: whatever is done to a line is found, and the line is named. */
+import { describe, expect, it } from 'vitest';
+import { ChainCheck, type Fault, type Proof } from '../../src/audit/chain.ts';
+import { decodeRow, encodeRow, type Head, hashOf } from '../../src/audit/row.ts';
+import { encode } from '../../src/base/codec.ts';
+import { act } from './world.ts';
+
+const BEGIN: Head = { seq: 0, hash: '00'.repeat(32) };
+const TIME = Date.UTC(2026, 0, 1);
+
+type Line = readonly [at: number, bytes: Uint8Array];
+
+function chainOf(length: number, begin = BEGIN, name = 'key.sign'): Line[] {
+  const lines: Line[] = [];
+  let head = begin;
+  for (let i = 0; i < length; i++) {
+    const { row, bytes } = encodeRow(head, act(name, { details: { i } }), TIME + i);
+    head = { seq: row.seq, hash: hashOf(bytes) };
+    lines.push([row.seq, bytes]);
+  }
+  return lines;
+}
+
+const proofOf = ([seq, bytes]: Line, witness?: string): Proof => ({
+  ...{ seq, hash: hashOf(bytes), timeMs: TIME },
+  ...(witness === undefined ? {} : { witness }),
+});
+
+function faultsOf(lines: readonly Line[], proofs: readonly Proof[]): readonly Fault[] {
+  const check = new ChainCheck(BEGIN, proofs);
+  for (const [at, bytes] of lines) check.row(at, bytes);
+  return check.end().faults;
+}
+
+/** The same line with another outcome. */
+const altered = ([at, bytes]: Line, change: object): Line => [
+  at,
+  encode({ ...decodeRow(bytes), ...change }),
+];
+
+describe('the chain of the audit log', () => {
+  const lines = chainOf(9);
+  const proofs = [proofOf(lines[4]!), proofOf(lines[8]!)];
+
+  it('has no fault when nothing was changed', () => {
+    expect(faultsOf(lines, proofs)).toEqual([]);
+    expect(faultsOf([], [])).toEqual([]);
+  });
+
+  it.each([1, 2, 5, 8])('names line %i when any of its fields was changed', (line) => {
+    const faultsWith = (change: object) =>
+      faultsOf(
+        lines.map((one) => (one[0] === line ? altered(one, change) : one)),
+        proofs,
+      );
+    for (const change of [{ outcome: 'refused' }, { actor: 'group' }]) {
+      expect(faultsWith(change)).toEqual([{ line, what: 'changed' }]);
+    }
+    const before = line === 1 ? { line } : { line: line - 1, to: line };
+    expect(faultsWith({ prev: 'ff'.repeat(32) })).toEqual([{ ...before, what: 'changed' }]);
+  });
+
+  it('names all of several changed lines', () => {
+    const changed = lines.map((one) =>
+      [3, 4, 5, 7].includes(one[0]) ? altered(one, { outcome: 'refused' }) : one,
+    );
+    expect(faultsOf(changed, proofs)).toEqual([
+      { line: 3, to: 5, what: 'changed' },
+      { line: 7, what: 'changed' },
+    ]);
+  });
+
+  it('names the lines since the last seal but one when the last line was changed', () => {
+    const changed = lines.with(8, altered(lines[8]!, { outcome: 'refused' }));
+    expect(faultsOf(changed, proofs)).toMatchObject([{ line: 6, to: 9, what: 'rewritten' }]);
+    const torn = lines.with(8, altered(lines[8]!, { prev: 'ff'.repeat(32) }));
+    expect(faultsOf(torn, proofs)).toEqual([{ line: 8, to: 9, what: 'changed' }]);
+  });
+
+  it.each([1, 5, 9])('names line %i when it was removed, or cannot be read', (line) => {
+    const without = lines.filter(([at]) => at !== line);
+    expect(faultsOf(without, proofs)).toEqual([{ line, to: line, what: 'missing' }]);
+    const garbled = lines.map((one): Line => (one[0] === line ? [line, Uint8Array.of(7)] : one));
+    expect(faultsOf(garbled, proofs)).toEqual([{ line, what: 'unreadable' }]);
+  });
+
+  it('names two lines that changed places', () => {
+    const [fifth, sixth] = [lines[4]!, lines[5]!];
+    const swapped = lines.with(4, [5, sixth[1]]).with(5, [6, fifth[1]]);
+    expect(faultsOf(swapped, proofs)).toEqual([
+      { line: 5, what: 'moved' },
+      { line: 6, what: 'moved' },
+    ]);
+  });
+
+  it('finds a cut end by a seal, and says who remembers it', () => {
+    const known = [...proofs, proofOf(lines[8]!, 'shelf')];
+    expect(faultsOf(lines.slice(0, 6), known)).toEqual([
+      expect.objectContaining({ line: 7, to: 9, what: 'missing' }),
+    ]);
+  });
+
+  it('finds lines that were written anew, with all that follow them, by an older seal', () => {
+    const head = { seq: 6, hash: hashOf(lines[5]![1]) };
+    const anew = [...lines.slice(0, 6), ...chainOf(5, head, 'key.export')];
+    expect(faultsOf(anew, [proofOf(lines[4]!)])).toEqual([]);
+    expect(faultsOf(anew, [proofOf(lines[4]!), proofOf(lines[8]!, 'shelf')])).toEqual([
+      { line: 6, to: 9, what: 'rewritten', sealedAt: '2026-01-01T00:00:00.000Z', witness: 'shelf' },
+    ]);
+  });
+
+  it('finds that all lines are those of another log', () => {
+    const other = { seq: 0, hash: 'ee'.repeat(32) };
+    expect(faultsOf(chainOf(3, other), [])).toEqual([{ line: 1, what: 'changed' }]);
+  });
+
+  it('goes on from a line that was archived', () => {
+    const head = { seq: 4, hash: hashOf(lines[3]![1]) };
+    const check = new ChainCheck(head, proofs);
+    for (const [at, bytes] of lines.slice(4)) check.row(at, bytes);
+    expect(check.end()).toEqual({ faults: [], rows: 5, first: 5, last: 9 });
+    expect(faultsOf(lines.slice(4), proofs)).toEqual([{ line: 1, to: 4, what: 'missing' }]);
+  });
+});
+
+describe('a line', () => {
+  it('has no invitation, wherever somebody put one', () => {
+    const invitation = `bzzz1${'q2f7'.repeat(100)}`;
+    const details = { id: invitation, reason: `see ${invitation}`, hosts: [invitation] };
+    const { row } = encodeRow(BEGIN, act('invitation.revoke', { key: invitation, details }), TIME);
+    expect(JSON.stringify(row)).not.toContain('q2f7');
+  });
+
+  it('is bounded, whatever an act says, and keeps characters whole', () => {
+    const long = '\u{1F41D}'.repeat(5_000);
+    const details = Object.fromEntries(Array.from({ length: 99 }, (_, i) => [`${i}`, long]));
+    const { bytes } = encodeRow(BEGIN, act(long, { key: long, details }), TIME);
+    expect(bytes.length).toBeLessThan(4_096);
+    expect(decodeRow(bytes).key).not.toContain('\uFFFD');
+  });
+});

@@ -1,0 +1,99 @@
+/** What the audit log gets of control calls: every change, its outcome, and no secret. */
+import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import { BzzzError } from '../../src/base/errors.ts';
+import { PEER_B } from '../api/fake-services.ts';
+import { Harness } from '../api/harness.ts';
+
+let h: Harness;
+beforeAll(async () => {
+  h = await Harness.withGroup();
+});
+afterAll(() => h.stop());
+beforeEach(() => {
+  h.acts.length = 0;
+});
+
+it('says who called, what it was about, and how it ended', async () => {
+  const key = { name: 'release', suite: 'ed25519', threshold: 2, parties: 3 };
+  await h.call('POST', '/v1/keys', key);
+  await h.call('POST', '/v1/keys/release/retire', { wipe: true }, {}, h.groupPath);
+  await h.call('POST', '/v1/roster/remove', { peer: PEER_B });
+  await h.call('POST', '/v1/backends/dht', { backend: 'local' }, {}, h.groupPath);
+  expect(h.acts).toMatchObject([
+    { actor: 'owner', action: 'key.create', key: 'release', outcome: 'ok' },
+    { actor: 'group', action: 'key.retire', key: 'release', outcome: 'refused' },
+    { actor: 'owner', action: 'roster.remove', peer: PEER_B, outcome: 'ok' },
+    { actor: 'group', action: 'backend.set', details: { component: 'dht', backend: 'mock' } },
+  ]);
+  expect(h.acts[0]?.details).toEqual({ suite: 'ed25519', threshold: 2, parties: 3 });
+  expect(h.acts[1]?.details).toEqual({ code: 'UNAUTHORISED' });
+});
+
+it('has the hash of a message, also if nobody signed it', async () => {
+  const { sign } = h.node;
+  h.node.set('sign', async () => {
+    throw new BzzzError('INSUFFICIENT_PARTIES', 'too few');
+  });
+  const body = { key: 'release', message: 'hello', encoding: 'utf8' };
+  await h.call('POST', '/v1/sign', body);
+  h.node.set('sign', sign);
+  const messageHash = '2cf24dba5fb0a30e26e83b2ac5b9e29e1b161e5c1fa7425e73043362938b9824';
+  expect(h.acts).toMatchObject([
+    { action: 'key.sign', key: 'release', outcome: 'failed', details: { messageHash } },
+  ]);
+});
+
+it('says what a token is for, and not its secret', async () => {
+  await h.call('POST', '/v1/tokens', { may: ['read'] });
+  expect(h.acts).toMatchObject([{ action: 'token.make', details: { name: 'ci', may: ['read'] } }]);
+  expect(JSON.stringify(h.acts)).not.toContain('bzzz-token1');
+});
+
+it('has the name of a setting, and its value unless that was refused', async () => {
+  const set = (value: string | null) => h.call('POST', '/v1/config', { key: 'log.level', value });
+  const { changeSetting } = h.node;
+  await set('debug');
+  await set(null);
+  h.node.set('changeSetting', async () => {
+    throw new BzzzError('BAD_CONFIG', 'no level');
+  });
+  await set('sesame');
+  h.node.set('changeSetting', changeSetting);
+  expect(h.acts.map(({ action, details }) => [action, details])).toEqual([
+    ['config.set', { setting: 'log.level', value: 'debug' }],
+    ['config.unset', { setting: 'log.level' }],
+    ['config.set', { setting: 'log.level', code: 'BAD_CONFIG' }],
+  ]);
+});
+
+it('has a verification only if the signature is false', async () => {
+  const verify = (signature: string) =>
+    h.call('POST', '/v1/keys/release/verify', { message: '00', signature });
+  await verify('11');
+  expect(h.acts).toEqual([]);
+  await verify('22');
+  expect(h.acts).toMatchObject([{ action: 'key.verify', outcome: 'failed', key: 'release' }]);
+  await h.call('POST', '/v1/keys/release/verify', { message: 7 });
+  expect(h.acts).toHaveLength(1);
+});
+
+it('has no secret of any request or answer, and nothing of calls that read', async () => {
+  const secret = 'sesame';
+  const peers = { participants: [PEER_B] };
+  const requests: readonly [path: string, body: object][] = [
+    ['/v1/backup', { passphrase: secret }],
+    ['/v1/setup/join', { invitation: secret }],
+    ['/v1/sessions/join', { token: secret }],
+    ['/v1/sign', { key: 'k', message: secret, encoding: 'utf8', share: secret }],
+    ['/v1/keys/import', { name: 'k', keyPackage: secret, publicKeyPackage: secret, ...peers }],
+    ['/v1/records/put', { address: 'ucxl://a:b@c:d/x', bytes: secret, encoding: 'utf8' }],
+    ['/v1/keys/release/share/settle', { receipt: secret, written: true }],
+  ];
+  for (const [path, body] of requests) {
+    expect((await h.call('POST', path, body)).status, path).toBeLessThan(300);
+  }
+  expect(h.acts).toHaveLength(requests.length);
+  expect(JSON.stringify(h.acts)).not.toContain(secret);
+  for (const path of ['/v1/status', '/v1/keys', '/v1/audit', '/livez']) await h.get(path);
+  expect(h.acts).toHaveLength(requests.length);
+});

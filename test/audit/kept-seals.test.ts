@@ -1,0 +1,36 @@
+/** Which seals of another host's log a member keeps. */
+import { expect, it } from 'vitest';
+import { MOST_KEPT, toForget } from '../../src/audit/kept-seals.ts';
+
+const MINUTE = 60_000;
+
+/** Hears a seal each minute. */
+function hear(minutes: number, kept: { heardAtMs: number }[] = [], from = 0, stepMs = MINUTE) {
+  for (let i = 0; i < minutes; i++) {
+    const heardAtMs = from + i * stepMs;
+    kept.push({ heardAtMs });
+    const old = new Set(toForget(kept, heardAtMs));
+    kept = kept.filter((seal) => !old.has(seal));
+  }
+  return kept;
+}
+
+it('keeps few, from every hour of a day and every day of three months', () => {
+  const days = 120;
+  const kept = hear(days * 24 * 3, [], 0, 20 * MINUTE);
+  expect(kept.length).toBeLessThanOrEqual(MOST_KEPT);
+  const agesInDays = kept.map(({ heardAtMs }) => days - heardAtMs / (24 * 60 * MINUTE));
+  for (let day = 1; day < 89; day++) {
+    expect(
+      agesInDays.some((age) => age >= day && age < day + 1.01),
+      `day ${day}`,
+    ).toBe(true);
+  }
+});
+
+it('keeps the first of the hour, however many a thief of the key announces after it', () => {
+  const before = hear(30);
+  const [first] = before;
+  const after = hear(2_000, [...before], 30 * MINUTE, 10);
+  expect(after).toContain(first);
+});

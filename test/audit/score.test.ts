@@ -1,0 +1,41 @@
+/** The security score: its range, its order, and the weights on the page. */
+import { readFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { type Posture, scoreOf, WEIGHTS } from '../../src/audit/score.ts';
+import { testRandom } from '../support/world.ts';
+
+const NAMES = Object.keys(WEIGHTS) as (keyof Posture)[];
+const BEST = Object.fromEntries(NAMES.map((name) => [name, 0])) as unknown as Posture;
+
+describe('the security score', () => {
+  it('is 100 without a weakness, and 0 with all of them', () => {
+    expect(scoreOf(BEST)).toEqual({ score: 100, findings: [] });
+    const worst = Object.fromEntries(NAMES.map((name) => [name, 1e6])) as unknown as Posture;
+    expect(scoreOf(worst).score).toBe(0);
+  });
+
+  it('never rises when anything gets worse, and tells what each remedy brings', () => {
+    const random = testRandom('posture');
+    for (let i = 0; i < 500; i++) {
+      const values = [...random.bytes(NAMES.length)].map((byte) => byte % 7);
+      const posture = Object.fromEntries(NAMES.map((n, at) => [n, values[at]])) as never as Posture;
+      const { score, findings } = scoreOf(posture);
+      for (const name of NAMES) {
+        const worse = scoreOf({ ...posture, [name]: posture[name] + 1 });
+        expect(worse.score).toBeLessThanOrEqual(score);
+        const mended = scoreOf({ ...posture, [name]: 0 });
+        const points = findings.find(({ what }) => what === name)?.points ?? 0;
+        expect(mended.score).toBe(score + points);
+      }
+    }
+  });
+
+  it('has its weights on the page', () => {
+    const page = readFileSync(join(resolve(import.meta.dirname, '../..'), 'docs/audit.md'), 'utf8');
+    const rows = NAMES.map(
+      (name) => `| \`${name}\` | ${WEIGHTS[name].each} | ${WEIGHTS[name].most} |`,
+    );
+    expect(rows.filter((row) => !page.includes(row))).toEqual([]);
+  });
+});

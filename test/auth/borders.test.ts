@@ -1,0 +1,216 @@
+import { createHash } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { connect as connectTls, type DetailedPeerCertificate } from 'node:tls';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import type { Permission, Scope } from '../../src/auth/scope.ts';
+import type { KeyId } from '../../src/base/brands.ts';
+import { BzzzError } from '../../src/base/errors.ts';
+import { ROUTES } from '../../src/frontends/http/app.ts';
+import { PAGE_PATHS } from '../../src/frontends/http/page-files.ts';
+import { NetworkHarness } from './harness.ts';
+
+const KEY = 'cd'.repeat(32) as KeyId;
+const EVERYTHING: readonly Permission[] = [
+  ...(['read', 'approve', 'operate'] as const).map((scope) => ({ scope })),
+  { scope: 'sign', key: null, name: '' },
+  { scope: 'write', address: null },
+];
+/** Without what the scope needs. `operate` contains `read`. */
+const allBut = (scope: Scope): readonly Permission[] =>
+  EVERYTHING.filter((one) => one.scope !== scope && !(scope === 'read' && one.scope === 'operate'));
+
+/** Every route with its scope, also those that are in no table. */
+const ALL: readonly (readonly [route: string, scope: Scope])[] = [
+  ...ROUTES.map(({ method, path, scope }) => [`${method} ${path}`, scope] as const),
+  ...['/v1/events', '/v1/records/watch', '/v1/records/content', '/metrics', '/openapi.json'].map(
+    (path) => [`GET ${path}`, 'read'] as const,
+  ),
+  ['GET /readyz', 'open'],
+];
+/** A path that the route takes. */
+const lineOf = (route: string): readonly string[] =>
+  route.replaceAll(/:\w+/g, 'release').split(' ');
+
+let h: NetworkHarness;
+let full: string;
+let revoked: string;
+let expired: string;
+
+beforeAll(async () => {
+  h = await NetworkHarness.start();
+  full = await h.token('full', EVERYTHING);
+  revoked = await h.token('revoked', EVERYTHING);
+  expired = await h.token('expired', EVERYTHING, 1_000);
+  await h.book.revoke('revoked');
+  await sleep(1_050);
+});
+afterAll(() => h.stop());
+
+describe('over the network every route refuses', () => {
+  const closed = ALL.filter(([, scope]) => scope !== 'open');
+
+  it.each(closed)('%s without a token, or with one that is not valid', async (route) => {
+    const [id = '', secret = ''] = full.split('.');
+    const wrong = `${id}.${secret.replace(/^./, (first) => (first === 'A' ? 'B' : 'A'))}`;
+    const given = [undefined, wrong, `${id}.${secret.slice(1)}`, revoked, expired, 'x'];
+    for (const bearer of given) {
+      const { status, code } = await h.call(lineOf(route), bearer);
+      expect([status, code?.replace(/^UCXL-401-/, '')]).toEqual([401, 'NO_TOKEN']);
+    }
+  });
+
+  it.each(closed)('%s with a token that allows all but that: %s', async (route, scope) => {
+    const bearer = await h.token(`but ${route}`.replaceAll(/\W+/g, '-'), allBut(scope));
+    const { status, code } = await h.call(lineOf(route), bearer);
+    expect([status, code?.replace(/^UCXL-403-/, '')]).toEqual([403, 'UNAUTHORISED']);
+  });
+
+  it.each(ALL)('%s for another host, and for pages of other hosts', async (route) => {
+    const headers: readonly Record<string, string>[] = [
+      { host: 'evil.example' },
+      { host: `127.0.0.1.evil.example:${h.port}` },
+      { origin: 'https://evil.example' },
+      { origin: `https://127.0.0.1:${h.port + 1}` },
+      { origin: 'null' },
+    ];
+    for (const more of headers) {
+      const { status } = await h.call(lineOf(route), full, { headers: more });
+      expect([status, more]).toEqual([403, more]);
+    }
+  });
+});
+
+describe('a token', () => {
+  it('opens what it names', async () => {
+    const bearer = await h.token('reader', [{ scope: 'read' }]);
+    for (const path of ['/v1/status', '/v1/keys', '/v1/events?follow=1', '/metrics']) {
+      expect((await h.call(['GET', path], bearer)).status).toBe(200);
+    }
+    const own = { host: `attic.home.arpa:${h.port}`, origin: `https://attic.home.arpa:${h.port}` };
+    expect((await h.call(['GET', '/v1/status'], bearer, { headers: own })).status).toBe(200);
+  });
+
+  it('signs with its key only', async () => {
+    const body = { key: 'release', message: 'abcd' };
+    const { keyId } = h.node.party.key('release');
+    const right = [{ scope: 'sign', key: keyId as KeyId, name: 'release' }] as const;
+    const other = [{ scope: 'sign', key: KEY, name: 'coins' }] as const;
+    const line = ['POST', '/v1/sign'];
+    expect((await h.call(line, await h.token('s1', right), { body })).status).toBe(200);
+    const refused = await h.call(line, await h.token('s2', other), { body });
+    expect([refused.status, refused.text]).toEqual([403, expect.stringContaining('sign:coins')]);
+  });
+
+  it('writes at its addresses only', async () => {
+    const bearer = await h.token('w', [
+      { scope: 'write', address: 'ucxl://shared:notes@lab:any/**' },
+    ]);
+    const put = (address: string) =>
+      h.call(['POST', '/v1/records/put'], bearer, { body: { address, bytes: 'ab' } });
+    expect((await put('ucxl://shared:notes@lab:handbook/a.md')).status).toBe(201);
+    expect((await put('ucxl://shared:films@lab:handbook/a.md')).status).toBe(403);
+  });
+
+  it('learns which write used a request id before only if it may read', async () => {
+    const earlier = {
+      at: 'ucxl://shared:plans@lab:merger/target',
+      version: 7,
+      pin: 'bafkreiearlier',
+    };
+    const refuse = async (): Promise<never> => {
+      throw new BzzzError(
+        'CONFLICT',
+        `this request wrote something else before, at ${earlier.at}`,
+        { details: earlier },
+      );
+    };
+    const { put, removeVersion } = h.node;
+    onTestFinished(() => {
+      h.node.set('put', put);
+      h.node.set('removeVersion', removeVersion);
+    });
+    h.node.set('put', refuse);
+    h.node.set('removeVersion', refuse);
+    const address = 'ucxl://shared:notes@lab:public/a.md';
+    const write = { scope: 'write', address } as const;
+    const body = { address, bytes: 'ab' };
+    for (const may of [[write], [write, { scope: 'read' }]] as const) {
+      const bearer = await h.token(`reuse${may.length}`, may);
+      const replies = [
+        await h.call(['POST', '/v1/records/put'], bearer, { body }),
+        await h.call(['POST', '/v1/records/post'], bearer, { body }),
+        await h.call(['DELETE', `/v1/records?${new URLSearchParams({ address })}`], bearer),
+      ];
+      for (const { status, text } of replies) {
+        expect([status, /merger|bafkreiearlier/.test(text)]).toEqual([409, may.length === 2]);
+      }
+    }
+  });
+
+  it('stands in the audit log under its name', async () => {
+    h.acts.length = 0;
+    const bearer = await h.token('ci', [{ scope: 'operate' }]);
+    await h.call(['POST', '/v1/keys/release/stop'], bearer);
+    await h.call(['POST', '/v1/keys/release/stop'], undefined);
+    expect(h.acts.map(({ actor, action }) => [actor, action])).toEqual([['token ci', 'key.stop']]);
+  });
+
+  it('ends what runs with it when it is revoked', async () => {
+    const bearer = await h.token('watcher', [{ scope: 'read' }]);
+    const { port } = h;
+    const closed = new Promise<void>((done, fail) => {
+      const socket = connectTls({ host: '127.0.0.1', port, rejectUnauthorized: false }, () => {
+        socket.write(`GET /v1/events HTTP/1.1\r\nHost: 127.0.0.1\r\n`);
+        socket.write(`Authorization: Bearer ${bearer}\r\nConnection: close\r\n\r\n`);
+      });
+      socket.once('data', () => void h.book.revoke('watcher'));
+      socket.once('close', () => done()).once('error', fail);
+    });
+    await closed;
+    expect((await h.call(['GET', '/v1/status'], bearer)).status).toBe(401);
+  });
+});
+
+describe('strangers', () => {
+  it('learn whether the host is ready, and not why', async () => {
+    h.node.reasons.push('the disk is full');
+    const { status, text } = await h.call(['GET', '/readyz?verbose'], undefined);
+    expect([status, JSON.parse(text)]).toEqual([503, { ready: false }]);
+    h.node.reasons.length = 0;
+    expect((await h.call(['GET', '/livez'], undefined)).status).toBe(200);
+  });
+
+  it('get no route but those, not even a missing one', async () => {
+    expect((await h.call(['GET', '/v1/nothing'], undefined)).status).toBe(401);
+    expect((await h.call(['GET', '/v1/nothing'], full)).status).toBe(404);
+  });
+
+  it('can request exactly the paths that the manual lists', async () => {
+    const manual = readFileSync(new URL('../../docs/access.md', import.meta.url), 'utf8');
+    const [sentence = ''] = /Without a token, a client can request.*?\)/s.exec(manual) ?? [];
+    const listed = [...sentence.matchAll(/`(\/[^`]*)`/g)].map(([, path]) => `GET ${path}`);
+    const routes = [...ALL.map(([route]) => route), ...PAGE_PATHS.map((path) => `GET ${path}`)];
+    const open: string[] = [];
+    for (const route of routes) {
+      if ((await h.call(lineOf(route), undefined)).status !== 401) open.push(route);
+    }
+    expect(open.sort()).toEqual(listed.sort());
+  });
+
+  it('see the key that tokens name', async () => {
+    const { pin } = h.access.identity();
+    const seen = await new Promise<DetailedPeerCertificate>((done) => {
+      const { port } = h;
+      const socket = connectTls({ host: '127.0.0.1', port, rejectUnauthorized: false }, () => {
+        done(socket.getPeerCertificate(true));
+        socket.destroy();
+      });
+    });
+    const { publicKey } = new (await import('node:crypto')).X509Certificate(seen.raw);
+    const spki = publicKey.export({ type: 'spki', format: 'der' });
+    expect(createHash('sha256').update(spki).digest('base64')).toBe(pin);
+    expect(seen.subjectaltname).toContain('IP Address:127.0.0.1');
+    expect(seen.subjectaltname).toContain('DNS:attic.home.arpa');
+  });
+});

@@ -1,0 +1,88 @@
+/** The bounds of the listener's connection pools. */
+import { EventEmitter } from 'node:events';
+import type { Socket } from 'node:net';
+import { beforeEach, expect, it } from 'vitest';
+import { Connections } from '../../src/auth/listener/connections.ts';
+import { STRANGERS, Strangers } from '../../src/auth/listener/strangers.ts';
+import type { TokenGrant } from '../../src/auth/scope.ts';
+import { testClock } from '../support/world.ts';
+
+const POOL = 32;
+const clock = testClock(0);
+let strangers: Strangers;
+let connections: Connections;
+let served: number;
+let ports = 0;
+
+beforeEach(() => {
+  strangers = new Strangers(STRANGERS);
+  connections = new Connections(POOL, { strangers, clock });
+  served = 0;
+});
+
+function open(remoteAddress: string, isTls = true): Socket {
+  const socket = Object.assign(new EventEmitter(), {
+    remoteAddress,
+    remotePort: ports++,
+    destroyed: false,
+    destroy() {
+      socket.destroyed = true;
+      socket.emit('close');
+    },
+  });
+  connections.add(socket as unknown as Socket, isTls, () => served++);
+  return socket as unknown as Socket;
+}
+
+const openMany = (count: number, from: string): Socket[] =>
+  Array.from({ length: count }, () => open(from));
+
+const grantOf = (token: string): TokenGrant => ({
+  token,
+  actor: token,
+  may: [],
+  ended: new AbortController().signal,
+});
+
+function pass(ms: number): void {
+  for (let passed = 0; passed < ms; passed += 25) clock.advance(25);
+}
+
+it('starts waiting handshakes at the rate for strangers, and drops the rest in the end', () => {
+  connections = new Connections(1_024, { strangers, clock });
+  const sockets = openMany(200, '10.0.0.1');
+  expect(served).toBe(20);
+  pass(2_100);
+  expect(served).toBe(30);
+  pass(8_000);
+  expect([served, sockets.filter(({ destroyed }) => destroyed).length]).toEqual([70, 130]);
+});
+
+it('evicts new connections of strangers before those of a known address', () => {
+  strangers.welcome('10.0.0.7', clock.now());
+  const known = open('10.0.0.7');
+  const flood = openMany(10 * POOL, '10.0.0.1');
+  expect(known.destroyed).toBe(false);
+  expect(flood.filter(({ destroyed }) => !destroyed)).toHaveLength(POOL - 1);
+});
+
+it('evicts a flood without TLS before the waiting handshakes of another address', () => {
+  connections = new Connections(128, { strangers, clock });
+  for (let i = 0; i < 128; i++) open('10.0.0.1', false);
+  const burst = openMany(2 * STRANGERS.burst, '10.0.0.7');
+  expect(burst.filter(({ destroyed }) => destroyed)).toHaveLength(0);
+  expect(connections.sockets).toHaveLength(128);
+});
+
+it('limits the connections of each token and of all tokens, and evicts none of them', () => {
+  strangers.welcome('10.0.0.7', clock.now());
+  const show = (token: string): boolean =>
+    connections.authenticated(open('10.0.0.7'), grantOf(token));
+  for (const token of ['a', 'b', 'c', 'd']) {
+    const keptAlive = Array.from({ length: POOL }, () => show(token));
+    expect(keptAlive.filter(Boolean)).toHaveLength(POOL / 2);
+    expect(() => show(token)).toThrow(`the token ${token} has too many open connections`);
+  }
+  expect(() => show('e')).toThrow('this host has too many open connections');
+  expect(connections.sockets).toHaveLength(4 * POOL + 5);
+});

@@ -1,0 +1,145 @@
+/** A control server that programs reach over HTTP, with real tokens. */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { type IncomingHttpHeaders, type RequestOptions, request } from 'node:http';
+import { request as requestTls } from 'node:https';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Act } from '../../src/audit/row.ts';
+import { type NetworkAccess, openNetworkAccess } from '../../src/auth/listener/network-access.ts';
+import type { StrangerLimits } from '../../src/auth/listener/strangers.ts';
+import type { Permission } from '../../src/auth/scope.ts';
+import { TokenBook } from '../../src/auth/token-book.ts';
+import type { Logger, Service } from '../../src/base/ports.ts';
+import { bearerOf } from '../../src/base/token-text.ts';
+import { type ControlOptions, createControlServer } from '../../src/frontends/http/server.ts';
+import { systemClock, systemRandom } from '../../src/system/system.ts';
+import { type FakeNode, fakeNode } from '../api/fake-services.ts';
+import { memoryKeyValue, quietLogger } from '../support/world.ts';
+
+/** So that the tests of one process are no flood. */
+const MANY: StrangerLimits = {
+  ...{ burst: 1e6, perSecond: 1e6, allBurst: 1e6, allPerSecond: 1e6, knownMs: 60_000 },
+};
+
+export interface Reply {
+  readonly status: number;
+  readonly headers: IncomingHttpHeaders;
+  readonly text: string;
+  readonly code: string | undefined;
+}
+
+export class NetworkHarness {
+  readonly node: FakeNode = fakeNode();
+  readonly acts: Act[] = [];
+  /** The setting `audit.reads`. */
+  auditsReads = false;
+  /** Messages of the log. */
+  readonly warnings: string[];
+  readonly dir: string;
+  readonly book: TokenBook;
+  readonly access: NetworkAccess;
+  readonly #server: Service;
+
+  private constructor(
+    dir: string,
+    book: TokenBook,
+    access: NetworkAccess,
+    { log, warnings }: { readonly log: Logger; readonly warnings: string[] },
+    options: Partial<ControlOptions>,
+  ) {
+    this.dir = dir;
+    this.warnings = warnings;
+    this.book = book;
+    this.access = access;
+    this.node.set('tokens', { ...this.node.tokens, check: (bearer) => book.check(bearer) });
+    this.#server = createControlServer(
+      { socketPath: join(dir, 'control.sock'), version: '0.2.0', graceMs: 200, ...options },
+      {
+        ...{ services: async () => this.node, clock: systemClock, log, network: access },
+        record: (act) => void this.acts.push(act),
+        auditsReads: () => this.auditsReads,
+      },
+    );
+  }
+
+  static async start(
+    limits = MANY,
+    { setupMs, ...options }: Partial<ControlOptions> & { readonly setupMs?: number } = {},
+  ): Promise<NetworkHarness> {
+    const dir = await mkdtemp(join(tmpdir(), 'bzzz-http-'));
+    const warnings: string[] = [];
+    const warn: Logger['warn'] = (_fields, message) => void warnings.push(message);
+    const log: Logger = { ...quietLogger, warn, child: () => log };
+    const book = await TokenBook.open({
+      ...{ kv: memoryKeyValue(), clock: systemClock, random: systemRandom, log },
+    });
+    const access = await openNetworkAccess(
+      {
+        ...{ dataDir: dir, httpListen: '127.0.0.1:0', httpNames: ['attic.home.arpa'], listen: [] },
+        ...{ httpCertificate: undefined, httpKey: undefined },
+      },
+      { clock: systemClock, log, limits, setupMs, check: async (...asked) => book.check(...asked) },
+    );
+    if (access === undefined) throw new Error('it is off');
+    const harness = new NetworkHarness(dir, book, access, { log, warnings }, options);
+    await harness.#server.start();
+    return harness;
+  }
+
+  async stop(): Promise<void> {
+    await this.#server.stop();
+    await this.book.stop();
+    await rm(this.dir, { recursive: true, force: true });
+  }
+
+  get port(): number {
+    return Number(this.access.listener.endpoints[0]?.split(':').at(-1));
+  }
+
+  /** For plain HTTP. */
+  get url(): string {
+    return `http://127.0.0.1:${this.port}`;
+  }
+
+  /** A bearer. */
+  async token(name: string, may: readonly Permission[], ttlMs = 3_600_000): Promise<string> {
+    return bearerOf(await this.book.create({ name, may, ttlMs }));
+  }
+
+  /** @param more `tls: false` for plain HTTP. */
+  call(
+    [method = 'GET', path = '/']: readonly string[],
+    bearer: string | undefined,
+    more: { headers?: Record<string, string>; body?: unknown; tls?: boolean; from?: string } = {},
+  ): Promise<Reply> {
+    const { headers = {}, body, tls = true, from } = more;
+    const json = body === undefined ? undefined : JSON.stringify(body);
+    const options: RequestOptions & { rejectUnauthorized: boolean } = {
+      ...{ host: '127.0.0.1', port: this.port, method, path, agent: false },
+      ...{ rejectUnauthorized: false, ...(from === undefined ? {} : { localAddress: from }) },
+      headers: {
+        ...(bearer === undefined ? {} : { authorization: `Bearer ${bearer}` }),
+        ...(json === undefined ? {} : { 'content-type': 'application/json' }),
+        ...headers,
+      },
+    };
+    return new Promise((done, fail) => {
+      const outgoing = (tls ? requestTls : request)(options, (response) => {
+        let text = '';
+        response.setEncoding('utf8');
+        response.on('data', (chunk) => {
+          text += chunk;
+          // Streams have no end of their own.
+          if (response.headers['content-type'] === 'text/event-stream') response.destroy();
+        });
+        response.on('close', () => {
+          const isJson = /json/.test(response.headers['content-type'] ?? '');
+          const code = isJson ? JSON.parse(text).error?.code : undefined;
+          done({ status: response.statusCode ?? 0, headers: response.headers, text, code });
+        });
+      });
+      outgoing.on('error', fail);
+      outgoing.end(json);
+    });
+  }
+}

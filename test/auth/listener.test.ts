@@ -1,0 +1,67 @@
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { connect } from 'node:tls';
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { HostNames } from '../../src/auth/listener/host-names.ts';
+import { HttpListener } from '../../src/auth/listener/listener.ts';
+import { Strangers } from '../../src/auth/listener/strangers.ts';
+import { loadTlsIdentity } from '../../src/auth/listener/tls-identity.ts';
+import { quietLogger, testClock } from '../support/world.ts';
+
+const DAY = 86_400_000;
+const clock = testClock(Date.UTC(1970, 0, 3));
+const ownKey = join(tmpdir(), `bzzz-http-${randomBytes(8).toString('hex')}.key`);
+const identity = await loadTlsIdentity({ ownKey });
+let listener: HttpListener | undefined;
+afterEach(() => listener?.stop(0));
+
+function listen(port: number): HttpListener {
+  const names = new HostNames(
+    () => [],
+    () => clock.now(),
+  );
+  listener = new HttpListener(
+    { place: { host: '127.0.0.1', port, isPlain: false }, isShared: false },
+    { identity: () => identity, names, strangers: new Strangers(), clock, log: quietLogger },
+  );
+  return listener;
+}
+
+async function validFrom(port: number): Promise<string> {
+  const socket = connect({ host: '127.0.0.1', port, rejectUnauthorized: false });
+  await once(socket, 'secureConnect');
+  const { valid_from: from } = socket.getPeerCertificate();
+  socket.destroy();
+  return from;
+}
+
+describe('the port of programs', () => {
+  it('is taken as soon as another program leaves it', async () => {
+    const other = createServer().listen(0, '127.0.0.1');
+    await once(other, 'listening');
+    const { port } = other.address() as AddressInfo;
+    const late = listen(port);
+    await late.start(() => undefined);
+    expect(late.trouble).toMatch(`another program has port ${port}`);
+    other.close();
+    await once(other, 'close');
+    clock.advance(5_000);
+    await vi.waitFor(() => expect(late.trouble).toBeUndefined());
+    expect(late.endpoints).toEqual([`127.0.0.1:${port}`]);
+  });
+
+  it('has a new certificate when the clock was set, and before the old one ends', async () => {
+    const open = listen(0);
+    await open.start((socket) => socket.destroy());
+    const port = Number(open.endpoints[0]?.split(':')[1]);
+    expect(await validFrom(port)).toMatch(/ 1970 /);
+    clock.skew(56 * 365 * DAY);
+    clock.advance(60_000);
+    expect(await validFrom(port)).toMatch(/ 2025 /);
+    clock.advance(366 * DAY);
+    expect(await validFrom(port)).toMatch(/ 2026 /);
+  });
+});

@@ -1,0 +1,104 @@
+import { describe, expect, it } from 'vitest';
+import { TokenBook } from '../../src/auth/token-book.ts';
+import { bearerOf, parseToken } from '../../src/base/token-text.ts';
+import { memoryKeyValue, quietLogger, testClock, testRandom } from '../support/world.ts';
+
+const READ = [{ scope: 'read' }] as const;
+const DAY = 86_400_000;
+
+async function open(rows = new Map<string, Uint8Array>(), clock = testClock()) {
+  const kv = memoryKeyValue(rows);
+  const book = await TokenBook.open({ kv, clock, random: testRandom('tokens'), log: quietLogger });
+  return { book, clock, rows };
+}
+
+describe('tokens', () => {
+  it('are there after a restart, without their secrets', async () => {
+    const { book, rows } = await open();
+    const made = await book.create({ name: 'ci', may: READ, ttlMs: DAY });
+    expect([...rows.values()].some((row) => Buffer.from(row).includes(made.secret))).toBe(false);
+    const again = await open(rows);
+    expect(again.book.check(bearerOf(made))).toMatchObject({ token: 'ci', may: READ });
+    expect(again.book.list()).toMatchObject([{ id: made.id, name: 'ci' }]);
+  });
+
+  it('end in time, also for what runs with them', async () => {
+    const { book, clock, rows } = await open();
+    const made = await book.create({ name: 'ci', may: READ, ttlMs: DAY });
+    const granted = book.check(bearerOf(made));
+    clock.advance(DAY - 1);
+    expect(granted?.ended.aborted).toBe(false);
+    clock.advance(1);
+    expect(granted?.ended.aborted).toBe(true);
+    expect([book.check(bearerOf(made)), book.list()]).toEqual([undefined, []]);
+    await book.create({ name: 'ci', may: READ, ttlMs: DAY });
+    expect(rows.size).toBe(1);
+  });
+
+  it('end their requests at the moment of expiry, also after a restart', async () => {
+    const { book, clock, rows } = await open();
+    const short = await book.create({ name: 'short', may: READ, ttlMs: 1_500 });
+    const long = await book.create({ name: 'long', may: READ, ttlMs: 2_500 });
+    const grants = [book, (await open(rows, clock)).book].flatMap((one) =>
+      [short, long].map((made) => one.check(bearerOf(made))),
+    );
+    const endedAfter = (ms: number) => {
+      clock.advance(ms);
+      return grants.map((grant) => grant?.ended.aborted);
+    };
+    expect(endedAfter(1_499)).toEqual([false, false, false, false]);
+    expect(endedAfter(1)).toEqual([true, false, true, false]);
+    expect(endedAfter(1_000)).toEqual([true, true, true, true]);
+  });
+
+  it('are valid again after the clock was ahead for a while', async () => {
+    const { book, clock, rows } = await open();
+    const made = await book.create({ name: 'ci', may: READ, ttlMs: DAY });
+    clock.skew(400 * DAY);
+    clock.advance(60_001);
+    expect(book.check(bearerOf(made))).toBeUndefined();
+    clock.skew(-400 * DAY);
+    expect(book.check(bearerOf(made))?.ended.aborted).toBe(false);
+    expect((await open(rows, clock)).book.list()).toMatchObject([{ name: 'ci' }]);
+  });
+
+  it('stop although the disk is full', async () => {
+    const kv = memoryKeyValue();
+    const deps = { kv, clock: testClock(), random: testRandom('tokens'), log: quietLogger };
+    const book = await TokenBook.open(deps);
+    const granted = book.check(bearerOf(await book.create({ name: 'ci', may: READ, ttlMs: DAY })));
+    kv.put = async () => {
+      throw new Error('ENOSPC');
+    };
+    await book.stop();
+    expect(granted?.ended.aborted).toBe(true);
+  });
+
+  it('show when they were used last, also after a restart', async () => {
+    const { book, clock, rows } = await open();
+    const made = await book.create({ name: 'ci', may: READ, ttlMs: DAY });
+    expect(book.list()[0]?.usedMs).toBeNull();
+    clock.advance(1_000);
+    book.check(bearerOf(made));
+    await book.stop();
+    expect((await open(rows)).book.list()[0]?.usedMs).toBe(clock.wallMs());
+  });
+
+  it('have names of their own, and bounds', async () => {
+    const { book } = await open();
+    await book.create({ name: 'ci', may: READ, ttlMs: DAY });
+    await expect(book.create({ name: 'ci', may: READ, ttlMs: DAY })).rejects.toThrow(/named ci/);
+    await expect(book.create({ name: 'x', may: READ, ttlMs: 1 })).rejects.toThrow(/live for/);
+    await expect(book.revoke('nobody')).rejects.toThrow(/no token nobody/);
+    await book.revoke('ci');
+    await book.create({ name: 'ci', may: READ, ttlMs: DAY });
+  });
+});
+
+describe('the text of a token', () => {
+  it('is refused without being repeated', () => {
+    const text = `bzzz-token1.0123456789abcdef.${'s'.repeat(42)}`;
+    expect(() => parseToken(text)).toThrow(expect.objectContaining({ code: 'BAD_REQUEST' }));
+    expect(() => parseToken(text)).not.toThrow(/sss/);
+  });
+});

@@ -1,0 +1,143 @@
+/** What `bzzz audit` prints, asks for and refuses. */
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import type { AuditRow } from '../../src/audit/row.ts';
+import type { AuditServices } from '../../src/node/schemas/services.ts';
+import { PEER_A, PEER_B } from '../api/fake-services.ts';
+import { Harness } from '../api/harness.ts';
+import { inProcess, type Ran } from './harness.ts';
+
+const HASH = 'ab'.repeat(32);
+let h: Harness;
+let home: string;
+let audit: AuditServices;
+beforeAll(async () => {
+  h = await Harness.start();
+  home = mkdtempSync(join(tmpdir(), 'bzzz-audit-'));
+  audit = h.node.audit;
+});
+afterAll(async () => {
+  await h.stop();
+  rmSync(home, { recursive: true });
+});
+beforeEach(() => {
+  h.node.calls.length = 0;
+  h.node.set('audit', audit);
+});
+
+const bzzz = (...args: readonly string[]): Promise<Ran> =>
+  inProcess(['--socket', h.path, ...args], { home });
+
+it('shows one act a line, with control characters made visible', async () => {
+  const row: AuditRow = {
+    ...{ seq: 7, prev: HASH, time: '2026-01-01T00:00:00.000Z', actor: PEER_B },
+    ...{ action: 'key.signed', key: 'a\u001b[2Jb', outcome: 'ok', details: { purpose: 'x' } },
+  };
+  h.node.set('audit', { ...audit, page: async () => ({ rows: [row], next: 7 }) });
+  const { stdout } = await bzzz('audit');
+  expect(stdout).toBe(
+    'LINE  TIME                      ACTOR  ACTION      OUTCOME  ABOUT\n' +
+      '7     2026-01-01T00:00:00.000Z  shelf  key.signed  ok       a\\u001b[2Jb\n',
+  );
+  expect((await bzzz('audit', '--full')).stdout).toContain('purpose=x');
+  expect(JSON.parse((await bzzz('audit', '--json')).stdout)).toEqual({ rows: [row], next: 7 });
+});
+
+it('quotes text from a client that would pass for further details', async () => {
+  const row: AuditRow = {
+    seq: 7,
+    prev: HASH,
+    time: '2026-01-01T00:00:00.000Z',
+    actor: 'token ci',
+    action: 'key.sign',
+    key: 'test  cached=true',
+    outcome: 'ok',
+    details: { meta: 'x" messageHash=00', reason: '"a', purpose: 'two words', messageHash: 'ff' },
+  };
+  h.node.set('audit', { ...audit, page: async () => ({ rows: [row], next: 7 }) });
+  expect((await bzzz('audit', '--full')).stdout).toContain(
+    String.raw`"test  cached=true"  meta="x\" messageHash=00" reason="\"a" purpose=two words messageHash=ff`,
+  );
+});
+
+it('asks for what the options say, and finds members by name', async () => {
+  const times = ['--since', '2026-01-01', '--until', '2026-01-02T08:00:00Z'];
+  const about = ['--peer', 'shelf', '--action', 'key.', '--outcome', 'ok', '--limit', '5'];
+  await bzzz('audit', ...times, ...about);
+  expect(h.node.calls).toEqual([
+    [
+      'auditPage',
+      {
+        ...{ since: '2026-01-01T00:00:00.000Z', until: '2026-01-02T08:00:00.000Z' },
+        ...{ peer: PEER_B, action: 'key.', outcome: 'ok', limit: 5, actor: undefined },
+      },
+    ],
+  ]);
+  const wrong = await bzzz('audit', '--since', 'yesterday');
+  expect(wrong).toMatchObject({ code: 2, stderr: expect.stringContaining('--since yesterday') });
+});
+
+it('names each fault, and ends with exit code 1 then', async () => {
+  expect((await bzzz('audit', 'verify')).code).toBe(0);
+  const sealedAt = '2026-01-01T00:00:00.000Z';
+  const since: unknown[] = [];
+  const verify: AuditServices['verify'] = async (from) => {
+    since.push(from);
+    return {
+      ...{ valid: false, peerId: PEER_A, rows: 9, first: 1, last: 9, witnesses: [PEER_B] },
+      faults: [
+        { line: 3, what: 'changed' },
+        { line: 5, to: 8, what: 'rewritten', sealedAt, witness: PEER_B },
+      ],
+    };
+  };
+  h.node.set('audit', { ...audit, verify });
+  const { code, stdout } = await bzzz('audit', 'verify', '--since', '2026-01-01');
+  expect(code).toBe(1);
+  expect(stdout).toContain('line 3: changed\n');
+  expect(stdout).toContain(`lines 5 to 8: not what was sealed at ${sealedAt}; ${PEER_B}`);
+  expect(since).toEqual([Date.parse(sealedAt)]);
+});
+
+it('refuses filters where they would not count', async () => {
+  const file = join(home, 'some.jsonl');
+  const ran = await bzzz('audit', 'archive', '--before', '1d', '--key', 'release', file);
+  expect(ran).toMatchObject({ code: 2, stderr: expect.stringContaining('--key') });
+  expect((await bzzz('audit', '--limit', '3', 'score')).code).toBe(2);
+});
+
+it('deletes no line whose archive cannot be verified', async () => {
+  const file = join(home, 'old.jsonl');
+  const { code } = await bzzz('audit', 'archive', '--before', '90d', file);
+  expect(code).not.toBe(0);
+  expect(existsSync(file)).toBe(false);
+  expect(h.node.calls.map(([name]) => name)).toEqual(['auditPage']);
+});
+
+it('says what would raise the score', async () => {
+  const finding = { what: 'keyFile', points: 10, text: 'no passphrase', remedy: 'set one' };
+  h.node.set('audit', { ...audit, score: async () => ({ score: 90, findings: [finding] }) });
+  const { stdout } = await bzzz('audit', 'score');
+  expect(stdout).toBe('score  90 of 100\n+10    no passphrase: set one\n');
+});
+
+it('says what it left out, and which word fits nothing', async () => {
+  const line = (seq: number, time: string): AuditRow => ({
+    ...{ seq, prev: HASH, time, actor: 'owner', action: 'key.signed', key: 'prod', outcome: 'ok' },
+  });
+  const rows = [line(1, '2026-01-01T00:00:00.000Z'), line(2, '2026-01-02T00:00:00.000Z')];
+  const page: AuditServices['page'] = async ({ key, action, until, limit = 50 }) => {
+    const isStrange = (key ?? 'prod') !== 'prod' || (action ?? 'key.signed') !== 'key.signed';
+    const fit = rows.filter(({ time }) => !isStrange && (until === undefined || time < until));
+    return { rows: fit.slice(-limit), next: 2 };
+  };
+  h.node.set('audit', { ...audit, page });
+  const told = async (...args: readonly string[]): Promise<string> =>
+    (await inProcess(['--socket', h.path, 'audit', ...args], { home, terminal: true })).stderr;
+  expect(await told('--limit', '1')).toContain('older lines fit too');
+  expect(await told('--limit', '2')).toBe('');
+  expect(await told('--key', 'prdo')).toContain('did you mean prod?');
+  expect(await told('--action', 'signed')).toContain('did you mean key.signed?');
+});

@@ -1,0 +1,74 @@
+/** `put` and `rm`: what they say of copies. */
+import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import { PEER_A, PEER_B } from '../api/fake-services.ts';
+import { Harness } from '../api/harness.ts';
+import { inProcess, type Ran } from './harness.ts';
+
+let h: Harness;
+beforeAll(async () => {
+  h = await Harness.start();
+});
+afterAll(() => h.stop());
+beforeEach(() => {
+  h.node.calls.length = 0;
+});
+
+const run = (args: readonly string[], input?: Uint8Array): Promise<Ran> =>
+  inProcess(args, {
+    ...{ home: h.dir, env: { BZZZ_CONTROL_SOCKET: h.path } },
+    ...(input === undefined ? {} : { input }),
+  });
+
+const SMALL = new Uint8Array(100);
+const LARGE = new Uint8Array(40_000);
+
+/** As the service answers when so many copies exist, and others are wanted. */
+function reached(holders: readonly string[], pending: number): void {
+  h.node.set('put', async (address) => {
+    const ack = holders.length > 1 ? 'one' : 'local';
+    return { address, version: null, pin: 'bafkreia', ack, holders, pending };
+  });
+}
+
+it.each([
+  [
+    'large content on this host alone',
+    LARGE,
+    [PEER_A],
+    2,
+    /only copy is on this host\nwhy: .*\ntry: /,
+  ],
+  ['large content on one other host', LARGE, [PEER_A, PEER_B], 1, /^$/],
+  ['small content on this host alone', SMALL, [PEER_A], 2, /only copy is on this host\n$/],
+  ['a cluster of one host', LARGE, [PEER_A], 0, /only copy is on this host\n$/],
+] as const)('put of %s says so, and succeeds', async (_, bytes, holders, pending, said) => {
+  reached(holders, pending);
+  const ran = await run(['put', 'ucxl://self:a@lab:b/c', '-'], bytes);
+  expect([ran.code, ran.stdout]).toEqual([0, expect.stringContaining('bafkreia')]);
+  expect(ran.stderr).toMatch(said);
+  const json = await run(['put', 'ucxl://self:a@lab:b/c', '-', '--json'], bytes);
+  expect([json.code, JSON.parse(json.stdout).pin, json.stderr]).toEqual([0, 'bafkreia', '']);
+});
+
+it('rm gives up one content, and tells where it stays; --list names what there is', async () => {
+  const listed = await run(['rm', '--list']);
+  expect(listed.stdout).toMatch(/bafkreia +70000 .* 2 +12D3KooW..nQ7vQb\n.* unknown\n/);
+  const ran = await run(['rm', 'bafkreia']);
+  expect(ran.code).toBe(0);
+  expect(h.node.calls).toEqual([['remove', 'bafkreia']]);
+  expect(ran.stdout).toMatch(
+    /gone from +12D3KooW..nQ7vQb\nstill on +12D3KooW..TsMz9n \(shelf\) \(until/,
+  );
+  expect(ran.stdout).toMatch(
+    /held by +12D3KooW..TsMz9n \(shelf\) \(run `bzzz rm bafkreia` there as well\)\n/,
+  );
+  expect((await run(['rm'])).code).toBe(2);
+  expect((await run(['rm', 'bafkreia', '--list'])).code).toBe(2);
+});
+
+it('a write without an answer says how to see it, and how to repeat it', async () => {
+  h.node.set('put', () => new Promise(() => {}));
+  const ran = await run(['put', 'ucxl://self:a@lab:b/*c', '-', '--timeout', '200ms'], SMALL);
+  expect(ran.code).toBe(6);
+  expect(ran.stderr).toMatch(/see `bzzz history 'ucxl:.*c'`; .* --request [0-9a-f]{32} writes it/);
+});

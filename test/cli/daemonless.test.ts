@@ -1,0 +1,409 @@
+/** Commands that need no daemon, and what all commands do without one. */
+import { chmod, mkdir, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { loadInvitation } from '../../src/storage/cluster.ts';
+import { dataDirPaths } from '../../src/storage/datadir.ts';
+import { bzzz, inProcess, type Ran } from './harness.ts';
+import { invitationTo } from './invitation.ts';
+
+let home: string;
+beforeAll(async () => {
+  home = await mkdtemp(join(tmpdir(), 'bzzz-cli-'));
+});
+afterAll(() => rm(home, { recursive: true, force: true }));
+
+const run = (args: readonly string[], env: NodeJS.ProcessEnv = {}, input = ''): Promise<Ran> =>
+  inProcess(args, { home, env, input });
+
+/** Three lines on stderr, nothing on stdout, and the exit code. */
+function expectFailure(ran: Ran, code: number, message: RegExp, name: string): void {
+  expect(ran.stderr).toMatch(/^error: .+\nwhy: .+\ntry: .+\n$/);
+  expect(ran.stderr).toMatch(message);
+  expect(ran.stderr).toContain(`(${name})`);
+  expect(ran.stdout).toBe('');
+  expect(ran.code).toBe(code);
+}
+
+describe('init', () => {
+  it('is idempotent, and refuses another cluster (8)', async () => {
+    const first = await run(['init', '--cluster', 'lab', '--json']);
+    expect(first.code, first.stderr).toBe(0);
+    const made = JSON.parse(first.stdout);
+    expect(made).toMatchObject({
+      peerId: expect.stringMatching(/^12D3KooW/),
+      cluster: 'lab',
+      clusterId: expect.stringMatching(/^[0-9a-f]{64}$/),
+      created: true,
+    });
+    const again = await run(['init', '--cluster', 'lab']);
+    expect(again.code).toBe(0);
+    expect(again.stdout).toContain(made.peerId);
+    expect(again.stdout).toContain(made.clusterId);
+    expectFailure(await run(['init', '--cluster', 'home']), 8, /lab/, 'ALREADY_INITIALISED');
+    const dir = join(home, '.local/share/bzzz');
+    expect((await stat(dir)).mode & 0o777).toBe(0o700);
+    expect((await stat(join(dir, 'identity.key'))).mode & 0o777).toBe(0o600);
+  });
+
+  it('takes the name from the environment, and refuses bad names and none', async () => {
+    const BZZZ_DATA_DIR = join(home, 'env');
+    const ran = await run(['init', '--json'], { BZZZ_DATA_DIR, BZZZ_CLUSTER: 'lab' });
+    expect(JSON.parse(ran.stdout)).toMatchObject({ cluster: 'lab', dataDir: BZZZ_DATA_DIR });
+    expectFailure(
+      await run(['init'], { BZZZ_DATA_DIR: join(home, 'x') }),
+      2,
+      /cluster/,
+      'BAD_USAGE',
+    );
+    const bad = await run(['init', '--cluster', 'Not Good', '--data-dir', join(home, 'x')]);
+    expectFailure(bad, 2, /flag --cluster.*Not Good.* a-z, 0-9, - and _ /, 'BAD_CONFIG');
+    expect(bad.stderr).not.toContain('config show');
+  });
+
+  it('refuses a loose directory', async () => {
+    const dir = join(home, 'loose');
+    await mkdir(dir);
+    await chmod(dir, 0o755);
+    const ran = await run(['init', '--cluster', 'lab', '--data-dir', dir]);
+    expectFailure(ran, 2, /if it is for bzzz alone, set its mode to 700/, 'LOOSE_PERMISSIONS');
+  });
+});
+
+describe('join', () => {
+  it('writes identity, genesis, invitation and configuration, without a daemon', async () => {
+    const string = await invitationTo('lab');
+    const dir = join(home, 'joined');
+    const ran = await run(['join', string, '--data-dir', dir, '--json']);
+    expect(ran.code, ran.stderr).toBe(0);
+    const document = JSON.parse(ran.stdout);
+    expect(document).toMatchObject({ cluster: 'lab', role: 'persistent' });
+    expect(ran.stdout + ran.stderr).not.toContain(string);
+    const pending = await loadInvitation(dataDirPaths(dir));
+    expect(pending?.genesis.clusterId).toBe(document.clusterId);
+    expect(await readFile(join(dir, 'config.yaml'), 'utf8')).toContain('cluster: lab');
+    for (const name of ['identity.key', 'genesis.cbor', 'invitation', 'config.yaml']) {
+      expect((await stat(join(dir, name))).mode & 0o777, name).toBe(0o600);
+    }
+    const shown = await run(['config', 'show', '--json', '--data-dir', dir]);
+    expect(JSON.parse(shown.stdout)).toContainEqual({
+      key: 'node.cluster',
+      value: 'lab',
+      origin: `file ${dir}/config.yaml: node.cluster`,
+    });
+
+    // The same again, this time through stdin and broken over lines, keeps the identity.
+    const broken = `  ${string.slice(0, 40)}\n${string.slice(40).toUpperCase()}\n`;
+    const again = await run(['join', '-', '--data-dir', dir, '--json'], {}, broken);
+    expect(JSON.parse(again.stdout)).toEqual(document);
+    const foreign = await run(['join', await invitationTo('elsewhere'), '--data-dir', dir]);
+    expectFailure(foreign, 8, /lab/, 'ALREADY_INITIALISED');
+  });
+
+  it.each([['0042'], ['1e3'], ['0x1f'], ['true'], ['null'], ['1_000']])(
+    'writes the name of cluster %s so that it is read as it is, after a comment too',
+    async (cluster) => {
+      const dir = join(home, `named ${cluster}`);
+      await mkdir(dir, { mode: 0o700 });
+      await writeFile(join(dir, 'config.yaml'), '# nothing set yet', { mode: 0o600 });
+      expect((await run(['join', await invitationTo(cluster), '--data-dir', dir])).code).toBe(0);
+      const shown = await run(['config', 'show', '--json', '--data-dir', dir]);
+      expect(shown.code, shown.stderr).toBe(0);
+      const settings = JSON.parse(shown.stdout);
+      expect(settings).toContainEqual(
+        expect.objectContaining({ key: 'node.cluster', value: cluster }),
+      );
+    },
+  );
+
+  it('keeps a configuration that is already there', async () => {
+    const dir = join(home, 'kept');
+    await mkdir(dir, { mode: 0o700 });
+    const text = '# mine\nlog:\n  level: debug\n';
+    await writeFile(join(dir, 'config.yaml'), text, { mode: 0o600 });
+    expect((await run(['join', await invitationTo('lab'), '--data-dir', dir])).code).toBe(0);
+    expect(await readFile(join(dir, 'config.yaml'), 'utf8')).toBe(text);
+  });
+
+  it('of a bad string is refused (2) and writes nothing', async () => {
+    const good = await invitationTo('lab');
+    const dir = join(home, 'nothing');
+    for (const bad of ['', 'bzzz1', 'hello', good.slice(0, -3), `${good}x`]) {
+      const ran = await run(['join', bad, '--data-dir', dir]);
+      expectFailure(ran, 2, /not a valid invitation/, 'INVALID_INVITATION');
+      expect(ran.stderr).not.toContain(good.slice(20, 60));
+    }
+    await expect(stat(dir)).rejects.toMatchObject({ code: 'ENOENT' });
+  });
+});
+
+describe('key passphrase', () => {
+  it('where there is no data directory names the setting of it', async () => {
+    const ran = await run(['key', 'passphrase', '--none'], { BZZZ_DATA_DIR: join(home, 'none') });
+    expectFailure(ran, 3, /no node in .*none\n[\s\S]*BZZZ_DATA_DIR/, 'NOT_INITIALISED');
+  });
+});
+
+describe('config', () => {
+  it('show --origin tells each value and where it came from', async () => {
+    const ran = await run(['config', 'show', '--origin', '--log-level', 'debug'], {
+      BZZZ_CACHE_TTL: '1m',
+    });
+    expect(ran.code).toBe(0);
+    expect(ran.stdout).toMatch(/^log\.level +debug +BZZZ_LOG_LEVEL +flag --log-level$/m);
+    expect(ran.stdout).toMatch(/^resolver\.cache_ttl +1m +BZZZ_CACHE_TTL +env BZZZ_CACHE_TTL$/m);
+    expect(ran.stdout).toMatch(/^dht\.backend +hybrid +BZZZ_DHT_BACKEND +default$/m);
+    expect(ran.stdout).toMatch(
+      /^election\.weights +uptime=0\.3,capabilities=0\.2,.* +BZZZ_ELECTION_WEIGHTS +default$/m,
+    );
+  });
+
+  it('check names what is wrong, its source and the nearest key', async () => {
+    const good = await run(['config', 'check', '--json'], { RUSTLE_TIMEOUT_MS: '700' });
+    expect(JSON.parse(good.stdout)).toEqual({ ok: true, unused: [] });
+    const bad = await run(['config', 'check'], { BZZZ_LOG_LEVLE: 'info' });
+    expectFailure(bad, 2, /env BZZZ_LOG_LEVLE.*BZZZ_LOG_LEVEL/, 'BAD_CONFIG');
+  });
+
+  it('check warns of mock backends in production, and refuses them if they are forbidden', async () => {
+    const env = { NODE_ENV: 'production', BZZZ_DHT_BACKEND: 'mock' };
+    const text = await run(['config', 'check'], env);
+    expect(text.code).toBe(0);
+    expect(text.stdout).not.toContain('is good');
+    expect(text.stdout).toMatch(/^warning: dht.backend .* \(env BZZZ_DHT_BACKEND\).*production/m);
+    const json = await run(['config', 'check', '--json'], env);
+    expect(JSON.parse(json.stdout).warnings).toEqual([expect.stringContaining('dht.backend')]);
+    const trial = await run(['config', 'check'], { ...env, NODE_ENV: 'development' });
+    expect(trial.stdout).toMatch(/^the configuration is good$/m);
+    const forbidden = await run(['config', 'check'], { ...env, BZZZ_FORBID_MOCK: 'true' });
+    expectFailure(forbidden, 2, /dht.backend.*node.forbid_mock/, 'BAD_CONFIG');
+  });
+
+  it('check reads the files of secrets, and refuses loose and missing ones', async () => {
+    const path = join(home, 'pass');
+    await writeFile(path, 'correct horse', { mode: 0o600 });
+    const env = { BZZZ_KEY_PASSPHRASE_FILE: path };
+    const good = await run(['config', 'check'], env);
+    expect(good.code).toBe(0);
+    expect(good.stdout).not.toContain('correct horse');
+    await chmod(path, 0o644);
+    expectFailure(await run(['config', 'check'], env), 2, /pass/, 'LOOSE_PERMISSIONS');
+    await rm(path);
+    expectFailure(await run(['config', 'check'], env), 2, /BZZZ_KEY_PASSPHRASE_FILE/, 'BAD_CONFIG');
+  });
+});
+
+describe('config check refuses what the daemon would refuse', () => {
+  let dir: string;
+  beforeAll(async () => {
+    dir = await mkdtemp(join(home, 'checked-'));
+  });
+  const checked = (env: NodeJS.ProcessEnv) => run(['config', 'check', '--data-dir', dir], env);
+
+  it('a policy program that is missing, or cannot be run', async () => {
+    const path = join(home, 'policy');
+    const env = { BZZZ_POLICY_PROGRAM: path };
+    expectFailure(await checked(env), 2, /policy program .* cannot be read/, 'BAD_CONFIG');
+    await writeFile(path, '#!/bin/sh\n', { mode: 0o600 });
+    expectFailure(await checked(env), 2, /no executable file/, 'BAD_CONFIG');
+    await chmod(path, 0o700);
+    expect((await checked(env)).code).toBe(0);
+  });
+
+  it('an empty passphrase file, a socket that cannot be, and a loose data directory', async () => {
+    const path = join(home, 'empty');
+    await writeFile(path, '', { mode: 0o600 });
+    const empty = await checked({ BZZZ_KEY_PASSPHRASE_FILE: path });
+    expectFailure(empty, 2, /BZZZ_KEY_PASSPHRASE_FILE.* is empty/, 'BAD_CONFIG');
+    const long = await checked({ BZZZ_CONTROL_SOCKET: `/tmp/${'x'.repeat(200)}` });
+    expectFailure(long, 2, /too long/, 'PATH_TOO_LONG');
+    await chmod(dir, 0o755);
+    expectFailure(await checked({}), 2, /other users have access/, 'LOOSE_PERMISSIONS');
+    await chmod(dir, 0o700);
+  });
+
+  it('the name of another cluster', async () => {
+    await run(['init', '--cluster', 'lab', '--data-dir', dir]);
+    expect((await checked({ BZZZ_CLUSTER: 'lab' })).code).toBe(0);
+    expectFailure(
+      await checked({ BZZZ_CLUSTER: 'home' }),
+      2,
+      /does not fit this host/,
+      'BAD_CONFIG',
+    );
+  });
+
+  it.each([
+    ['is missing', () => undefined, /^warning: discovery.bootstrap_file \S+peers .*not exist$/m],
+    ['is a directory', mkdir, /^warning: discovery.bootstrap_file \S+peers .*a directory$/m],
+    [
+      'has a bad line',
+      (path: string) => writeFile(path, '127.0.0.1:4750\nwhat is this\n'),
+      /^warning: \S+peers:2 .*"what is this"$/m,
+    ],
+  ])('and leads with a warning if the bootstrap file %s', async (_name, create, warning) => {
+    const path = join(await mkdtemp(join(home, 'bootstrap-')), 'peers');
+    await create(path);
+    const ran = await checked({ BZZZ_BOOTSTRAP_FILE: path });
+    expect(ran.code).toBe(0);
+    expect(ran.stdout).toMatch(/^the configuration has 1 warning;/);
+    expect(ran.stdout).toMatch(warning);
+  });
+});
+
+describe('usage', () => {
+  it.each([
+    [['stauts'], /unknown command 'stauts'[\s\S]*status/],
+    [['status', '--wtach'], /unknown option '--wtach'[\s\S]*--watch/],
+    [['key', 'create', 'k'], /--threshold/],
+    [['key', 'create', 'k', '--threshold', 'two'], /--threshold two/],
+    [['key', 'create', 'k', '--threshold', '2', '--role', 'king'], /--role king/],
+    [['key', 'create', 'k', '--threshold', '2', '--policy', 'ask'], /try: give auto or approve/],
+    [['verify', 'k', '--message', 'a', '--signature', 'a.sig'], /--signature-file FILE/],
+    [['sign', 'k'], /give one message/],
+    [['sign', 'k', '--message', 'a', '--hex', '00'], /give one message/],
+    [['sign', 'k', '--hex', '0g'], /--hex takes pairs/],
+    [['sign', 'k', 'text'], /unexpected argument text/],
+    [['sign', 'k', 'README.md'], /try: .*--file README\.md/],
+    [['key', 'create', 'k', '--treshold', '2'], /unknown option '--treshold'[\s\S]*--threshold/],
+    [['key', 'create', 'k', '--treshold=2', '--parties', '3'], /unknown option '--treshold'/],
+    [['watch', 'ucxl://a:b@c:d/x', '--exec', 'sh', '-c', 'cat'], /try: .*--exec PROGRAM -- -c/],
+    [['watch', 'ucxl://a:b@c:d/x', '--exec', 'cat', '--retyr', '1s'], /did you mean --retry/],
+    [['demo', '--nodes', '3'], /not between 5 and 10/],
+    [['verify', 'k', '--message', 'a'], /give one signature/],
+    [['put', 'ucxl://a:b@c:d/x'], /give one content/],
+    [['invite', '--ttl', 'soon'], /--ttl soon/],
+    [['peers', '--timeout', 'never'], /--timeout never/],
+    [['roster', 'frobnicate'], /unknown command 'frobnicate'/],
+    [['help', 'stauts'], /unknown command 'stauts'/],
+    [['help', 'key', 'crate'], /try: did you mean create\? Else see `bzzz key --help`/],
+    [['status', '\u2013watch'], /try: type --watch/],
+    [['roster', 'promote'], /missing required argument 'peer'/],
+    [['session', 'join'], /missing required argument 'token'/],
+    [['roster', 'recover'], /--voters/],
+    [['roster', 'recover', '--voters', ','], /no voter is named/],
+    [['leader', 'transfer', 'a', 'b'], /too many arguments/],
+    [['job', 'submit', 'refresh'], /missing required argument 'subject'/],
+    [['completion', 'cmd'], /no completion for cmd/],
+  ])('%o is refused with 2', async (args, message) => {
+    expectFailure(await run(args), 2, message, 'BAD_USAGE');
+  });
+
+  it.each([
+    ['bzzz key reshare', ['key', 'reshare', 'k']],
+    ['bzzz roster remove', ['roster', 'remove']],
+    ['bzzz put', ['put', 'ucxl://a:b@c:d/x', '--message', 'hi']],
+    ['bzzz', ['frobnicate']],
+  ])('whoever mistypes %s is sent to its own help', async (command, args) => {
+    expect((await run(args)).stderr).toMatch(new RegExp(`^try: .*see \`${command} --help\`$`, 'm'));
+  });
+
+  it.each([['--version'], ['-v'], ['-V'], ['--json', '-V']])(
+    '%s %s is `version`',
+    async (...args) => {
+      const asked = args.filter((word) => word !== undefined);
+      const { stdout } = await run(['version', ...asked.slice(0, -1)]);
+      expect(await run(asked)).toMatchObject({ code: 0, stdout });
+    },
+  );
+
+  it('`help COMMAND` is the help of that command, whatever follows', async () => {
+    const { stdout } = await run(['key', 'retire', '--help']);
+    expect(stdout).toContain('bzzz key retire release');
+    expect((await run(['help', 'key', 'retire', 'release'])).stdout).toBe(stdout);
+    expect((await run(['help'])).stdout).toBe((await run(['--help'])).stdout);
+  });
+
+  it('help lists the settings of the daemon, and not those of programs, which commands take', async () => {
+    const { stdout } = await run(['daemon', '--help']);
+    expect(stdout).toContain('--listen');
+    expect(stdout).not.toMatch(/--connector/);
+    expect((await run(['config', 'check', '--connector-timeout', '5s'])).code).toBe(0);
+  });
+
+  it('help lists what there is', async () => {
+    const help = await run(['--help']);
+    expect(help.code).toBe(0);
+    for (const word of ['init', 'daemon', 'leader', 'job', 'sign', 'resolve', 'watch', 'demo']) {
+      expect(help.stdout).toMatch(new RegExp(`^  ${word} `, 'm'));
+    }
+    const nothing = await run([]);
+    expect(nothing.code).toBe(2);
+    expect(nothing.stdout).toBe('');
+  });
+
+  it('with --json a failure is also one document on stdout', async () => {
+    const ran = await run(['sign', 'k', '--json']);
+    expect(ran.code).toBe(2);
+    expect(JSON.parse(ran.stdout)).toEqual({
+      error: {
+        code: 'BAD_USAGE',
+        message: 'give one message',
+        why: 'the form is: bzzz sign <key> [-] [options]',
+        details: {},
+        try: expect.any(String),
+      },
+    });
+    expect(ran.stderr).toMatch(/^error: /);
+  });
+
+  it('the program itself ends with the code and the three lines', async () => {
+    expectFailure(await bzzz(['stauts'], { home }), 2, /stauts/, 'BAD_USAGE');
+    expect((await bzzz(['--help'], { home })).code).toBe(0);
+  });
+
+  it('version and completion work', async () => {
+    const { version } = JSON.parse((await run(['version', '--json'])).stdout);
+    const manifest = JSON.parse(await readFile('package.json', 'utf8'));
+    expect(version).toBe(manifest.version);
+    const bash = await run(['completion', 'bash']);
+    const script = `${bash.stdout}\nCOMP_WORDS=(bzzz key cr); COMP_CWORD=2; _bzzz; echo "\${COMPREPLY[@]}"`;
+    const { spawnSync } = await import('node:child_process');
+    expect(spawnSync('bash', ['-c', script], { encoding: 'utf8' }).stdout.trim()).toBe('create');
+    expect((await run(['completion', 'fish'])).stdout).toContain('complete -c bzzz');
+  });
+
+  it('completion works in zsh', async ({ skip }) => {
+    const { spawnSync } = await import('node:child_process');
+    const script = `compdef() { :; }
+${(await run(['completion', 'zsh'])).stdout}
+setopt ksharrays; COMP_WORDS=(bzzz key cr) COMP_CWORD=2
+_bzzz; print -l $COMPREPLY`;
+    const zsh = spawnSync('zsh', ['-fc', script], { encoding: 'utf8' });
+    if (zsh.error !== undefined) {
+      console.warn('skipped: there is no zsh');
+      skip();
+    }
+    expect([zsh.stdout.trim(), zsh.stderr]).toEqual(['create', '']);
+  });
+});
+
+describe('without a daemon', () => {
+  it.each([
+    ['status'],
+    ['health'],
+    ['peers'],
+    ['leader'],
+    ['job', 'ls'],
+    ['roster', 'recover', '--voters', 'a', '--yes', 'lab'],
+    ['key', 'ls'],
+    ['events', '-f'],
+    ['session', 'watch'],
+    ['watch', 'ucxl://any:b@c:d'],
+  ])('%s %s exits 3 and names the socket', async (...args) => {
+    const ran = await run([...args.filter((a) => a !== undefined), '--timeout', '3s']);
+    const socket = join(home, '.local/share/bzzz/control.sock');
+    expectFailure(ran, 3, new RegExp(socket), 'DAEMON_UNREACHABLE');
+  });
+
+  it('whoever waits for a daemon that is starting is told so, once', async () => {
+    const ran = await inProcess(['peers', '--timeout', '300ms'], { home, terminal: true });
+    expect(ran.stderr.match(/waiting for one that is starting/g)).toHaveLength(1);
+  });
+
+  it('a socket path that is too long is told apart (2)', async () => {
+    const ran = await run(['status', '--socket', `/tmp/${'x'.repeat(200)}`]);
+    expectFailure(ran, 2, /too long/, 'PATH_TOO_LONG');
+  });
+});

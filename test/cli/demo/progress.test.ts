@@ -1,0 +1,25 @@
+/** Whoever watches the demo hears of it, also while nothing happens. */
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { Progress } from '../../../src/cli/demo/progress.ts';
+
+beforeEach(() => void vi.useFakeTimers());
+afterEach(() => void vi.useRealTimers());
+
+it('says what it is at whenever 3 s were silent, until the end', () => {
+  const lines: string[] = [];
+  const progress = new Progress((line) => lines.push(line));
+  progress.say('begun');
+  progress.doing('making a key');
+  vi.advanceTimersByTime(2_000);
+  progress.say('half way');
+  vi.advanceTimersByTime(2_900);
+  expect(lines).toEqual(['begun', 'half way']);
+  vi.advanceTimersByTime(3_200);
+  expect(lines.slice(2)).toEqual([
+    '  ... making a key, 5 s so far',
+    '  ... making a key, 8 s so far',
+  ]);
+  progress.end();
+  vi.advanceTimersByTime(60_000);
+  expect(lines).toHaveLength(4);
+});

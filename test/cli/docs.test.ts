@@ -1,0 +1,67 @@
+/** Two pages are a contract: docs/cli.md has every command and true exits, settings.md the rest. */
+import { readFile } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { ERRORS, type ErrorCode } from '../../src/base/errors.ts';
+import { SETTING_LIST } from '../../src/config/config.ts';
+import type { Setting } from '../../src/config/setting.ts';
+import { inProcess } from './harness.ts';
+
+const root = resolve(import.meta.dirname, '../..');
+const read = (page: string): Promise<string> => readFile(join(root, page), 'utf8');
+let text: string;
+beforeAll(async () => {
+  text = await read('docs/cli.md');
+});
+
+/** Names of the commands that a help lists. */
+async function commandsOf(...path: readonly string[]): Promise<string[]> {
+  const { stdout } = await inProcess([...path, '--help'], { home: root });
+  const list = stdout.split('\nCommands:\n')[1]?.split('\n\n')[0] ?? '';
+  return [...list.matchAll(/^ {2}([a-z][\w-]*)/gm)].flatMap(([, name]) =>
+    name === undefined || name === 'help' ? [] : [name],
+  );
+}
+
+/** The line of a setting in docs/settings.md. */
+function rowOf({ env, yaml, defaultText, doc }: Setting<unknown>): string {
+  const isCode = /[<=/]/.test(defaultText);
+  const shown = defaultText === 'none' ? '' : isCode ? `\`${defaultText}\`` : defaultText;
+  return `| \`${env}\` | \`${yaml}\` | ${shown} | ${doc} |`.replaceAll('  ', ' ');
+}
+
+it('docs/settings.md has a line for every setting; if not, put those that are missing in', async () => {
+  const page = (await read('docs/settings.md')).split('\n');
+  const inUse = SETTING_LIST.map(([, setting]) => rowOf(setting));
+  expect(inUse.length).toBeGreaterThan(25);
+  const rows = page.filter((line) => /^\| `(?:BZZZ|RUSTLE)_/.test(line));
+  expect({
+    missing: inUse.filter((row) => !page.includes(row)),
+    outdated: rows.filter((row) => !inUse.includes(row)),
+    repeated: rows.filter((row, n) => rows.indexOf(row) !== n),
+  }).toEqual({ missing: [], outdated: [], repeated: [] });
+});
+
+describe('docs/cli.md', () => {
+  it('names every command', async () => {
+    const commands = await commandsOf();
+    expect(commands).toEqual(expect.arrayContaining(['leader', 'roster', 'job', 'status']));
+    expect(await commandsOf('roster')).toEqual(['promote', 'demote', 'remove', 'recover']);
+    for (const name of commands) {
+      expect(text, name).toMatch(new RegExp(`\`${name}[ \`]`));
+      for (const child of await commandsOf(name)) {
+        expect(text, `${name} ${child}`).toMatch(new RegExp(`\`${name} ${child}[ \`]`));
+      }
+    }
+  });
+
+  it('states exit codes as the catalogue has them', () => {
+    const rows = [...text.matchAll(/^\| ((?:`[A-Z_]+`(?: · )?)+) \| (\d+) \|/gm)];
+    expect(rows.length).toBeGreaterThan(5);
+    for (const [, codes = '', exit] of rows) {
+      for (const [, code] of codes.matchAll(/`([A-Z_]+)`/g)) {
+        expect(ERRORS[code as ErrorCode]?.exit, code).toBe(Number(exit));
+      }
+    }
+  });
+});

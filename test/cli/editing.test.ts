@@ -1,0 +1,267 @@
+/** Who can read a text that was made from encrypted ones, with a fake daemon and a real editor. */
+import { chmod, readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { toHex, utf8Bytes } from '../../src/base/bytes.ts';
+import { contentPin } from '../../src/base/codec.ts';
+import { BzzzError } from '../../src/base/errors.ts';
+import { type Source, streamOf } from '../../src/ucxl/content.ts';
+import type { Opener } from '../../src/ucxl/sealed/keys.ts';
+import { readPreamble } from '../../src/ucxl/sealed/preamble.ts';
+import { SEALED_TYPE } from '../../src/ucxl/sealed/type.ts';
+import { Harness } from '../api/harness.ts';
+import { CLUSTER, gathered, member, opened, PAGE, sealedFor } from '../ucxl/sealed/support.ts';
+import { inProcess, type Ran } from './harness.ts';
+
+interface Stored {
+  readonly type: string;
+  readonly bytes: Uint8Array;
+}
+
+let h: Harness;
+let [ann, ben, eve]: readonly Opener[] = [];
+/** What stands at the page, the newest first. */
+let open: Stored[] = [];
+const all = new Map<string, Stored>();
+/** What was put, with its readers. */
+let puts: { readonly readers: unknown; readonly type: unknown; readonly bytes: Uint8Array }[] = [];
+let beforePut = (): void => {};
+/** The addresses for which the daemon was asked for a key. */
+let unsealed: string[] = [];
+
+const on = (opener: Opener | undefined): Opener => {
+  if (opener === undefined) throw new Error('no such member');
+  return opener;
+};
+const keep = (type: string, bytes: Uint8Array): Stored => {
+  const stored = { type, bytes };
+  all.set(contentPin(bytes), stored);
+  return stored;
+};
+const forSome = async (text: string, ...readers: (Opener | undefined)[]): Promise<Stored> =>
+  keep(
+    SEALED_TYPE,
+    await sealedFor(
+      [ann, ...readers].map((one) => on(one).self),
+      utf8Bytes(text),
+    ),
+  );
+const forAll = (text: string): Stored => keep('text/plain', utf8Bytes(text));
+
+const versionOf = ({ type, bytes }: Stored) => ({
+  version: 1,
+  pin: contentPin(bytes),
+  type,
+  size: bytes.length,
+  author: on(ann).self,
+  time: '2026-01-01T00:00:00.000Z',
+  deleted: false,
+});
+
+const run = (...args: string[]): Promise<Ran> =>
+  inProcess(args, {
+    ...{ home: h.dir, terminal: true },
+    env: { BZZZ_CONTROL_SOCKET: h.path, EDITOR: join(h.dir, 'editor') },
+  });
+const editor = async (script: string): Promise<void> => {
+  const path = join(h.dir, 'editor');
+  await writeFile(path, `#!/bin/sh -e\n${script}\n`);
+  await chmod(path, 0o755);
+};
+
+beforeAll(async () => {
+  [ann, ben, eve] = await Promise.all([member(1), member(2), member(3)]);
+  h = await Harness.start();
+  const { status, roster } = h.node;
+  const self = on(ann).self;
+  h.node.set('status', async () => ({ ...(await status()), peerId: self, clusterId: CLUSTER }));
+  h.node.set('roster', () => ({
+    ...roster(),
+    members: [ann, ben, eve].map((one) => {
+      return { peerId: on(one).self, role: 'persistent', voter: true, since: 0 } as const;
+    }),
+  }));
+  const newest = (): Stored => {
+    const [first] = open;
+    if (first === undefined) throw new BzzzError('NOT_FOUND', 'nothing is there');
+    return first;
+  };
+  h.node.set('resolve', async (address) => {
+    const { author, deleted: _, ...found } = versionOf(newest());
+    return {
+      ...{ ...found, address, writer: author, source: 'local', stale: false, holders: [self] },
+      siblings: open.slice(1).map(versionOf),
+    };
+  });
+  h.node.set('read', async (address) => {
+    const [pin = ''] = /bafkrei\w+/.exec(address) ?? [];
+    const { type, bytes } = all.get(pin) ?? newest();
+    return Object.assign(streamOf(bytes), { type });
+  });
+  h.node.set('unseal', async (address, preamble) => {
+    unsealed.push(address);
+    const key = on(ann).open(CLUSTER, readPreamble(preamble));
+    if (key === undefined) throw new BzzzError('NOT_A_READER', 'not for this host');
+    return key;
+  });
+  h.node.set('put', async (address, source: Source, options) => {
+    beforePut();
+    const parts = source instanceof Uint8Array ? streamOf(source) : source;
+    const bytes = await gathered(parts);
+    puts.push({ readers: options.readers, type: options.type, bytes });
+    const outcome = { ack: 'quorum', holders: [self, on(ben).self], pending: 0 } as const;
+    return { address, version: 2, pin: contentPin(bytes), ...outcome };
+  });
+});
+afterAll(() => h.stop());
+beforeEach(() => {
+  puts = [];
+  unsealed = [];
+  beforePut = () => {};
+});
+
+/** Who of the three can read what was put last. */
+const canRead = async (): Promise<string[]> => {
+  const { readers, bytes } = puts.at(-1) ?? { readers: 'nothing', bytes: new Uint8Array() };
+  if (readers !== 'some') return [`${readers}: ${toHex(bytes)}`];
+  const names: string[] = [];
+  for (const [name, one] of Object.entries({ ann, ben, eve })) {
+    if ((await opened(on(one), bytes)) !== undefined) names.push(name);
+  }
+  return names;
+};
+
+describe('an edited text', () => {
+  it('that merges two encrypted ones is for those who could read both', async () => {
+    open = [await forSome('for ben\n', ben), await forSome('for eve\n', eve)];
+    await editor(`sed -i '/^[<=>]\\{7\\}/d' "$1"`);
+    const ran = await run('edit', PAGE);
+    expect(ran.code, ran.stderr).toBe(0);
+    expect(await canRead()).toEqual(['ann']);
+  });
+
+  it('stays with its readers where the page was given to everybody meanwhile', async () => {
+    open = [await forSome('one\n\n\n\ntwo\n', ben)];
+    await editor(`sed -i s/two/secret/ "$1"`);
+    beforePut = () => {
+      beforePut = () => {};
+      open = [forAll('ONE\n\n\n\ntwo\n')];
+      throw new BzzzError('CONFLICT', 'version 1 is not the newest');
+    };
+    const ran = await run('edit', PAGE);
+    expect(ran.code, ran.stderr).toBe(0);
+    expect(await canRead()).toEqual(['ann', 'ben']);
+    expect(ran.stdout).toMatch(/^readers /m);
+  });
+});
+
+describe('A4: edit', () => {
+  const APPEND = 'echo more >> "$1"';
+
+  it('does not decrypt encrypted bytes that were put on the page as a plain file', async () => {
+    const { bytes } = await forSome('a secret\n');
+    // Read by its pin, this content still has the encrypted type.
+    open = [{ type: 'text/plain', bytes }];
+    await editor(APPEND);
+    const ran = await run('edit', PAGE);
+    expect([ran.code, unsealed], ran.stderr).toEqual([0, []]);
+    expect(puts.map((put) => toHex(put.bytes))).toEqual([
+      toHex(bytes) + toHex(utf8Bytes('more\n')),
+    ]);
+  });
+
+  it('asks for keys under the edited address, so that the daemon checks that address', async () => {
+    const page = await forSome('a secret\n');
+    open = [page];
+    await editor(APPEND);
+    expect((await run('edit', PAGE)).code).toBe(0);
+    expect(unsealed).toEqual([
+      PAGE.replace(/(?<=^ucxl:\/\/[^/]*)\//, `/*=${contentPin(page.bytes)}/`),
+    ]);
+  });
+
+  it('keeps the readers of an encrypted merge base, as the merge reveals which lines it has', async () => {
+    const base = await forSome('pin 1234\n');
+    open = [forAll('pin 1234\n'), forAll('another text\n')];
+    const { resolve, history } = h.node;
+    onTestFinished(() => {
+      h.node.set('resolve', resolve);
+      h.node.set('history', history);
+    });
+    h.node.set('resolve', async (address) => {
+      const found = await resolve(address);
+      const siblings = (found.siblings ?? []).map((one) => ({ ...one, version: 2 }));
+      return { ...found, version: 2, siblings };
+    });
+    h.node.set('history', async () => [{ ...versionOf(base), siblings: [] }]);
+    await editor(APPEND);
+    const ran = await run('edit', PAGE);
+    expect(ran.code, ran.stderr).toBe(0);
+    expect(await canRead()).toEqual(['ann']);
+  });
+});
+
+it('a text that cannot be merged stays in its file, however many others came meanwhile', async () => {
+  open = [forAll('one\n')];
+  await editor(`printf 'mine\\0\\n' > "$1"`);
+  beforePut = () => {
+    open = [forAll('two\n'), forAll('three\n')];
+    throw new BzzzError('CONFLICT', 'version 1 is not the newest');
+  };
+  const ran = await run('edit', PAGE);
+  expect([ran.code, puts]).toEqual([8, []]);
+  const [, file = ''] = /your text is in (\S+)/.exec(ran.stderr) ?? [];
+  expect(await readFile(file, 'latin1')).toBe('mine\0\n');
+});
+
+it('a copy is what was read when nobody had encrypted it yet', async () => {
+  open = [forAll('for all\n')];
+  const { read } = h.node;
+  h.node.set('read', async (...args) => {
+    const found = await read(...args);
+    open = [await forSome('a secret\n')];
+    return found;
+  });
+  const ran = await run('put', PAGE.replace('page', 'copy'), '--copy', PAGE);
+  h.node.set('read', read);
+  expect(puts.map(({ type, bytes }) => [type, Buffer.from(bytes).toString()])).toEqual([
+    ['text/plain', 'for all\n'],
+  ]);
+  expect(ran.code, ran.stderr).toBe(0);
+});
+
+describe('a request that is typed again with --for', () => {
+  const request = (text: string, ...args: string[]): Promise<Ran> => {
+    const words = ['put', PAGE, '-', '--request', 'monday', '--for', ...args];
+    return inProcess(words, { home: h.dir, input: text, env: { BZZZ_CONTROL_SOCKET: h.path } });
+  };
+  const refuse = (before: Stored): void => {
+    open = [before];
+    const details = { at: PAGE, version: 1, pin: contentPin(before.bytes) };
+    beforePut = () => {
+      beforePut = () => {};
+      throw new BzzzError('CONFLICT', 'this request wrote something else before', { details });
+    };
+  };
+
+  it('sends what it stored before, as encrypting gives other bytes each time', async () => {
+    const readers = [ann, ben].sort((a, b) => (on(a).self < on(b).self ? -1 : 1));
+    const bytes = await sealedFor(
+      readers.map((one) => on(one).self),
+      utf8Bytes('text'),
+    );
+    refuse(keep(SEALED_TYPE, bytes));
+    const ran = await request('text', on(ben).self);
+    expect(ran.code, ran.stderr).toBe(0);
+    expect(puts.map((put) => contentPin(put.bytes))).toEqual([contentPin(bytes)]);
+  });
+
+  it.each([
+    ['another text', () => on(ben).self],
+    ['text', () => on(eve).self],
+  ])('stays a conflict with another content, or other readers (%s)', async (text, reader) => {
+    refuse(await forSome('text', ben));
+    expect((await request(text, reader())).code).toBe(8);
+    expect(puts).toEqual([]);
+  });
+});

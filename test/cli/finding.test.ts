@@ -1,0 +1,259 @@
+/** The commands that find and follow addresses, against a control server. */
+import { chmod, readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import type { WatchedVersion } from '../../src/ucxl/versions/watching.ts';
+import { PEER_A, PEER_B } from '../api/fake-services.ts';
+import { Harness } from '../api/harness.ts';
+import { inProcess, type Ran, start } from './harness.ts';
+
+let h: Harness;
+beforeAll(async () => {
+  h = await Harness.start();
+});
+afterAll(() => h.stop());
+
+const run = (...args: string[]): Promise<Ran> =>
+  inProcess(args, { home: h.dir, env: { BZZZ_CONTROL_SOCKET: h.path } });
+
+const PATTERN = 'ucxl://any:notes@lab:any/**';
+
+it('discover prints every page, and says when something may be missing', async () => {
+  const time = '2026-01-01T00:00:00.000Z';
+  const asked: unknown[] = [];
+  const original = h.node.discover;
+  h.node.set('discover', async (pattern, page) => {
+    asked.push([pattern, page]);
+    const isFirst = page.after === undefined;
+    const address = isFirst ? 'ucxl://a:notes@lab:t/1' : 'ucxl://a:notes@lab:t/2\u001b[2J';
+    const found = { address, version: 3, pin: isFirst ? 'bafkreia' : null, time, writer: PEER_A };
+    const next = isFirst ? address : null;
+    return { found: [found], partial: !isFirst, unasked: isFirst ? [] : [PEER_B], next };
+  });
+  const ran = await run('discover', PATTERN, '--removed');
+  expect(ran.code).toBe(0);
+  expect(ran.stdout.split('\n')).toEqual([
+    'TIME                      VERSION  AUTHOR            ADDRESS',
+    `${time}  3        12D3KooW..nQ7vQb  ucxl://a:notes@lab:t/1`,
+    `${time}  3        12D3KooW..nQ7vQb  ucxl://a:notes@lab:t/2\\u001b[2J  removed`,
+    '',
+  ]);
+  expect(ran.stderr).toMatch(/^warning: some may be missing/);
+  expect(asked).toEqual([
+    [PATTERN, { removed: true }],
+    [PATTERN, { removed: true, after: 'ucxl://a:notes@lab:t/1' }],
+  ]);
+  const { stdout, stderr } = await run('discover', PATTERN, '--json');
+  const pages = stdout
+    .trimEnd()
+    .split('\n')
+    .map((line) => JSON.parse(line));
+  expect(pages.map(({ partial, unasked }) => [partial, unasked])).toEqual([
+    [false, []],
+    [true, [PEER_B]],
+  ]);
+  expect(stderr).toBe('');
+  h.node.set('discover', original);
+  expect((await run('discover', PATTERN, '--quiet')).stdout).toBe('ucxl://a:b@c:d/x\n');
+});
+
+const ADDRESS = 'ucxl://a:config@lab:web/site.conf';
+
+/** Versions of {@link ADDRESS}, as the daemon has them: 0, 1, ... */
+class Site {
+  contents: (string | null)[] = [];
+  followers = 0;
+  #wake: () => void = () => {};
+
+  constructor() {
+    const { node } = h;
+    const newest = (): number => this.contents.length - 1;
+    node.set('discover', async () => {
+      const version = newest();
+      const pin = this.contents[version] === null ? null : `bafkrei${version}`;
+      const found = { address: ADDRESS, version, pin, time: '', writer: PEER_A };
+      return { found: [found], partial: false, unasked: [], next: null };
+    });
+    node.set('read', async (pin) => {
+      const text = this.contents[Number(/bafkrei(\d+)/.exec(pin)?.[1])] ?? '';
+      return (async function* () {
+        yield Buffer.from(text);
+      })();
+    });
+    node.set('watch', (_pattern, signal, from = `ab.${this.contents.length}`) => {
+      this.followers++;
+      const life = this;
+      let n = from.startsWith('ab.') ? Number(from.slice(3)) : 0;
+      signal.addEventListener('abort', () => life.#wake());
+      return {
+        get cursor() {
+          return `ab.${n}`;
+        },
+        async *[Symbol.asyncIterator](): AsyncGenerator<WatchedVersion> {
+          while (!signal.aborted) {
+            for (; n <= newest(); n++) {
+              const pin = life.contents[n] === null ? null : `bafkrei${n}`;
+              const kind = pin === null ? 'rm' : 'put';
+              yield { address: ADDRESS, version: n, pin, kind, cursor: `ab.${n + 1}` };
+            }
+            await new Promise<void>((done) => {
+              life.#wake = done;
+            });
+          }
+        },
+      };
+    });
+  }
+
+  put(content: string | null): void {
+    this.contents.push(content);
+    this.#wake();
+  }
+}
+
+describe('watch', () => {
+  const follow = (...args: string[]) => {
+    const env = { BZZZ_CONTROL_SOCKET: h.path };
+    const child = start(['watch', ADDRESS, ...args], { home: h.dir, env });
+    const said = { stdout: '', stderr: '' };
+    child.stdout?.on('data', (chunk) => (said.stdout += chunk));
+    child.stderr?.on('data', (chunk) => (said.stderr += chunk));
+    const end = async (signal: NodeJS.Signals = 'SIGINT'): Promise<unknown> => {
+      const ended = new Promise((done) => child.once('exit', done));
+      child.kill(signal);
+      return ended;
+    };
+    return { said, end };
+  };
+  const program = async (name: string, lines: string): Promise<string> => {
+    const path = join(h.dir, name);
+    await writeFile(path, `#!/bin/sh\n${lines}\n`);
+    await chmod(path, 0o700);
+    return path;
+  };
+  const read = (name: string): Promise<string> =>
+    readFile(join(h.dir, name), 'utf8').catch(() => '');
+  const wait = { timeout: 20_000 };
+
+  it('prints a line for each version, and goes on when the daemon is back', async () => {
+    const site = new Site();
+    site.put('one');
+    const { said, end } = follow('--json', '--from', 'ab.0');
+    await expect.poll(() => said.stdout, wait).toContain('ab.1');
+    await h.server.stop();
+    site.put(null);
+    h.server = h.make();
+    await h.server.start();
+    await expect.poll(() => said.stdout, wait).toContain('ab.2');
+    expect(await end()).toBe(130);
+    const lines = said.stdout
+      .trimEnd()
+      .split('\n')
+      .map((line) => JSON.parse(line));
+    expect(lines).toEqual([
+      { address: ADDRESS, version: 0, pin: 'bafkrei0', kind: 'put', cursor: 'ab.1' },
+      { address: ADDRESS, version: 1, pin: null, kind: 'rm', cursor: 'ab.2' },
+    ]);
+    expect(said.stderr).toBe('');
+  });
+
+  it('goes on though the daemon went before the first version', async () => {
+    const site = new Site();
+    site.put('old');
+    const { said, end } = follow('--quiet');
+    await expect.poll(() => site.followers, wait).toBe(1);
+    await h.server.stop();
+    site.put('new');
+    h.server = h.make();
+    await h.server.start();
+    await expect.poll(() => said.stdout, wait).toBe(`${ADDRESS}\n`);
+    await end();
+  });
+
+  it('runs a program with the newest content, one after the other', async () => {
+    const site = new Site();
+    site.put('overtaken before');
+    site.put('one');
+    const slow = await program(
+      'slow',
+      `echo "$1 $BZZZ_ADDRESS $BZZZ_VERSION $BZZZ_PIN $BZZZ_KIND $(cat)" >> took
+      while [ ! -e go ]; do sleep 0.05; done`,
+    );
+    const { end } = follow('--exec', slow, 'word');
+    await expect.poll(() => read('took'), wait).toContain('one');
+    for (const text of ['overtaken', 'overtaken too', '$(touch harm); "\n']) site.put(text);
+    await new Promise((done) => setTimeout(done, 300));
+    await writeFile(join(h.dir, 'go'), '');
+    await expect.poll(() => read('took'), wait).toContain('harm');
+    // Told of both, the program takes the second at once, and not again.
+    site.contents.push('overtaken');
+    site.put(null);
+    await expect.poll(() => read('took'), wait).toContain(' rm ');
+    await new Promise((done) => setTimeout(done, 500));
+    await end();
+    expect((await read('took')).split('\n')).toEqual([
+      `word ${ADDRESS} 1 bafkrei1 put one`,
+      `word ${ADDRESS} 4 bafkrei4 put $(touch harm); "`,
+      `word ${ADDRESS} 6  rm `,
+      '',
+    ]);
+  });
+
+  it('gives the program /dev/stdin, and takes it along when it is terminated', async () => {
+    new Site().put('content');
+    const script = 'cat /dev/stdin > copy; echo $$ > pid; exec sleep 60';
+    const { end } = follow('--exec', 'sh', '--', '-c', script);
+    await expect.poll(() => read('pid'), wait).toMatch(/\n/);
+    expect(await read('copy')).toBe('content');
+    await end('SIGTERM');
+    const stat = `/proc/${Number(await read('pid'))}/stat`;
+    await expect.poll(() => readFile(stat, 'utf8').catch(() => ') Z'), wait).toContain(') Z');
+  });
+
+  it('leaves a service running that a finished run has started', async () => {
+    const site = new Site();
+    site.put('start');
+    const script = `if [ "$(cat)" = start ]; then sleep 60 >/dev/null 2>&1 & echo $! > service
+      else echo $$ > second; exec sleep 60; fi`;
+    const { end } = follow('--exec', 'sh', '--', '-c', script);
+    await expect.poll(() => read('service'), wait).toMatch(/\n/);
+    site.put('stay');
+    await expect.poll(() => read('second'), wait).toMatch(/\n/);
+    const stateOf = async (name: string) =>
+      readFile(`/proc/${Number(await read(name))}/stat`, 'utf8').catch(() => ') Z');
+    await end('SIGTERM');
+    await expect.poll(() => stateOf('second'), wait).toContain(') Z');
+    expect(await stateOf('service')).not.toContain(') Z');
+    process.kill(Number(await read('service')));
+  });
+
+  it('says that a program failed, and runs it again', async () => {
+    const site = new Site();
+    site.put('zero');
+    const failing = await program(
+      'failing',
+      'echo "$BZZZ_VERSION" >> tries; [ -e well ] || exit 3',
+    );
+    const { said, end } = follow('--retry', '200ms', '--exec', failing);
+    await expect.poll(() => read('tries'), wait).toMatch(/^0\n0\n/);
+    await writeFile(join(h.dir, 'well'), '');
+    const tries = async (): Promise<number> => (await read('tries')).length;
+    await new Promise((done) => setTimeout(done, 500));
+    const before = await tries();
+    await new Promise((done) => setTimeout(done, 500));
+    expect(await tries()).toBe(before);
+    await end();
+    expect(said.stderr).toContain(`error: ${ADDRESS}: ${failing}: exit code 3\n`);
+  });
+
+  it.each([
+    [['--exec', 'no-such-program'], /there is no program no-such-program/],
+    [['--exec', 'true false'], /there is no program true false/],
+    [['word'], /word is for a program/],
+    [['--retry', '5s'], /--retry is for a program/],
+  ])('%j is refused', async (args, message) => {
+    const ran = await run('watch', ADDRESS, ...args);
+    expect([ran.code, ran.stdout]).toEqual([2, '']);
+    expect(ran.stderr).toMatch(message);
+  });
+});

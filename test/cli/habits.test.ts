@@ -1,0 +1,236 @@
+/** What people expect of any command line: questions before losses, and bare results for scripts. */
+import { spawnSync } from 'node:child_process';
+import { readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import type { SessionDocument } from '../../src/mpc/api/documents.ts';
+import { JOB, KEY, PEER_A, PEER_B, SESSION, SIGNED } from '../api/fake-services.ts';
+import { Harness } from '../api/harness.ts';
+import { inProcess, type Options, type Ran } from './harness.ts';
+
+let h: Harness;
+beforeAll(async () => {
+  h = await Harness.start();
+});
+afterAll(() => h.stop());
+beforeEach(() => {
+  h.node.calls.length = 0;
+});
+
+const run = (args: readonly string[], options: Partial<Options> = {}): Promise<Ran> =>
+  inProcess(args, { home: h.dir, env: { BZZZ_CONTROL_SOCKET: h.path }, ...options });
+
+describe('a command that cannot be undone', () => {
+  const LOSSES: readonly (readonly [string, readonly string[], RegExp])[] = [
+    ['release', ['key', 'retire', 'release'], /its name stays taken/],
+    ['release', ['key', 'retire', 'release', '--wipe'], /share on this host is destroyed/],
+    [
+      'lab',
+      ['leave'],
+      /leaves cluster lab[\s\S]*release can then never sign again without this host/,
+    ],
+    ['shelf', ['roster', 'remove', 'shelf'], /release can then never sign again without shelf/],
+    [
+      'release',
+      ['key', 'reshare', 'release', '--threshold', '2', '--participants', PEER_A],
+      /lose their shares: shelf/,
+    ],
+  ];
+
+  it.each(LOSSES)('asks on a terminal for %s: %j', async (name, args, loss) => {
+    const no = await run(args, { terminal: true, input: 'no\n' });
+    expect(no).toMatchObject({ code: 2, stdout: '' });
+    expect(no.stderr).toMatch(loss);
+    expect(no.stderr).toContain('nothing was changed');
+    expect(h.node.calls).toEqual([]);
+    expect((await run(args, { terminal: true, input: `${name}\n` })).code).toBe(0);
+    expect(h.node.calls).toHaveLength(1);
+  });
+
+  it.each(LOSSES)('takes --yes %s, and no other name: %j', async (name, args) => {
+    expect((await run([...args, '--yes', 'other'])).code).toBe(2);
+    expect(h.node.calls).toEqual([]);
+    const ran = await run([...args, '--yes', name], { terminal: true });
+    expect([ran.code, ran.stderr]).toEqual([0, expect.not.stringContaining('Type the name')]);
+  });
+
+  it.each(LOSSES)('asks no script for %s, as in the first release: %j', async (_name, args) => {
+    expect((await run(args)).code).toBe(0);
+    expect((await run([...args, '--json'], { terminal: true })).code).toBe(0);
+    expect(h.node.calls).toHaveLength(2);
+  });
+
+  describe('that others began', () => {
+    const { threshold, parties, requesters, policy } = KEY;
+    const before = { threshold, parties, requesters, policy };
+    const asked = (after: typeof before | null, needs = 1): SessionDocument => ({
+      ...{ ...SESSION, kind: 'reshare', state: 'proposed', keyId: KEY.keyId, key: 'release' },
+      waitingFor: [PEER_A],
+      change: {
+        ...{ state: 'open', key: 'release', answer: 'waiting', waitingFor: [PEER_A] },
+        ...{ needs, before, after },
+      },
+    });
+    const serve = (session: SessionDocument): void => {
+      const { sessions } = h.node;
+      const agreed: SessionDocument = {
+        ...{ ...session, state: 'ready', waitingFor: [] },
+        ...(session.change && { change: { ...session.change, state: 'agreed', needs: 0 } }),
+      };
+      const approve = async (): Promise<SessionDocument> => {
+        h.node.calls.push(['approve']);
+        return agreed;
+      };
+      h.node.set('sessions', {
+        ...sessions,
+        get: () => session,
+        look: async () => session,
+        approve,
+      });
+      onTestFinished(() => h.node.set('sessions', sessions));
+    };
+    const withoutUs = { ...before, parties: parties.slice(1) };
+    const APPROVE = ['session', 'approve', SESSION.sessionId];
+
+    it.each([
+      ['the end of a key', asked(null), /With your yes, key release ends on all hosts/],
+      ['one of two yeses to it', asked(null, 2), /Once 2 operators, you among them, agree/],
+      ['the loss of the share here', asked(withoutUs), /This host loses its share of key release/],
+    ])('asks for %s', async (_what, session, loss) => {
+      serve(session);
+      const no = await run(APPROVE, { terminal: true, input: 'no\n' });
+      expect([no.code, no.stderr, h.node.calls]).toEqual([2, expect.stringMatching(loss), []]);
+      expect((await run([...APPROVE, '--yes', 'other'])).code).toBe(2);
+      expect((await run([...APPROVE, '--yes', 'release'], { terminal: true })).code).toBe(0);
+      expect((await run(APPROVE)).code).toBe(0);
+      expect(h.node.calls).toHaveLength(2);
+    });
+
+    it('says that the key is over', async () => {
+      serve(asked(null));
+      const ran = await run(APPROVE, { terminal: true, input: 'release\n' });
+      expect(ran.stderr).toContain('key release is over: nobody signs with it any more');
+      expect(ran.stdout).toMatch(/^state +retired$/m);
+    });
+  });
+
+  it('asks nothing where nothing is lost', async () => {
+    const all = ['--threshold', '2', '--participants', `${PEER_A},${PEER_B}`];
+    const ran = await run(['key', 'reshare', 'release', ...all], { terminal: true });
+    expect([ran.code, ran.stderr]).toEqual([0, expect.not.stringContaining('Type the name')]);
+  });
+});
+
+describe('--out', () => {
+  const sign = (path: string, options: Partial<Options> = {}): Promise<Ran> =>
+    run(['sign', 'release', '--message', 'a', '--out', path], options);
+
+  it('asks on a terminal before it replaces a file that is no signature', async () => {
+    const path = join(h.dir, 'app.tar.gz');
+    await writeFile(path, 'what was to be signed');
+    expect((await sign(path, { terminal: true, input: '\n' })).code).toBe(2);
+    expect(await readFile(path, 'utf8')).toBe('what was to be signed');
+    expect((await sign(path, { terminal: true, input: 'app.tar.gz\n' })).code).toBe(0);
+    expect((await readFile(path)).toString('hex')).toBe(SIGNED.signature);
+  });
+
+  it('replaces a signature, and a script replaces anything', async () => {
+    const path = join(h.dir, 'app.sig');
+    expect((await sign(path)).code).toBe(0);
+    expect((await sign(path, { terminal: true })).stderr).toMatch(/app\.sig is there already/);
+    await writeFile(path, 'anything');
+    expect(await sign(path)).toMatchObject({ code: 0, stderr: '' });
+  });
+});
+
+describe('completion', () => {
+  it.each([
+    ['keys', 'release\n'],
+    ['hosts', `${PEER_A}\nshelf\n`],
+    ['sessions,keys', `${SESSION.sessionId}\nrelease\n`],
+    ['settings', 'log.level\n'],
+    ['written', ''],
+  ])('%s come from the daemon', async (kind, words) => {
+    expect(await run(['completion', kind])).toMatchObject({ code: 0, stdout: words, stderr: '' });
+  });
+
+  it('has none, and says nothing, without a daemon', async () => {
+    const env = { BZZZ_CONTROL_SOCKET: join(h.dir, 'nobody') };
+    const ran = await run(['completion', 'keys'], { env, terminal: true });
+    expect(ran).toMatchObject({ code: 0, stdout: '', stderr: '' });
+  });
+
+  it.each([
+    ['key show ', ['--json', 'release']],
+    ['sign rel', ['release']],
+    ['roster remove s', ['shelf']],
+    ['key repair release sh', ['shelf']],
+    ['key reshare release --participants attic,s', ['attic,shelf']],
+    ['sign release --file ', []],
+    ['config set log', ['log.level']],
+    ['config unset ', ['--temporary', 'log.level']],
+    ['nothing lea', ['leader', 'leave']],
+  ])('in bash: %s', async (line, words) => {
+    const typed = line.split(' ');
+    const script = [
+      (await run(['completion', 'bash'])).stdout,
+      'bzzz() { case $2 in *hosts*) echo shelf ;; esac; case $2 in *keys*) echo release ;; esac',
+      'case $2 in settings | written) echo log.level ;; esac; }',
+      `COMP_WORDS=(bzzz ${typed.map((word) => `'${word}'`).join(' ')})`,
+      `COMP_CWORD=${typed.length}; _bzzz; echo "\${COMPREPLY[@]}"`,
+    ].join('\n');
+    const ran = spawnSync('bash', ['-c', script], { encoding: 'utf8', timeout: 20_000 });
+    const found = ran.stdout
+      .trim()
+      .split(' ')
+      .filter((word) => word !== '');
+    expect(ran.stderr).toBe('');
+    const isWhole = !line.endsWith(' ') || words.length === 0;
+    expect(found.toSorted()).toEqual(isWhole ? words : expect.arrayContaining(words));
+  });
+});
+
+describe('jobs', () => {
+  it('ls gives the whole reason of a failure', async () => {
+    const list = h.node.jobs;
+    const result = 'the holder of the second share has been away for longer than anybody waits';
+    h.node.set('jobs', () => [{ ...JOB, state: 'failed', result }]);
+    const { stdout } = await run(['job', 'ls']);
+    h.node.set('jobs', list);
+    expect(stdout).toContain(`\n${JOB.id.slice(0, 16)} failed: ${result}\n`);
+  });
+
+  it('submit refuses a key that there is not', async () => {
+    const ran = await run(['job', 'submit', 'refresh', 'relase@3']);
+    expect(ran).toMatchObject({ code: 4, stderr: expect.stringContaining('relase') });
+    expect(h.node.calls).toEqual([]);
+    expect((await run(['job', 'submit', 'repair', 'ucxl://a:b@c:d/x'])).code).toBe(0);
+  });
+});
+
+describe('--quiet prints the bare result', () => {
+  it.each<readonly [readonly string[], string]>([
+    [['sign', 'release', '--message', 'a'], SIGNED.signature],
+    [['key', 'create', 'release', '--threshold', '2', '--parties', '2'], KEY.keyId],
+    [['key', 'ls'], KEY.keyId],
+    [['key', 'export', 'release'], '-----BEGIN'],
+    [['roster'], `${PEER_A}\n${PEER_B}`],
+    [['session', 'ls'], SESSION.sessionId],
+    [['leave'], ''],
+    [['status'], ''],
+  ])('%j', async (args, result) => {
+    const ran = await run([...args, '-q'], { terminal: args[0] !== 'leave' });
+    expect(ran).toMatchObject({ code: 0, stderr: '', stdout: result === '' ? '' : `${result}\n` });
+  });
+
+  it('and --json counts more', async () => {
+    expect(JSON.parse((await run(['key', 'ls', '-q', '--json'])).stdout)).toEqual([KEY]);
+  });
+
+  it('verify takes what sign -q printed', async () => {
+    const path = join(h.dir, 'hex.sig');
+    await writeFile(path, (await run(['sign', 'release', '--message', 'a', '-q'])).stdout);
+    const given = ['--message', 'a', '--signature-file', path];
+    expect((await run(['verify', 'release', ...given])).stdout).toMatch(/^valid/);
+  });
+});

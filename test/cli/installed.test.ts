@@ -1,0 +1,128 @@
+/** The packed program in the layouts that package managers make: it finds a runtime, or names it. */
+import { execFileSync } from 'node:child_process';
+import {
+  chmodSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { projectRoot, run } from '../support/cluster.ts';
+
+const RUNTIME = `node-linux-${process.arch}`;
+const modules = join(projectRoot, 'node_modules');
+/** A blank and a letter beyond ASCII, as in many a home directory, and what URLs read otherwise. */
+const home = mkdtempSync(join(tmpdir(), 'bzzz my täpps 100%25 #1?-'));
+const packed = join(home, 'packed/package');
+
+beforeAll(() => {
+  const tree = join(home, 'tree');
+  for (const name of ['bin', 'src', 'bootstrap', 'docs', 'package.json', 'README.md']) {
+    cpSync(join(projectRoot, name), join(tree, name), { recursive: true });
+  }
+  symlinkSync(modules, join(tree, 'node_modules'));
+  execFileSync(process.execPath, ['bin/build.mjs'], { cwd: tree });
+  const pack = ['pack', '--offline', '--ignore-scripts', '--silent', '--pack-destination', home];
+  const file = execFileSync('npm', pack, { cwd: tree, encoding: 'utf8' }).trim();
+  mkdirSync(dirname(packed));
+  execFileSync('tar', ['-xzf', join(home, file), '-C', dirname(packed)]);
+});
+
+afterAll(() => rmSync(home, { recursive: true, force: true }));
+
+/** A folder `node_modules` with all that the program depends on, as links to the project's own. */
+function dependencies(folder: string, runtime: boolean): void {
+  mkdirSync(folder, { recursive: true });
+  for (const name of readdirSync(modules)) {
+    if (name.startsWith('.') || (name === RUNTIME && !runtime)) continue;
+    symlinkSync(join(modules, name), join(folder, name));
+  }
+}
+
+/** A folder for PATH whose `node` is `version`; undefined: the one that runs this test. */
+function hostNode(name: string, version?: string): string {
+  const folder = join(home, name);
+  mkdirSync(folder);
+  const node = join(folder, 'node');
+  if (version === undefined) {
+    symlinkSync(process.execPath, node);
+  } else {
+    writeFileSync(node, `#!/bin/sh\n[ "$*" = --version ] && echo ${version}\n`);
+    chmodSync(node, 0o755);
+  }
+  return folder;
+}
+
+/** Runs `bzzz version` with `host` as the only place that could have another `node`. */
+const version = (command: string, host: string) =>
+  run(command, ['version'], { env: { PATH: `${host}:/usr/bin:/bin`, HOME: home }, cwd: home });
+
+const RUNS = { code: 0, stderr: '', stdout: expect.stringMatching(/^bzzz \S+ \(node v24\./) };
+
+describe('with the pinned runtime', () => {
+  const old = hostNode('old', 'v20.20.2');
+
+  it('beside it, as npm installs a dependency', async () => {
+    const project = join(home, 'hoisted/node_modules');
+    dependencies(project, true);
+    cpSync(packed, join(project, 'bzzz'), { recursive: true });
+    mkdirSync(join(project, '.bin'));
+    symlinkSync('../bzzz/bin/bzzz', join(project, '.bin/bzzz'));
+    expect(await version(join(project, '.bin/bzzz'), old)).toMatchObject(RUNS);
+  });
+
+  it('below it, as npm installs globally', async () => {
+    const bzzz = join(home, 'global/lib/node_modules/bzzz');
+    cpSync(packed, bzzz, { recursive: true });
+    dependencies(join(bzzz, 'node_modules'), true);
+    expect(await version(join(bzzz, 'bin/bzzz'), old)).toMatchObject(RUNS);
+  });
+
+  it('beside the folder that a link leads to, as pnpm installs', async () => {
+    const store = join(home, 'linked/node_modules/.pnpm/bzzz@1/node_modules');
+    dependencies(store, true);
+    cpSync(packed, join(store, 'bzzz'), { recursive: true });
+    const link = join(home, 'linked/node_modules/bzzz');
+    symlinkSync('.pnpm/bzzz@1/node_modules/bzzz', link);
+    expect(await version(join(link, 'bin/bzzz'), old)).toMatchObject(RUNS);
+  });
+});
+
+describe('without the pinned runtime', () => {
+  const project = join(home, 'omitted/node_modules');
+  const command = join(project, 'bzzz/bin/bzzz');
+
+  beforeAll(() => {
+    dependencies(project, false);
+    cpSync(packed, join(project, 'bzzz'), { recursive: true });
+  });
+
+  it("runs on the host's own node, and keeps its cache in its own folder", async () => {
+    expect(await version(command, hostNode('new'))).toMatchObject(RUNS);
+    expect(existsSync(join(project, 'bzzz/node_modules/.cache/bzzz'))).toBe(true);
+    expect(existsSync(encodeURI(home))).toBe(false);
+  });
+
+  it.each([['v18.20.8'], ['v22.19.0'], ['v24.6.1'], ['nonsense']])(
+    'says in one line which Node it needs where the host has %s',
+    async (have) => {
+      const { code, stderr, stdout } = await version(command, hostNode(`has-${have}`, have));
+      expect({ code, stdout }).toEqual({ code: 1, stdout: '' });
+      expect(stderr).toMatch(/^error: bzzz needs Node 24\.7 or later.*\n$/);
+      expect(stderr).toContain(have);
+    },
+  );
+
+  it('accepts later versions', async () => {
+    for (const have of ['v24.7.0', 'v25.0.0', 'v100.1.0']) {
+      expect((await version(command, hostNode(`has-${have}`, have))).stderr).toBe('');
+    }
+  });
+});

@@ -1,0 +1,27 @@
+/** What people read of a key that cannot be used. */
+import { expect, it } from 'vitest';
+import { keyText, statusText } from '../../src/cli/commands/texts/keys-text.ts';
+import type { Context } from '../../src/cli/terminal/context.ts';
+import type { KeyDocument } from '../../src/mpc/api/documents.ts';
+import { KEY, PEER_A, PEER_B } from '../api/fake-services.ts';
+
+const context = { id: (peer: string) => peer } as Context;
+const ALL = new Map([
+  [PEER_A, ''],
+  [PEER_B, 'shelf'],
+]);
+
+it('a key without enough holders in the cluster is not active, and says what helps', () => {
+  const left = new Map([[PEER_A, '']]);
+  expect(statusText(KEY, left)).toBe('lacks holders');
+  expect(keyText(context, KEY, left)).toMatch(
+    new RegExp(`^removed +${PEER_B}; invite them again`, 'm'),
+  );
+  expect([statusText(KEY, ALL), statusText(KEY, new Map())]).toEqual(['active', 'active']);
+});
+
+it('a key that only this host has retired is stopped, and can be started again', () => {
+  const ending: KeyDocument = { ...KEY, status: 'retired', waitingFor: [PEER_B] };
+  expect(keyText(context, ending, ALL)).toMatch(/^status +stopped\n.*`bzzz key start release`/m);
+  expect(keyText(context, { ...KEY, status: 'retired' }, ALL)).toMatch(/^status +retired$/m);
+});

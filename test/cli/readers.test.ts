@@ -1,0 +1,53 @@
+/** Whom the list of `put --for` means. */
+import { describe, expect, it } from 'vitest';
+import { readersCalled } from '../../src/cli/commands/content/readers.ts';
+import { PEER_A, PEER_B } from '../api/fake-services.ts';
+
+const PEER_C = '12D3KooWJWoaqZhDaoEFshF7Rh1bpY9ohihFhzcW6d69Lr2NASuq';
+const STRANGER = '12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5';
+const MEMBERS = [
+  { peerId: PEER_A, name: 'attic', role: 'persistent', voter: true, since: 0 },
+  { peerId: PEER_B, name: 'cellar', role: 'persistent', voter: true, since: 1 },
+  { peerId: PEER_C, name: 'shelf', role: 'observer', voter: false, since: 2 },
+] as const;
+const called = (...words: string[]) => readersCalled(MEMBERS, PEER_A, words);
+
+describe('the readers', () => {
+  it.each([
+    [['self'], [PEER_A]],
+    [['cellar'], [PEER_A, PEER_B]],
+    [
+      [PEER_B, 'cellar', '..TsMz9n'],
+      [PEER_A, PEER_B],
+    ],
+    [['observer'], [PEER_A, PEER_C]],
+    [['persistent'], [PEER_A, PEER_B]],
+    [
+      ['persistent', 'shelf'],
+      [PEER_A, PEER_B, PEER_C],
+    ],
+  ])('%j are these hosts, and always this one', (words, peers) => {
+    expect(called(...words)).toEqual([...peers].sort());
+  });
+
+  it('are all for the word that says so', () => {
+    expect(called('all')).toBe('all');
+  });
+
+  it.each([
+    [[], 'BAD_USAGE'],
+    [['all', 'cellar'], 'BAD_USAGE'],
+    [['celar'], 'NOT_FOUND'],
+    [['delegate'], 'NOT_FOUND'],
+    [[STRANGER], 'NOT_FOUND'],
+  ])('%j are refused', (words, code) => {
+    expect(() => called(...words)).toThrow(expect.objectContaining({ code }));
+  });
+
+  it.each(['all', 'self', 'observer'])('are unclear where a host is called %s', (name) => {
+    const members = [...MEMBERS, { ...MEMBERS[1], peerId: STRANGER, name }];
+    expect(() => readersCalled(members, PEER_A, [name])).toThrow(
+      expect.objectContaining({ code: 'CONFLICT' }),
+    );
+  });
+});

@@ -1,0 +1,144 @@
+/** `config set` and `config unset`, from the typed words to the file and to what is printed. */
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { loadConfig } from '../../src/config/load.ts';
+import { ConfigReloader } from '../../src/node/config-reload.ts';
+import { EventLog } from '../../src/system/log/events.ts';
+import { systemClock } from '../../src/system/system.ts';
+import { Harness } from '../api/harness.ts';
+import { quietLogger } from '../support/world.ts';
+import { inProcess, type Ran } from './harness.ts';
+
+let h: Harness;
+let file: string;
+/** Levels that the log got. */
+const levels: string[] = [];
+
+beforeAll(async () => {
+  h = await Harness.start();
+  file = join(h.dir, 'config.yaml');
+});
+afterAll(() => h.stop());
+beforeEach(() => {
+  rmSync(file, { force: true });
+  levels.length = 0;
+});
+
+/** A daemon that starts with this file, as far as its settings go. */
+async function daemon(text?: string): Promise<void> {
+  if (text !== undefined) writeFileSync(file, text, { mode: 0o600 });
+  const load = (fileText?: string) =>
+    loadConfig({
+      env: { BZZZ_DATA_DIR: h.dir },
+      terminal: false,
+      ...(fileText === undefined ? {} : { fileText }),
+    });
+  const effective = await load();
+  const nothing = (): void => {};
+  const settings = new ConfigReloader(effective, {
+    load,
+    setLogLevel: (level) => void levels.push(level),
+    node: {
+      deps: { log: quietLogger, events: new EventLog(systemClock) },
+      backends: { set: () => [] as never },
+      liveSettings: { current: effective.config },
+      records: { backends: { configure: nothing }, resolver: { configure: nothing } },
+      network: { announcer: { every: nothing, update: nothing } },
+    },
+  });
+  h.node.set('changeSetting', (change) => settings.set(change));
+}
+
+const run = (line: string): Promise<Ran> =>
+  inProcess(line.split(' '), { home: h.dir, env: { BZZZ_CONTROL_SOCKET: h.path } });
+
+/** What is printed, with `FILE` for the file. */
+async function type(line: string): Promise<string> {
+  const ran = await run(line);
+  expect(ran.code, ran.stderr).toBe(0);
+  return ran.stdout.replaceAll(file, 'FILE');
+}
+
+const backIn = (printed: string): string => /to go back: bzzz (.*)\n$/.exec(printed)?.[1] ?? '';
+
+describe('config set', () => {
+  it('goes back to a default by taking the line out', async () => {
+    await daemon('# mine\n');
+    const set = await type('config set log.level debug');
+    expect(set).toBe(
+      'log.level is changed, and written to FILE\n' +
+        'before, it was info, the default; to go back: bzzz config unset log.level\n',
+    );
+    expect(await type(backIn(set))).toBe(
+      'log.level is taken out of FILE, and is info now\n' +
+        'before, it was debug; to go back: bzzz config set log.level debug\n',
+    );
+    expect([readFileSync(file, 'utf8'), levels]).toEqual(['# mine\n', ['debug', 'info']]);
+  });
+
+  it('goes back to a value of the file', async () => {
+    await daemon('log: {level: info}\n');
+    const back = backIn(await type('config set log.level debug'));
+    expect(back).toBe('config set log.level info');
+    await type(back);
+    expect(readFileSync(file, 'utf8')).toBe('log: {level: info}\n');
+  });
+
+  it('goes back to a key without a value by taking it out', async () => {
+    await daemon('log.level:\n');
+    expect(backIn(await type('config set log.level debug'))).toBe('config unset log.level');
+  });
+
+  it('goes back to no value at all', async () => {
+    await daemon();
+    const set = await type('config set sessions.key_refresh 30d');
+    expect(set).toMatch(/^before, it had no value; to go back: /m);
+    expect(await type(backIn(set))).toMatch(/^sessions.key_refresh is taken .* is off now$/m);
+  });
+
+  it('goes back where an older setting of the file gave the value', async () => {
+    await daemon('dht.enabled: false\n');
+    const set = await type('config set dht.backend local');
+    expect(set).toMatch(/^before, it was local; to go back: bzzz config unset dht.backend$/m);
+    expect(await type(backIn(set))).toMatch(/^dht.backend is taken .* is local now$/m);
+  });
+});
+
+describe('config unset', () => {
+  it('says so if the file has no such setting, and writes none', async () => {
+    await daemon();
+    expect(await type('config unset log.level')).toBe(
+      'log.level is not in FILE, and is info now\n',
+    );
+    expect(await type('config unset dht.replication')).toMatch(/^dht.replication is not in FILE/);
+    expect(existsSync(file)).toBe(false);
+  });
+
+  it('ends a temporary change', async () => {
+    await daemon();
+    await type('config set log.level debug --temporary');
+    expect(await type('config unset log.level')).toBe(
+      'log.level is not in FILE, and is info now\n',
+    );
+    expect(levels).toEqual(['debug', 'info']);
+  });
+
+  it('leaves the file for a temporary one', async () => {
+    await daemon('log.level: warn\n');
+    expect(await type('config unset log.level --temporary')).toBe(
+      'log.level is info until the next start or reload\n',
+    );
+    expect([readFileSync(file, 'utf8'), levels]).toEqual(['log.level: warn\n', ['info']]);
+  });
+
+  it('waits for a restart only where that is asked for', async () => {
+    await daemon('dht.replication: 3\n');
+    expect(await run('config unset dht.replication')).toMatchObject({ code: 8, stdout: '' });
+    expect(await type('config unset dht.replication --after-restart')).toBe(
+      'dht.replication is taken out of FILE, and will be 5 with the next start\n' +
+        'before, it was 3; to go back: bzzz config set dht.replication 3 --after-restart\n',
+    );
+    expect(readFileSync(file, 'utf8')).toBe('');
+  });
+});

@@ -1,0 +1,116 @@
+/** `key share`: the only copy of a share is in the daemon until it is safely on the disk. */
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmdirSync,
+  writeFileSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
+import { BzzzError } from '../../src/base/errors.ts';
+import { Harness } from '../api/harness.ts';
+import { mountDisk, unmountDisk, whyNoDisk } from '../support/small-disk.ts';
+import { inProcess, type Ran } from './harness.ts';
+
+const TEXT = `{"signing_share":"${'5a'.repeat(32)}"}\n`;
+
+let h: Harness;
+beforeAll(async () => {
+  h = await Harness.start();
+});
+afterAll(() => h.stop());
+beforeEach(() => {
+  h.node.calls.length = 0;
+  h.node.set('lendShare', () => ({ text: TEXT, receipt: 'ab' }));
+});
+
+const options = () => ({ home: h.dir, env: { BZZZ_CONTROL_SOCKET: h.path } });
+const take = (out: string): Promise<Ran> =>
+  inProcess(['key', 'share', 'release', '--out', out], options());
+const settled = () => h.node.calls.filter(([name]) => name === 'settleShare');
+
+describe('key share', () => {
+  it('says that the share is safe once the whole file is there', async () => {
+    const out = join(h.dir, 'good');
+    const original = h.node.settleShare;
+    h.node.set('settleShare', (...of) => {
+      expect(readFileSync(out, 'utf8')).toBe(TEXT);
+      return original(...of);
+    });
+    expect(await take(out)).toMatchObject({ code: 0, stderr: '' });
+    h.node.set('settleShare', original);
+    expect(settled()).toEqual([['settleShare', 'release', 'ab', true]]);
+  });
+
+  it('gives the share back when the name is taken, and leaves that file alone', async () => {
+    const out = join(h.dir, 'taken');
+    writeFileSync(out, 'mine');
+    expect((await take(out)).code).not.toBe(0);
+    expect(settled()).toEqual([['settleShare', 'release', 'ab', false]]);
+    expect(readFileSync(out, 'utf8')).toBe('mine');
+  });
+
+  it('gives the share back after Ctrl-C, and leaves no file', async () => {
+    const out = join(h.dir, 'interrupted');
+    // The command would end the process 500 ms after the signal, which a busy machine may exceed.
+    vi.useFakeTimers({ toFake: ['setTimeout'] });
+    h.node.set('lendShare', () => {
+      process.emit('SIGINT');
+      return { text: TEXT, receipt: 'ab' };
+    });
+    const { code } = await take(out).finally(() => vi.useRealTimers());
+    expect(code).toBe(130);
+    expect(settled()).toEqual([['settleShare', 'release', 'ab', false]]);
+    expect(existsSync(out)).toBe(false);
+  });
+
+  it('removes its file when another command took the share meanwhile', async () => {
+    const out = join(h.dir, 'second');
+    const original = h.node.settleShare;
+    h.node.set('settleShare', () => {
+      throw new BzzzError('CONFLICT', 'taken again');
+    });
+    expect((await take(out)).code).not.toBe(0);
+    expect(existsSync(out)).toBe(false);
+    // It may be the only copy when the daemon is gone.
+    h.node.set('settleShare', () => {
+      throw new BzzzError('INTERNAL', 'gone');
+    });
+    expect(await take(out)).toMatchObject({ code: 0, stderr: expect.stringContaining(out) });
+    expect(readFileSync(out, 'utf8')).toBe(TEXT);
+    h.node.set('settleShare', original);
+  });
+
+  it('takes the share in one call from a daemon of the first release', async () => {
+    const out = join(h.dir, 'old');
+    h.node.set('lendShare', () => {
+      throw new BzzzError('NOT_FOUND', 'no route');
+    });
+    h.node.set('takeShare', () => TEXT);
+    expect((await take(out)).code).toBe(0);
+    expect(readFileSync(out, 'utf8')).toBe(TEXT);
+    expect(settled()).toEqual([]);
+  });
+});
+
+describe.skipIf(whyNoDisk() !== undefined)('key share to a stick without room', () => {
+  it('gives the share back, and leaves nothing on the stick', async () => {
+    const stick = join(h.dir, 'stick');
+    mkdirSync(stick);
+    mountDisk(stick, 'size=4k');
+    try {
+      writeFileSync(join(stick, 'ballast'), Buffer.alloc(4_096));
+      writeFileSync(join(stick, 'an empty file fits'), '');
+      const { code, stderr } = await take(join(stick, 'share'));
+      expect(code).not.toBe(0);
+      expect(stderr).toContain('why: the disk is full');
+      expect(settled()).toEqual([['settleShare', 'release', 'ab', false]]);
+      expect(readdirSync(stick).sort()).toEqual(['an empty file fits', 'ballast']);
+    } finally {
+      unmountDisk(stick);
+      rmdirSync(stick);
+    }
+  });
+});

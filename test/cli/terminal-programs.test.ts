@@ -1,0 +1,204 @@
+/** `top` and `edit` on a pseudo-terminal, and the layout of `top`. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { overviewScreen } from '../../src/cli/commands/texts/overview-text.ts';
+import { clip, fold, widthOf } from '../../src/cli/terminal/text.ts';
+import type { OverviewDocument } from '../../src/node/schemas/overview-schemas.ts';
+import { PEER_A } from '../api/fake-services.ts';
+import { Harness } from '../api/harness.ts';
+import { PAGE } from '../ucxl/versions/support.ts';
+import { serveVersions } from './versioned-node.ts';
+
+const WAIT = { timeout: 30_000 };
+const BZZZ = join(import.meta.dirname, '../../bin/bzzz');
+const ENTER = '\u001b[?1049h';
+const LEAVE = '\u001b[?1049l';
+const CLEAR = '\u001b[H\u001b[J';
+
+let h: Harness;
+let empty: OverviewDocument;
+beforeAll(async () => {
+  h = await Harness.start();
+  empty = await h.node.overview(undefined);
+  h.node.set('overview', async () => overviewWith(2));
+  await serveVersions(h);
+});
+afterAll(() => h.stop());
+
+const times = <T>(length: number, make: (i: number) => T): T[] =>
+  Array.from({ length }, (_, i) => make(i));
+const idOf = (i: number): string => `${i}`.padStart(16, 'a');
+
+function overviewWith(approvals: number, keys = 30): OverviewDocument {
+  const { at } = empty;
+  return {
+    ...empty,
+    warnings: times(3, (i) => ({ text: `warning ${i} ${'word '.repeat(30)}`, command: null })),
+    questions: times(approvals, (i) => ({
+      sessionId: idOf(i).repeat(4),
+      key: 'release',
+      asker: PEER_A,
+      purpose: '署名🙂'.repeat(30),
+      since: at,
+      until: at,
+      message: null,
+      command: null,
+      details: [{ name: 'lines', values: ['first', '界'.repeat(50), 'last'] }],
+      needs: 1,
+    })),
+    keys: {
+      total: keys,
+      cannot: 0,
+      found: keys,
+      rows: times(keys, (i) => ({
+        name: `key-${i}`,
+        keyId: 'ab'.repeat(32),
+        threshold: 2,
+        spare: 1,
+        holders: times(9, () => ({ peerId: PEER_A, state: 'signs' })),
+        own: null,
+      })),
+    },
+    hosts: times(3, (i) => ({
+      peerId: PEER_A,
+      name: `host-${i}`,
+      self: i === 0,
+      role: 'persistent',
+      voter: true,
+      state: 'ready',
+      address: null,
+      version: '0.3.0',
+      rttMs: 1,
+      lastSeen: at,
+      neededFor: { count: 0, names: [] },
+    })),
+  };
+}
+
+describe('the layout of top', () => {
+  const screen = (overview: OverviewDocument, columns: number, rows: number) =>
+    overviewScreen(overview, new Map(), { columns, rows });
+
+  it.each([
+    [80, 24],
+    [60, 10],
+    [132, 50],
+    [200, 3],
+  ])('at %ix%i starts with the header and the commands that approve', (columns, rows) => {
+    for (const approvals of [0, 1, 2, rows - 1]) {
+      const lines = screen(overviewWith(approvals), columns, rows);
+      expect(lines.length).toBeLessThanOrEqual(rows);
+      expect(Math.max(...lines.map(widthOf))).toBeLessThanOrEqual(columns);
+      expect(lines[0]).toMatch(/^lab: 3 hosts/);
+      const ids = lines.flatMap((line) => /^\? .*approve (\w+)$/.exec(line)?.[1] ?? []);
+      expect(ids).toEqual(times(approvals, idOf));
+    }
+  });
+
+  it('fits every small size', () => {
+    for (const rows of times(30, (i) => i + 1)) {
+      for (const columns of [1, 2, 7, 12, 40]) {
+        expect(screen(overviewWith(2, 5), columns, rows).length).toBeLessThanOrEqual(rows);
+      }
+    }
+  });
+
+  it('counts the approvals that do not fit', () => {
+    expect(screen(overviewWith(40), 80, 24).at(-1)).toBe('... 18 more lines: bzzz session ls');
+  });
+
+  it('shows all details of an approval, or the command that shows them', () => {
+    const text = screen(overviewWith(3), 80, 24).join('\n');
+    expect(text.match(/界/g)).toHaveLength(50 * (text.match(/first/g)?.length ?? 0));
+    expect(text).toMatch(/first.*last.*details: bzzz session show a{15}2/s);
+  });
+
+  it('shares the rest between keys and hosts', () => {
+    expect(screen(overviewWith(0), 80, 24).join('\n')).toMatch(/key-0.*more lines.*HOST.*host-2/s);
+  });
+
+  it('cuts and folds between characters, of which wide ones take two columns', () => {
+    expect(clip('a界🙂🙂b', 6)).toBe('a界..');
+    expect(clip('a界🙂b', 6)).toBe('a界🙂b');
+    expect(fold('🙂'.repeat(8), 9, '+ ')).toEqual(['🙂🙂🙂🙂', '+ 🙂🙂🙂', '+ 🙂']);
+  });
+});
+
+/** Runs `bzzz` on a pseudo-terminal of 80x24, and prints the terminal's settings around it. */
+function atTerminal(args: string, env: NodeJS.ProcessEnv = {}) {
+  const command = `stty cols 80 rows 24; tty > tty; stty -g
+    sh -c 'echo $$ > pid; exec "$0" "$@"' "$PROGRAM" ${args}; echo "exit $?"; stty -g`;
+  const child = spawn('script', ['-qec', command, '/dev/null'], {
+    cwd: h.dir,
+    env: {
+      PATH: process.env.PATH,
+      HOME: h.dir,
+      TMPDIR: h.dir,
+      SHELL: '/bin/sh',
+      PROGRAM: BZZZ,
+      BZZZ_CONTROL_SOCKET: h.path,
+      ...env,
+    },
+  });
+  onTestFinished(() => void child.kill());
+  let shown = '';
+  child.stdout.setEncoding('utf8').on('data', (text) => (shown += text));
+  return {
+    shown: () => shown,
+    type: (keys: string) => child.stdin.write(keys),
+    closed: once(child, 'close'),
+  };
+}
+const read = async (name: string): Promise<string> =>
+  (await readFile(join(h.dir, name), 'utf8')).trim();
+
+describe('top on a terminal', () => {
+  function expectRestored(shown: string, exit: number): void {
+    const [before, after] = shown.match(/(?:[0-9a-f]+:){10,}[0-9a-f]+/g) ?? [];
+    expect(before).toBeDefined();
+    expect(after).toBe(before);
+    expect(shown.split(LEAVE).at(-1)).toContain(`exit ${exit}\r\n`);
+    expect(shown.lastIndexOf(LEAVE)).toBeGreaterThan(shown.lastIndexOf(CLEAR));
+  }
+
+  it('redraws at once after a resize, and quits on q', async () => {
+    const { shown, type, closed } = atTerminal('top --every 10m');
+    const frame = (): string[] => shown().split(CLEAR).at(-1)?.split('\r\n') ?? [];
+    await expect.poll(frame, WAIT).toHaveLength(24);
+    await once(spawn('stty', ['-F', await read('tty'), 'cols', '30', 'rows', '4']), 'exit');
+    await expect.poll(() => frame().map((line) => line[0]), WAIT).toEqual(['l', '?', '?', '.']);
+    expect(Math.max(...frame().map(widthOf))).toBe(30);
+    type('q');
+    await closed;
+    expectRestored(shown(), 0);
+  });
+
+  it.each([
+    ['Ctrl-C', 130],
+    ['SIGTERM', 143],
+  ])('restores the terminal after %s', async (how, exit) => {
+    const { shown, type, closed } = atTerminal('top');
+    await expect.poll(shown, WAIT).toContain(ENTER);
+    if (how === 'Ctrl-C') type('\u0003');
+    else process.kill(Number(await read('pid')), how);
+    await closed;
+    expectRestored(shown(), exit);
+  });
+});
+
+it('an editor has the terminal, and its text is kept and named when edit is killed', async () => {
+  const EDITOR = `echo ready; head -n 1 /dev/tty > "$1"; echo $$ > editor; echo saved; sleep 60; :`;
+  const { shown, type, closed } = atTerminal(`edit ${PAGE}`, { EDITOR });
+  await expect.poll(shown, WAIT).toContain('ready');
+  type('typed text\n');
+  await expect.poll(shown, WAIT).toContain('saved');
+  process.kill(Number(await read('pid')), 'SIGTERM');
+  await closed;
+  const [, file = ''] = /your text is in (\S+)/.exec(shown()) ?? [];
+  expect(await readFile(file, 'utf8')).toBe('typed text\n');
+  const stat = `/proc/${await read('editor')}/stat`;
+  await expect.poll(() => readFile(stat, 'utf8').catch(() => ') Z'), WAIT).toContain(') Z');
+});

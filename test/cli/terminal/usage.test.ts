@@ -1,0 +1,14 @@
+/** What a person reads who may not do something by the way that the command took. */
+import { Command } from 'commander';
+import { expect, it } from 'vitest';
+import { BzzzError } from '../../../src/base/errors.ts';
+import { usageError } from '../../../src/cli/terminal/usage.ts';
+
+it.each([
+  [['--socket', '/run/bzzz/control.sock', 'leave'], 'sudo bzzz leave'],
+  [['--token-file', 'ci.token', 'leave'], 'on the host itself: sudo bzzz leave'],
+  [['--endpoint=http://attic:8750', 'token', 'ls'], 'on the host itself: sudo bzzz token ls'],
+])('%j is told how the owner types the same', (argv, hint) => {
+  const refused = new BzzzError('UNAUTHORISED', 'refused', { details: { scope: 'owner' } });
+  expect(usageError(refused, new Command(), argv).hint).toBe(hint);
+});

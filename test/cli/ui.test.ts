@@ -1,0 +1,153 @@
+/** `bzzz ui`: the rights of its proxy, and who can learn its one-time code. */
+import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { connect } from 'node:net';
+import { dirname, join } from 'node:path';
+import { Command } from 'commander';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { LIMITS } from '../../src/base/limits.ts';
+import { bearerOf, parseToken } from '../../src/base/token-text.ts';
+import { addUi } from '../../src/cli/commands/ui.ts';
+import { binder } from '../../src/cli/terminal/command.ts';
+import { serveUi, type UiServer } from '../../src/cli/ui/server.ts';
+import { Harness, untilClosed } from '../api/harness.ts';
+
+let h: Harness;
+beforeEach(async () => {
+  h = await Harness.start();
+});
+afterEach(() => h.stop());
+
+const redeem = (link: URL): Promise<Response> =>
+  fetch(new URL('/session', link), { method: 'POST', body: link.hash.slice(1) });
+
+const SHUTDOWN = 'POST /v1/shutdown HTTP/1.1\r\nHost: bzzz\r\nContent-Length: 0\r\n\r\n';
+const chunked = (body: string): string =>
+  `Transfer-Encoding: chunked\r\n\r\n${body.length.toString(16)}\r\n${body}\r\n0\r\n\r\n`;
+const counted = (body: string): string => `Content-Length: ${body.length}\r\n\r\n${body}`;
+const statuses = (text: string): number[] =>
+  [...text.matchAll(/HTTP\/1\.1 (\d{3})/g)].map(([, status]) => Number(status));
+
+describe('the proxy', () => {
+  let ui: UiServer;
+  let bearer: string;
+  beforeEach(async () => {
+    ui = await serveUi(async () => h.path, 0, { used: vi.fn(), reused: vi.fn() });
+    bearer = bearerOf(parseToken(await (await redeem(new URL(ui.url))).text()));
+  });
+  afterEach(() => ui.stop());
+
+  /** @param rest further headers, and the body. */
+  function send(line: string, rest: string): Promise<string> {
+    const { host, port } = new URL(ui.url);
+    const socket = connect(Number(port), '127.0.0.1').on('error', () => undefined);
+    const head = `Host: ${host}\r\nAuthorization: Bearer ${bearer}\r\nConnection: close\r\n`;
+    socket.write(`${line} HTTP/1.1\r\n${head}${rest}`);
+    return untilClosed(socket);
+  }
+
+  it.each(['GET', 'HEAD', 'DELETE', 'OPTIONS', 'POST'])(
+    'never turns the body of a %s into a second request',
+    async (method) => {
+      for (const framing of [chunked, counted]) {
+        const answer = await send(`${method} /v1/status`, framing(SHUTDOWN));
+        expect(statuses(answer)).toHaveLength(1);
+      }
+      // The audit log gets a refused shutdown too. This one shows that the daemon has caught up.
+      expect(statuses(await send('POST /v1/leave', counted('')))).toEqual([403]);
+      expect(h.acts.map(({ action }) => action)).toEqual(['roster.leave']);
+    },
+  );
+
+  it('ignores the rights that a client asks for', async () => {
+    const answer = await send('POST /v1/keys/release/stop', `X-Bzzz-May: operate\r\n\r\n`);
+    expect(statuses(answer)).toEqual([403]);
+  });
+
+  it.each([chunked, counted])('forwards a body in either framing', async (framing) => {
+    const rest = `Content-Type: application/json\r\n${framing('{"reason":"not today"}')}`;
+    const [{ sessionId } = { sessionId: '' }] = h.node.sessions.list();
+    expect(statuses(await send(`POST /v1/sessions/${sessionId}/deny`, rest))).toEqual([200]);
+    expect(h.node.calls).toEqual([['denySession', sessionId, 'not today']]);
+  });
+
+  it('refuses a body that is too large without reading it', async () => {
+    const rest = `Content-Length: ${LIMITS.controlBodyBytes + 1}\r\n\r\n`;
+    expect(statuses(await send('POST /v1/keys/release/verify', rest))).toEqual([413]);
+  });
+});
+
+it.each([
+  ['has no restriction', ''],
+  ['asks for more', 'X-Bzzz-May: read,operate\r\n'],
+])(
+  'a restricted connection to the daemon stays so if a later request %s',
+  async (_what, header) => {
+    const socket = await h.raw();
+    socket.write(
+      'GET /v1/keys HTTP/1.1\r\nHost: bzzz\r\nX-Bzzz-May: read\r\n\r\n' +
+        `POST /v1/keys/release/stop HTTP/1.1\r\nHost: bzzz\r\n${header}Connection: close\r\n\r\n`,
+    );
+    expect(statuses(await untilClosed(socket))).toEqual([200, 403]);
+    expect((await h.call('POST', '/v1/keys/release/stop')).status).toBe(200);
+  },
+);
+
+describe('the one-time code', () => {
+  /** Runs `bzzz ui` as on a desktop, with an `xdg-open` that records its arguments. */
+  async function startOnDesktop() {
+    const bin = join(h.dir, 'bin');
+    const record = join(h.dir, 'arguments');
+    mkdirSync(bin);
+    writeFileSync(join(bin, 'xdg-open'), `#!/bin/sh\necho "$@" >'${record}'\n`, { mode: 0o755 });
+    const printed = { out: '', err: '' };
+    const io = {
+      out: { write: (text: unknown) => (printed.out += text) },
+      err: { write: (text: string) => (printed.err += text), isTTY: true },
+      stdin: (async function* () {})(),
+      env: { HOME: h.dir, PATH: bin, DISPLAY: ':0', BZZZ_CONTROL_SOCKET: h.path },
+    };
+    const interrupt = new AbortController();
+    const program = new Command();
+    addUi(
+      program,
+      binder(io, () => interrupt.signal, vi.fn()),
+    );
+    const running = program.parseAsync(['ui'], { from: 'user' });
+    await vi.waitFor(() => expect(readFileSync(record, 'utf8')).toMatch(/\n$/), 20_000);
+    return {
+      printed,
+      link: new URL(printed.out),
+      args: readFileSync(record, 'utf8').trim(),
+      async stop() {
+        interrupt.abort();
+        await running;
+      },
+    };
+  }
+
+  it('reaches the browser in a private file, not in a command line', async () => {
+    const { link, args, stop } = await startOnDesktop();
+    expect(args).not.toContain(link.hash.slice(1));
+    expect(readFileSync(args, 'utf8')).toContain(`url=${link}"`);
+    expect([args, dirname(args)].map((path) => statSync(path).mode & 0o077)).toEqual([0, 0]);
+    await stop();
+    expect(existsSync(dirname(args))).toBe(false);
+  });
+
+  it('is printed with instructions, for a browser that cannot read the file', async () => {
+    const { printed, stop } = await startOnDesktop();
+    await stop();
+    expect(printed.err).toContain('paste this link into your browser');
+  });
+
+  it('works once, and the terminal warns once when it is presented again', async () => {
+    const { link, args, printed, stop } = await startOnDesktop();
+    expect((await redeem(new URL('#wrong', link))).status).toBe(403);
+    expect((await redeem(link)).status).toBe(200);
+    expect(existsSync(args)).toBe(false);
+    expect(printed.err).not.toContain('warning');
+    for (let i = 0; i < 3; i++) expect((await redeem(link)).status).toBe(403);
+    expect(printed.err.match(/opened a second time/g)).toHaveLength(1);
+    await stop();
+  });
+});

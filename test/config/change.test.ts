@@ -1,0 +1,139 @@
+/** `config set` and `unset` in the daemon: what is applied and written, and what is refused before that. */
+import {
+  chmodSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { planChange, type SettingChange } from '../../src/config/change.ts';
+import { loadConfig } from '../../src/config/load.ts';
+import { replaceFile } from '../../src/config/replace-file.ts';
+
+let dir: string;
+let file: string;
+beforeEach(() => {
+  dir = mkdtempSync(join(tmpdir(), 'bzzz-config-'));
+  file = join(dir, 'config.yaml');
+});
+afterEach(() => rmSync(dir, { recursive: true, force: true }));
+
+const plan = (change: Partial<SettingChange>, env: Record<string, string> = {}) =>
+  planChange(
+    { key: 'log.level', value: 'debug', afterRestart: false, temporary: false, ...change },
+    (fileText) =>
+      loadConfig({
+        env: { BZZZ_DATA_DIR: dir, ...env },
+        terminal: false,
+        ...(fileText === undefined ? {} : { fileText }),
+      }),
+  );
+
+describe('the change of a setting', () => {
+  it('gives the new settings and the new text, and writes nothing yet', async () => {
+    const { before, after, text, ...planned } = await plan({ value: 'DEBUG' });
+    expect(planned).toEqual({ key: 'logLevel', file, wasInFile: false });
+    expect([before.config.logLevel, after.config.logLevel]).toEqual(['info', 'debug']);
+    expect(text).toBe('log.level: DEBUG\n');
+    expect(readdirSync(dir)).toEqual([]);
+    expect((await plan({ key: 'BZZZ_LOG_LEVEL' })).key).toBe('logLevel');
+  });
+
+  it.each([
+    ['an unknown setting', { key: 'log.lvl' }, 'BAD_CONFIG', /no setting log.lvl/],
+    ['a bad value', { value: 'loud' }, 'BAD_CONFIG', /log.level: "loud" is bad/],
+    [
+      'one that takes a restart',
+      { key: 'dht.replication', value: '3' },
+      'CONFLICT',
+      /cannot change/,
+    ],
+    [
+      'a contradiction',
+      { key: 'election.timeout', value: '150ms', afterRestart: true },
+      'BAD_CONFIG',
+      /heartbeat_interval.*contradicts/,
+    ],
+    [
+      'the place of the file itself',
+      { key: 'node.config', value: '/x', afterRestart: true },
+      'BAD_CONFIG',
+      /cannot stand in/,
+    ],
+  ])('is refused for %s', async (_what, change, code, message) => {
+    await expect(plan(change)).rejects.toMatchObject({
+      code,
+      message: expect.stringMatching(message),
+    });
+  });
+
+  it.each(['debug', null])(
+    'is refused where a variable of the daemon counts before the file: %s',
+    async (value) => {
+      await expect(plan({ value }, { BZZZ_LOG_LEVEL: 'warn' })).rejects.toMatchObject({
+        code: 'CONFLICT',
+        message: 'log.level comes from the env BZZZ_LOG_LEVEL of the daemon',
+      });
+    },
+  );
+
+  it('is written for the next start when that is asked for', async () => {
+    const change = { key: 'dht.replication', value: '3', afterRestart: true };
+    const { text, after } = await plan(change);
+    expect([text, after.config.replication]).toEqual(['dht.replication: 3\n', 3]);
+  });
+
+  it('back to the default takes the setting out of the file', async () => {
+    writeFileSync(file, 'log:\n  level: debug\ndht.replication: 3\n', { mode: 0o600 });
+    const { before, after, text, ...planned } = await plan({ value: null });
+    expect(planned).toEqual({ key: 'logLevel', file, wasInFile: true });
+    expect([before.config.logLevel, after.config.logLevel]).toEqual(['debug', 'info']);
+    expect(text).toBe('dht.replication: 3\n');
+    const restart = { key: 'dht.replication', value: null };
+    await expect(plan(restart)).rejects.toMatchObject({ code: 'CONFLICT' });
+    expect((await plan({ ...restart, afterRestart: true })).after.config.replication).toBe(5);
+  });
+
+  it('back to the default is none, and needs no restart, if the file has no such line', async () => {
+    const planned = await plan({ key: 'dht.replication', value: null });
+    expect(planned).toMatchObject({ text: '', wasInFile: false });
+  });
+
+  it('back to a default that contradicts another setting is refused', async () => {
+    const text = 'election.timeout: 10s\nelection.heartbeat_interval: 2s\n';
+    writeFileSync(file, text, { mode: 0o600 });
+    const change = { key: 'election.timeout', value: null, afterRestart: true };
+    await expect(plan(change)).rejects.toMatchObject({
+      ...{ code: 'BAD_CONFIG', message: expect.stringMatching(/contradicts/) },
+    });
+  });
+});
+
+describe('the configuration file', () => {
+  it('is replaced in one step, and keeps its mode', async () => {
+    writeFileSync(file, 'old', { mode: 0o644 });
+    chmodSync(file, 0o640);
+    await replaceFile(file, 'new', '');
+    expect([readFileSync(file, 'utf8'), statSync(file).mode & 0o777]).toEqual(['new', 0o640]);
+    expect(readdirSync(dir)).toEqual(['config.yaml']);
+  });
+
+  it('is for its owner alone when it is new', async () => {
+    await replaceFile(file, 'new', '');
+    expect(statSync(file).mode & 0o777).toBe(0o600);
+  });
+
+  it('leaves nothing behind where it cannot be replaced', async () => {
+    const taken = join(dir, 'folder');
+    writeFileSync(join(dir, 'x'), '');
+    await expect(replaceFile(join(taken, 'config.yaml'), 'new', '')).rejects.toMatchObject({
+      code: 'DISK_FAILED',
+    });
+    expect(readdirSync(dir)).toEqual(['x']);
+  });
+});

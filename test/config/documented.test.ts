@@ -1,0 +1,46 @@
+/**
+ * The configuration that the documents of the system before this one print, as a file and as lines
+ * for a shell, works unchanged.
+ */
+import { execFileSync } from 'node:child_process';
+import { resolve } from 'node:path';
+import { expect, it } from 'vitest';
+import { loadPeers } from '../../bootstrap/loader.ts';
+import type { Effective } from '../../src/config/config.ts';
+import { loadConfig } from '../../src/config/load.ts';
+import { quietLogger } from '../support/world.ts';
+
+const documented = (name: string): string => resolve(import.meta.dirname, 'documented', name);
+
+/** What a shell has after the lines, and nothing else. */
+function exported(): Record<string, string> {
+  const script = '. "$0" && env -0';
+  const env = { PATH: process.env.PATH };
+  const told = execFileSync('sh', ['-c', script, documented('exports.sh')], { env });
+  const entries = told.toString().split('\0').filter(Boolean);
+  return Object.fromEntries(entries.map((entry) => entry.split(/=(.*)/s).slice(0, 2)));
+}
+
+const load = (env: Record<string, string>): Promise<Effective> =>
+  loadConfig({ env: { HOME: '/nowhere', ...env }, terminal: false });
+
+const EVERYWHERE = {
+  dhtBackend: 'hybrid',
+  bootstrapNodes: ['192.168.1.100:8080', '192.168.1.101:8080'],
+  connectorEndpoints: ['http://192.168.1.100:8080', 'http://192.168.1.101:8080'],
+  connectorTimeout: 5_000,
+};
+
+it.each([
+  ['file', async () => ({ BZZZ_CONFIG: documented('hybrid.yaml') }), 'hybrid'],
+  ['lines for a shell', async () => exported(), 'mock'],
+] as const)('as %s', async (_, env, resolverBackend) => {
+  const effective = await load(await env());
+  expect(effective.config).toMatchObject({ ...EVERYWHERE, resolverBackend });
+  const { bootstrapNodes: nodes } = effective.config;
+  const { entrances } = await loadPeers({ nodes, file: undefined }, { log: quietLogger });
+  expect(entrances.map(({ addr }) => addr)).toEqual([
+    '/ip4/192.168.1.100/tcp/8080',
+    '/ip4/192.168.1.101/tcp/8080',
+  ]);
+});

@@ -1,0 +1,121 @@
+/** A setting changes in the text of a configuration file, and nothing else does. */
+
+import { describe, expect, it } from 'vitest';
+import { parse } from 'yaml';
+import { settingsFile } from '../../packaging/settings.ts';
+import { withoutSetting, withSetting } from '../../src/config/edit.ts';
+import { documentOf } from '../../src/config/yaml-file.ts';
+
+const read = async (text: string) => ({ text, document: await documentOf('x.yaml', text) });
+const set = async (text: string, name: string, value: string): Promise<string> =>
+  withSetting(await read(text), name, value);
+const unset = async (text: string, name: string): Promise<string> =>
+  withoutSetting(await read(text), name);
+
+describe('a setting in the text of a configuration file', () => {
+  it.each([
+    ['an empty file', '', 'log.level: debug\n'],
+    [
+      'a value with comments around it',
+      '# mine\nlog.level: info   # for now\n\ndht.replication: 3\n',
+      '# mine\nlog.level: debug   # for now\n\ndht.replication: 3\n',
+    ],
+    [
+      'a mapping',
+      'log:\n  format: json\n  level: "info"\n',
+      'log:\n  format: json\n  level: debug\n',
+    ],
+    ['a mapping below bzzz', 'bzzz:\n  log: {level: info}\n', 'bzzz:\n  log: {level: debug}\n'],
+    ['a key without a value', 'log.level:\n', 'log.level: debug\n'],
+    ['no line end', 'dht.replication: 3', 'dht.replication: 3\nlog.level: debug\n'],
+    ['indented keys', '  dht.replication: 3\n', '  dht.replication: 3\n  log.level: debug\n'],
+    ['line ends of Windows', 'a: 1\r\n', 'a: 1\r\nlog.level: debug\r\n'],
+    ['line ends of old Macs', 'log.level: info\ra: 1\r', 'log.level: debug\ra: 1\r'],
+    ['tabs', 'log:\n\tlevel: info\n\tformat: json\n', 'log:\n\tlevel: debug\n\tformat: json\n'],
+    ['braces around all', '{log.format: json}\n', '{log.level: debug, log.format: json}\n'],
+    [
+      'its default as a comment',
+      '# least level\n#log.level: info\n\n# other\n#log.format: json\n',
+      '# least level\n#log.level: info\nlog.level: debug\n\n# other\n#log.format: json\n',
+    ],
+  ])('replaces or adds it: %s', async (_what, before, after) => {
+    expect(await set(before, 'log.level', 'debug')).toBe(after);
+  });
+
+  it('replaces a list over several lines', async () => {
+    const text =
+      'node.listen:\n  - /ip4/10.0.0.1/tcp/1\n  - /ip4/10.0.0.2/tcp/1\nlog.level: info\n';
+    const changed = await set(text, 'node.listen', '/ip4/10.0.0.3/tcp/1');
+    expect(parse(changed)).toEqual({ 'node.listen': '/ip4/10.0.0.3/tcp/1', 'log.level': 'info' });
+  });
+
+  it.each(['3', 'true', 'a: b', '#5', 'uptime=0.3,capabilities=0.7', "it's", '- x', 'null'])(
+    'writes %o so that it is read as it was given',
+    async (value) => {
+      expect(String(parse(await set('', 'x', value)).x)).toBe(value);
+      expect(String(parse(await set('{x: 1, y: 2}', 'x', value)).x)).toBe(value);
+    },
+  );
+
+  it('works on the file of the service, which has all settings as comments', async () => {
+    const file = settingsFile();
+    const changed = await set(file, 'dht.replication', '3');
+    expect(parse(changed)).toEqual({ 'dht.replication': 3 });
+    expect(changed.replace('dht.replication: 3\n', '')).toBe(file);
+    expect(await unset(changed, 'dht.replication')).toBe(file);
+  });
+});
+
+describe('a setting that is taken out', () => {
+  it.each([
+    ['its line', '# a\nlog.level: x # for now\n\nlog.format: y\n', '# a\n\nlog.format: y\n'],
+    ['all there is', 'log.level: x', ''],
+    ['the last line, without its end', 'log.format: y\nlog.level: x', 'log.format: y\n'],
+    ['a key in quotes', '"log.level": \'x\'\nlog.format: y\n', 'log.format: y\n'],
+    ['a key without a value', 'log.level:\nlog.format: y\n', 'log.format: y\n'],
+    ['a key on a line of its own', '? log.level\n: x\nlog.format: y\n', 'log.format: y\n'],
+    ['one of a mapping', 'log:\n  level: x\n  format: y\n', 'log:\n  format: y\n'],
+    ['the last of one', 'log:\n  format: y\n  level: x\na: 1\n', 'log:\n  format: y\na: 1\n'],
+    ['a whole mapping', 'a: 1\nlog: # c\n  level: x\nb: 1\n', 'a: 1\nb: 1\n'],
+    ['two of them', 'bzzz:\n  log:\n    level: x\n', ''],
+    ['only the inner one', 'bzzz:\n  log:\n    level: x\n  a: 1\n', 'bzzz:\n  a: 1\n'],
+    ['a dotted key below bzzz', 'bzzz:\n  log.level: x\n  a: 1\n', 'bzzz:\n  a: 1\n'],
+    [
+      'a mapping with comments on lines of their own',
+      'log:\n  # why\n  level: x\n  # more\n# b\nb: 1\n',
+      '  # why\n  # more\n# b\nb: 1\n',
+    ],
+    ['lines of Windows', 'a: 1\r\nlog:\r\n  level: x\r\nb: 1\r\n', 'a: 1\r\nb: 1\r\n'],
+    ['lines of old Macs', 'a: 1\rlog.level: x\rb: 1\r', 'a: 1\rb: 1\r'],
+    ['lines with tabs', 'log:\n\tlevel: x\n\tformat: y\n', 'log:\n\tformat: y\n'],
+    ['a text over several lines', 'log.level: >-\n  x\n  y\n\nb: 1\n', '\nb: 1\n'],
+    ['the first in braces', 'log: {level: x, format: y}\n', 'log: {format: y}\n'],
+    ['the last in braces', 'log: { format: y, level: x }\n', 'log: { format: y }\n'],
+    ['all in braces', 'log: {\n  level: x\n}\nb: 1\n', 'b: 1\n'],
+    ['all in the only braces', '{"log": {"level": "x"}}\n', '{}\n'],
+    [
+      'a line in braces',
+      'log: {\n  level: x, # c\n  # d\n  format: y,\n}\n',
+      'log: {\n  # d\n  format: y,\n}\n',
+    ],
+    ['none', '#log.level: info\nlog:\n  format: y\n', '#log.level: info\nlog:\n  format: y\n'],
+    ['none of an empty file', '', ''],
+  ])('takes %s', async (_what, before, after) => {
+    expect(await unset(before, 'log.level')).toBe(after);
+  });
+
+  it('takes a list, and leaves the comments behind it', async () => {
+    const text = 'node:\n  listen:\n    - /a # c\n    - /b\n    # d\n  name: x\n';
+    expect(await unset(text, 'node.listen')).toBe('node:\n    # d\n  name: x\n');
+  });
+
+  it('takes a mapping that is one setting', async () => {
+    const text = 'election:\n  weights:\n    uptime: 1\n    b: 0\nlog.level: x\n';
+    expect(await unset(text, 'election.weights')).toBe('log.level: x\n');
+  });
+
+  it('knows the root of the connector', async () => {
+    const text = 'rustle:\n  connector:\n    backend: dht\nbzzz:\n  log.level: x\n';
+    expect(await unset(text, 'connector.backend')).toBe('bzzz:\n  log.level: x\n');
+  });
+});

@@ -1,0 +1,76 @@
+/** Settings that should be the same on every host: what a host announces, and what others see. */
+import { describe, expect, it } from 'vitest';
+import type { PeerId } from '../../src/base/brands.ts';
+import { loadConfig } from '../../src/config/load.ts';
+import { compareSettings, driftWarnings, sharedSettings } from '../../src/config/shared.ts';
+
+const host = async (name: string, env: Record<string, string> = {}) => {
+  const { config } = await loadConfig({ env: { HOME: `/home/${name}`, ...env } });
+  return { peerId: name as PeerId, settings: sharedSettings(config) };
+};
+const differing = (hosts: Parameters<typeof compareSettings>[0]) =>
+  compareSettings(hosts).filter(({ same }) => !same);
+
+describe('settings that should be the same everywhere', () => {
+  it('are announced only where they are not as by default, in a few bytes', async () => {
+    expect((await host('a')).settings).toEqual([]);
+    const changed = await host('a', {
+      ...{ BZZZ_ELECTION_TIMEOUT: '5000', BZZZ_KEY_REFRESH: '720h', BZZZ_DHT_BACKEND: 'local' },
+      BZZZ_ELECTION_WEIGHTS: 'uptime=1,capabilities=0,resources=0,network=0,experience=0',
+    });
+    expect(changed.settings).toEqual([
+      ['dht.backend', 'local'],
+      ['sessions.key_refresh', '30d'],
+      ['election.timeout', '5s'],
+      ['election.weights', 'uptime=1,capabilities=0,resources=0,network=0,experience=0'],
+    ]);
+    // All of them with the longest values fit beside 16 addresses into one announcement.
+    expect(compareSettings([changed]).length).toBeLessThanOrEqual(16);
+  });
+
+  it('show who has which value, and nothing of what may differ', async () => {
+    const hosts = [
+      await host('a', { BZZZ_NODE_NAME: 'a', BZZZ_LISTEN: '/ip4/10.0.0.1/tcp/1' }),
+      await host('b', { BZZZ_ELECTION_TIMEOUT: '5s', BZZZ_LOG_LEVEL: 'debug' }),
+      await host('c'),
+    ];
+    expect(differing(hosts)).toEqual([
+      {
+        ...{ key: 'election.timeout', same: false },
+        values: [
+          { value: '1s', hosts: ['a', 'c'] },
+          { value: '5s', hosts: ['b'] },
+        ],
+      },
+    ]);
+    expect(driftWarnings(compareSettings(hosts), (peer) => `host-${peer}`)).toEqual([
+      'election.timeout should be the same on every host: 1s on host-a, host-c; 5s on host-b; ' +
+        'see `bzzz config diff`',
+    ]);
+  });
+
+  it('name three hosts of many', async () => {
+    const others = await Promise.all(['b', 'c', 'd', 'e', 'f'].map((name) => host(name)));
+    const [warning] = driftWarnings(
+      compareSettings([await host('a', { BZZZ_REPLICATION: '3' }), ...others]),
+      (peer) => peer,
+    );
+    expect(warning).toContain('5 on b, c, d and 2 more; 3 on a');
+  });
+
+  it('take nothing from another host that is no value of a setting', async () => {
+    const wrong = [
+      ['node.name', 'x'],
+      ['election.timeout', '\u001b[2J5s'],
+      ['dht.replication', '99999'],
+      ['__proto__', 'x'],
+    ] as const;
+    const hosts = [await host('a'), { peerId: 'b' as PeerId, settings: wrong }];
+    expect(differing(hosts)).toEqual([]);
+  });
+
+  it('leave out hosts that do not tell theirs', async () => {
+    const a = await host('a', { BZZZ_REPLICATION: '3' });
+    expect(differing([a, { peerId: 'old' as PeerId, settings: undefined }])).toEqual([]);
+  });
+});

@@ -1,0 +1,89 @@
+/** Settings as people type them and editors save them. */
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { SETTINGS, type SettingKey } from '../../src/config/config.ts';
+import { loadConfig } from '../../src/config/load.ts';
+
+let home: string;
+beforeAll(async () => {
+  home = await mkdtemp(join(tmpdir(), 'bzzz-typed-'));
+});
+afterAll(() => rm(home, { recursive: true }));
+
+const load = async (env: Readonly<Record<string, string>>) =>
+  (await loadConfig({ env: { HOME: home, ...env }, terminal: false })).config;
+
+const EVERYWHERE = ['/ip4/0.0.0.0/tcp/4751', '/ip6/::/tcp/4751'];
+
+it.each<readonly [SettingKey, string, unknown]>([
+  ['cacheTtl', '1m30s', 90_000],
+  ['cacheTtl', '1h 30m', 5_400_000],
+  ['cacheTtl', '5S', 5_000],
+  ['cacheTtl', '2 minutes', 120_000],
+  ['cacheTtl', '"90s"', 90_000],
+  ['logLevel', 'warning', 'warn'],
+  ['mdnsEnabled', '"false"', false],
+  ['mdnsEnabled', '\u201cno\u201d', false],
+  ['mdnsEnabled', 'OFF', false],
+  ['listen', '127.0.0.1:4751', ['/ip4/127.0.0.1/tcp/4751']],
+  ['listen', '[::1]:4751, localhost:0', ['/ip6/::1/tcp/4751', '/ip4/127.0.0.1/tcp/0']],
+  ['listen', ':4751', EVERYWHERE],
+  ['listen', '*:4751', EVERYWHERE],
+  ['announceAddrs', 'cellar.lan:4751', ['/dns/cellar.lan/tcp/4751']],
+  ['announceAddrs', '192.168.1.7:4751', ['/ip4/192.168.1.7/tcp/4751']],
+  ['bootstrapNodes', "'cellar:4750'", ['cellar:4750']],
+])('%s %s', async (key, typed, value) => {
+  expect((await load({ [SETTINGS[key].env]: typed }))[key]).toEqual(value);
+});
+
+it.each<readonly [SettingKey, string]>([
+  // Minutes or months; half a minute or thirty of something; a host that is not this one.
+  ['keyRefresh', '1M'],
+  ['cacheTtl', '1m30'],
+  ['cacheTtl', '30s 1m'],
+  ['cacheTtl', '1m 1m'],
+  ['cacheTtl', '1,500'],
+  ['listen', 'cellar.lan:4750'],
+  ['listen', '0.0.0.0:99999'],
+  ['announceAddrs', ':4750'],
+])('%s %s could mean two things, or none, and is refused', async (key, typed) => {
+  await expect(load({ [SETTINGS[key].env]: typed })).rejects.toThrow(/expected/);
+});
+
+it.each(['~/x', '$HOME/x', '"~/x"'])('a unit with the path %s means the home', async (path) => {
+  const config = await load({ BZZZ_DATA_DIR: path, BZZZ_KEY_PASSPHRASE_FILE: path });
+  expect([config.dataDir, config.keyPassphraseFile]).toEqual([`${home}/x`, `${home}/x`]);
+});
+
+describe('a configuration file', () => {
+  const TEXT = '# Grüße\nlog:\n  level: warn\nkeys:\n  passphrase_file: ~/pass\n';
+  const read = async (content: string | Uint8Array) => {
+    const path = join(home, 'c.yaml');
+    await writeFile(path, content, { mode: 0o600 });
+    return load({ BZZZ_CONFIG: path });
+  };
+
+  it.each<readonly [string, string | Uint8Array]>([
+    ['as it is', TEXT],
+    ['with a byte order mark', `\ufeff${TEXT}`],
+    ['in UTF-16', Buffer.from(`\ufeff${TEXT}`, 'utf16le')],
+    ['in UTF-16 without a mark', Buffer.from(TEXT, 'utf16le')],
+    ['in big-endian UTF-16', Buffer.from(`\ufeff${TEXT}`, 'utf16le').swap16()],
+    ['in the code page of Windows', Buffer.from(TEXT, 'latin1')],
+    ['with CR LF', TEXT.replaceAll('\n', '\r\n')],
+    ['with CR', TEXT.replaceAll('\n', '\r')],
+    ['with tabs', TEXT.replaceAll('  ', '\t')],
+    ['with the blanks of a web page', TEXT.replaceAll(': ', ':\u00a0')],
+    ['with its fence', `\`\`\`yaml\n${TEXT}\`\`\`\n`],
+  ])('%s', async (_how, content) => {
+    const { logLevel, keyPassphraseFile } = await read(content);
+    expect([logLevel, keyPassphraseFile]).toEqual(['warn', `${home}/pass`]);
+  });
+
+  it('with tabs among blanks is refused with the line', async () => {
+    const mixed = 'dht:\n  fallback:\n\tenabled: true\n';
+    await expect(read(mixed)).rejects.toThrow(/c\.yaml: line 3 begins with a tab/);
+  });
+});

@@ -1,0 +1,47 @@
+/** Joining where nobody types: what is done with the texts that appear in a file. */
+import { mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { BzzzError } from '../../src/base/errors.ts';
+import { joinFromFile } from '../../src/daemon/setup/invitation-file.ts';
+import { until } from '../net/support.ts';
+
+let home: string;
+beforeEach(async () => {
+  home = await mkdtemp(join(tmpdir(), 'bzzz-file-'));
+});
+afterEach(() => rm(home, { recursive: true }));
+
+it('joins once with each text, as soon as it is there, and tells a bad one', async () => {
+  const path = join(home, 'invitation');
+  const tried: string[] = [];
+  const told: object[] = [];
+  const take = async (text: string): Promise<void> => {
+    tried.push(text);
+    if (tried.length === 2) throw new BzzzError('DISK_FAILED', 'the disk is full');
+    if (text === 'bad') throw new BzzzError('INVALID_INVITATION', 'no', { why: 'it is bad' });
+  };
+  const note = (fields: object): void => void told.push(fields);
+  const log = { debug: note, info: note, warn: note, error: note, child: () => log };
+  const end = new AbortController();
+  let isWanted = true;
+  const ended = joinFromFile(path, {
+    ...{ isWanted: () => isWanted, join: take, log, signal: end.signal },
+  });
+  // As Kubernetes shows a secret.
+  await symlink('..data', path);
+  await writeFile(join(home, '..data'), 'bad\n');
+  await until('the bad one is told', () => told.length === 1);
+  expect(told[0]).toMatchObject({ path, code: 'INVALID_INVITATION', why: 'it is bad' });
+  await writeFile(join(home, '..data'), ' bzzz1abc\n');
+  // The disk is full at its first try.
+  await until('the good one is taken', () => told.length === 3);
+  isWanted = false;
+  await writeFile(join(home, '..data'), 'bzzz1def\n');
+  await sleep(1_500);
+  end.abort();
+  await ended;
+  expect(tried).toEqual(['bad', 'bzzz1abc', 'bzzz1abc']);
+});

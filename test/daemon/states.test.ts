@@ -1,0 +1,88 @@
+/**
+ * The waiting daemon: one order at a time, each answered once, and a node as soon as there is one.
+ */
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { BEGIN, type Effect, type Input, type State, step } from '../../src/daemon/setup/states.ts';
+
+/** Takes inputs one after the other. */
+function play(...inputs: Input[]): { state: State; effects: Effect[] } {
+  let state = BEGIN;
+  const effects = inputs.flatMap((input) => {
+    const next = step(state, input);
+    state = next.state;
+    return next.effects;
+  });
+  return { state, effects };
+}
+
+const order = (id: number): Input => ({ is: 'order', id });
+const done = (hasNode: boolean): Input => ({ is: 'done', hasNode });
+const stop: Input = { is: 'stop' };
+const found: Input = { is: 'found' };
+
+it.each<[string, Input[], State['is'], string[]]>([
+  ['an order', [order(1), done(true)], 'set up', ['carry out 1', 'run the node']],
+  ['a failed order', [order(1), done(false)], 'waiting', ['carry out 1']],
+  [
+    'two orders',
+    [order(1), order(2), done(true), done(true)],
+    'set up',
+    ['carry out 1', 'carry out 2', 'run the node'],
+  ],
+  [
+    'an order after a failed one',
+    [order(1), order(2), done(false), done(true)],
+    'set up',
+    ['carry out 1', 'carry out 2', 'run the node'],
+  ],
+  ['a node that was restored', [found, found], 'set up', ['run the node']],
+  ['a stop', [stop, order(1)], 'ended', ['end', 'refuse 1']],
+  [
+    'a stop in between',
+    [order(1), order(2), stop, order(3), done(true)],
+    'ended',
+    ['carry out 1', 'refuse 2', 'refuse 3', 'end'],
+  ],
+  ['an order to a node', [found, order(1), done(true)], 'set up', ['run the node', 'carry out 1']],
+])('%s', (_, inputs, is, expected) => {
+  const { state, effects } = play(...inputs);
+  expect(state.is).toBe(is);
+  const text = effects.map((effect) => ('id' in effect ? `${effect.do} ${effect.id}` : effect.do));
+  expect(text).toEqual(expected);
+});
+
+it('never carries out two orders at once before there is a node, and answers each once', () => {
+  const what = fc.constantFrom('order', 'good', 'bad', 'found', 'stop');
+  fc.assert(
+    fc.property(fc.array(what, { maxLength: 30 }), (script) => {
+      let state = BEGIN;
+      let [last, underWay, ends] = [0, 0, 0];
+      const answered: number[] = [];
+      const take = (input: Input): void => {
+        const next = step(state, input);
+        state = next.state;
+        for (const effect of next.effects) {
+          if ('id' in effect) answered.push(effect.id);
+          else ends++;
+          if (effect.do === 'carry out') underWay++;
+        }
+        if (state.is !== 'set up') expect(underWay).toBeLessThanOrEqual(1);
+      };
+      const finish = (hasNode: boolean): void => {
+        if (underWay === 0) return;
+        underWay--;
+        take(done(hasNode));
+      };
+      for (const word of script) {
+        if (word === 'order') take(order(++last));
+        else if (word === 'found') take(found);
+        else if (word === 'stop') take(stop);
+        else finish(word === 'good');
+      }
+      while (underWay > 0) finish(false);
+      expect(answered.sort((a, b) => a - b)).toEqual(Array.from({ length: last }, (_, i) => i + 1));
+      expect(ends).toBeLessThanOrEqual(1);
+    }),
+  );
+});

@@ -1,0 +1,318 @@
+/** The agent on sockets of its own, before a node that answers as told. */
+
+import { chmod, mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
+import { connect, createServer, type Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import type { Act } from '../../../src/audit/row.ts';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { BzzzError } from '../../../src/base/errors.ts';
+import type { Service } from '../../../src/base/ports.ts';
+import { agentPath, createAgent } from '../../../src/frontends/ssh-agent/agent.ts';
+import type { AnswerDependencies } from '../../../src/frontends/ssh-agent/answers.ts';
+import { Frames, framed } from '../../../src/frontends/ssh-agent/frames.ts';
+import { listAnswer, signAnswer } from '../../../src/frontends/ssh-agent/protocol.ts';
+import type { SignDocument } from '../../../src/mpc/api/documents.ts';
+import type { SignRequest } from '../../../src/mpc/api/requests.ts';
+import { REQUESTS_PER_TURN } from '../../../src/system/limits/meter.ts';
+import { EventLog } from '../../../src/system/log/events.ts';
+import { nextTurn, systemClock } from '../../../src/system/system.ts';
+import { KEY as DOCUMENT, PEER_A, SIGNED } from '../../api/fake-services.ts';
+import { bind, fileHash, KEY, LIST, login, plainLogin, signing } from './messages.ts';
+
+type Sign = (request: SignRequest, signal: AbortSignal) => Promise<SignDocument>;
+
+const FAILURE = Uint8Array.of(5);
+const SUCCESS = Uint8Array.of(6);
+const LISTED = listAnswer([{ publicKey: KEY, name: 'release' }]);
+
+let dir: string;
+let agent: Service;
+let sign: Sign;
+let acts: Act[];
+let warnings: { readonly message: string; readonly fields: object }[];
+let events: EventLog;
+/** Timers of the agent, which only fire when told to. */
+let timers: Set<() => void>;
+
+function make(control = join(dir, 'control.sock')): Service {
+  const key = { ...DOCUMENT, purpose: 'ssh', publicKey: Buffer.from(KEY).toString('hex') };
+  const services = {
+    ...{ events, party: { keys: () => [key] }, status: async () => ({ peerId: PEER_A }) },
+    asMember: () => ({ sign: (...all: Parameters<Sign>) => sign(...all) }),
+  };
+  const quiet = (): void => {};
+  const warn = (fields: object, message: string): void => void warnings.push({ fields, message });
+  const log = { error: warn, warn, info: quiet, debug: quiet, child: () => log };
+  const after = (_ms: number, fire: () => void): (() => void) => {
+    timers.add(fire);
+    return () => timers.delete(fire);
+  };
+  return createAgent([{ path: control, access: 'owner' }], {
+    services: async () =>
+      services as unknown as Awaited<ReturnType<AnswerDependencies['services']>>,
+    ...{ log, clock: { ...systemClock, after }, record: (act) => void acts.push(act) },
+  });
+}
+
+beforeEach(async () => {
+  dir = await mkdtemp(join(tmpdir(), 'bzzz-agent-'));
+  sign = async () => ({ ...SIGNED, signature: '11'.repeat(64) });
+  [acts, warnings, events, timers] = [[], [], new EventLog(systemClock), new Set()];
+  agent = make();
+  await agent.start();
+});
+afterEach(async () => {
+  await agent.stop();
+  await rm(dir, { recursive: true, force: true });
+});
+
+class Client {
+  readonly socket: Socket;
+  readonly closed: Promise<void>;
+  readonly #frames = new Frames();
+
+  constructor() {
+    this.socket = connect(join(dir, 'agent.sock'));
+    this.socket.on('error', () => {});
+    this.closed = new Promise((done) => this.socket.once('close', () => done()));
+  }
+
+  /** The next answer; rejects if the connection closes first. */
+  async next(): Promise<Uint8Array> {
+    for (;;) {
+      const frame = this.#frames.next();
+      if (frame !== undefined) return frame;
+      const chunk = await new Promise<Uint8Array>((done, fail) => {
+        this.socket.once('data', done);
+        this.socket.once('close', () => fail(new Error('closed')));
+      });
+      this.#frames.push(chunk);
+    }
+  }
+
+  ask(frame: Uint8Array): Promise<Uint8Array> {
+    this.socket.write(framed(frame));
+    return this.next();
+  }
+}
+
+async function told(): Promise<Readonly<Record<string, unknown>> | undefined> {
+  const queue = events.subscribe(0);
+  for await (const next of queue) {
+    events.release(queue);
+    return next.kind === 'item' ? next.value.data : undefined;
+  }
+  return undefined;
+}
+
+describe('the agent', () => {
+  it('refuses a login with an invalid signature only for clients that try every key', async () => {
+    sign = async () => {
+      throw new BzzzError('REFUSED_BY_POLICY', 'the key signs as nobody only');
+    };
+    const client = new Client();
+    expect(await client.ask(signing(plainLogin()))).toEqual(FAILURE);
+    await client.ask(LIST);
+    const invalid = signAnswer(new Uint8Array(64));
+    expect(await client.ask(signing(plainLogin()))).toEqual(invalid);
+    // A key that was stopped after the client had listed it.
+    expect(await client.ask(signing(plainLogin(), new Uint8Array(51)))).toEqual(invalid);
+    expect(acts.map(({ outcome }) => outcome)).toEqual(['refused', 'refused', 'refused']);
+    expect(await client.ask(signing(fileHash()))).toEqual(FAILURE);
+    expect(await client.ask(signing(login()))).toEqual(FAILURE);
+    await client.ask(bind(false));
+    expect(await client.ask(signing(plainLogin()))).toEqual(FAILURE);
+  });
+
+  it('lists keys and signs, for one client after the other', async () => {
+    const [one, other] = [new Client(), new Client()];
+    expect(await one.ask(LIST)).toEqual(LISTED);
+    expect((await other.ask(signing(login())))[0]).toBe(14);
+    expect((await one.ask(signing(fileHash())))[0]).toBe(14);
+    expect(acts.map(({ actor, key, outcome }) => [actor, key, outcome])).toEqual([
+      ['owner', 'release', 'ok'],
+      ['owner', 'release', 'ok'],
+    ]);
+    one.socket.destroy();
+    other.socket.destroy();
+  });
+
+  it('marks a cached signature in the audit log', async () => {
+    const client = new Client();
+    for (const cached of [false, true]) {
+      sign = async () => ({ ...SIGNED, signature: '11'.repeat(64), cached });
+      await client.ask(signing(fileHash()));
+    }
+    expect(acts.map(({ details }) => details?.cached)).toEqual([undefined, true]);
+    client.socket.destroy();
+  });
+
+  it('yields to the event loop between the requests that a client sends ahead', async () => {
+    const client = new Client();
+    const flood = Array.from({ length: 200 }, () => framed(signing(utf8Bytes('not for ssh'))));
+    client.socket.write(Buffer.concat(flood));
+    let mostInOneTurn = 0;
+    while (acts.length < flood.length) {
+      const before = acts.length;
+      await nextTurn();
+      mostInOneTurn = Math.max(mostInOneTurn, acts.length - before);
+    }
+    expect(mostInOneTurn).toBeLessThanOrEqual(2 * REQUESTS_PER_TURN);
+    client.socket.destroy();
+  });
+
+  it('answers in order what a client sends ahead', async () => {
+    const client = new Client();
+    client.socket.write(Buffer.concat([LIST, Uint8Array.of(19), bind(true), LIST].map(framed)));
+    const answers = [await client.next(), await client.next(), await client.next()];
+    expect(answers).toEqual([LISTED, FAILURE, SUCCESS]);
+    expect(await client.next()).toEqual(LISTED);
+    client.socket.destroy();
+  });
+
+  it('binds only the connection that was bound', async () => {
+    const [bound, free] = [new Client(), new Client()];
+    expect(await bound.ask(bind(true))).toEqual(SUCCESS);
+    expect(await bound.ask(signing(fileHash()))).toEqual(FAILURE);
+    expect((await free.ask(signing(fileHash())))[0]).toBe(14);
+    expect(acts[0]).toMatchObject({ outcome: 'refused', details: { form: 'ssh-sig' } });
+    bound.socket.destroy();
+    free.socket.destroy();
+  });
+
+  it('tells in an event why ssh was refused', async () => {
+    sign = async () => {
+      throw new BzzzError('REFUSED_BY_POLICY', 'too many holders refused', { why: 'not today' });
+    };
+    const client = new Client();
+    expect(await client.ask(signing(login()))).toEqual(FAILURE);
+    expect(await told()).toMatchObject({
+      ...{ reason: 'too many holders refused: not today', key: 'release', form: 'ssh-login' },
+    });
+    expect(acts).toMatchObject([{ outcome: 'refused', details: { code: 'REFUSED_BY_POLICY' } }]);
+    client.socket.destroy();
+  });
+
+  it('withdraws the request of a client that goes away', async () => {
+    const asked = Promise.withResolvers<AbortSignal>();
+    sign = (_, signal) => {
+      asked.resolve(signal);
+      return new Promise(() => {});
+    };
+    const client = new Client();
+    client.socket.write(framed(signing(login())));
+    const signal = await asked.promise;
+    expect(signal.aborted).toBe(false);
+    const gone = new Promise((done) => signal.addEventListener('abort', done));
+    client.socket.destroy();
+    await gone;
+  });
+
+  it('closes at once on a client that keeps to no frames', async () => {
+    for (const bytes of ['GET / HTTP/1.1\r\n\r\n', '\0\0\0\0', '\xff\xff\xff\xff']) {
+      const client = new Client();
+      client.socket.write(Buffer.from(bytes, 'latin1'));
+      await client.closed;
+    }
+  });
+
+  it('closes on a client that does not end its frame, however often it sends a byte', async () => {
+    const client = new Client();
+    const seen = new Set<() => void>();
+    for (const byte of [0, 0, 0, 9, 13]) {
+      client.socket.write(Uint8Array.of(byte));
+      while (timers.size === 0) await new Promise(setImmediate);
+      await new Promise((done) => setTimeout(done, 5));
+      for (const timer of timers) seen.add(timer);
+    }
+    expect(seen.size).toBe(1);
+    for (const fire of seen) fire();
+    await client.closed;
+  });
+
+  it('closes on a client that floods it while it waits for a signature', async () => {
+    sign = () => new Promise(() => {});
+    const client = new Client();
+    client.socket.write(framed(signing(login())));
+    const flood = setInterval(() => client.socket.write(new Uint8Array(65_536)), 1);
+    await client.closed;
+    clearInterval(flood);
+  });
+
+  it('holds no answers for a client that does not read them', async () => {
+    const client = new Client();
+    client.socket.pause();
+    const asks = Buffer.concat(Array.from({ length: 2_000 }, () => framed(LIST)));
+    const flood = setInterval(() => client.socket.write(asks), 1);
+    // What the client sent ahead is too much long before all answers are written.
+    await new Promise((done) => client.socket.once('error', done));
+    clearInterval(flood);
+  });
+
+  it('turns away the 257th client, and still serves the others', async () => {
+    const clients = Array.from({ length: 256 }, () => new Client());
+    expect(await Promise.all(clients.map((one) => one.ask(LIST)))).toHaveLength(256);
+    await new Client().closed;
+    expect(warnings.map(({ message }) => message)).toEqual([expect.stringMatching(/too many/)]);
+    expect(await clients[9]?.ask(LIST)).toEqual(LISTED);
+    for (const { socket } of clients) socket.destroy();
+  });
+});
+
+describe('its socket', () => {
+  it('is for the owner only, and gone when the agent has stopped', async () => {
+    const path = join(dir, 'agent.sock');
+    expect((await stat(path)).mode & 0o777).toBe(0o600);
+    const client = new Client();
+    await client.ask(LIST);
+    await agent.stop();
+    await client.closed;
+    await expect(stat(path)).rejects.toThrow('ENOENT');
+  });
+
+  it('stands beside the control socket, under a name of its own', () => {
+    expect(agentPath('/run/bzzz/control.sock')).toBe('/run/bzzz/agent.sock');
+    expect(agentPath('/run/user/7/bzzz.sock')).toBe('/run/user/7/bzzz-agent.sock');
+    expect(agentPath('/srv/bzzz')).toBe('/srv/bzzz-agent');
+  });
+
+  it.each([
+    ['the path is too long', async () => join(dir, `${'x'.repeat(100)}.sock`), /too long/],
+    ['another daemon has it', async () => join(dir, 'control.sock'), /another daemon/],
+    [
+      'a file is there',
+      async () => {
+        await writeFile(join(dir, 'b-agent.sock'), 'mine');
+        return join(dir, 'b.sock');
+      },
+      /no socket/,
+    ],
+  ])('is left out, with a warning, where %s', async (_, place, reason) => {
+    const second = make(await place());
+    await second.start();
+    expect(warnings).toMatchObject([{ fields: { error: expect.stringMatching(reason) } }]);
+    await second.stop();
+    const client = new Client();
+    expect(await client.ask(LIST)).toEqual(LISTED);
+    client.socket.destroy();
+  });
+
+  it('replaces the one that a killed daemon left behind', async () => {
+    await agent.stop();
+    const path = join(dir, 'agent.sock');
+    const left = createServer().listen(join(dir, 'other'));
+    await new Promise((done) => left.once('listening', done));
+    // Closing removes the name that it had, not this one.
+    await import('node:fs/promises').then((fs) => fs.rename(join(dir, 'other'), path));
+    await new Promise((done) => left.close(done));
+    await chmod(path, 0o600);
+    agent = make();
+    await agent.start();
+    expect(warnings).toEqual([]);
+    const client = new Client();
+    expect(await client.ask(LIST)).toEqual(LISTED);
+    client.socket.destroy();
+  });
+});

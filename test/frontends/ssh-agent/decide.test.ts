@@ -1,0 +1,194 @@
+/** What the agent offers and signs, on which connection. */
+import { createHash } from 'node:crypto';
+import { describe, expect, it } from 'vitest';
+import { type Decision, decide } from '../../../src/frontends/ssh-agent/decide.ts';
+import {
+  mayBeOffered,
+  type OfferedKey,
+  offeredKeys,
+  SSH_FORMS,
+} from '../../../src/frontends/ssh-agent/offered.ts';
+import { listAnswer, readRequest, signAnswer } from '../../../src/frontends/ssh-agent/protocol.ts';
+import type { KeyDocument } from '../../../src/mpc/api/documents.ts';
+import { sshFingerprint } from '../../../src/mpc/forms/ssh-key.ts';
+import { SshWriter } from '../../../src/mpc/forms/ssh-wire.ts';
+import type { KeyInfo } from '../../../src/mpc/types.ts';
+import { KEY as DOCUMENT, PEER_A, PEER_B } from '../../api/fake-services.ts';
+import { bind, blob, certificate, fileHash, HOST, KEY, LIST, login, signing } from './messages.ts';
+
+const offered = (name: string, ...forms: OfferedKey['forms']): OfferedKey => ({
+  ...{ keyId: name, name, publicKey: KEY, forms },
+});
+const all = offered('all', ...SSH_FORMS);
+const ca = offered('ca', 'ssh-cert');
+
+const asked = (frame: Uint8Array, isBound = false, keys = [all]): Decision =>
+  decide(readRequest(frame), isBound, keys);
+const reasonOf = (decision: Decision): string | undefined =>
+  decision.do === 'refuse' ? decision.reason : decision.do;
+
+describe('the agent', () => {
+  it('lists all keys, and after a bind only those for logins', () => {
+    expect(asked(LIST, false, [all, ca])).toEqual({ do: 'list', keys: [all, ca] });
+    expect(asked(LIST, true, [all, ca])).toEqual({ do: 'list', keys: [all] });
+  });
+
+  it('gives an operator as long as sshd waits, and ten minutes for what is no login', () => {
+    expect(asked(signing(login()))).toMatchObject({ do: 'sign', timeoutMs: 110_000 });
+    expect(asked(signing(fileHash()))).toMatchObject({ do: 'sign', timeoutMs: 600_000 });
+  });
+
+  it('signs logins only on a connection that serves an SSH session', () => {
+    expect(asked(bind(true))).toEqual({ do: 'bind' });
+    expect(asked(bind(false))).toEqual({ do: 'bind' });
+    expect(asked(signing(login()), true)).toMatchObject({ do: 'sign' });
+    expect(reasonOf(asked(signing(fileHash()), true))).toMatch(/logins only/);
+  });
+
+  it('signs nothing that SSH does not sign, such as the random bytes of `ssh-add -T`', () => {
+    for (const data of [new Uint8Array(0), new Uint8Array(1_024).fill(9), login().subarray(1)]) {
+      expect(reasonOf(asked(signing(data)))).toMatch(/nothing that SSH signs/);
+    }
+  });
+
+  it.each([
+    ['ssh-mldsa44-ed25519@openssh.com', 'ssh-mldsa44-ed25519-cert-v01@openssh.com'],
+    ['ssh-mldsa44-ed25519', 'ssh-mldsa44-ed25519-cert'],
+  ])('certifies a key of type %s, and shows its fingerprint', (type, certificateType) => {
+    const key = new Uint8Array(1_312 + 32).fill(9);
+    const hash = createHash('sha256').update(new SshWriter().string(type).string(key).bytes());
+    expect(asked(signing(certificate(certificateType, key)))).toMatchObject({
+      do: 'sign',
+      reading: {
+        form: 'ssh-cert',
+        fields: { principals: ['deploy'], key: `SHA256:${hash.digest('base64').slice(0, 43)}` },
+      },
+    });
+  });
+
+  it('refuses a certificate of an unknown type, and names the type', () => {
+    for (const type of ['ssh-future-cert-v01@openssh.com', 'ssh-future-cert']) {
+      expect(reasonOf(asked(signing(certificate(type, KEY))))).toContain(`of type ${type};`);
+    }
+    for (const type of ['ssh-ed25519-cert-v01@openssh.com', 'x-cert\u001b[2J']) {
+      expect(reasonOf(asked(signing(certificate(type))))).toBe('it is nothing that SSH signs');
+    }
+  });
+
+  it('signs only what the key serves', () => {
+    expect(reasonOf(asked(signing(login()), false, [ca]))).toMatch(/ca has no rule .* ssh-login/);
+  });
+
+  it('knows the key by all of its bytes', () => {
+    const other = new Uint8Array(32).fill(6);
+    const longer = Buffer.concat([blob(), Uint8Array.of(0)]);
+    for (const key of [blob(other), longer, KEY, new Uint8Array(0)]) {
+      expect(reasonOf(asked(signing(login(), key)))).toMatch(/offers no such key/);
+    }
+  });
+
+  it('fails for all other messages, and says what somebody wanted', () => {
+    expect(reasonOf(asked(Uint8Array.of(19)))).toMatch(/to remove all keys/);
+    expect(reasonOf(asked(Uint8Array.of(17, 0, 0)))).toMatch(/to add a key/);
+    expect(reasonOf(asked(Uint8Array.of(22, 0, 0, 0, 0)))).toMatch(/to lock/);
+    for (const type of [0, 1, 5, 12, 14, 28, 255]) {
+      expect(asked(Uint8Array.of(type))).toEqual({ do: 'refuse', reason: undefined });
+    }
+  });
+
+  it('fails for every message that is cut, and throws for none', () => {
+    const whole = signing(login());
+    for (let end = 1; end < whole.length; end++) {
+      expect(asked(whole.subarray(0, end)).do).toBe('refuse');
+    }
+    expect(asked(Buffer.concat([whole, Uint8Array.of(0)])).do).toBe('refuse');
+  });
+});
+
+describe('answers', () => {
+  it('are the bytes of RFC 9987', () => {
+    const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
+    const key = `0000000b7373682d65643235353139${'00000020'}${'07'.repeat(32)}`;
+    expect(hex(listAnswer([{ publicKey: KEY, name: 'ab' }]))).toBe(
+      `0c0000000100000033${key}000000026162`,
+    );
+    expect(hex(signAnswer(new Uint8Array(64).fill(1)))).toBe(
+      `0e000000530000000b7373682d6564323535313900000040${'01'.repeat(64)}`,
+    );
+  });
+});
+
+describe('offered keys', () => {
+  const ssh = { ...DOCUMENT, purpose: 'ssh' };
+  const formsOf = (key: object): OfferedKey['forms'] | undefined =>
+    offeredKeys([{ ...ssh, ...key }], PEER_A)[0]?.forms;
+
+  it('have an SSH rule, or no rules and the purpose ssh', () => {
+    expect(formsOf({})).toEqual(SSH_FORMS);
+    expect(formsOf({ purpose: 'releases' })).toBeUndefined();
+    expect(formsOf({ purpose: 'x', allow: ['ssh-cert:max=8h', 'jws'] })).toEqual(['ssh-cert']);
+    expect(formsOf({ purpose: 'x', allow: ['ssh'] })).toEqual(SSH_FORMS);
+    expect(formsOf({ allow: ['jws'] })).toBeUndefined();
+  });
+
+  it('are found without the documents of all others', () => {
+    const key = { suite: 'ed25519', requesters: [PEER_A], purpose: 'ssh' } as unknown as KeyInfo;
+    expect(mayBeOffered(key, PEER_A)).toBe(true);
+    expect(mayBeOffered({ ...key, purpose: 'x', allow: [] }, PEER_A)).toBe(true);
+    expect(mayBeOffered({ ...key, purpose: 'x' }, PEER_A)).toBe(false);
+    expect(mayBeOffered({ ...key, suite: 'p256' }, PEER_A)).toBe(false);
+    expect(mayBeOffered(key, PEER_B)).toBe(false);
+  });
+
+  it('are in use, of the right kind, and this host may ask for them', () => {
+    expect(formsOf({ status: 'public' })).toEqual(SSH_FORMS);
+    for (const status of ['pending', 'stopped', 'retired'])
+      expect(formsOf({ status })).toBe(undefined);
+    expect(formsOf({ suite: 'p256' })).toBeUndefined();
+    expect(formsOf({ requesters: [PEER_B] })).toBeUndefined();
+  });
+});
+
+describe('the order of keys', () => {
+  const server = sshFingerprint(blob(HOST));
+  const key = (name: string, allow: string[], more: Partial<KeyDocument> = {}): KeyDocument => ({
+    ...DOCUMENT,
+    keyId: name,
+    name,
+    allow,
+    policy: 'auto',
+    ...more,
+  });
+  const names = (keys: readonly KeyDocument[], host?: string): string[] =>
+    offeredKeys(keys, PEER_A, host).map(({ name }) => name);
+  const keys = [
+    key('a-git', ['ssh-sig:namespace=git']),
+    key('b-host', [`ssh-login:user=deploy,host=${server}`]),
+    key('c-lost', ['ssh-login'], { status: 'lost' }),
+    key('d-approve', ['ssh'], { policy: 'approve' }),
+    key('e-user', ['ssh-login:user=deploy', `ssh-login:host=${sshFingerprint(blob())}`]),
+    key('f-any', ['ssh-cert:principal=deploy', 'ssh-login']),
+  ];
+
+  it('has the keys first that are most likely to log in', () => {
+    const expected = ['f-any', 'e-user', 'd-approve', 'c-lost', 'b-host', 'a-git'];
+    expect(names(keys)).toEqual(expected);
+    expect(names(keys.toReversed())).toEqual(expected);
+  });
+
+  it('begins with the keys for the server that the client has named', () => {
+    expect(readRequest(bind(false))).toEqual({ ask: 'bind', server });
+    expect(names(keys, server).slice(0, 2)).toEqual(['b-host', 'f-any']);
+  });
+
+  it('has older keys before newer ones', () => {
+    const created = [null, '2026-02-01T00:00:00.000Z', '2026-01-01T00:00:00.000Z'];
+    const equal = created.map((createdAt, i) => key(`k${i}`, ['ssh'], { createdAt }));
+    expect(names(equal)).toEqual(['k2', 'k1', 'k0']);
+  });
+
+  it('keeps the login key when the list is cut to what clients accept', () => {
+    const many = Array.from({ length: 2_100 }, (_, i) => key(`a${i}`, ['ssh-sig']));
+    expect(names([...many, key('z', ['ssh-login'])])[0]).toBe('z');
+  });
+});

@@ -1,0 +1,144 @@
+/** The address book: which addresses it keeps, and in which order a dial tries them. */
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import type { PeerId } from '../../src/base/brands.ts';
+import { LIMITS } from '../../src/base/limits.ts';
+import { AddressBook, normalise, SOURCES } from '../../src/net/peering/address-book.ts';
+import { addressesToDial } from '../../src/net/peering/dial-order.ts';
+import { testSigner } from '../support/world.ts';
+
+const ada = (await testSigner('ada')).peerId;
+const ben = (await testSigner('ben')).peerId;
+const A = '/ip4/192.168.1.7/tcp/4750';
+const B = '/ip4/192.168.1.8/tcp/4750';
+
+describe('the address book', () => {
+  it('merges sources, without repetitions, what is proven first', () => {
+    const book = new AddressBook();
+    expect(book.sighted('mdns', ada, [A], 1)).toEqual([A]);
+    expect(book.sighted('announce', ada, [`${A}/p2p/${ada}`, B], 2)).toEqual([B]);
+    expect(book.sighted('dht', ada, [A], 3)).toEqual([]);
+    expect(book.addrs(ada)).toEqual([B, A]);
+    expect(book.sources(ada)).toEqual(['mdns', 'dht', 'announce']);
+  });
+
+  it('has enough in any one source', () => {
+    const sighting = fc.record({
+      source: fc.constantFrom(...SOURCES),
+      port: fc.integer({ min: 1, max: 40 }),
+    });
+    fc.assert(
+      fc.property(
+        fc.array(sighting, { minLength: 1, maxLength: 40 }),
+        fc.constantFrom(...SOURCES),
+        (sightings, only) => {
+          const all = new AddressBook();
+          const one = new AddressBook();
+          let last: string | undefined;
+          for (const [i, { source, port }] of sightings.entries()) {
+            const addr = `/ip4/10.0.0.1/tcp/${port}`;
+            all.sighted(source, ada, [addr], i);
+            if (source !== only) continue;
+            one.sighted(source, ada, [addr], i);
+            last = addr;
+          }
+          expect(all.addrs(ada).length).toBeGreaterThan(0);
+          expect(one.addrs(ada)[0]).toBe(last);
+          expect(all.sources(ada)).toEqual(
+            SOURCES.filter((s) => sightings.some((seen) => seen.source === s)),
+          );
+        },
+      ),
+    );
+  });
+
+  it('keeps a bounded number of addresses, the newest, and four claims of each kind', () => {
+    const book = new AddressBook();
+    const at = (port: number) => `/ip4/10.0.0.1/tcp/${port}`;
+    for (let i = 1; i <= 100; i++) book.sighted('announce', ada, [at(i)], i);
+    for (let i = 101; i <= 200; i++) book.sighted('mdns', ada, [at(i)], i);
+    expect(book.addrs(ada)).toHaveLength(LIMITS.addressesPerPeer + 4);
+    expect(book.choice(ada).proven[0]).toBe(at(100));
+    expect(book.choice(ada).claimed).toEqual([at(200), at(199), at(198), at(197)]);
+  });
+
+  it('tries a true address in each dial, whatever mDNS claims twice a second', () => {
+    const book = new AddressBook();
+    book.sighted('announce', ada, [A], 0);
+    for (let i = 0; i < 200; i++) {
+      const made = Array.from({ length: 16 }, (_, j) => `/ip4/10.${i}.0.${j}/tcp/4750`);
+      expect(book.sighted('mdns', ada, made, i + 1)).toHaveLength(4);
+      const tried = addressesToDial({ ...book.choice(ada), listed: [] }, i, () => false);
+      expect(tried).toHaveLength(4);
+      expect(tried.indexOf(A)).toBe(i % 2);
+    }
+  });
+
+  it('keeps members for ever and strangers within a bound, whatever mDNS is flooded with', () => {
+    const book = new AddressBook();
+    const isMember = (peer: PeerId): boolean => peer === ada;
+    book.sighted('mdns', ada, [A], 0);
+    for (let i = 0; i < 2_000; i++) {
+      book.sighted('mdns', `stranger${i}` as PeerId, [B], i + 1);
+      book.prune(isMember);
+    }
+    expect(book.peers().length).toBeLessThanOrEqual(257);
+    expect(book.addrs(ada)).toEqual([A]);
+  });
+
+  it('takes TCP addresses of that peer and nothing else', () => {
+    const refused = [
+      'rubbish',
+      '/ip4/0.0.0.0/tcp/4750',
+      '/ip4/1.2.3.4/udp/4750',
+      '/ip4/1.2.3.4/tcp/0',
+      '/unix/tmp%2Fsocket',
+      `/ip4/1.2.3.4/tcp/1/p2p/${ben}`,
+      `/ip4/1.2.3.4/tcp/1/p2p/${ben}/p2p-circuit/p2p/${ada}`,
+      '/ip4/1.2.3.4/tcp/1/ws',
+      '',
+    ];
+    for (const addr of refused) expect(normalise(addr, ada), addr).toBeUndefined();
+    expect(normalise('/dns4/host.lan/tcp/4750', ada)).toBe('/dns4/host.lan/tcp/4750');
+    expect(normalise('/ip6/fd00::7/tcp/4750', ada)).toBe('/ip6/fd00::7/tcp/4750');
+  });
+});
+
+describe('a dial', () => {
+  const at = (...hosts: readonly number[]) => hosts.map((host) => `/ip4/10.0.0.${host}/tcp/4750`);
+  const LOCAL = '/ip4/127.0.0.1/tcp/4750';
+  const OTHER = '/ip4/127.0.0.1/tcp/4751';
+  const isOwn = (addr: string): boolean => addr === LOCAL;
+
+  it('comes to every address in turn, to the best one each time, and to a claim beside it', () => {
+    const known = { proven: at(1, 2, 3, 4, 5, 6, 7, 8), claimed: at(11, 12, 13, 14), listed: [] };
+    const dials = [0, 1, 2, 3].map((attempt) => addressesToDial(known, attempt, isOwn));
+    expect(dials.map((tried) => tried.slice(0, 2))).toEqual([
+      ...[at(1, 11), at(12, 1)],
+      ...[at(1, 13), at(14, 1)],
+    ]);
+    expect(new Set(dials.flat())).toEqual(new Set([...known.proven, ...known.claimed]));
+  });
+
+  it('tries claims alone where nothing is proven', () => {
+    const known = { proven: [], claimed: at(1, 2, 3, 4, 5), listed: [] };
+    expect(addressesToDial(known, 0, isOwn)).toEqual(at(1, 2, 3, 4));
+    expect(addressesToDial(known, 1, isOwn)).toEqual(at(5, 1, 2, 3));
+  });
+
+  it('goes to this machine only where the peer has no other address, and never to this node', () => {
+    const dial = (proven: readonly string[], claimed: readonly string[] = []) =>
+      addressesToDial({ proven, claimed, listed: [] }, 0, isOwn);
+    expect(dial([LOCAL, OTHER, ...at(1)])).toEqual(at(1));
+    expect(dial([LOCAL, OTHER])).toEqual([OTHER]);
+    expect(dial([], [LOCAL, OTHER])).toEqual([OTHER]);
+    expect(dial([LOCAL])).toEqual([]);
+  });
+
+  it('goes through a tunnel of this machine that the configuration names', () => {
+    const dial = (listed: readonly string[]) =>
+      addressesToDial({ proven: at(1), claimed: [], listed }, 0, isOwn);
+    expect(dial([OTHER])).toEqual([...at(1), OTHER]);
+    expect(dial([LOCAL])).toEqual(at(1));
+  });
+});

@@ -1,0 +1,243 @@
+/** Which peers may use which protocols, for how long, and how a node joins and leaves. */
+
+import type { PeerId } from '@libp2p/interface';
+import { peerIdFromString } from '@libp2p/peer-id';
+import { afterEach, describe, expect, it } from 'vitest';
+import { tableOf } from '../../src/net/peering/finder.ts';
+import { encodeFrame } from '../../src/net/wire/frames.ts';
+import { protocolNames } from '../../src/net/wire/protocols.ts';
+import { entriesFrom } from '../../src/roster/chain.ts';
+import { steadyClock } from '../support/steady-clock.ts';
+import { memoryKeyValue } from '../support/world.ts';
+import {
+  bareHost,
+  ended,
+  entranceOf,
+  genesisOf,
+  invite,
+  Lab,
+  meshed,
+  rawStream,
+  sleep,
+  until,
+} from './support.ts';
+
+const genesis = await genesisOf('ada');
+const lab = new Lab(genesis);
+const strangers = new Lab(genesis);
+const chain = await lab.entries('ada', ['ben', 'cyd']);
+const cleanups: (() => Promise<void>)[] = [];
+
+afterEach(async () => {
+  await Promise.all(cleanups.splice(0).map((end) => end()));
+  await Promise.all([lab.close(), strangers.close()]);
+});
+
+async function stranger() {
+  const host = await bareHost('mallory');
+  cleanups.push(async () => void (await host.stop()));
+  return host;
+}
+
+describe('a stranger', () => {
+  it('is refused gossip, DHT and direct streams, while members are served', async () => {
+    const ada = await lab.start('ada', chain);
+    const ben = await lab.start('ben', chain, { entrances: [entranceOf(ada)] });
+    const host = await stranger();
+    const names = protocolNames(ada.roster.view.tag);
+    const kad = `/${names.prefix}/kad/1.0.0`;
+    for (const protocol of [names.direct, names.gossip, kad]) {
+      const stream = await rawStream(host, ada, protocol);
+      expect(await ended(stream), protocol).toBe('reset');
+    }
+    expect(ada.network.gate.refused).toBe(3);
+    await until('members talk', () => meshed([ada, ben]));
+    const { pubsub, dht } = ada.network.host.services;
+    expect(pubsub.getPeers().map(String)).not.toContain(host.peerId.toString());
+    expect(dht.getMode()).toBe('server');
+  });
+
+  it('is asked nothing by the DHT, and stands in no routing table', async () => {
+    const ada = await lab.start('ada', chain);
+    const host = await stranger();
+    const names = protocolNames(ada.roster.view.tag);
+    let asked = 0;
+    await host.handle(`/${names.prefix}/kad/1.0.0`, (stream) => {
+      asked++;
+      stream.abort(new Error('counted'));
+    });
+    await rawStream(host, ada, names.roster);
+    expect(tableOf(ada.network.host.services.dht).size).toBe(0);
+    const network = Reflect.get(ada.network.host.services.dht, 'network') as {
+      sendRequest(to: PeerId, message: object, options: object): AsyncIterable<{ name: string }>;
+    };
+    const events: string[] = [];
+    const ping = { type: 'FIND_NODE', key: new Uint8Array(32), closer: [], providers: [] };
+    for await (const event of network.sendRequest(host.peerId, ping, { path: {} })) {
+      events.push(event.name);
+    }
+    expect(events.at(-1)).toBe('QUERY_ERROR');
+    expect(asked).toBe(0);
+  });
+
+  it('is disconnected when its time is up, and no sooner', async () => {
+    const ada = await lab.start('ada', chain, { timing: { strangerMs: 600 } });
+    const host = await stranger();
+    const started = performance.now();
+    const stream = await rawStream(host, ada, protocolNames(ada.roster.view.tag).roster);
+    await until('shown out', () => host.getConnections().length === 0);
+    expect(performance.now() - started).toBeGreaterThan(450);
+    expect(stream.status).not.toBe('open');
+  });
+
+  it('gets garbage, oversized and endless frames closed on the roster and join protocols', async () => {
+    const ada = await lab.start('ada', chain);
+    const host = await stranger();
+    const names = protocolNames(ada.roster.view.tag);
+    const oversized = Uint8Array.of(0xff, 0xff, 0xff, 0xff);
+    const garbage = encodeFrame(new Uint8Array(64).fill(0xc3));
+    for (const bytes of [oversized, garbage]) {
+      const stream = await rawStream(host, ada, names.roster);
+      stream.send(bytes);
+      expect(await ended(stream)).toBe('reset');
+    }
+    const stream = await rawStream(host, ada, names.join);
+    stream.send(oversized);
+    expect(await ended(stream)).toBe('reset');
+    const flood = await rawStream(host, ada, names.join);
+    for (let i = 0; i < 2_000 && flood.status === 'open'; i++) flood.send(encodeFrame(garbage));
+    await until('the flood is closed', () => flood.status !== 'open');
+    const ben = await lab.start('ben', chain, { entrances: [entranceOf(ada)] });
+    await until('others are served', () => meshed([ada, ben]));
+  });
+
+  it('never enters the roster, the mesh or the book by shouting from mDNS', async () => {
+    const ada = await lab.start('ada', chain);
+    const host = await stranger();
+    const id = host.peerId.toString() as typeof ada.peerId;
+    ada.network.discovery.sighted('mdns', id, ['/ip4/127.0.0.1/tcp/9']);
+    await sleep(300);
+    expect(ada.roster.view.standing(id)).toBe('stranger');
+    expect(ada.network.peers().map((p) => p.peerId)).not.toContain(id);
+  });
+});
+
+describe('a member that was away', () => {
+  it('is a member at once when it returns, and lets the one in that came meanwhile', async () => {
+    const ada = await lab.start('ada', chain);
+    await ada.roster.remove((await lab.make('cyd', chain)).peerId);
+    const dov = await lab.make('dov', []);
+    await ada.roster.admit(dov.peerId, { role: 'persistent' });
+    const newer = entriesFrom(ada.roster.chain, 1);
+    // Ben has the old chain, in which dov is a stranger. Dov has the new one. No other node is up.
+    await ada.network.stop();
+    await dov.roster.extend(newer);
+    await dov.network.start();
+    const ben = await lab.start('ben', chain, { entrances: [entranceOf(dov)] });
+    await until('both speak', () => meshed([ben, dov]));
+    expect(ben.roster.view.epoch).toBe(dov.roster.view.epoch);
+    await until('gossip too', () => ben.network.announcer.fresh().length === 1);
+  });
+});
+
+describe('joining', () => {
+  it('needs one string: the founder admits, and the others learn it at once', async () => {
+    const ada = await lab.start('ada', chain);
+    const ben = await lab.start('ben', chain, { entrances: [entranceOf(ada)] });
+    await until('members', () => meshed([ada, ben]));
+    const dov = await lab.start('dov', [], { invitation: await invite(ada) });
+    await until('dov is in', () => meshed([ada, ben, dov]));
+    expect(dov.roster.standing).toBe('member');
+    expect(ben.roster.view.standing(dov.peerId)).toBe('member');
+  });
+
+  it('of somebody else is known to every connected member soon', async () => {
+    const ada = await lab.start('ada', chain);
+    const ben = await lab.start('ben', chain, { entrances: [entranceOf(ada)] });
+    await until('members', () => meshed([ada, ben]));
+    const { peerId } = await lab.make('dov', []);
+    await ada.roster.admit(peerId, { role: 'observer' });
+    await until('ben knows', () => ben.roster.view.standing(peerId) === 'member', 5_000);
+  });
+
+  it('works through a member that is no voter, which passes the request on', async () => {
+    const ada = await lab.start('ada', chain);
+    const ben = await lab.start('ben', chain, { entrances: [entranceOf(ada)] });
+    await until('members', () => meshed([ada, ben]));
+    const invitation = { ...(await invite(ada)), addresses: ben.network.addresses() };
+    const dov = await lab.start('dov', [], { invitation });
+    await until('dov is in', () => meshed([ada, ben, dov]));
+  });
+
+  it('goes on while no member is there, and succeeds when one comes', async () => {
+    const store = memoryKeyValue();
+    const ada = await lab.start('ada', chain, { store });
+    const invitation = await invite(ada);
+    const { addr } = entranceOf(ada);
+    await ada.network.stop();
+    const dov = await lab.start('dov', [], { invitation });
+    await sleep(500);
+    expect(dov.roster.standing).toBe('stranger');
+    const again = await lab.start('ada', [], { store, listen: addr, boot: 2 });
+    await until('dov is in', () => meshed([again, dov]));
+    expect(dov.refusals).toEqual([]);
+  });
+
+  it('with a used invitation is refused with the reason, on both sides', async () => {
+    const ada = await lab.start('ada', chain);
+    const invitation = await invite(ada);
+    const dov = await lab.start('dov', [], { invitation });
+    await until('dov is in', () => meshed([ada, dov]));
+    const eve = await lab.start('eve', [], { invitation });
+    await until('eve is refused', () => eve.refusals.length > 0);
+    expect(eve.refusals[0]?.code).toBe('INVITATION_USED');
+    expect(eve.events.map((e) => e.kind)).toContain('join.refused');
+    expect(ada.roster.view.standing(eve.peerId)).toBe('stranger');
+  });
+});
+
+describe('a removed member', () => {
+  it('gets the entry that removed it and is cut off within 2 s, on every member', async () => {
+    const ada = await lab.start('ada', chain);
+    const ben = await lab.start('ben', chain, { entrances: [entranceOf(ada)] });
+    const cyd = await lab.start('cyd', chain, { entrances: [entranceOf(ada)] });
+    await until('members', () => meshed([ada, ben, cyd]));
+    const started = steadyClock.now();
+    await ada.roster.remove(cyd.peerId);
+    const gone = (): boolean =>
+      [ada, ben].every(
+        (n) => n.network.host.getConnections(peerIdFromString(cyd.peerId)).length === 0,
+      );
+    await until('cut', gone);
+    // The promise is 2 s; a machine with both cores busy gets as much again before this fails.
+    expect(steadyClock.now() - started).toBeLessThan(4_000);
+    expect(cyd.roster.standing).toBe('removed');
+    // It looks for nobody any more, in DNS neither.
+    expect(cyd.network.peering.isIncomplete()).toBe(false);
+    await expect(ada.network.direct.send(cyd.peerId, 'x', new Uint8Array())).rejects.toMatchObject({
+      code: 'NOT_A_MEMBER',
+    });
+    await sleep(1_500);
+    expect(gone()).toBe(true);
+    expect(meshed([ada, ben])).toBe(true);
+  });
+
+  it('cannot put its end off by exchanging rosters without end', async () => {
+    // Far beyond the limit of `until`: it is the removal that ends the connection. That takes 1 s
+    // of this process' own time, which may be many by the wall.
+    const ada = await lab.start('ada', chain, { timing: { strangerMs: 3_600_000 } });
+    const host = await bareHost('ben');
+    cleanups.push(async () => void (await host.stop()));
+    const names = protocolNames(ada.roster.view.tag);
+    await rawStream(host, ada, names.roster);
+    await ada.roster.remove(host.peerId.toString() as typeof ada.peerId);
+    const busy = setInterval(() => {
+      const [connection] = host.getConnections();
+      connection?.newStream(names.roster).then(
+        (s) => void s.send(encodeFrame(Uint8Array.of(0))),
+        () => undefined,
+      );
+    }, 100);
+    await until('cut', () => host.getConnections().length === 0).finally(() => clearInterval(busy));
+  });
+});

@@ -1,0 +1,129 @@
+/**
+ * What a node says of its own machine, and what it passes on of others that run a newer version; the
+ * rest of the announcer is tested over real streams.
+ */
+import { describe, expect, it } from 'vitest';
+import type { PeerId } from '../../src/base/brands.ts';
+import { encode } from '../../src/base/codec.ts';
+import { openAnnouncement } from '../../src/net/announcement.ts';
+import { Announcer, type AnnouncerDeps } from '../../src/net/announcer.ts';
+import { ada, admit, ben, chainWith, cyd } from '../roster/support.ts';
+import { quietLogger, testClock } from '../support/world.ts';
+
+const { view } = chainWith([admit(ben), admit(cyd)]);
+
+function announcerWith(deps: Partial<AnnouncerDeps>) {
+  const published: Uint8Array[] = [];
+  /** Captures frames to other members, and delivers gossip and frames from them. */
+  const sent: Uint8Array[] = [];
+  let gossip: (from: PeerId, body: Uint8Array) => boolean = () => false;
+  let connect: (peer: PeerId) => void = () => {};
+  const announcer = new Announcer(
+    {
+      intervalMs: 10_000,
+      boot: 1,
+      run: new Uint8Array(8),
+      version: '0.0.0',
+      name: undefined,
+      state: {
+        ...{ partyReady: true, draining: false, suites: [], protocols: [] },
+        ...{ load: 0, configHash: '' },
+      },
+    },
+    {
+      ...{ signer: ada, clock: testClock(), log: quietLogger, roster: () => view },
+      direct: {
+        send: async (_peer, _topic, body) => void sent.push(body),
+        request: async () => new Uint8Array(),
+        note: () => true,
+        handle: () => {},
+        onNote: () => {},
+        connected: () => [],
+        onPeer: (listener) => {
+          connect = (peer) => listener(peer, true);
+          return () => {};
+        },
+      },
+      gossip: {
+        publish: async (_topic, body) => void published.push(body),
+        subscribe: (_topic, accept, hear) => {
+          gossip = (from, body) => {
+            const accepted = accept(from, body);
+            if (accepted) hear(from, body);
+            return accepted;
+          };
+        },
+      },
+      ...{ addrs: () => [], heard: () => {}, copied: () => {}, newFields: () => true, ...deps },
+    },
+  );
+  return {
+    ...{ announcer, published, sent },
+    hear: (from: PeerId, body: Uint8Array) => gossip(from, body),
+    meet: (peer: PeerId) => connect(peer),
+  };
+}
+
+it('says what its host has to spare, asked anew at each announcement and bounded', async () => {
+  let load1 = 0.5;
+  const resources = () => ({ freeMemory: 7, cpus: 4, load1 });
+  const { announcer, published } = announcerWith({ resources });
+  await announcer.start();
+  load1 = Number.NaN;
+  await announcer.flush();
+  await announcer.stop();
+  const said = published.map((body) => openAnnouncement(view.clusterId, body).resources);
+  expect(said).toEqual([
+    { freeMemory: 1, cpus: 4, load1: 0.5 },
+    { freeMemory: 1, cpus: 4, load1: 0 },
+  ]);
+});
+
+it('says nothing of it where nobody measures', () => {
+  expect(announcerWith({}).announcer.self()).not.toHaveProperty('resources');
+});
+
+it.each([{ backupOutdated: true }, { backupMissing: true }, { restored: 'voter' }] as const)(
+  'announces %o, but not while a member would reject the field',
+  async (state) => {
+    let areAllNew = false;
+    const { announcer, published } = announcerWith({ newFields: () => areAllNew });
+    await announcer.flush(state);
+    areAllNew = true;
+    await announcer.flush();
+    await announcer.flush({ backupOutdated: false, backupMissing: false });
+    await announcer.stop();
+    const [first, second, last] = published.map((body) => openAnnouncement(view.clusterId, body));
+    expect(first).not.toMatchObject(state);
+    expect(second).toMatchObject(state);
+    expect(Object.keys(last ?? {}).filter((field) => field.startsWith('backup'))).toEqual([]);
+  },
+);
+
+describe('the word of a host with a newer version', () => {
+  const newer = (more: object): Uint8Array => {
+    const said = { ...announcerWith({}).announcer.self(), peerId: ben.peerId, ...more };
+    return ben.seal(`bzzz/${view.clusterId}/announce/1`, encode(said));
+  };
+
+  it('is read without the fields that are not known here, and passed on as it came', async () => {
+    const host = announcerWith({});
+    const word = newer({ mood: 'good', resources: { freeMemory: 1, cpus: 2, load1: 0, gpus: 1 } });
+    await host.announcer.start();
+    expect(host.hear(ben.peerId, word)).toBe(true);
+    expect(host.announcer.fresh()).toMatchObject([
+      { peerId: ben.peerId, resources: { freeMemory: 1, cpus: 2, load1: 0 } },
+    ]);
+    expect(host.announcer.fresh()[0]).not.toHaveProperty('mood');
+    host.meet(cyd.peerId);
+    await host.announcer.stop();
+    expect(host.sent.some((frame) => Buffer.from(frame).includes(Buffer.from(word)))).toBe(true);
+  });
+
+  it('is refused where it says that such a field must be known', async () => {
+    const host = announcerWith({});
+    expect(host.hear(ben.peerId, newer({ mood: 'good', must: ['mood'] }))).toBe(false);
+    expect(host.announcer.fresh()).toEqual([]);
+    expect(host.announcer.counters.forged).toBe(1);
+  });
+});

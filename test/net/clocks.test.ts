@@ -1,0 +1,99 @@
+/** Whose clock is wrong: what most members say, and nothing while they disagree. */
+import { describe, expect, it } from 'vitest';
+import type { PeerId } from '../../src/base/brands.ts';
+import type { Clock, NoteHandler } from '../../src/base/ports.ts';
+import { Clocks, commonTime } from '../../src/net/clocks.ts';
+import { testClock } from '../support/world.ts';
+
+const MINUTE_MS = 60_000;
+const DAY_MS = 1_440 * MINUTE_MS;
+
+describe('the time on which most clocks agree', () => {
+  it.each<[string, number[], number | undefined]>([
+    ['one host', [0], 0],
+    ['ten minutes apart', [0, 10, 5], 5],
+    ['one far ahead', [0, 0, 1_440], 0],
+    ['this host far behind', [0, 1_440, 1_441, 1_439], 1_440],
+    ['two that disagree', [0, 1_440], undefined],
+    ['two against two', [0, 1, 1_440, 1_441], undefined],
+    ['all different, as after a power cut', [0, 100, 200], undefined],
+    ['two liars among five', [0, 1, 2, 9_999, -9_999], 1],
+  ])('%s', (_name, minutes, common) => {
+    const result = commonTime(minutes.map((n) => n * MINUTE_MS));
+    expect(result).toBe(common === undefined ? undefined : common * MINUTE_MS);
+  });
+});
+
+/** Hosts that pass notes to each other; each has a wall clock of its own. */
+function hosts(names: readonly string[]) {
+  const time = testClock();
+  const ahead = new Map(names.map((name) => [name, 0]));
+  const handlers = new Map<string, NoteHandler>();
+  const links = new Map<string, (peer: PeerId, live: boolean) => void>();
+  const all = new Map(
+    names.map((name) => {
+      const others = names.filter((other) => other !== name) as PeerId[];
+      const clock: Clock = { ...time, wallMs: () => time.wallMs() + (ahead.get(name) ?? 0) };
+      const clocks = new Clocks({
+        clock,
+        direct: {
+          connected: () => others,
+          onNote: (_topic, handler) => void handlers.set(name, handler),
+          onPeer(listener) {
+            links.set(name, listener);
+            return () => void links.delete(name);
+          },
+          note(to, _topic, body) {
+            handlers.get(to)?.(name as PeerId, body);
+            return true;
+          },
+        },
+      });
+      return [name, clocks] as const;
+    }),
+  );
+  for (const clocks of all.values()) clocks.start();
+  const of = (name: string): Clocks => all.get(name) ?? expect.unreachable(name);
+  return { ahead, handlers, links, of, time };
+}
+
+describe('the clocks of members', () => {
+  it('a wrong one is seen by its host and by the others, until it is set', () => {
+    const { ahead, of, time } = hosts(['ada', 'ben', 'cyd']);
+    ahead.set('cyd', DAY_MS);
+    time.advance(MINUTE_MS);
+    expect(of('cyd').ownErrorMs()).toBe(DAY_MS);
+    expect(of('ada').ownErrorMs()).toBe(0);
+    expect([...of('ada').errorsMs()]).toEqual([
+      ['ben', 0],
+      ['cyd', DAY_MS],
+    ]);
+    ahead.set('cyd', 0);
+    // At once on the host itself, and on the others when it tells its time.
+    expect(of('cyd').ownErrorMs()).toBe(0);
+    time.advance(MINUTE_MS);
+    expect(
+      of('ada')
+        .errorsMs()
+        .get('cyd' as PeerId),
+    ).toBe(0);
+  });
+
+  it('of two hosts neither is blamed, and both name the difference', () => {
+    const { ahead, of, time, links } = hosts(['ada', 'ben']);
+    ahead.set('ben', -DAY_MS);
+    time.advance(MINUTE_MS);
+    expect([of('ada').ownErrorMs(), of('ben').ownErrorMs()]).toEqual([0, 0]);
+    expect([...of('ada').disputed()]).toEqual([['ben', -DAY_MS]]);
+    expect([...of('ben').disputed()]).toEqual([['ada', DAY_MS]]);
+    links.get('ada')?.('ben' as PeerId, false);
+    expect(of('ada').disputed().size).toBe(0);
+  });
+
+  it.each([[new Uint8Array(7)], [new Uint8Array(8).fill(0xff)]])('%j is no time', (body) => {
+    const { handlers } = hosts(['ada']);
+    expect(() => handlers.get('ada')?.('ben' as PeerId, body)).toThrow(
+      'ben sent a time that is none',
+    );
+  });
+});

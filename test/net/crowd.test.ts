@@ -1,0 +1,90 @@
+/** Many strangers and silent connections, while members try to connect. */
+import { once } from 'node:events';
+import { connect, type Socket } from 'node:net';
+import type { Libp2p } from '@libp2p/interface';
+import { multiaddr } from '@multiformats/multiaddr';
+import { afterEach, describe, expect, it } from 'vitest';
+import { ConnectionLimit } from '../../src/net/members/connection-limit.ts';
+import {
+  bareHost,
+  entranceOf,
+  genesisOf,
+  Lab,
+  meshed,
+  type Node,
+  sleep,
+  until,
+} from './support.ts';
+
+const lab = new Lab(await genesisOf('ada'));
+const chain = await lab.entries('ada', ['ben']);
+const cleanups: (() => Promise<unknown>)[] = [];
+
+afterEach(async () => {
+  await Promise.all(cleanups.splice(0).map((end) => end()));
+  await lab.close();
+});
+
+/** Strangers that connect again as soon as they are disconnected. */
+async function crowd(count: number, node: Node): Promise<readonly Libp2p[]> {
+  const names = Array.from({ length: count }, (_, i) => `stranger${i}`);
+  const hosts = await Promise.all(names.map(bareHost));
+  const address = multiaddr(node.network.addresses()[0] ?? '');
+  let isOver = false;
+  const stay = async (host: Libp2p): Promise<void> => {
+    while (!isOver) {
+      // Refused or shown out: it comes again.
+      if (host.getConnections().length === 0) await host.dial(address).catch(() => undefined);
+      await sleep(300);
+    }
+  };
+  const staying = hosts.map(stay);
+  cleanups.push(async () => {
+    isOver = true;
+    await Promise.all(staying);
+    await Promise.all(hosts.map((host) => host.stop()));
+  });
+  return hosts;
+}
+
+describe('a member that starts', () => {
+  it('is connected while more strangers than connections are allowed stay at the door', async () => {
+    const ada = await lab.start('ada', chain, { maxConnections: 8, timing: { strangers: 4 } });
+    await crowd(16, ada);
+    const strangers = () => ada.network.host.getConnections().length;
+    await until('the places are taken', () => strangers() >= 4);
+    const ben = await lab.start('ben', chain, { entrances: [entranceOf(ada)] });
+    await until('the members have met', () => meshed([ada, ben]), 30_000);
+    await until('strangers have four places', () => strangers() <= 5);
+  });
+
+  it('is connected while a hundred connections say nothing', async () => {
+    const ada = await lab.start('ada', chain);
+    const [, , host = '', , port = ''] = (ada.network.addresses()[0] ?? '').split('/');
+    const silent: Socket[] = [];
+    cleanups.push(async () => silent.forEach((socket) => void socket.destroy()));
+    for (let i = 0; i < 100; i++) {
+      const socket = connect(Number(port), host);
+      socket.on('error', () => socket.destroy());
+      silent.push(socket);
+      await once(socket, 'connect');
+    }
+    await sleep(1_100);
+    const ben = await lab.start('ben', chain, { entrances: [entranceOf(ada)] });
+    await until('the members have met', () => meshed([ada, ben]));
+    expect(silent.filter((socket) => !socket.closed).length).toBeGreaterThan(30);
+  });
+});
+
+describe('places', () => {
+  it('go to the newcomer, from the oldest of the address that has most', () => {
+    const places = new ConnectionLimit<string>(3);
+    for (const guest of ['a1', 'b1', 'a2'])
+      expect(places.take(guest, guest[0] ?? '')).toBe(undefined);
+    expect(places.take('b2', 'b')).toBe('a1');
+    expect(places.take('b3', 'b')).toBe('b1');
+    places.leave('b2');
+    expect(places.take('c1', 'c')).toBe(undefined);
+    expect(places.size).toBe(3);
+  });
+});

@@ -1,0 +1,73 @@
+/** What a member can have another one dial. */
+import { multiaddr } from '@multiformats/multiaddr';
+import { expect, it } from 'vitest';
+import type { PeerId } from '../../../src/base/brands.ts';
+import { encode } from '../../../src/base/codec.ts';
+import type { DirectHandler } from '../../../src/base/ports.ts';
+import { DialBack, type DialBackDeps } from '../../../src/net/diagnostics/dial-back.ts';
+import { quietLogger, testClock, testSigner } from '../../support/world.ts';
+
+/** Two hosts: requests go straight to the handler of the other one. */
+async function pair(from: string, announced: readonly string[], supports = true) {
+  const { peerId } = await testSigner('asker');
+  const dialled: string[] = [];
+  const clock = testClock();
+  let serve: DirectHandler = async () => undefined;
+  const network = {
+    host: { getConnections: () => [{ direct: true, remoteAddr: multiaddr(from) }] },
+    announcer: { latest: () => ({ announcement: { addrs: announced } }) },
+    tags: { supports: () => supports, allSupport: () => supports },
+    direct: {
+      handle: (_topic: string, handler: DirectHandler) => {
+        serve = handler;
+      },
+      request: async (_to: PeerId, _topic: string, body: Uint8Array) => serve(peerId, body),
+    },
+  } as unknown as DialBackDeps['network'];
+  const dial: DialBackDeps['dial'] = async (address) => {
+    dialled.push(address);
+    return { address, reach: 'open' };
+  };
+  const back = new DialBack({ network, clock, log: quietLogger, dial });
+  return {
+    ask: () => back.ask(peerId),
+    dialled,
+    clock,
+    serve: (b: Uint8Array) => serve(peerId, b),
+  };
+}
+
+const OWN = '/ip4/10.0.0.7/tcp/4750';
+
+it('dials only addresses that the asker announced, at the host that it comes from', async () => {
+  const other = ['/ip4/10.0.0.8/tcp/22', '/ip4/169.254.0.1/tcp/80', '/dns4/elsewhere/tcp/80'];
+  const { ask, dialled } = await pair('/ip4/10.0.0.7/tcp/50123', [...other, OWN]);
+  expect(await ask()).toEqual({ address: OWN, reach: 'open' });
+  expect(dialled).toEqual([OWN]);
+  const stranger = await pair('/ip4/10.0.0.9/tcp/50123', other);
+  expect(await stranger.ask()).toBeNull();
+  expect(stranger.dialled).toEqual([]);
+});
+
+it('dials no name, because its owner can have it lead anywhere', async () => {
+  const name = '/dns4/asker.example/tcp/4750';
+  const { ask, dialled } = await pair(name, [name]);
+  expect(await ask()).toBeNull();
+  expect(dialled).toEqual([]);
+});
+
+it('dials once in five seconds, however often it is asked', async () => {
+  const { ask, dialled, clock } = await pair(OWN, [OWN]);
+  await Promise.all(Array.from({ length: 100 }, ask));
+  expect(dialled).toHaveLength(1);
+  clock.advance(5_000);
+  await ask();
+  expect(dialled).toHaveLength(2);
+});
+
+it('asks no host of an older version, and refuses what is no question', async () => {
+  const { ask, dialled, serve } = await pair(OWN, [OWN], false);
+  expect(await ask()).toBeNull();
+  expect(dialled).toEqual([]);
+  expect(() => serve(encode({ v: 9 }))).toThrow('request to dial');
+});

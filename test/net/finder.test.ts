@@ -1,0 +1,36 @@
+/** What the DHT tells of a member that is not connected. */
+import { peerIdFromString } from '@libp2p/peer-id';
+import { multiaddr } from '@multiformats/multiaddr';
+import { afterEach, expect, it, vi } from 'vitest';
+import { finderOf } from '../../src/net/peering/finder.ts';
+import { entranceOf, genesisOf, Lab, meshed, until } from './support.ts';
+
+const lab = new Lab(await genesisOf('ada'));
+const chain = await lab.entries('ada', ['ben', 'cyd']);
+
+afterEach(async () => {
+  vi.useRealTimers();
+  await lab.close();
+});
+
+it('the DHT gives the address of a member that moved, also after hours', async () => {
+  const ada = await lab.start('ada', chain);
+  const entrances = [entranceOf(ada)];
+  const ben = await lab.start('ben', chain, { entrances });
+  const cyd = await lab.start('cyd', chain, { entrances });
+  await until('full mesh', () => meshed([ada, ben, cyd]));
+  const { host } = ada.network;
+  const finder = finderOf(host.services.dht);
+  await until('the DHT knows both', () => finder.size() === 2);
+  const moved = peerIdFromString(cyd.peerId);
+  const old = multiaddr('/ip4/10.1.2.3/tcp/4750');
+  const found = async (): Promise<readonly string[]> => {
+    const signal = AbortSignal.timeout(10_000);
+    const { multiaddrs } = await finder.findPeer(moved, { signal });
+    return multiaddrs.map(String);
+  };
+  await host.peerStore.patch(moved, { multiaddrs: [old] });
+  await until('ben tells', async () => (await found()).includes(entranceOf(cyd).addr));
+  vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 2 * 3_600_000 });
+  expect(await found()).toContain(entranceOf(cyd).addr);
+});

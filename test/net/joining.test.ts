@@ -1,0 +1,87 @@
+/** A joining host among peers that do not answer, and with a wrong clock. */
+import { multiaddr } from '@multiformats/multiaddr';
+import { afterEach, describe, expect, it } from 'vitest';
+import { protocolNames } from '../../src/net/wire/protocols.ts';
+import { memoryKeyValue } from '../support/world.ts';
+import { bareHost, entranceOf, genesisOf, invite, Lab, meshed, sleep, until } from './support.ts';
+
+const lab = new Lab(await genesisOf('ada'));
+const cleanups: (() => Promise<unknown>)[] = [];
+const HOURS = 3_600_000;
+
+afterEach(async () => {
+  await Promise.all(cleanups.splice(0).map((end) => end()));
+  await lab.close();
+});
+
+/** A founder that is down: its invitation, and a function that starts it at the named address. */
+async function founderAway() {
+  const store = memoryKeyValue();
+  const ada = await lab.start('ada', [], { store });
+  const invitation = await invite(ada);
+  const { addr } = entranceOf(ada);
+  await ada.network.stop();
+  const back = (aheadMs = 0) => lab.start('ada', [], { store, listen: addr, boot: 2, aheadMs });
+  return { invitation, back };
+}
+
+describe('a joining host', () => {
+  it('asks a member at once, also when ten others keep it waiting', async () => {
+    const { invitation, back } = await founderAway();
+    const dov = await lab.start('dov', [], { invitation });
+    const { join } = protocolNames(dov.roster.view.tag);
+    let asked = 0;
+    for (let i = 0; i < 10; i++) {
+      const silent = await bareHost(`silent${i}`);
+      cleanups.push(async () => silent.stop());
+      await silent.handle(join, () => void asked++);
+      await silent.dial(multiaddr(dov.network.addresses()[0] ?? ''));
+    }
+    await until('the silent ones are asked', () => asked > 0);
+    const ada = await back();
+    await until('dov is in', () => meshed([ada, dov]));
+    expect(asked).toBeLessThan(10);
+  });
+
+  it('whose clock is three hours ahead asks all the same', async () => {
+    const { invitation, back } = await founderAway();
+    const dov = await lab.start('dov', [], { invitation, aheadMs: 3 * HOURS });
+    await sleep(500);
+    expect(dov.refusals).toEqual([]);
+    const ada = await back();
+    await until('dov is in', () => meshed([ada, dov]));
+  });
+
+  it('is refused by the clock of a member, and told what both clocks say', async () => {
+    const { invitation, back } = await founderAway();
+    await back(3 * HOURS);
+    const dov = await lab.start('dov', [], { invitation });
+    await until('dov is refused', () => dov.refusals.length > 0);
+    const [refusal] = dov.refusals;
+    expect(refusal?.code).toBe('INVITATION_EXPIRED');
+    expect(refusal?.why).toMatch(/voter's clock says \S+; the clock of this host says \S+$/);
+  });
+
+  it('takes a ticket that is left, of one string for several hosts', async () => {
+    const ada = await lab.start('ada', []);
+    const invitation = await invite(ada, 60_000, 3);
+    const others = ['ben', 'cyd', 'dov'];
+    const joined = await Promise.all(others.map((name) => lab.start(name, [], { invitation })));
+    await until('all three are in', () => meshed([ada, ...joined]), 30_000);
+    const eve = await lab.start('eve', [], { invitation });
+    await until('eve is refused', () => eve.refusals.length > 0, 30_000);
+    expect(eve.refusals.map(({ code }) => code)).toEqual(['INVITATION_USED']);
+  });
+
+  it('that was removed comes back with a new invitation, on its old data', async () => {
+    const ada = await lab.start('ada', []);
+    const store = memoryKeyValue();
+    const before = await lab.start('ben', [], { store, invitation: await invite(ada) });
+    await until('ben is in', () => meshed([ada, before]));
+    await ada.roster.remove(before.peerId);
+    await until('ben knows', () => before.roster.standing === 'removed');
+    await before.network.stop();
+    const ben = await lab.start('ben', [], { store, boot: 2, invitation: await invite(ada) });
+    await until('ben is in again', () => meshed([ada, ben]), 30_000);
+  });
+});

@@ -1,0 +1,275 @@
+/** When hosts ask and answer by mDNS: single links in virtual time, then whole LANs. */
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import {
+  emptyMdns,
+  LONGEST_MS,
+  type MdnsEffect,
+  type MdnsEvent,
+  stepMdns,
+} from '../../src/net/mdns/core.ts';
+import { createRng } from '../sim/random.ts';
+import { VirtualTime } from '../sim/time.ts';
+import { MdnsLan } from '../support/mdns-lan.ts';
+
+type Spoken = { readonly at: number; readonly type: MdnsEffect['type']; readonly link: string };
+
+const HOUR = 3_600_000;
+const MINUTE = 60_000;
+
+/** One host that is alone on its links. */
+function host(chance: () => number = () => 0.5) {
+  const time = new VirtualTime(100_000);
+  const spoken: Spoken[] = [];
+  let state = emptyMdns;
+  let cancel = (): void => undefined;
+  const step = (event: MdnsEvent): void => {
+    const next = stepMdns(state, { ...event, now: time.now }, { chance });
+    state = next.state;
+    cancel();
+    for (const effect of next.effects) {
+      if (effect.type === 'wake') {
+        cancel = time.at(effect.at - time.now, () => step({ type: 'tick' }));
+      } else {
+        spoken.push({ at: time.now, ...effect });
+      }
+    }
+  };
+  const links = (...names: string[]) =>
+    step({ type: 'links', links: new Map(names.map((name) => [name, 0])) });
+  const misses = (...peers: string[]) => step({ type: 'missing', peers });
+  const asked = (more: Partial<Extract<MdnsEvent, { type: 'asked' }>> = {}) =>
+    step({
+      ...{ type: 'asked', link: 'a', from: 'ben', knowsMe: false, same: false, truncated: false },
+      ...more,
+    });
+  const times = (type: 'ask' | 'answer', link = 'a') =>
+    spoken.filter((s) => s.type === type && s.link === link).map((s) => s.at);
+  return { time, step, links, misses, asked, times, spoken };
+}
+
+/** A host whose first, unasked answers are over, and that misses nobody. */
+function settled(chance?: () => number) {
+  const h = host(chance);
+  h.links('a');
+  h.time.run(10_000);
+  h.spoken.length = 0;
+  return h;
+}
+
+describe('a question', () => {
+  it('comes 20 to 120 ms after the start, then after 1 s and at least twice as long each time', () => {
+    fc.assert(
+      fc.property(fc.integer(), (seed) => {
+        const h = host(createRng(seed).next);
+        h.misses('ben');
+        h.links('a');
+        h.time.run(24 * HOUR);
+        const asked = h.times('ask');
+        const waits = asked.slice(1).map((at, i) => Math.round(at - (asked[i] ?? 0)));
+        expect(asked[0]).toBeGreaterThanOrEqual(20);
+        expect(asked[0]).toBeLessThanOrEqual(120);
+        expect(waits[0]).toBeGreaterThanOrEqual(1_000);
+        for (const [i, wait] of waits.entries()) {
+          if (i > 0)
+            expect(wait).toBeGreaterThanOrEqual(
+              Math.min(LONGEST_MS, 2 * (waits[i - 1] ?? 0) - 1) - 0.001,
+            );
+          expect(wait).toBeLessThanOrEqual(LONGEST_MS);
+        }
+      }),
+      { seed: 1, numRuns: 200 },
+    );
+  });
+
+  it('is asked by nobody who misses nobody, and ends when the last member is there', () => {
+    const h = host();
+    h.links('a');
+    h.time.run(HOUR);
+    expect(h.times('ask')).toEqual([]);
+    h.misses('ben', 'cyd');
+    h.time.run(5_000);
+    const count = h.times('ask').length;
+    expect(count).toBeGreaterThan(1);
+    h.misses();
+    h.time.run(24 * HOUR);
+    expect(h.times('ask')).toHaveLength(count);
+  });
+
+  it('begins anew when another member disappears, not when one of several comes back', () => {
+    const h = host();
+    h.links('a');
+    h.misses('ben', 'cyd');
+    h.time.run(HOUR);
+    const before = h.times('ask').length;
+    h.misses('ben');
+    h.time.run(MINUTE);
+    expect(h.times('ask')).toHaveLength(before);
+    h.misses('ben', 'dan');
+    h.time.run(MINUTE);
+    expect(h.times('ask').length).toBeGreaterThan(before + 3);
+  });
+
+  it('never comes twice in one second, however often members come and go', () => {
+    const h = host(() => 0);
+    h.links('a');
+    for (let i = 0; i < 1_000; i++) {
+      h.misses(...(i % 2 === 0 ? ['ben'] : []));
+      h.time.run(37);
+    }
+    const asked = h.times('ask');
+    expect(asked.length).toBeGreaterThan(5);
+    for (const [i, at] of asked.entries()) {
+      if (i > 0) expect(at - (asked[i - 1] ?? 0)).toBeGreaterThanOrEqual(1_000);
+    }
+  });
+
+  it('begins anew on a new interface only', () => {
+    const h = host();
+    h.links('a');
+    h.misses('ben');
+    h.time.run(HOUR);
+    const before = h.times('ask', 'a').length;
+    h.links('a', 'b');
+    h.time.run(MINUTE);
+    expect(h.times('ask', 'a')).toHaveLength(before);
+    expect(h.times('ask', 'b').length).toBeGreaterThan(4);
+    h.links('a');
+    const last = h.times('ask', 'b').length;
+    h.time.run(24 * HOUR);
+    expect(h.times('ask', 'b')).toHaveLength(last);
+  });
+
+  it('waits for a link that leaves the first word to others', () => {
+    const h = host();
+    h.misses('ben');
+    h.step({
+      type: 'links',
+      links: new Map([
+        ['a', 0],
+        ['b', 1_000],
+      ]),
+    });
+    h.time.run(1_000);
+    h.misses();
+    h.time.run(MINUTE);
+    expect(h.times('ask', 'a')).toHaveLength(1);
+    expect(h.times('ask', 'b')).toHaveLength(0);
+  });
+
+  it('that another host asks counts as its own when it is nearly due, three times of four', () => {
+    const second = (chance: number, same: boolean, afterMs: number): number | undefined => {
+      const h = host(() => chance);
+      h.misses('ben');
+      h.links('a');
+      h.time.run(200 + afterMs);
+      h.asked({ same });
+      h.time.run(10_000);
+      return h.times('ask')[1];
+    };
+    const own = second(0.5, false, 700) ?? 0;
+    expect(second(0.5, true, 700)).toBeGreaterThan(own + 500);
+    // One that follows at once may be meant for others.
+    expect(second(0.5, true, 0)).toBe(own);
+    expect(second(0.8, true, 700)).toBeLessThan(1_200);
+  });
+});
+
+describe('an answer', () => {
+  it('is given twice unasked on a new link, a second apart', () => {
+    const h = host();
+    h.links('a');
+    h.time.run(HOUR);
+    const [first = 0, second, ...more] = h.times('answer');
+    expect(first).toBeLessThanOrEqual(120);
+    expect(second).toBe(first + 1_000);
+    expect(more).toEqual([]);
+  });
+
+  it('comes after 20 to 120 ms, once for all who ask', () => {
+    const h = settled();
+    h.asked({ from: 'ben' });
+    h.asked({ from: 'cyd' });
+    h.time.run(MINUTE);
+    expect(h.times('answer')).toEqual([10_070]);
+  });
+
+  it('is not given to an asker who knows this host', () => {
+    const h = settled();
+    h.asked({ knowsMe: true });
+    h.time.run(MINUTE);
+    expect(h.spoken).toEqual([]);
+  });
+
+  it('waits for the rest of a long list of known hosts, and is left out if this one is there', () => {
+    const h = settled();
+    h.asked({ truncated: true });
+    h.time.run(300);
+    h.step({ type: 'knows', link: 'a', from: 'ben' });
+    h.time.run(MINUTE);
+    expect(h.times('answer')).toEqual([]);
+    const asked = h.time.now;
+    h.asked({ truncated: true });
+    h.asked({ truncated: true, from: 'cyd' });
+    h.step({ type: 'knows', link: 'a', from: 'ben' });
+    h.time.run(MINUTE);
+    expect(h.times('answer')).toEqual([asked + 450]);
+  });
+
+  it('is never given twice in one second, even to a thousand askers', () => {
+    const h = settled();
+    for (let i = 0; i < 1_000; i++) {
+      h.asked({ from: `10.0.0.${i}` });
+      h.time.run(10);
+    }
+    const answers = h.times('answer');
+    expect(answers.length).toBeGreaterThan(8);
+    expect(answers.length).toBeLessThanOrEqual(11);
+  });
+});
+
+describe('a LAN of ten hosts', () => {
+  const TEN = Array.from({ length: 10 }, (_, i) => i);
+  const lan = (seed: number) => {
+    const time = new VirtualTime(1_000_000);
+    return { time, hosts: new MdnsLan(10, time, createRng(seed).next) };
+  };
+
+  it('meets within two seconds of a common start, with few packets, and falls silent', () => {
+    let first = 0;
+    for (let seed = 0; seed < 30; seed++) {
+      const { time, hosts } = lan(seed);
+      for (const i of TEN) hosts.start(i);
+      time.run(2_000);
+      expect(hosts.isMeshed(), `seed ${seed}`).toBe(true);
+      time.run(HOUR);
+      expect(hosts.packets(0, MINUTE), `seed ${seed}`).toBeLessThanOrEqual(40);
+      expect(hosts.packets(5_000, HOUR), `seed ${seed}`).toBe(0);
+      first += hosts.packets(0, MINUTE);
+    }
+    console.log(JSON.stringify({ bench: 'mdns-ten-hosts', first_minute_per_s: first / 30 / 60 }));
+  });
+
+  it('speaks less and less while one stays away, and finds it when it comes back', () => {
+    let late = 0;
+    for (let seed = 0; seed < 30; seed++) {
+      const { time, hosts } = lan(seed);
+      for (const i of TEN) hosts.start(i);
+      time.run(MINUTE);
+      hosts.kill(9);
+      time.run(2 * HOUR);
+      const [first, second] = [
+        hosts.packets(MINUTE, MINUTE + HOUR),
+        hosts.packets(MINUTE + HOUR, 1e9),
+      ];
+      expect(first, `seed ${seed}`).toBeLessThan(110);
+      expect(second, `seed ${seed}`).toBeLessThan(20);
+      expect(hosts.sent.filter((p) => p.at > MINUTE && p.type === 'answer')).toEqual([]);
+      hosts.start(9);
+      time.run(2_000);
+      expect(hosts.isMeshed(), `seed ${seed}`).toBe(true);
+      late += second;
+    }
+    console.log(JSON.stringify({ bench: 'mdns-one-away', second_hour_packets: late / 30 }));
+  });
+});

@@ -1,0 +1,72 @@
+/** What members are called, after renaming and restarts. */
+import { expect, it } from 'vitest';
+import type { PeerId } from '../../src/base/brands.ts';
+import { utf8Bytes } from '../../src/base/bytes.ts';
+import { MemberNames } from '../../src/net/members/names.ts';
+import type { RosterView } from '../../src/roster/types.ts';
+import { memoryKeyValue, quietLogger, testClock } from '../support/world.ts';
+import { peerIdOf } from './support.ts';
+
+const [ada, ben, cyd] = (await Promise.all(['ada', 'ben', 'cyd'].map(peerIdOf))) as [
+  PeerId,
+  PeerId,
+  PeerId,
+];
+
+/** The names as Ada knows them; `again` starts her anew on the same disk. */
+function world() {
+  const members = new Map<PeerId, { readonly name?: string }>([
+    [ada, { name: 'vm' }],
+    [ben, { name: 'vm' }],
+    [cyd, {}],
+  ]);
+  const store = memoryKeyValue();
+  const clock = testClock();
+  const deps = { store, clock, log: quietLogger, self: ada };
+  const roster = () => ({ members }) as unknown as RosterView;
+  const again = async (ownName: string): Promise<MemberNames> => {
+    const names = new MemberNames({ ...deps, roster, ownName });
+    await names.load();
+    return names;
+  };
+  return { again, clock, members, store };
+}
+
+it('the name announced last counts, and the one in the roster is the former name', async () => {
+  const names = await world().again('attic');
+  names.hear(ben, 'cellar');
+  expect(names.list()).toEqual([
+    { peerId: ada, name: 'attic', formerName: 'vm' },
+    { peerId: ben, name: 'cellar', formerName: 'vm' },
+    { peerId: cyd },
+  ]);
+  names.hear(ben, 'vm');
+  expect(names.of(ben)).toEqual({ peerId: ben, name: 'vm' });
+});
+
+it('a host that is away keeps its new name over a restart, until it leaves the roster', async () => {
+  const { again, clock, members } = world();
+  const names = await again('attic');
+  names.hear(ben, 'cellar');
+  names.hear(cyd, 'roof');
+  clock.advance(1_000);
+  expect((await again('attic')).of(ben).name).toBe('cellar');
+  members.delete(cyd);
+  names.hear(ben, 'shed');
+  await names.stop();
+  members.set(cyd, {});
+  const later = await again('loft');
+  expect(later.list().map(({ name }) => name)).toEqual(['loft', 'shed', undefined]);
+});
+
+it.each(['a\u001b[2Jb', 'two words', '', '-rf', 'x'.repeat(64)])('%j is no name', async (name) => {
+  const names = await world().again('attic');
+  names.hear(ben, name);
+  expect(names.of(ben)).toEqual({ peerId: ben, name: 'vm' });
+});
+
+it('damaged names on the disk are left out', async () => {
+  const { again, store } = world();
+  await store.put('names', utf8Bytes('no names'));
+  expect((await again('attic')).of(ben).name).toBe('vm');
+});

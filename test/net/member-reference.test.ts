@@ -1,0 +1,76 @@
+/** Which member a word means: never another one by accident. */
+import { describe, expect, it } from 'vitest';
+import { memberCalled, shortNameOf } from '../../src/net/members/reference.ts';
+import { PEER_A, PEER_B } from '../api/fake-services.ts';
+
+/** Begins like PEER_B for eleven letters and ends like it. */
+const TWIN = `${PEER_B.slice(0, 11)}${'9'.repeat(PEER_B.length - 17)}${PEER_B.slice(-6)}`;
+
+const MEMBERS = [
+  { peerId: PEER_A, name: 'node-10' },
+  { peerId: PEER_B, name: 'shelf', formerName: 'vm' },
+];
+
+describe('memberCalled', () => {
+  it.each([
+    [PEER_A, PEER_A],
+    ['node-10', PEER_A],
+    [PEER_A.slice(0, 9), PEER_A],
+    [`${PEER_A.slice(0, 8)}..${PEER_A.slice(-6)}`, PEER_A],
+    ['shelf', PEER_B],
+    ['vm', PEER_B],
+  ])('%s', (who, peer) => {
+    expect(memberCalled(MEMBERS, who)).toBe(peer);
+  });
+
+  it('a whole id that no member has is left for others to judge', () => {
+    expect(memberCalled(MEMBERS, TWIN)).toBe(TWIN);
+  });
+
+  it.each([
+    ['a part of a name', 'node-1'],
+    ['the start that all ids share', '12D3KooW'],
+    ['nothing', ''],
+    ['an end alone', PEER_A.slice(-6)],
+    ['a cut id of nobody', '12D3KooW..111111'],
+    ['a cut id that says too little', `12D3KooW..${PEER_A.slice(-3)}`],
+    ['another case', 'Shelf'],
+  ])('%s is nobody', (_name, who) => {
+    expect(() => memberCalled(MEMBERS, who)).toThrow(
+      expect.objectContaining({
+        code: 'NOT_FOUND',
+        hint: expect.stringContaining('roster --full'),
+      }),
+    );
+  });
+
+  it.each([
+    ['a prefix of two ids', PEER_B.slice(0, 10)],
+    ['the cut form of two ids', `${PEER_B.slice(0, 8)}..${PEER_B.slice(-6)}`],
+    ['a name of two', 'shelf'],
+    ['the former name of another', 'vm'],
+  ])('%s is refused, and both are named', (_name, who) => {
+    const members = [...MEMBERS, { peerId: TWIN, name: 'shelf', formerName: 'vm' }];
+    expect(() => memberCalled(members, who)).toThrow(
+      expect.objectContaining({ code: 'CONFLICT', why: `${PEER_B} ${TWIN}` }),
+    );
+  });
+
+  it.each([
+    ['a part of its id', PEER_A.slice(0, 12)],
+    ['its shortened id', `${PEER_A.slice(0, 8)}..${PEER_A.slice(-6)}`],
+    ['its name', 'node-10'],
+  ])('a host that names itself after another one, by %s, is not taken for it', (_what, name) => {
+    expect(() => memberCalled([...MEMBERS, { peerId: TWIN, name }], name)).toThrow(
+      expect.objectContaining({ code: 'CONFLICT' }),
+    );
+  });
+});
+
+it('shortNameOf gives a text that memberCalled takes for the same member', () => {
+  expect(shortNameOf(MEMBERS, PEER_B)).toBe('shelf');
+  const twins = [...MEMBERS, { peerId: TWIN, name: 'shelf' }];
+  expect(shortNameOf(twins, PEER_B)).toBe(PEER_B);
+  expect(shortNameOf([...MEMBERS, { peerId: TWIN, name: 'vm' }], TWIN)).toBe(TWIN);
+  expect(shortNameOf([{ peerId: PEER_A }], PEER_A)).toBe(PEER_A);
+});

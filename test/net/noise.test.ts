@@ -1,0 +1,47 @@
+/** Releases up to 0.2.0 use `@libp2p/noise`, so the daemon's Noise package must work with it. */
+import { randomBytes } from 'node:crypto';
+import { noise } from '@chainsafe/libp2p-noise';
+import { noise as releasedNoise } from '@libp2p/noise';
+import { tcp } from '@libp2p/tcp';
+import { yamux } from '@libp2p/yamux';
+import { createLibp2p, type Libp2pOptions } from 'libp2p';
+import { expect, it, onTestFinished } from 'vitest';
+import { overGatheredWrites } from '../../src/net/wire/gathered-writes.ts';
+
+const PROTOCOL = '/test/echo/1';
+const ENCRYPTERS = {
+  current: [overGatheredWrites(noise())],
+  released: [overGatheredWrites(releasedNoise())],
+} satisfies Record<string, Libp2pOptions['connectionEncrypters']>;
+
+async function host(version: keyof typeof ENCRYPTERS) {
+  const node = await createLibp2p({
+    addresses: { listen: ['/ip4/127.0.0.1/tcp/0'] },
+    transports: [tcp()],
+    streamMuxers: [yamux()],
+    connectionEncrypters: ENCRYPTERS[version],
+  });
+  onTestFinished(() => node.stop());
+  return node;
+}
+
+it.each([
+  ['current', 'released'],
+  ['released', 'current'],
+] as const)('a %s host dials a %s host and exchanges data', async (from, to) => {
+  const [dialer, listener] = await Promise.all([host(from), host(to)]);
+  await listener.handle(PROTOCOL, (stream) => {
+    stream.addEventListener('message', ({ data }) => stream.send(data));
+  });
+  const stream = await dialer.dialProtocol(listener.getMultiaddrs(), PROTOCOL);
+  // Longer than the 65,535 bytes of one Noise message.
+  const sent = randomBytes(150_000);
+  stream.send(sent);
+  let echoed = Buffer.alloc(0);
+  for await (const chunk of stream) {
+    echoed = Buffer.concat([echoed, chunk.subarray()]);
+    if (echoed.length >= sent.length) break;
+  }
+  expect(echoed.equals(sent)).toBe(true);
+  expect(listener.getPeers().map(String)).toEqual([String(dialer.peerId)]);
+});

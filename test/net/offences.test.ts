@@ -1,0 +1,130 @@
+/** Consequences for a member that sends invalid messages, and the size of the log meanwhile. */
+
+import { afterEach, describe, expect, it } from 'vitest';
+import type { PeerId } from '../../src/base/brands.ts';
+import { encode } from '../../src/base/codec.ts';
+import { BzzzError } from '../../src/base/errors.ts';
+import { Offences } from '../../src/net/members/offences.ts';
+import { linkWarnings } from '../../src/net/warnings.ts';
+import { rateLimitedLog } from '../../src/system/log/rate-limited-log.ts';
+import { steadyClock } from '../support/steady-clock.ts';
+import { testClock } from '../support/world.ts';
+import { entranceOf, genesisOf, Lab, meshed, type Node, recordingLog, until } from './support.ts';
+
+const lab = new Lab(await genesisOf('ada'));
+const chain = await lab.entries('ada', ['ben', 'cyd']);
+const text = (s: string): Uint8Array => new TextEncoder().encode(s);
+const forged = encode([{ age: 0, sealed: text('made up') }]);
+
+afterEach(() => lab.close());
+
+type Line = { level: string; message: string; fields: object };
+
+describe('a member that sends without end', () => {
+  const floods: readonly [string, (from: Node, to: PeerId) => Promise<void>][] = [
+    ['forged announcements', (from, to) => from.network.direct.send(to, 'announce/sync', forged)],
+    ['messages of no topic', (from, to) => from.network.direct.send(to, 'nonsense', text('x'))],
+    [
+      'requests of wrong form',
+      async (from, to) =>
+        void (await from.network.direct.request(to, 'roster/invitation', text('x'))),
+    ],
+    ['notes of no topic', async (from, to) => void from.network.direct.note(to, 'beat', text('x'))],
+    [
+      'gossip of wrong form',
+      (from) => from.network.gossip.publish('announce', text(Math.random().toString())),
+    ],
+  ];
+
+  it.each(floods)('%s is cut off and named; the log stays short', async (_what, send) => {
+    const lines: Line[] = [];
+    const ada = await lab.start('ada', chain, {
+      log: rateLimitedLog(recordingLog(lines), steadyClock).log,
+    });
+    const entrances = [entranceOf(ada)];
+    const ben = await lab.start('ben', chain, { entrances });
+    const cyd = await lab.start('cyd', chain, { entrances });
+    await until('all have met', () => meshed([ada, ben, cyd]));
+    let cydLost = 0;
+    ada.network.direct.onPeer((peer, live) => {
+      if (peer === cyd.peerId && !live) cydLost++;
+    });
+    let sent = 0;
+    await until(
+      'it is cut off',
+      () => {
+        // A disconnected peer cannot send.
+        for (let i = 0; i < 50; i++) send(ben, ada.peerId).catch(() => undefined);
+        sent += 50;
+        return ada.network.offences.list().length > 0;
+      },
+      30_000,
+    );
+    const [warning] = linkWarnings(ada.network);
+    expect(warning).toContain('ben was disconnected');
+    expect(warning).toContain(`bzzz roster remove ${ben.peerId}`);
+    expect(cydLost).toBe(0);
+    const warnings = lines.filter(({ level }) => level === 'warn');
+    expect(warnings.length, `${sent} were sent`).toBeLessThan(10);
+  });
+});
+
+it('a host without election blames nobody for what the leader and its jobs send to all', async () => {
+  const ada = await lab.start('ada', chain);
+  const ben = await lab.start('ben', chain, { entrances: [entranceOf(ada)] });
+  await until('they have met', () => meshed([ada, ben]));
+  let lost = 0;
+  ada.network.direct.onPeer((_peer, live) => {
+    if (!live) lost++;
+  });
+  for (const topic of ['election', 'jobs/assign', 'records/repair'] as const) {
+    const ask = () => ben.network.direct.request(ada.peerId, topic, text('x'));
+    const answers = await Promise.allSettled(Array.from({ length: 10 }, ask));
+    const refused = { status: 'rejected', reason: { code: 'NOT_SUPPORTED' } };
+    expect(answers, topic).toMatchObject(answers.map(() => refused));
+    expect(lost, topic).toBe(0);
+  }
+});
+
+describe('offences', () => {
+  const peer = 'p' as PeerId;
+  const wrong = new BzzzError('BAD_MESSAGE', 'wrong');
+  function court() {
+    const clock = testClock();
+    const done: string[] = [];
+    const offences = new Offences({
+      clock,
+      reset: () => void done.push('reset'),
+      cut: () => void done.push('cut'),
+    });
+    return { clock, done, offences };
+  }
+
+  it('are all told, for the audit log', () => {
+    const { offences } = court();
+    const told: string[] = [];
+    offences.watch((by, what, reason) => told.push(`${by} ${what} ${reason}`));
+    offences.refused(peer, wrong);
+    offences.broke(peer, wrong);
+    expect(told).toEqual(['p messages wrong', 'p streams wrong']);
+  });
+
+  it('forgive a refused message now and then, for ever', () => {
+    const { clock, done, offences } = court();
+    for (let i = 0; i < 1_000; i++) {
+      offences.refused(peer, wrong);
+      clock.advance(10_000);
+    }
+    expect(done).toEqual([]);
+    expect(offences.list()).toEqual([]);
+  });
+
+  it('end the streams at every eighth within a minute, and the connection at the fifth time', () => {
+    const { clock, done, offences } = court();
+    for (let i = 0; i < 40; i++) offences.refused(peer, wrong);
+    expect(done).toEqual(['reset', 'reset', 'reset', 'reset', 'reset', 'cut']);
+    expect(offences.list()).toEqual([{ peer, times: 1, reason: 'wrong' }]);
+    clock.advance(3_600_000);
+    expect(offences.list()).toEqual([]);
+  });
+});

@@ -1,0 +1,110 @@
+import { describe, expect, it } from 'vitest';
+import type { PeerId } from '../../src/base/brands.ts';
+import type { NoteHandler } from '../../src/base/ports.ts';
+import { Pulse } from '../../src/net/pulse.ts';
+import { quietLogger, testClock } from '../support/world.ts';
+
+const OPTIONS = { everyMs: 1_000, deadMs: 3_000, mutedMs: 10_000, measureMs: 10_000 };
+const A = 'a' as PeerId;
+const B = 'b' as PeerId;
+
+/** Two nodes whose notes take `travelMs`, with a line between them that can be cut. */
+function pair(travelMs = 4) {
+  const clock = testClock();
+  const state = { cut: false, streams: true };
+  const cuts: string[] = [];
+  const sent: PeerId[] = [];
+  const handlers = new Map<PeerId, NoteHandler>();
+  const side = (self: PeerId, other: PeerId): Pulse =>
+    new Pulse(OPTIONS, {
+      clock,
+      log: quietLogger,
+      linked: () => [other],
+      cut: (peer, reason) => void cuts.push(`${self} cuts ${peer}: ${reason.message}`),
+      direct: {
+        connected: () => (state.streams ? [other] : []),
+        onPeer: () => () => undefined,
+        onNote: (_topic, handler) => void handlers.set(self, handler),
+        note(to, _topic, body) {
+          sent.push(self);
+          if (!state.cut) clock.after(travelMs, () => handlers.get(to)?.(self, body));
+          return true;
+        },
+      },
+    });
+  const [a, b] = [side(A, B), side(B, A)];
+  a.start();
+  // Two hosts do not start at one moment.
+  clock.advance(300);
+  b.start();
+  return { clock, state, cuts, sent, a, b };
+}
+
+describe('pulse', () => {
+  it('measures the round trip and leaves who answers alone', () => {
+    const { clock, cuts, a, b } = pair();
+    clock.advance(60_000);
+    expect([a.rtt(B), b.rtt(A)]).toEqual([8, 8]);
+    expect(cuts).toEqual([]);
+  });
+
+  it('tells how long a peer has been silent, before it is given up', () => {
+    const { clock, state, cuts, a } = pair();
+    clock.advance(60_000);
+    expect(a.silentMs(B)).toBeLessThan(1_100);
+    state.cut = true;
+    clock.advance(2_600);
+    expect([a.silentMs(B) ?? 0, cuts.length]).toEqual([expect.any(Number), 0]);
+    expect(a.silentMs(B)).toBeGreaterThan(2_500);
+  });
+
+  it('sends two notes a second, and measures on both sides', () => {
+    const { clock, sent, a, b } = pair();
+    clock.advance(60_000);
+    sent.length = 0;
+    clock.advance(60_000);
+    // A ping and its answer each second, and the other side's own every eleventh.
+    expect(sent.length).toBeGreaterThan(110);
+    expect(sent.length).toBeLessThan(140);
+    expect([a.rtt(B), b.rtt(A)]).toEqual([8, 8]);
+  });
+
+  it('measures round trips that are longer than the time between two questions', () => {
+    const { clock, cuts, a, b } = pair(900);
+    clock.advance(5_000);
+    expect(a.lineMs(B)).toBe(null);
+    clock.advance(55_000);
+    expect([a.rtt(B), b.rtt(A), a.lineMs(B)]).toEqual([1_800, 1_800, 1_800]);
+    expect(cuts).toEqual([]);
+  });
+
+  it('cuts a peer whose cable was pulled, not before its time', () => {
+    const { clock, state, cuts } = pair();
+    clock.advance(10_000);
+    state.cut = true;
+    clock.advance(2_900);
+    expect(cuts).toEqual([]);
+    clock.advance(2_000);
+    expect(cuts.slice(0, 2).sort()).toEqual(['a cuts b: b is silent', 'b cuts a: a is silent']);
+  });
+
+  it('cuts a connection on which no direct stream comes up', () => {
+    const { clock, state, cuts } = pair();
+    state.streams = false;
+    clock.advance(9_000);
+    expect(cuts).toEqual([]);
+    clock.advance(4_000);
+    expect(cuts).toContain('a cuts b: b opens no direct stream');
+  });
+
+  it('does not blame the others for a pause of its own process', () => {
+    const { clock, cuts, a } = pair();
+    clock.advance(5_000);
+    const stop = clock.now.bind(clock);
+    let ahead = 0;
+    clock.now = () => (stop() + ahead) as ReturnType<typeof stop>;
+    ahead = 60_000;
+    a.tick();
+    expect(cuts).toEqual([]);
+  });
+});

@@ -1,0 +1,148 @@
+/** Members that cannot dial each other are connected by way of a third. */
+
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer, type Server } from 'node:net';
+import { Transform } from 'node:stream';
+import type { Connection, Stream } from '@libp2p/interface';
+import { peerIdFromString } from '@libp2p/peer-id';
+import { afterEach, describe, expect, it } from 'vitest';
+import type { PeerId } from '../../src/base/brands.ts';
+import { encode } from '../../src/base/codec.ts';
+import { TAGS } from '../../src/base/tags.ts';
+import type { Announcer } from '../../src/net/announcer.ts';
+import { detoursTo } from '../../src/net/relay.ts';
+import { frameStream } from '../../src/net/wire/frames.ts';
+import { protocolNames } from '../../src/net/wire/protocols.ts';
+import { entranceOf, genesisOf, Lab, meshed, type Node, peerIdOf, until } from './support.ts';
+import { ECHO } from './topics.ts';
+
+const lab = new Lab(await genesisOf('ada'));
+const chain = await lab.entries('ada', ['ben', 'cyd', 'dov']);
+
+afterEach(() => lab.close());
+
+const WORDS = { maxBytes: 256, stepMs: 3_000 };
+const protocolOf = (node: Node): string => protocolNames(node.roster.view.tag).relay;
+
+function connectionOf(from: Node, to: Node): Connection {
+  const [connection] = from.network.host.getConnections(peerIdFromString(to.peerId));
+  if (connection === undefined) throw new Error(`${from.name} is not connected to ${to.name}`);
+  return connection;
+}
+
+/** Has the other end of a connection pass on a stream to `target`. */
+async function askedFor(target: Node, connection: Connection): Promise<Stream> {
+  const stream = await connection.newStream(protocolOf(target));
+  const words = frameStream(stream, WORDS);
+  await words.write(encode({ way: 'to', peer: target.peerId }));
+  await words.read();
+  words.release();
+  return stream;
+}
+
+describe('two members that nobody can dial', () => {
+  it('talk by way of a third, and of another when that one is gone', async () => {
+    const ada = await lab.start('ada', chain, { protocols: TAGS });
+    const dov = await lab.start('dov', chain, {
+      ...{ protocols: TAGS, entrances: [entranceOf(ada)] },
+    });
+    const hidden = {
+      dialOnly: true,
+      protocols: TAGS,
+      entrances: [entranceOf(ada), entranceOf(dov)],
+    } as const;
+    const ben = await lab.start('ben', chain, hidden);
+    const cyd = await lab.start('cyd', chain, hidden);
+    await until('full mesh', () => meshed([ada, ben, cyd, dov]));
+    expect(ben.network.peering.relayed()).toEqual([cyd.peerId]);
+    expect(cyd.network.peering.relayed()).toEqual([ben.peerId]);
+    expect(ada.network.peering.relayed()).toEqual([]);
+
+    const detour = connectionOf(ben, cyd);
+    await expect(askedFor(ada, detour), 'it leads no further').rejects.toThrow();
+
+    // More than any window or buffer on the way.
+    const body = new Uint8Array(1_000_000).fill(7);
+    cyd.network.direct.handle(ECHO, async (from, bytes) => {
+      expect(from).toBe(ben.peerId);
+      return bytes;
+    });
+    const answers = Array.from({ length: 8 }, () =>
+      ben.network.direct.request(cyd.peerId, ECHO, body),
+    );
+    for (const answer of await Promise.all(answers)) expect(answer).toHaveLength(body.length);
+
+    await ada.network.stop();
+    await until('the loss is seen', () => ben.network.direct.connected().length < 3);
+    await until('they meet again', () => meshed([ben, cyd, dov]));
+  });
+});
+
+it('only members that this host reaches itself are asked to pass on a connection', async () => {
+  const [ada, ben, cyd] = await Promise.all(['ada', 'ben', 'cyd'].map(peerIdOf));
+  const latest = () => ({ fresh: true }) as ReturnType<Announcer['latest']>;
+  const ways = detoursTo(cyd as PeerId, [ada as PeerId, ben as PeerId], {
+    announcer: { latest },
+    tags: { supports: () => true },
+    peering: { relayed: () => [ben as PeerId] },
+  });
+  expect(ways).toEqual([`/p2p/${ada}/p2p-circuit/p2p/${cyd}`]);
+});
+
+/** A port of this machine whose answers come slowly. */
+async function slowLine(to: Node): Promise<Server> {
+  const port = Number(entranceOf(to).addr.split('/').at(-1));
+  const server = createServer((near) => {
+    const far = connect(port, '127.0.0.1');
+    const slow = new Transform({
+      transform: (chunk, _, done) => void setTimeout(done, 20, null, chunk),
+    });
+    near.on('error', () => far.destroy()).pipe(far);
+    far
+      .on('error', () => near.destroy())
+      .pipe(slow)
+      .pipe(near);
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  return server;
+}
+
+it('a member holds little for an end that is slow, and lets the other one leave', async () => {
+  const ada = await lab.start('ada', chain, { protocols: TAGS });
+  const line = await slowLine(ada);
+  const { port } = line.address() as AddressInfo;
+  const ben = await lab.start('ben', chain, { protocols: TAGS, entrances: [entranceOf(ada)] });
+  const cyd = await lab.start('cyd', chain, {
+    ...{ dialOnly: true, protocols: TAGS, entrances: [{ addr: `/ip4/127.0.0.1/tcp/${port}` }] },
+  });
+  await until('cyd is there', () => meshed([ada, cyd]) && meshed([ada, ben]));
+  const protocol = protocolOf(ada);
+  let received = 0;
+  await cyd.network.host.unhandle(protocol);
+  await cyd.network.host.handle(protocol, async (stream) => {
+    const words = frameStream(stream, WORDS);
+    await words.read();
+    await words.write(new Uint8Array([1]));
+    words.release();
+    stream.addEventListener('message', ({ data }) => {
+      received += data.byteLength;
+    });
+    stream.addEventListener('remoteCloseWrite', () => void stream.close().catch(() => undefined));
+  });
+  const near = await askedFor(cyd, connectionOf(ben, ada));
+  const streams = [ben, cyd].flatMap((end) => connectionOf(ada, end).streams);
+  const passed = streams.filter((stream) => stream.protocol === protocol);
+  for (let i = 0; i < 48; i++) near.send(new Uint8Array(1_048_576));
+  let most = 0;
+  await until('much has passed', () => {
+    const held = passed.map((stream) => stream.readBufferLength + stream.writeBufferLength);
+    most = Math.max(most, ...held);
+    return received > 12 * 1_048_576 || near.status !== 'open';
+  });
+  expect(near.status).toBe('open');
+  expect(most).toBeLessThan(2 * 1_048_576);
+
+  near.abort(new Error('gone'));
+  await until('both ends are closed', () => passed.every(({ status }) => status !== 'open'));
+  line.close();
+});

@@ -1,0 +1,99 @@
+/** Requests to one host that follow each other share a stream. */
+import type { Stream } from '@libp2p/interface';
+import { beforeEach, describe, expect, it } from 'vitest';
+import type { Clock } from '../../src/base/ports.ts';
+import { ReusedStreams } from '../../src/net/wire/reused-streams.ts';
+
+const PROTOCOL = '/lab/kad/1.0.0';
+
+/** The parts of a stream that matter here. */
+class FakeStream extends EventTarget {
+  readonly protocol: string;
+  status = 'open';
+  writeStatus = 'writable';
+  remoteWriteStatus = 'writable';
+  readBufferLength = 0;
+  constructor(protocol: string) {
+    super();
+    this.protocol = protocol;
+  }
+  async close(): Promise<void> {
+    this.status = 'closed';
+  }
+  abort(): void {
+    this.status = 'aborted';
+  }
+}
+
+describe('a stream of a request protocol', () => {
+  let opened: FakeStream[];
+  let timers: Map<number, () => void>;
+  let streams: ReusedStreams;
+  const connection = {
+    newStream: async (protocol: string) => {
+      const stream = new FakeStream(protocol);
+      opened.push(stream);
+      return stream as unknown as Stream;
+    },
+  };
+  const open = (protocol = PROTOCOL) => streams.open(connection, protocol);
+
+  beforeEach(() => {
+    opened = [];
+    timers = new Map();
+    let serial = 0;
+    const after: Clock['after'] = (_ms, fn) => {
+      const id = serial++;
+      timers.set(id, fn);
+      return () => void timers.delete(id);
+    };
+    streams = new ReusedStreams({ after } as Clock);
+  });
+
+  it('serves the next request, without the listeners of the last one', async () => {
+    const heard: string[] = [];
+    for (const name of ['first', 'second']) {
+      const stream = await open();
+      stream.addEventListener('message', () => heard.push(name));
+      opened[0]?.dispatchEvent(new Event('message'));
+      await stream.close();
+    }
+    expect(opened).toHaveLength(1);
+    expect(heard).toEqual(['first', 'second']);
+  });
+
+  it('serves one request at a time', async () => {
+    await Promise.all([open(), open()]);
+    expect(opened).toHaveLength(2);
+  });
+
+  it('closes when no request follows', async () => {
+    await (await open()).close();
+    expect(opened[0]?.status).toBe('open');
+    for (const end of timers.values()) end();
+    expect(opened[0]?.status).toBe('closed');
+    await open();
+    expect(opened).toHaveLength(2);
+  });
+
+  it.each<[string, (stream: FakeStream) => void]>([
+    ['was reset', (stream) => stream.abort()],
+    ['the other side ended', (stream) => (stream.remoteWriteStatus = 'closed')],
+    ['has an answer that nobody read', (stream) => (stream.readBufferLength = 9)],
+  ])('is not used again if it %s, before or after the request ended', async (_, change) => {
+    const before = await open();
+    for (const stream of opened) change(stream);
+    await before.close();
+    const after = await open();
+    await after.close();
+    for (const stream of opened) change(stream);
+    await open();
+    expect(opened).toHaveLength(3);
+  });
+
+  it('is not used for another protocol', async () => {
+    await (await open()).close();
+    await open('/lab/kad/2.0.0');
+    expect(opened).toHaveLength(2);
+  });
+});

@@ -1,0 +1,89 @@
+/** Lines on which the handshake takes longer than the time of a first dial. */
+import { createServer, connect as open, type Socket } from 'node:net';
+import { afterEach, describe, expect, it } from 'vitest';
+import type { PeerId } from '../../src/base/brands.ts';
+import { linkWarnings } from '../../src/net/warnings.ts';
+import { freePort } from '../support/free-port.ts';
+import { entranceOf, genesisOf, Lab, meshed, peerIdOf, recordingLog, until } from './support.ts';
+
+const lab = new Lab(await genesisOf('ada'));
+const chain = await lab.entries('ada', ['ben']);
+const cleanups: (() => void)[] = [];
+
+afterEach(async () => {
+  for (const end of cleanups.splice(0)) end();
+  await lab.close();
+});
+
+/** A port that passes its connections to `meet`. */
+async function port(meet: (socket: Socket) => void): Promise<string> {
+  const sockets = new Set<Socket>();
+  const server = createServer((socket) => {
+    sockets.add(socket);
+    socket.on('error', () => socket.destroy());
+    meet(socket);
+  });
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  cleanups.push(() => {
+    for (const socket of sockets) socket.destroy();
+    server.close();
+  });
+  const address = server.address();
+  if (address === null || typeof address === 'string') throw new Error('no port');
+  return `/ip4/127.0.0.1/tcp/${address.port}`;
+}
+
+/** Every byte takes `ms` each way. */
+function line(to: string, ms: number): Promise<string> {
+  const target = Number(to.split('/').at(-1));
+  return port((near) => {
+    const far = open(target, '127.0.0.1');
+    far.on('error', () => far.destroy());
+    cleanups.push(() => far.destroy());
+    const later = (from: Socket, into: Socket): void => {
+      from.on('data', (bytes) => void setTimeout(() => into.write(bytes), ms));
+      from.on('close', () => void setTimeout(() => into.destroy(), ms));
+    };
+    later(near, far);
+    later(far, near);
+  });
+}
+
+describe('two members', () => {
+  it('meet where a round trip takes 500 ms', async () => {
+    const ada = await lab.start('ada', chain);
+    const addr = await line(entranceOf(ada).addr, 250);
+    const ben = await lab.start('ben', chain, { entrances: [{ addr, peerId: ada.peerId }] });
+    await until('they have met', () => meshed([ada, ben]), 60_000);
+    await until('the line is known', () => linkWarnings(ben.network).length > 0, 60_000);
+    expect(linkWarnings(ben.network)[0]).toMatch(/^slow lines to ada \(\d+ ms\).*bzzz peers$/);
+  });
+});
+
+describe('a member that takes connections and does not greet', () => {
+  it('gets more time each time and is named; one that is dead gets none', async () => {
+    const lines: { level: string; message: string; fields: object }[] = [];
+    const silent = await port(() => undefined);
+    const dead = `/ip4/127.0.0.1/tcp/${await freePort()}`;
+    const three = await lab.entries('ada', ['ben', 'cyd']);
+    const [ben, cyd] = [await peerIdOf('ben'), await peerIdOf('cyd')];
+    const ada = await lab.start('ada', three, {
+      log: recordingLog(lines),
+      entrances: [
+        { addr: silent, peerId: ben },
+        { addr: dead, peerId: cyd },
+      ],
+    });
+    const patience = (peer: PeerId) =>
+      lines.flatMap(({ message, fields }) => {
+        const { key, patienceMs } = fields as { key?: string; patienceMs?: number };
+        return message === 'a dial failed' && key === `peer:${peer}` ? [patienceMs] : [];
+      });
+    await until('it has been named', () => linkWarnings(ada.network).length > 0);
+    expect(linkWarnings(ada.network)).toEqual([
+      expect.stringContaining(`${ben} takes connections`),
+    ]);
+    expect(patience(ben).slice(0, 3)).toEqual([1_000, 2_000, 4_000]);
+    expect(new Set(patience(cyd))).toEqual(new Set([1_000]));
+  });
+});

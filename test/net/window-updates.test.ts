@@ -1,0 +1,29 @@
+/** Streams send a window update when half of the window is used, not for every message. */
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { sendFewerWindowUpdates } from '../../src/net/wire/window-updates.ts';
+import { MESSAGES, SmallTalk } from './small-talk.ts';
+
+const BULK = 8 * 1_048_576;
+
+let talk: SmallTalk;
+beforeAll(async () => {
+  talk = await SmallTalk.start();
+});
+afterAll(() => talk?.stop());
+
+it('the bare library sends one for every message', () => {
+  const program = join(import.meta.dirname, 'small-talk.ts');
+  const updates = Number(execFileSync(process.execPath, [program], { encoding: 'utf8' }));
+  expect(updates).toBeGreaterThanOrEqual(MESSAGES - 1);
+});
+
+it('ours sends none for small talk, and enough for a transfer of many windows', async () => {
+  sendFewerWindowUpdates();
+  sendFewerWindowUpdates();
+  expect(await talk.small()).toBe(0);
+  const updates = await talk.bulk(BULK);
+  expect(updates).toBeGreaterThan(0);
+  expect(updates).toBeLessThan(BULK / (64 * 1_024));
+});

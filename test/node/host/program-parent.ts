@@ -1,8 +1,0 @@
-/** A parent process for program.test.ts: runs shell scripts one after the other. */
-import { Program } from '../../../src/node/host/program.ts';
-
-const { scripts, inputBytes, ...options } = JSON.parse(process.argv[2] ?? '');
-const input = inputBytes === undefined ? {} : { input: Buffer.alloc(inputBytes) };
-for (const script of scripts)
-  await Program.run('/bin/sh', ['-c', script], { ...options, ...input });
-process.stdout.write('done\n');

@@ -1,0 +1,186 @@
+/** The leader's real duties under their watchdog, with default bounds and a virtual clock. */
+import { describe, expect, it } from 'vitest';
+import { type ClusterId, millis, type PeerId, type Term } from '../../../src/base/brands.ts';
+import { BzzzError, type ErrorCode } from '../../../src/base/errors.ts';
+import { LIMITS } from '../../../src/base/limits.ts';
+import { pause } from '../../../src/base/pause.ts';
+import type { Clock } from '../../../src/base/ports.ts';
+import { type Duty, DutyRunner } from '../../../src/election/duty.ts';
+import type { Call } from '../../../src/election/jobs/calls.ts';
+import { JobLeader } from '../../../src/election/jobs/leader.ts';
+import { JOB_DEFAULTS } from '../../../src/election/jobs/ports.ts';
+import { TOPICS, wire } from '../../../src/election/jobs/wire.ts';
+import type { KeyAge } from '../../../src/mpc/keys/key-age.ts';
+import { refreshDuty } from '../../../src/node/leader-tasks/refreshes.ts';
+import { type VotersDutyDeps, votersDuty } from '../../../src/node/leader-tasks/voters-duty.ts';
+import { quietLogger, type TestClock, testClock, testSigner } from '../../support/world.ts';
+
+const MINUTE = 60_000;
+const [A, B, C] = ['a', 'b', 'c'] as PeerId[] as [PeerId, PeerId, PeerId];
+const never = (): Promise<never> => new Promise(() => {});
+
+async function failAfter(clock: Clock, ms: number, code: ErrorCode = 'TIMEOUT'): Promise<never> {
+  await pause(clock, ms);
+  throw new BzzzError(code, 'refused');
+}
+
+/** Runs a duty for three minutes. @returns the faults that it was reported for. */
+async function faultsOf(
+  dutyOn: (clock: Clock) => Duty,
+  clock: TestClock = testClock(),
+  eachStep: (ms: number, runner: DutyRunner) => void = () => {},
+): Promise<readonly string[]> {
+  const runner = new DutyRunner(dutyOn(clock), { clock, logger: quietLogger });
+  const faults = new Set<string>();
+  runner.promote(1 as Term);
+  for (let ms = 0; ms < 3 * MINUTE; ms += 250) {
+    await new Promise(setImmediate);
+    eachStep(ms, runner);
+    clock.advance(250);
+    const { reason } = runner.health();
+    if (reason !== undefined) faults.add(reason);
+  }
+  expect(runner.health().errors > 0).toBe(faults.size > 0);
+  void runner.demote(1 as Term);
+  return [...faults];
+}
+
+describe('the duty that refreshes keys', () => {
+  const due = (name: string): KeyAge => ({
+    name,
+    keyId: name.repeat(64),
+    epoch: 0,
+    ageMs: 1_000 * MINUTE,
+    standing: 'active',
+    stored: true,
+    gone: [],
+    lacks: 0,
+    repairable: true,
+    durable: true,
+  });
+  const keys = () => ['a', 'b', 'c'].map(due);
+  const duty = (everyMs: number | undefined, submit: (clock: Clock) => Promise<unknown>) => {
+    return (clock: Clock) =>
+      refreshDuty(() => everyMs, { keys, submit: () => submit(clock), clock, logger: quietLogger });
+  };
+
+  it('is healthy while it sleeps between two checks', async () => {
+    expect(await faultsOf(duty(undefined, never))).toEqual([]);
+    expect(await faultsOf(duty(60 * MINUTE, async () => {}))).toEqual([]);
+  });
+
+  it('is healthy while several submissions run into their timeout', async () => {
+    const submit = (clock: Clock) => failAfter(clock, JOB_DEFAULTS.submitMs);
+    expect(await faultsOf(duty(60 * MINUTE, submit))).toEqual([]);
+  });
+
+  it('is stalled when a submission never ends', async () => {
+    expect(await faultsOf(duty(60 * MINUTE, never))).toEqual(['keys: stalled']);
+  });
+
+  it('is not blamed for time in which the process was suspended', async () => {
+    const running = testClock();
+    let suspendedMs = 0;
+    const clock = { ...running, now: () => millis(running.now() + suspendedMs) };
+    const suspend = (ms: number): void => {
+      if (ms === 10_000) suspendedMs = 60 * MINUTE;
+    };
+    expect(await faultsOf(duty(undefined, never), clock, suspend)).toEqual([]);
+  });
+});
+
+describe('the duty that arranges voters', () => {
+  /** A leader with two spare members, so that it keeps proposing a promotion. */
+  const duty = (propose: (clock: Clock) => Promise<unknown>) => (clock: Clock) => {
+    const members = new Map([A, B, C].map((peerId) => [peerId, { peerId, role: 'persistent' }]));
+    const announcement = { rosterEpoch: 2 };
+    const deps = {
+      clock,
+      logger: quietLogger,
+      settled: () => true,
+      ranking: { scores: () => new Map() },
+      election: { longestRequestMs: 15_000 },
+      roster: {
+        self: A,
+        view: { voters: [A], members, epoch: 2 },
+        chain: { genesis: { policy: { maxVoters: 5 } } },
+        propose: () => propose(clock),
+      },
+      network: {
+        peers: () =>
+          [B, C].map((peerId) => ({ peerId, connected: true, fresh: true, announcement })),
+        announcer: { isReady: () => true },
+        presence: { absentMs: () => 0 },
+      },
+    };
+    return votersDuty({ autoPromote: () => true, minTermMs: 0 }, deps as unknown as VotersDutyDeps);
+  };
+
+  it('is healthy while a change of the roster runs into its timeout', async () => {
+    expect(await faultsOf(duty((clock) => failAfter(clock, 15_000)))).toEqual([]);
+  });
+
+  it('is late to stop after a demotion only if it outlasts that timeout', async () => {
+    const demote = (ms: number, runner: DutyRunner): void => {
+      if (ms === 1_000) void runner.demote(1 as Term);
+    };
+    const timesOut = duty((clock) => failAfter(clock, 15_000));
+    expect(await faultsOf(timesOut, testClock(), demote)).toEqual([]);
+    expect(await faultsOf(duty(never), testClock(), demote)).toEqual(['voters: late stop']);
+  });
+
+  it('is stalled when a change never ends', async () => {
+    expect(await faultsOf(duty(never))).toEqual(['voters: stalled']);
+  });
+});
+
+describe('the duty that hands out jobs', async () => {
+  const signer = await testSigner('leader');
+  /** @param failing members whose requests fail after `afterMs`. */
+  const duty =
+    (failing: readonly PeerId[], afterMs: number, code?: ErrorCode) => (clock: Clock) => {
+      const call: Call = async (to, topic) => {
+        if (failing.includes(to)) return failAfter(clock, afterMs, code);
+        return topic === TOPICS.state
+          ? wire.manifest.encode({ v: 1, manifest: null })
+          : wire.missing.encode({ v: 1, missing: [] });
+      };
+      const deps = {
+        self: A,
+        clusterId: 'ab'.repeat(32) as ClusterId,
+        signer,
+        clock,
+        call,
+        logger: quietLogger,
+        emit: () => {},
+        direct: { connected: () => [B, C] },
+        voters: () => [A, B, C],
+        members: () => [A, B, C],
+        isReady: () => true,
+      } as unknown as ConstructorParameters<typeof JobLeader>[1];
+      const run: Duty['run'] = (term, signal, progress) =>
+        new JobLeader(JOB_DEFAULTS, deps, term, signal).run(progress);
+      return { name: 'jobs', run };
+    };
+
+  it('is healthy while its takeover waits for a frozen member', async () => {
+    expect(await faultsOf(duty([C], LIMITS.directRequestMs + 500))).toEqual([]);
+  });
+
+  it('is healthy when a voter names a newer term just before the demotion', async () => {
+    const demote = (ms: number, runner: DutyRunner): void => {
+      if (ms === 1_000) void runner.demote(1 as Term);
+    };
+    expect(await faultsOf(duty([C], 100, 'STALE_TERM'), testClock(), demote)).toEqual([]);
+  });
+
+  it('is reported when a voter keeps naming a newer term and no demotion follows', async () => {
+    expect(await faultsOf(duty([C], 100, 'STALE_TERM'))).toEqual([
+      'jobs: ended by itself: refused',
+    ]);
+  });
+
+  it('is stalled when a majority of the voters keeps failing', async () => {
+    expect(await faultsOf(duty([B, C], 100))).toEqual(['jobs: stalled']);
+  });
+});

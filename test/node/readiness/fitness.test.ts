@@ -1,0 +1,91 @@
+/** A host notices by itself that disk or network fail it, and that they are back. */
+import { expect, it } from 'vitest';
+import type { PeerId } from '../../../src/base/brands.ts';
+import type { KeyValue } from '../../../src/base/ports.ts';
+import { Fitness, type FitnessDeps } from '../../../src/node/readiness/fitness.ts';
+import { memoryKeyValue, quietLogger, testClock } from '../../support/world.ts';
+
+/** One of three persistent members. */
+function host() {
+  const clock = testClock();
+  const connected = new Set(['ben', 'cyd']);
+  const kinds: string[] = [];
+  /** While set, writes wait for it. */
+  let thaw: PromiseWithResolvers<void> | undefined;
+  const room = { bytes: 1e9 };
+  const memory = memoryKeyValue();
+  const root: KeyValue = {
+    ...memory,
+    sub: () => root,
+    async put(key, value) {
+      await thaw?.promise;
+      await memory.put(key, value);
+    },
+  };
+  const peers = () =>
+    ['ben', 'cyd'].map((peerId) => ({ peerId, connected: connected.has(peerId), fresh: false }));
+  const members = new Map(['ada', 'ben', 'cyd'].map((peer) => [peer, { role: 'persistent' }]));
+  const fitness = new Fitness({
+    store: { root, refusal: () => undefined, freeBytes: async () => room.bytes },
+    network: { peers, clocks: { ownErrorMs: () => 0 } },
+    roster: { view: { members } },
+    ...{ clock, log: quietLogger },
+    changed: () =>
+      void kinds.push(
+        fitness
+          .troubles()
+          .map((trouble) => trouble.with)
+          .join(),
+      ),
+  } as unknown as FitnessDeps);
+  fitness.start();
+  return {
+    ...{ connected, kinds, room },
+    freeze() {
+      thaw = Promise.withResolvers();
+    },
+    thaw() {
+      thaw?.resolve();
+      thaw = undefined;
+    },
+    /** Lets time pass, and writes finish in between. */
+    async pass(seconds: number) {
+      for (let i = 0; i < seconds; i++) {
+        clock.advance(1_000);
+        await new Promise(setImmediate);
+      }
+    },
+  };
+}
+
+it('a disk that hangs', async () => {
+  const { freeze, thaw, pass, kinds } = host();
+  await pass(60);
+  freeze();
+  await pass(45);
+  expect(kinds).toEqual(['disk']);
+  thaw();
+  await pass(5);
+  expect(kinds).toEqual(['disk', '']);
+});
+
+it('a full disk', async () => {
+  const { room, pass, kinds } = host();
+  room.bytes = 0;
+  await pass(3);
+  room.bytes = 1e9;
+  await pass(3);
+  expect(kinds).toEqual(['disk', '']);
+});
+
+it('a cut cable', async () => {
+  const { connected, pass, kinds } = host();
+  connected.clear();
+  await pass(40);
+  expect(kinds).toEqual([]);
+  await pass(10);
+  expect(kinds).toEqual(['network']);
+  connected.add('ben' as PeerId);
+  await pass(2);
+  expect(kinds).toEqual(['network', '']);
+});

@@ -1,0 +1,143 @@
+/** Causes are told, the most important one first, and not what follows from them. */
+import { readFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import type { Facts, Reach, Risk } from '../../../src/net/diagnostics/types.ts';
+import { badSettings, diagnose, RULES } from '../../../src/status/doctor/diagnose.ts';
+import { member, running, stopped } from './facts.ts';
+
+const at = (reach: Reach, address = '10.0.0.2:4750') => ({ address, reach });
+const away = (host: number, reach: Reach) =>
+  member(host, { isConnected: false, there: at(reach), back: null, rttMs: null, aheadMs: null });
+const error = (code: 'WRONG_PASSPHRASE' | 'LOOSE_PERMISSIONS' | 'STORE_CORRUPT') => ({
+  obstacle: { code, message: 'a reason', try: 'a remedy' },
+});
+const taken = { address: '/ip4/0.0.0.0/tcp/4750', isMissing: false, takenBy: 'nginx (pid 7)' };
+const gone = { address: '/ip4/10.9.0.1/tcp/4750', isMissing: true };
+const dumb = [{ name: 'wg0', isUp: true, hasMulticast: false, addresses: ['10.0.0.1'] }];
+const listed = (reach: Reach) => ({
+  entrances: [{ ...at(reach, 'boot:4750'), from: 'settings' as const }],
+});
+const late = { standing: 'stranger', members: [], isVoter: false } as const;
+const refusal = { code: 'INVITATION_EXPIRED', message: 'expired' } as const;
+const atRisk = (id: Risk['id']): readonly [Facts, string] => [
+  running({ risks: [{ id, text: 'a risk', remedy: 'a remedy' }] }),
+  id,
+];
+
+/** What is wrong, and the findings, all of them. */
+const CASES: readonly (readonly [Facts, ...string[]])[] = [
+  [stopped({ is: 'closed', group: 'bzzz' }), 'no-access'],
+  [stopped({ other: '/data/control.sock' }), 'other-socket'],
+  [stopped({}, { disk: { freeBytes: 1e9, isReadOnly: true } }), 'read-only'],
+  [stopped({ is: 'stale' }, { disk: { freeBytes: 1e6, isReadOnly: false } }), 'disk-full'],
+  [stopped(error('WRONG_PASSPHRASE')), 'passphrase'],
+  [stopped(error('LOOSE_PERMISSIONS')), 'permissions'],
+  [stopped({}, { listen: [gone] }), 'no-address-to-listen'],
+  [stopped({}, { listen: [taken] }), 'port-taken'],
+  [stopped(error('STORE_CORRUPT')), 'start-failed'],
+  [stopped({ is: 'stale' }), 'daemon-killed'],
+  [stopped(), 'daemon-down'],
+  [stopped({ is: 'mute' }), 'daemon-silent'],
+  [stopped({ is: 'old' }), 'daemon-old'],
+  [stopped({ hasNode: false }), 'no-cluster'],
+  [running({ disk: 'it hangs' }), 'disk'],
+  [running({ electionStop: 'it stopped: EACCES; restart the daemon' }), 'election-stopped'],
+  [running({ copies: ['peer2'], members: [away(2, 'refused'), member(3)] }), 'identity-copied'],
+  [running({ standing: 'removed' }), 'removed'],
+  [running({ ...late, refusal }), 'invitation'],
+  [running({ members: [2, 3].map((i) => member(i, { aheadMs: 60_000 })) }), 'clock'],
+  [running({ members: [away(2, 'silent'), away(3, 'silent')] }, { interfaces: [] }), 'no-network'],
+  [running(late, listed('no-name')), 'bootstrap-name'],
+  [running(late, listed('no-route')), 'other-network'],
+  [running(late, listed('refused')), 'bootstrap-silent'],
+  [running(late, { mdns: { isEnabled: true, trouble: 'EADDRINUSE' } }), 'mdns-port'],
+  [running(late, { interfaces: dumb }), 'no-multicast'],
+  [running({ members: [member(2), away(3, 'narrow')] }), 'small-packets'],
+  [running({ members: [away(2, 'silent'), away(3, 'silent')] }), 'cut-off'],
+  [running({ members: [away(2, 'refused'), away(3, 'silent')] }), 'no-majority'],
+  [running(late), 'not-admitted'],
+  [running({ members: [2, 3].map((i) => member(i, { back: at('silent') })) }), 'closed-port'],
+  [running({ members: [member(2), away(3, 'refused')] }), 'member-away'],
+  [running({ members: [member(2, { isDetour: true, there: at('silent') })] }), 'detour', 'voters'],
+  [running({ members: [member(2), member(3, { there: at('silent') })] }), 'one-way'],
+  ...(['key-cannot-sign', 'key-no-spare', 'restored'] as const).map(atRisk),
+  [running({ slowDisk: 'it is slow' }), 'slow-disk'],
+  [running({ members: [member(2), member(3, { aheadMs: -60_000 })] }), 'clock-elsewhere'],
+  [running({ members: [member(2), member(3, { givenName: 'n1' })] }), 'equal-names'],
+  [running({ members: [member(2), member(3, { version: '1' })] }), 'versions'],
+  [running({ members: [member(2)] }), 'voters'],
+  ...(['key-needs-all', 'no-backup', 'backup'] as const).map(atRisk),
+  [running({ warnings: ['settings differ; see `bzzz config diff`'] }), 'status'],
+];
+
+describe('a diagnosis', () => {
+  it('has no finding on a host that is well, and warns of one voter as `status` does', () => {
+    expect(diagnose(running())).toEqual([]);
+    expect(diagnose(running({ members: [] })).map(({ id }) => id)).toEqual(['voters']);
+  });
+
+  it('never tells of lost packets between daemons of one host', () => {
+    for (const address of ['127.0.0.1:4751', '[::1]:4751', '10.0.0.1:4751']) {
+      const near = member(2, { there: at('narrow', address), back: at('narrow', address) });
+      expect(diagnose(running({ members: [near, member(3)] }))).toEqual([]);
+    }
+  });
+
+  it('names a free port only', () => {
+    const remedyOf = (one: object) => diagnose(stopped({}, { listen: [{ ...taken, ...one }] }))[0];
+    expect(remedyOf({ freePort: 4_753 })?.remedy).toContain('/tcp/4753');
+    expect(remedyOf({})?.remedy).not.toContain('BZZZ_LISTEN');
+  });
+
+  it.each(CASES.map(([facts, ...ids]) => ({ facts, ids })))('names $ids', ({ facts, ids }) => {
+    const found = diagnose(facts);
+    expect(found.map(({ id }) => id)).toEqual(ids);
+    for (const { text, remedy } of found) {
+      expect(text.length).toBeGreaterThan(5);
+      expect(remedy.length).toBeGreaterThan(5);
+    }
+  });
+
+  it('has a case for every rule', () => {
+    const cases = CASES.map(([, id]) => id);
+    expect(cases).toEqual(RULES.slice(1).map(({ id }) => id));
+  });
+
+  it('explains only what another rule finds', () => {
+    const ids = RULES.map(({ id }) => id);
+    expect(
+      RULES.flatMap(({ explains = [] }) => explains.filter((id) => !ids.includes(id))),
+    ).toEqual([]);
+  });
+
+  it('does not say whose clock is wrong where two disagree', () => {
+    const [found] = diagnose(running({ members: [member(2, { aheadMs: 60_000 })] }));
+    expect(found?.id).toBe('clock');
+    expect(found?.text).toContain('no majority');
+  });
+
+  it('leaves a bootstrap node alone that nobody needs', () => {
+    expect(diagnose(running({}, listed('silent')))).toEqual([]);
+  });
+
+  it('hands on what is wrong with the settings', () => {
+    const [found] = badSettings({ code: 'BAD_CONFIG', message: 'node.listn', try: 'correct it' });
+    expect(found).toEqual({
+      ...{ id: 'settings', level: 'error', text: 'node.listn', remedy: 'correct it' },
+    });
+  });
+});
+
+describe('docs/doctor.md', () => {
+  it('has all findings in their order, with their levels', () => {
+    const page = readFileSync(
+      join(resolve(import.meta.dirname, '../../..'), 'docs/doctor.md'),
+      'utf8',
+    );
+    const rows = [...page.matchAll(/^\| `([a-z-]+)` \| (error|warning) \|/gm)];
+    expect(rows.map(([, id, level]) => [id, level])).toEqual(
+      RULES.map(({ id, level }) => [id, level]),
+    );
+  });
+});

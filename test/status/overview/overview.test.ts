@@ -1,0 +1,180 @@
+import { describe, expect, it } from 'vitest';
+import type { AuditPage, AuditQuery } from '../../../src/audit/documents.ts';
+import type { AuditRow } from '../../../src/audit/row.ts';
+import type { SessionDocument } from '../../../src/mpc/api/documents.ts';
+import type { KeyGlance } from '../../../src/mpc/party/all-keys.ts';
+import type { PeerDocument, RosterDocument } from '../../../src/node/schemas/schemas.ts';
+import { type OverviewInput, overviewOf } from '../../../src/status/overview/overview.ts';
+import { RecentActs } from '../../../src/status/overview/recent-acts.ts';
+
+const HOSTS = ['attic', 'cellar', 'shed'];
+const key = (
+  name: string,
+  threshold: number,
+  holders: readonly string[],
+  standing: KeyGlance['standing'] = 'active',
+): KeyGlance => {
+  const parties = holders.map((peerId) => ({ peerId }));
+  return { key: { name, keyId: name.padEnd(64, '0'), threshold, parties }, standing };
+};
+const peer = (peerId: string, more: object = {}) =>
+  ({
+    ...{ peerId, ready: true, connected: true, rttMs: 2, version: '0.2.0', addrs: [] },
+    ...more,
+  }) as unknown as PeerDocument;
+
+const look = (more: Partial<OverviewInput> = {}) =>
+  overviewOf({
+    ...{ self: 'attic', version: '0.2.0', wallMs: Date.UTC(2026, 0, 1), unready: [] },
+    uptimeMs: 60_000,
+    working: new Set(HOSTS),
+    roster: {
+      cluster: 'lab',
+      members: HOSTS.map((id) => ({ peerId: id, name: id, role: 'persistent', voter: true })),
+    } as unknown as RosterDocument,
+    peers: [peer('cellar'), peer('shed')],
+    silentMs: () => 1_000,
+    leader: undefined,
+    ...{ keys: [], sessions: [], warnings: [], acts: [], health: [], metrics: [] },
+    ...more,
+  });
+
+describe('the overview of a cluster', () => {
+  const keys = [key('release', 2, HOSTS), key('coins', 3, HOSTS), key('old', 2, HOSTS)];
+
+  it('shows first the keys that need somebody, and how many hosts may still go', () => {
+    const { rows } = look({ keys }).keys;
+    expect(rows.map(({ name, spare }) => [name, spare])).toEqual([
+      ['coins', 0],
+      ['old', 1],
+      ['release', 1],
+    ]);
+    const working = new Set(['attic', 'cellar']);
+    const away = look({ keys, working, peers: [peer('cellar'), peer('shed', { ready: false })] });
+    expect(away.keys.rows.map(({ name, spare }) => [name, spare])).toEqual([
+      ['coins', -1],
+      ['old', 0],
+      ['release', 0],
+    ]);
+    expect(away.hosts.map(({ name, neededFor }) => [name, neededFor.names])).toEqual([
+      ['attic', ['old', 'release']],
+      ['cellar', ['old', 'release']],
+      ['shed', []],
+    ]);
+  });
+
+  it('does not count a host that has gone since it was last heard', () => {
+    const peers = [peer('cellar', { connected: false }), peer('shed')];
+    const seen = look({ keys: [key('release', 3, HOSTS)], peers });
+    expect(seen.keys).toMatchObject({ cannot: 1, rows: [{ spare: -1 }] });
+    expect(seen.hosts.map(({ state }) => state)).toEqual(['ready', 'away', 'ready']);
+  });
+
+  it('counts hosts that sign though they are not ready, as with a wrong clock', () => {
+    const peers = [peer('cellar', { ready: false }), peer('shed')];
+    const seen = look({ keys: [key('release', 3, HOSTS)], peers, unready: ['its clock is wrong'] });
+    expect(seen.keys.rows).toMatchObject([{ spare: 0 }]);
+    expect(seen.hosts.map(({ state }) => state)).toEqual(['not ready', 'not ready', 'ready']);
+  });
+
+  it('does not count a share of this host that cannot be used', () => {
+    const some = [key('a', 2, HOSTS, 'lost'), key('b', 2, HOSTS), key('c', 2, HOSTS, 'stopped')];
+    expect(look({ keys: some }).keys.rows).toMatchObject([
+      { name: 'a', spare: 0, own: 'lost' },
+      { name: 'c', spare: 0, own: 'stopped' },
+      { name: 'b', spare: 1, own: null },
+    ]);
+  });
+
+  it('marks the keys that are too old to sign on this host', () => {
+    const { rows } = look({ keys, overdue: new Set(['old'.padEnd(64, '0')]) }).keys;
+    expect(rows.filter(({ overdue }) => overdue).map(({ name }) => name)).toEqual(['old']);
+  });
+
+  it('finds keys among thousands by a part of their names', () => {
+    const many = Array.from({ length: 4_000 }, (_, i) => key(`key-${i}`, 2, HOSTS));
+    const found = look({ keys: many, find: 'KEY-39' }).keys;
+    expect([found.total, found.found, found.rows.length]).toEqual([4_000, 111, 50]);
+  });
+
+  it('puts questions into words, with what only the host may answer as a command', () => {
+    const times = { createdAt: 'a', expiresAt: 'b', initiator: 'cellar' };
+    const sessions = [
+      {
+        ...{ sessionId: '11', ...times, needs: 1 },
+        approval: {
+          ...{ state: 'waiting', key: 'release', purpose: 'v2', requester: 'shed' },
+          ...{ messageHash: 'ab', messageSize: 5, what: { text: 'a letter' } },
+        },
+      },
+      { sessionId: '22', ...times, approval: { state: 'approved' } },
+      {
+        ...{ sessionId: '3'.repeat(64), ...times },
+        change: { state: 'open', answer: 'waiting', key: 'coins', after: null, needs: 2 },
+      },
+    ] as unknown as SessionDocument[];
+    expect(look({ sessions }).questions).toMatchObject([
+      {
+        key: 'release',
+        purpose: 'v2',
+        asker: 'shed',
+        message: { hash: 'ab', size: 5, text: 'a letter' },
+        command: null,
+      },
+      {
+        key: 'coins',
+        purpose: 'the end, for good, of the key',
+        details: [{ name: 'change', values: [expect.stringContaining('cannot be undone')] }],
+        command: `bzzz session approve ${'3'.repeat(16)}`,
+      },
+    ]);
+  });
+
+  it('names the hosts that asked for signatures, and where the others are', () => {
+    const row = { action: 'key.signed', time: 'a', key: 'release', outcome: 'ok' };
+    const acts = ['self', 'shed'].map((actor) => ({ ...row, actor })) as unknown as AuditRow[];
+    const relayed = '/ip4/10.0.0.9/tcp/1/p2p/x/p2p-circuit';
+    const peers = [peer('cellar', { addrs: [relayed, '/ip4/10.0.0.2/tcp/1'] }), peer('shed')];
+    const seen = look({ acts, peers });
+    expect(seen.signatures.map(({ asker }) => asker)).toEqual(['attic', 'shed']);
+    expect(seen.hosts.map(({ address }) => address)).toEqual([null, '10.0.0.2', null]);
+    expect(seen.startedAt).toBe('2025-12-31T23:59:00.000Z');
+  });
+
+  it('takes the command out of each warning', () => {
+    const warnings = [
+      'full: `bzzz rm --list` names it',
+      'one waits for you: bzzz session ls',
+      'sad',
+    ];
+    expect(look({ warnings }).warnings).toEqual([
+      { text: 'full: `bzzz rm --list` names it', command: 'bzzz rm --list' },
+      { text: 'one waits for you', command: 'bzzz session ls' },
+      { text: 'sad', command: null },
+    ]);
+  });
+});
+
+describe('recent acts', () => {
+  it('are searched once, then only new lines are read', async () => {
+    const log: AuditRow[] = [];
+    const asked: AuditQuery[] = [];
+    const add = (action: string) =>
+      void log.push({ seq: log.length + 1, action, time: '', actor: '' } as AuditRow);
+    const page = async (query: AuditQuery): Promise<AuditPage> => {
+      asked.push(query);
+      const rows = log.filter(
+        ({ seq, action }) => seq > (query.after ?? 0) && action === (query.action ?? action),
+      );
+      return { rows: rows.slice(-(query.limit ?? 50)), next: log.length };
+    };
+    for (let i = 0; i < 100; i++) add(i % 2 === 0 ? 'key.signed' : 'key.sign');
+    const acts = new RecentActs(page, () => 0, ['key.signed', 'backend.switched']);
+    expect((await acts.newest()).map(({ seq }) => seq)).toEqual(
+      Array.from({ length: 20 }, (_, i) => 99 - 2 * i),
+    );
+    add('backend.switched');
+    expect((await acts.newest()).at(-1)?.seq).toBe(101);
+    expect(asked.slice(2)).toEqual([{ after: 100, limit: 1_000 }]);
+  });
+});

@@ -1,0 +1,173 @@
+/** The risks that `status`, `doctor` and the web UI report, and when they end. */
+import { describe, expect, it } from 'vitest';
+import type { KeyGlance } from '../../src/mpc/party/all-keys.ts';
+import { outlooks } from '../../src/node/key-outlook.ts';
+import { type RiskFacts, type RiskHost, risksOf } from '../../src/status/risks.ts';
+
+const NAMES = ['attic', 'cellar', 'shed'];
+
+interface Situation extends Partial<Pick<RiskFacts, 'backupAtMs' | 'notInBackup' | 'ignored'>> {
+  /** Changes to three healthy voters. This host is attic. */
+  readonly hosts?: Readonly<Record<string, Partial<RiskHost>>>;
+  readonly notReady?: readonly string[];
+  readonly keys?: readonly KeyGlance[];
+}
+
+const key = (
+  name: string,
+  threshold = 2,
+  holders = NAMES,
+  standing: KeyGlance['standing'] = 'active',
+): KeyGlance => ({
+  key: { name, keyId: name, threshold, parties: holders.map((peerId) => ({ peerId })) },
+  standing,
+});
+
+function risks({ hosts: changes = {}, notReady = [], keys = [], ...rest }: Situation) {
+  const hosts = NAMES.map(
+    (name): RiskHost => ({
+      peerId: name,
+      name,
+      isSelf: name === 'attic',
+      isVoter: true,
+      isDown: false,
+      restored: undefined,
+      hasOlderDisk: false,
+      backup: undefined,
+      ...changes[name],
+    }),
+  );
+  const up = hosts.filter(({ isDown }) => !isDown).map(({ name }) => name);
+  const present = new Map(
+    up.map((name) => [name, notReady.includes(name) ? 'not ready' : 'signs'] as const),
+  );
+  return risksOf({
+    hosts,
+    keys: outlooks()(keys, 'attic', present).keys,
+    backupAtMs: undefined,
+    notInBackup: [],
+    ignored: [],
+    ...rest,
+  });
+}
+
+const lines = (situation: Situation): readonly string[] =>
+  risks(situation).map(({ id, text, remedy }) => `${id} | ${text} | ${remedy}`);
+const ids = (situation: Situation): readonly string[] => risks(situation).map(({ id }) => id);
+const down = { isDown: true };
+
+it('a healthy cluster has no risks, with keys or without', () => {
+  expect(risks({})).toEqual([]);
+  expect(risks({ keys: [key('ca')], backupAtMs: 1 })).toEqual([]);
+});
+
+describe('holders', () => {
+  it('names a host that is down, and the keys that have no spare without it', () => {
+    const keys = ['a', 'b', 'c', 'd', 'e'].map((name) => key(name));
+    expect(lines({ hosts: { shed: down }, keys })).toEqual([
+      expect.stringMatching(/^member-away \| shed is down/),
+      'key-no-spare | 5 keys (a, b, c and 2 more) have no spare holder | bring shed back online',
+    ]);
+  });
+
+  it('tells keys that cannot sign from those that have no spare', () => {
+    const keys = [key('ca'), key('pair', 2, ['attic', 'shed'])];
+    expect(lines({ hosts: { shed: down }, keys }).slice(1)).toEqual([
+      'key-cannot-sign | key pair cannot sign | bring shed back online',
+      'key-no-spare | key ca has no spare holder | bring shed back online',
+    ]);
+    expect(lines({ hosts: { shed: down, cellar: down }, keys })).toEqual([
+      expect.stringContaining('cellar, shed are down'),
+      expect.stringContaining('2 keys (ca, pair) cannot sign | bring cellar, shed back online'),
+    ]);
+  });
+
+  it.each<[string, Situation, RegExp]>([
+    ['is not ready', { keys: [key('ca')], notReady: ['shed'] }, /`bzzz doctor` on shed/],
+    ['lost its share', { keys: [key('ca', 2, NAMES, 'lost')] }, /repair the share/],
+    ['was removed', { keys: [key('ca', 2, ['attic', 'cellar', 'gone'])] }, /reshare/],
+  ])('does not count a holder that %s as a spare', (_, situation, remedy) => {
+    expect(risks(situation)).toEqual([
+      { id: 'key-no-spare', text: expect.any(String), remedy: expect.stringMatching(remedy) },
+    ]);
+  });
+
+  it('leaves out keys that are stopped, being generated, or reported for removed holders', () => {
+    const keys = [
+      key('stopped', 2, NAMES, 'stopped'),
+      key('new', 2, NAMES, 'pending'),
+      key('orphan', 2, ['attic', 'gone', 'lost']),
+    ];
+    expect(risks({ keys })).toEqual([]);
+  });
+
+  it('lets the operator accept a key that needs all holders, but still reports an outage', () => {
+    const keys = [key('all', 3)];
+    expect(lines({ keys, ignored: ['no-backup'] })).toEqual([
+      expect.stringMatching(/key reshare all .*node.ignore_warnings no-backup,key-needs-all`$/),
+    ]);
+    const ignored = ['key-needs-all'];
+    expect(ids({ keys, ignored })).toEqual([]);
+    expect(ids({ keys, ignored, hosts: { shed: down } })).toEqual([
+      'member-away',
+      'key-cannot-sign',
+    ]);
+  });
+});
+
+describe('backups', () => {
+  const notInBackup = ['ca', 'release'];
+  const hosts = { cellar: { backup: 'missing' }, shed: { backup: 'outdated' } } as const;
+
+  it('reports shares without a backup, and a backup that is older than the shares', () => {
+    expect(lines({ notInBackup })).toEqual([
+      expect.stringMatching(/^no-backup .* 2 keys and has no backup \| run `bzzz backup FILE/),
+    ]);
+    expect(lines({ notInBackup, backupAtMs: Date.UTC(2026, 0, 1) })).toEqual([
+      expect.stringMatching(/^backup .*2026-01-01.* older than the shares of ca, release/),
+    ]);
+  });
+
+  it('names the other hosts that announce the same', () => {
+    expect(lines({ hosts })).toEqual([
+      expect.stringMatching(/^no-backup .* on cellar .* there$/),
+      expect.stringMatching(/^backup .* on shed .* there$/),
+    ]);
+  });
+
+  it('can be turned off one by one', () => {
+    expect(ids({ hosts, notInBackup, ignored: ['no-backup'] })).toEqual(['backup']);
+    expect(ids({ hosts, notInBackup, ignored: ['no-backup', 'backup'] })).toEqual([]);
+  });
+});
+
+describe('a restored voter', () => {
+  const remedies = (hosts: NonNullable<Situation['hosts']>): readonly string[] =>
+    risks({ hosts }).map(({ remedy }) => remedy);
+
+  it('causes one warning, with the steps that are left', () => {
+    expect(remedies({ shed: { restored: 'voter', hasOlderDisk: true } })).toEqual([
+      'run `bzzz roster demote shed` on another voter, then restart the daemon on shed',
+    ]);
+    const restart = ['restart the daemon on shed'];
+    expect(remedies({ shed: { restored: 'voter', isVoter: false } })).toEqual(restart);
+    // The leader may promote it again before the restart.
+    expect(remedies({ shed: { restored: 'demoted' } })).toEqual(restart);
+    expect(remedies({ attic: { restored: 'demoted' } })).toEqual([
+      'restart the daemon on this host',
+    ]);
+  });
+
+  it('needs a recovery when the other voters are no majority', () => {
+    const restored = { restored: 'voter' } as const;
+    const recover = expect.stringMatching(/`bzzz roster recover .* then restart/);
+    expect(remedies({ cellar: restored, shed: restored })).toEqual([recover, recover]);
+    expect(remedies({ cellar: { isVoter: false }, shed: restored })).toEqual([recover]);
+  });
+
+  it('needs no restart if only its data directory was rolled back', () => {
+    expect(remedies({ shed: { hasOlderDisk: true } })).toEqual([
+      'run `bzzz roster demote shed` on another voter',
+    ]);
+  });
+});

@@ -1,0 +1,108 @@
+/** The warnings of `bzzz status`. */
+import { expect, it } from 'vitest';
+import type { PeerId } from '../../src/base/brands.ts';
+import { LIMITS } from '../../src/base/limits.ts';
+import {
+  auditWarnings,
+  contentWarnings,
+  localWarnings,
+  questionWarnings,
+  roomWarnings,
+  versionWarnings,
+} from '../../src/status/warnings.ts';
+import { roomUse } from '../../src/ucxl/versions/room.ts';
+import { openDisk } from '../dht/support.ts';
+import { guardOver, recordRules, resultOf } from '../support/results.ts';
+import { testClock, testSigner } from '../support/world.ts';
+
+it.each([
+  [0, []],
+  [1, ['1 question waits for you: bzzz session ls']],
+  [3, ['3 questions wait for you: bzzz session ls']],
+])('counts %i questions for the operator', (count, warnings) => {
+  expect(questionWarnings(count)).toEqual(warnings);
+});
+
+it('warns of local backends in production, with the way back', () => {
+  const one = { component: 'sync', backend: 'hybrid', isolated: false, previous: [] } as const;
+  expect(localWarnings([one])).toEqual([]);
+  const local = { ...one, backend: 'mock' } as const;
+  const before = [{ backend: 'hybrid', percent: 100 }] as const;
+  const ways = localWarnings([
+    local,
+    { ...local, previous: [...before] },
+    { ...one, isolated: true },
+  ]);
+  expect(ways.map((warning) => warning.split(': ').at(-1))).toEqual([
+    '`bzzz config set sync.backend hybrid`',
+    '`bzzz backend rollback sync`',
+    '`bzzz backend rollback sync`',
+  ]);
+});
+
+it('warns when the record store is 80 % full, and names the host with the most results', async () => {
+  const disk = await openDisk();
+  const ada = await testSigner('ada');
+  const kinds = recordRules(ada.peerId);
+  const { guard } = guardOver(disk.store, kinds, testClock(), { maxRecords: 10 });
+  for (let i = 0; i < 8; i++) {
+    expect(roomWarnings(guard.space)).toEqual([]);
+    const { key, value } = resultOf(kinds, ada, `${i}`);
+    await guard.store(key, value);
+  }
+  const [warning] = roomWarnings(guard.space);
+  expect(warning).toContain('80 % full');
+  expect(warning).toContain(`8, are by ${ada.peerId}`);
+  await disk.remove();
+});
+
+const [ada, bob] = ['ada', 'bob'] as PeerId[] as [PeerId, PeerId];
+
+it('warns when 80 % of the room for versions is taken, and names who wrote most', () => {
+  const nameOf = (peer: PeerId): string => `host ${peer}`;
+  const warningsAt = (...used: (readonly [PeerId, number])[]): readonly string[] => {
+    const contents = roomUse(new Map(used), 100 * 1_048_576);
+    return versionWarnings({ records: roomUse(new Map(), 1), contents }, nameOf);
+  };
+  const MIB = 1_048_576;
+  expect(warningsAt([ada, 39 * MIB], [bob, 39 * MIB])).toEqual([]);
+  const remedy =
+    'then new ones are refused: `bzzz config set versions.keep 100` drops old ones here';
+  expect(warningsAt([ada, 39 * MIB], [bob, 45 * MIB], ['eve' as PeerId, 8 * MIB])).toEqual([
+    `the room for small contents is 92 % full, and host bob has most of it, 45 MiB; ${remedy}`,
+  ]);
+  expect(warningsAt([ada, 41 * MIB], [bob, MIB])).toEqual([
+    `host ada has taken 82 % of its half of the room for small contents, 41 MiB; ${remedy}`,
+  ]);
+});
+const share = { bytes: 0.8 * LIMITS.blockShareBytes, contents: 7 };
+
+it('warns when 80 % of the room for large content is used, here or on another host', () => {
+  const full = { part: 0.8, largest: { owner: bob, ...share } };
+  const left = { root: 'a', at: 0, holders: [ada], storedBy: [] };
+  const at = (part: number, taken: number, leftBytes = 0) =>
+    contentWarnings(ada, {
+      room: { ...full, part },
+      own: {
+        largestShare: () => ({ at: bob, ...share, bytes: taken * LIMITS.blockShareBytes }),
+        listOrphaned: () => [{ ...left, size: leftBytes }],
+      },
+    });
+  expect(at(0.79, 0.79)).toEqual([]);
+  const [here, there] = at(0.8, 0.9);
+  expect(here).toMatch(/here is 80 % full.*7 with 410 MiB, is by bob: `bzzz rm --list` on bob/);
+  expect(there).toMatch(/90 % of its place on bob.*`bzzz rm PIN`/);
+  // If the hosts that stored most of it were removed, only this host can free the room.
+  expect(at(0.8, 0, share.bytes - 1)[0]).toContain('is by bob');
+  const [left410] = at(0.8, 0, share.bytes);
+  expect(left410).toMatch(/1 with 410 MiB, is by hosts that are no members.* --list` here names/);
+});
+
+it('suggests an archive before the audit log gives up lines, and counts what it lacks', () => {
+  const whole = { used: 0.79, waiting: 0, lost: 0, dropped: 0 };
+  expect(auditWarnings(whole)).toEqual([]);
+  const [full] = auditWarnings({ ...whole, used: 0.8 });
+  expect(full).toMatch(/80 % full.*`bzzz audit archive --before TIME FILE`/);
+  const broken = auditWarnings({ used: 0, waiting: 3, lost: 904, dropped: 50 });
+  expect(broken.join()).toMatch(/gave up 50 lines.*lacks 904 acts.*3 acts wait/);
+});

@@ -1,0 +1,120 @@
+/** Data formats: a newer one is refused, an older one is migrated. */
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { encode } from '../../src/base/codec.ts';
+import type { KeyValue } from '../../src/base/ports.ts';
+import { beginRun, formatFile, lastRun } from '../../src/storage/format.ts';
+import { DATA_FORMAT, type Migration, within } from '../../src/storage/migrations.ts';
+import { openStore } from '../../src/storage/store.ts';
+import { memoryKeyValue } from '../support/world.ts';
+
+let root: string;
+let file: string;
+beforeEach(async () => {
+  root = await mkdtemp(join(tmpdir(), 'bzzz-format-'));
+  file = formatFile(join(root, 'db'));
+});
+afterEach(() => rm(root, { recursive: true, force: true }));
+
+/** Marks every key that it finds, and counts how often. */
+const marking: Migration = {
+  to: DATA_FORMAT,
+  async changes(store) {
+    const times = (await store.sub('marks').get('times'))?.[0] ?? 0;
+    const keys: string[] = [];
+    for await (const [key] of store.sub('keys').entries()) keys.push(key);
+    return within('marks', [
+      { type: 'put', key: 'times', value: Uint8Array.of(times + 1) },
+      ...keys.map((key) => ({ type: 'put', key, value: Uint8Array.of(1) }) as const),
+    ]);
+  },
+};
+const times = async (store: KeyValue) => (await store.sub('marks').get('times'))?.[0] ?? 0;
+
+/** Does the same as version 0.1.0 at its start. */
+const runOld = async (store: KeyValue) =>
+  store.put('node!boot', encode((await lastRun(store)) + 1));
+
+describe('a run', () => {
+  it('has a number of its own, over restarts of the database', async () => {
+    for (const run of [1, 2, 3]) {
+      const store = await openStore(join(root, 'db'), 'create');
+      expect(await beginRun(store.root, file)).toBe(run);
+      await store.close();
+    }
+  });
+
+  it('is synced, with its migration in the same batch', async () => {
+    const store = memoryKeyValue();
+    const batches: { keys: string[]; options: unknown }[] = [];
+    const spy: KeyValue = {
+      ...store,
+      put: () => Promise.reject(new Error('not in a batch')),
+      batch: async (ops, options) => {
+        batches.push({ keys: ops.map(({ key }) => key), options });
+        await store.batch(ops);
+      },
+    };
+    await beginRun(spy, file, [marking]);
+    const keys = ['marks!times', 'node!boot', 'node!format'];
+    expect(batches).toEqual([{ keys, options: { sync: true } }]);
+  });
+
+  it('is not counted from anew when its number was altered', async () => {
+    const store = memoryKeyValue();
+    await store.put('node!boot', Uint8Array.of(0x61, 0x61));
+    await expect(beginRun(store, file)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
+  });
+});
+
+describe('a migration', () => {
+  it('runs once, and again after an earlier version ran in between', async () => {
+    const store = memoryKeyValue();
+    await runOld(store);
+    await store.put('keys!a', Uint8Array.of(0));
+    for (const run of [2, 3, 4]) expect(await beginRun(store, file, [marking])).toBe(run);
+    expect(await times(store)).toBe(1);
+    expect(await readFile(file, 'utf8')).toBe(`bzzz-data ${DATA_FORMAT}\n`);
+    await runOld(store);
+    await store.put('keys!b', Uint8Array.of(0));
+    expect(await beginRun(store, file, [marking])).toBe(6);
+    expect(await times(store)).toBe(2);
+    expect(await store.get('marks!b')).toEqual(Uint8Array.of(1));
+  });
+
+  it('that fails changes nothing, and is tried again at the next start', async () => {
+    const store = memoryKeyValue();
+    const broken: Migration = { to: DATA_FORMAT, changes: () => Promise.reject(new Error('disk')) };
+    await expect(beginRun(store, file, [marking, broken])).rejects.toThrow('disk');
+    expect([await times(store), await lastRun(store)]).toEqual([0, 0]);
+    await beginRun(store, file, [marking]);
+    expect(await times(store)).toBe(1);
+  });
+});
+
+it('has a row for the newest format in docs/data.md', async () => {
+  const page = await readFile(join(import.meta.dirname, '../../docs/data.md'), 'utf8');
+  const formats = [...page.matchAll(/^\| (\d+) \|/gm)].map(([, format]) => Number(format));
+  expect(formats.at(-1)).toBe(DATA_FORMAT);
+});
+
+describe('a newer format', () => {
+  it('in the store counts, whatever the file says', async () => {
+    const store = memoryKeyValue();
+    await store.put('node!format', encode({ v: DATA_FORMAT + 1, boot: 0, more: true }));
+    await expect(beginRun(store, file)).rejects.toMatchObject({ code: 'SCHEMA_TOO_NEW' });
+    expect(await lastRun(store)).toBe(0);
+  });
+
+  it.each([
+    [`bzzz-data ${DATA_FORMAT + 1}\n`, 'SCHEMA_TOO_NEW'],
+    [`bzzz-data ${DATA_FORMAT + 1} compressed\n`, 'SCHEMA_TOO_NEW'],
+    ['', 'DISK_FAILED'],
+    ['bzzz-data two\n', 'DISK_FAILED'],
+  ])('in the file, %j, is refused before the store is opened', async (text, code) => {
+    await writeFile(file, text);
+    await expect(openStore(join(root, 'db'), 'create')).rejects.toMatchObject({ code });
+  });
+});

@@ -1,0 +1,178 @@
+/** No file of the store contains a destroyed share, whatever else the store contains. */
+import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { decode } from '@ipld/dag-cbor';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import type { ClusterId, KeyId, PeerId, SessionId } from '../../src/base/brands.ts';
+import { keyFile } from '../../src/mpc/keys/keyfile.ts';
+import type { Keystore } from '../../src/mpc/keys/keystore.ts';
+import { prepareDataDir } from '../../src/storage/datadir.ts';
+import { beginRun, formatFile } from '../../src/storage/format.ts';
+import { openShares } from '../../src/storage/shares.ts';
+import { openStore, type Store } from '../../src/storage/store.ts';
+import { systemRandom } from '../../src/system/system.ts';
+import { quietLogger } from '../support/world.ts';
+
+/** Any run of 24 bytes has one of these pieces, which overlap by half. */
+const WINDOW = 16;
+const keyId = '22'.repeat(32) as KeyId;
+const session = (n: number) => n.toString(16).padStart(64, '0') as SessionId;
+const activeRow = `a/${keyId}`;
+
+let root: string;
+let store: Store;
+let keystore: Keystore;
+/** Every ciphertext in which the share was ever written, and the keys to them. */
+let written: Uint8Array[];
+
+beforeEach(async () => {
+  root = await mkdtemp(join(tmpdir(), 'bzzz-wipe-'));
+  written = [];
+  await start();
+});
+afterEach(async () => {
+  await store.close();
+  await rm(root, { recursive: true, force: true });
+});
+
+async function start(): Promise<void> {
+  const paths = await prepareDataDir(join(root, 'data'));
+  store = await openStore(paths.db, 'create');
+  const source = keyFile(paths.shareKey, systemRandom);
+  const self = { clusterId: 'ab'.repeat(32) as ClusterId, self: '12D3KooWself' as PeerId };
+  keystore = await openShares(
+    { paths, store },
+    { ...self, random: systemRandom, source },
+    quietLogger,
+  );
+}
+
+async function restart(): Promise<void> {
+  await store.close();
+  await start();
+}
+
+const note = async (row: string): Promise<void> => {
+  const bytes = await store.root.sub('shares').get(row);
+  if (bytes === undefined) throw new Error(`no row ${row}`);
+  const { wrappedKey, body } = decode<Record<'wrappedKey' | 'body', Uint8Array>>(bytes);
+  written.push(wrappedKey, body);
+};
+
+/** Makes the share of an epoch as a session does. */
+async function make(epoch: number): Promise<void> {
+  const share = { index: 1, signingShare: systemRandom.bytes(32) };
+  await keystore.putPending(
+    session(epoch),
+    { share, epoch, attached: new Uint8Array(40) },
+    () => true,
+  );
+  await note(`p/${session(epoch)}`);
+  await keystore.activate(session(epoch), keyId);
+  await note(activeRow);
+}
+
+/** Other rows of a node, behind and before the shares, so that the store has several tables. */
+async function fill(run: number): Promise<void> {
+  for (let i = 0; i < 60; i++) {
+    const ops = ['keys', 'sessions', 'zeta'].map((owner) => ({
+      ...{ type: 'put' as const, key: `${owner}!${run}-${i}` },
+      value: systemRandom.bytes(32_768),
+    }));
+    await store.root.batch(ops);
+  }
+}
+
+/** Counts the written pieces that a file of the store contains. */
+async function left(ciphertexts: readonly Uint8Array[] = written): Promise<number> {
+  const db = join(root, 'data/db');
+  const files = await Promise.all((await readdir(db)).map((name) => readFile(join(db, name))));
+  let found = 0;
+  for (const text of ciphertexts) {
+    for (let at = 0; at + WINDOW <= text.length; at += WINDOW / 2) {
+      const piece = Buffer.from(text.subarray(at, at + WINDOW));
+      if (files.some((file) => file.includes(piece))) found++;
+    }
+  }
+  return found;
+}
+
+const wipe = async (): Promise<void> => {
+  await keystore.dropActive(keyId);
+  await keystore.erasure.swept();
+};
+
+describe('a wiped share', () => {
+  it('that was written in this run is gone, its pending copy too', async () => {
+    await make(0);
+    expect(await left()).toBeGreaterThan(10);
+    await wipe();
+    expect(await left()).toBe(0);
+  });
+
+  it('that was written in an earlier run is gone, and others stay', async () => {
+    await make(0);
+    const other = { share: { index: 1, signingShare: new Uint8Array(32).fill(7) }, epoch: 0 };
+    const stays = { ...other, attached: new Uint8Array(0) };
+    await keystore.putPending(session(99), stays, () => true);
+    for (let run = 0; run < 3; run++) {
+      await fill(run);
+      await restart();
+    }
+    expect(await left()).toBeGreaterThan(10);
+    await wipe();
+    expect(await left()).toBe(0);
+    expect((await keystore.pending(session(99)))?.share).toEqual(other.share);
+  });
+
+  it('is gone while somebody reads all records', async () => {
+    await make(0);
+    await fill(0);
+    const reader = store.root.entries()[Symbol.asyncIterator]();
+    await reader.next();
+    await wipe();
+    expect(await left()).toBe(0);
+    await reader.return?.();
+  });
+
+  it('of the epoch before goes when a new one takes its place', async () => {
+    await make(0);
+    const old = [...written];
+    await restart();
+    await make(1);
+    await keystore.erasure.swept();
+    expect(await left(old)).toBe(0);
+    expect((await keystore.share(keyId))?.epoch).toBe(1);
+  });
+
+  it('goes at the next start when the daemon was killed before', async () => {
+    await make(0);
+    // What stands on the disk between the deletion and the sweep.
+    await store.root.sub('shares').batch(
+      [
+        { type: 'put', key: 'sweep', value: Uint8Array.of(1) },
+        { type: 'del', key: activeRow },
+      ],
+      {
+        sync: true,
+      },
+    );
+    expect(await left()).toBeGreaterThan(10);
+    await restart();
+    await keystore.erasure.swept();
+    expect(await left()).toBe(0);
+    expect(await store.root.sub('shares').get('sweep')).toBeUndefined();
+  });
+
+  it('of an earlier version, which left it in the files, goes at the upgrade', async () => {
+    await make(0);
+    await store.root.sub('shares').del(activeRow, { sync: true });
+    await restart();
+    expect(await left()).toBeGreaterThan(10);
+    await beginRun(store.root, formatFile(join(root, 'data/db')));
+    await restart();
+    await keystore.erasure.swept();
+    expect(await left()).toBe(0);
+  });
+});

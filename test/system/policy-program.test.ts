@@ -1,0 +1,225 @@
+import { chmod, chown, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { basename, dirname, join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
+import type { SessionId } from '../../src/base/brands.ts';
+import type { PolicyQuestion } from '../../src/mpc/policy/policy-program.ts';
+import { policyProgram } from '../../src/system/policy-program.ts';
+import { checkPolicyProgram } from '../../src/system/policy-program-check.ts';
+import { steadyClock } from '../support/steady-clock.ts';
+import { quietLogger } from '../support/world.ts';
+
+let dir: string;
+beforeAll(async () => {
+  dir = await mkdtemp(join(tmpdir(), 'bzzz-policy-'));
+});
+afterAll(() => rm(dir, { recursive: true }));
+
+const question: PolicyQuestion = {
+  v: 1,
+  sessionId: 'ab'.repeat(32) as SessionId,
+  key: { keyId: 'cd'.repeat(32), name: 'release', suite: 'ed25519' },
+  purpose: 'releases "quoted" $HOME',
+  requester: 'ann',
+  policy: 'auto',
+  messageHash: 'ef'.repeat(32),
+  messageSize: 65_536,
+  message: '5a'.repeat(65_536),
+  what: { form: 'raw', text: 'zeros', fields: {} },
+};
+
+let serial = 0;
+async function program(body: string): Promise<string> {
+  const path = join(dir, `policy-${++serial}`);
+  await writeFile(path, `#!/bin/sh\n${body}\n`, { mode: 0o700 });
+  return path;
+}
+const deps = { clock: steadyClock, logger: quietLogger };
+const ask = async (body: string) => policyProgram(await program(body), deps)(question);
+
+describe('an external policy program', () => {
+  it('reads the question as JSON, and says yes with exit code 0', async () => {
+    const heard = join(dir, 'heard');
+    expect(await ask(`cat > ${heard}`)).toEqual({ ok: true });
+    expect(JSON.parse(await readFile(heard, 'utf8'))).toEqual(question);
+  });
+
+  it('can open /dev/stdin and /dev/stderr', async () => {
+    expect(await ask('head -c 6 /dev/stdin > /dev/stderr; exit 1')).toEqual({
+      ok: false,
+      reason: '{"v":1',
+    });
+  });
+
+  it('says no with any other code; the first line of its errors is the reason', async () => {
+    expect(await ask('echo "over the limit" >&2; echo more >&2; exit 1')).toEqual({
+      ok: false,
+      reason: 'over the limit',
+    });
+    expect(await ask('exit 3')).toEqual({ ok: false, reason: 'exit code 3' });
+    expect(await ask('kill -9 $$')).toEqual({ ok: false, reason: 'it was ended by SIGKILL' });
+  });
+
+  it('has its reason cut to 200 bytes without control characters, however much it says', async () => {
+    const verdict = await ask(
+      'printf "\\033[2Jna\\303\\257ve" >&2; yes é | head -c 100000 | tr -d "\\n" >&2; exit 1',
+    );
+    if (verdict.ok) throw new Error('it said no');
+    expect(verdict.reason.startsWith('[2Jnaïveé')).toBe(true);
+    expect(Buffer.byteLength(verdict.reason)).toBeLessThanOrEqual(200);
+  });
+
+  it('runs with an empty environment and takes no part of ours', async () => {
+    process.env.BZZZ_SECRET_CANARY = 'canary';
+    const heard = join(dir, 'environment');
+    expect(await ask(`env > ${heard}; pwd >> ${heard}`)).toEqual({ ok: true });
+    const seen = await readFile(heard, 'utf8');
+    delete process.env.BZZZ_SECRET_CANARY;
+    expect(seen).not.toContain('canary');
+    expect(seen.trim().split('\n').at(-1)).toBe('/');
+  });
+
+  it('may decide without reading: a closed pipe ends nothing', async () => {
+    expect(await ask('exec 0<&-; exit 0')).toEqual({ ok: true });
+  });
+
+  it('is no after 2 s, and leaves no process behind', async () => {
+    const pidFile = join(dir, 'pid');
+    const startedAt = steadyClock.now();
+    expect(await ask(`sleep 60 & echo $! > ${pidFile}; wait`)).toEqual({
+      ok: false,
+      reason: 'no answer within 2000 ms',
+    });
+    // Far below the minute that its child sleeps.
+    expect(steadyClock.now() - startedAt).toBeLessThan(20_000);
+    const pid = Number(await readFile(pidFile, 'utf8'));
+    const state = () => readFile(`/proc/${pid}/stat`, 'utf8').catch(() => '(sleep) gone');
+    // A zombie that nobody has waited for is dead all the same.
+    await expect.poll(state, { timeout: 10_000 }).toMatch(/\(sleep\) (gone|Z)/);
+  });
+
+  /** Some end by themselves, when their last pipe closes. */
+  const end = (group: number): void => {
+    try {
+      process.kill(group, 'SIGKILL');
+    } catch (thrown) {
+      expect(thrown).toMatchObject({ code: 'ESRCH' });
+    }
+  };
+
+  it('that became another user and cannot be killed: the verdict stands, the log says it once', async () => {
+    const lines: string[] = [];
+    const logger = { ...quietLogger, warn: (_: object, text: string) => void lines.push(text) };
+    const left: number[] = [];
+    const kill = vi.spyOn(process, 'kill').mockImplementation((pid) => {
+      left.push(pid);
+      throw Object.assign(new Error('kill EPERM'), { code: 'EPERM' });
+    });
+    try {
+      const slow = policyProgram(await program('exec sleep 60'), { ...deps, logger });
+      const verdicts = await Promise.all([slow(question), slow(question)]);
+      const late = { ok: false, reason: 'no answer within 2000 ms' };
+      expect(verdicts).toEqual([late, late]);
+      expect(lines).toHaveLength(1);
+      expect(await ask('sleep 60 & exit 0')).toEqual({ ok: true });
+      // Its child holds the pipe open.
+      expect(await ask('sleep 60 & echo no >&2; exit 1')).toEqual({ ok: false, reason: 'no' });
+    } finally {
+      kill.mockRestore();
+      for (const group of new Set(left)) end(group);
+    }
+  });
+
+  it('that is missing or cannot be run is a no', async () => {
+    const missing = await policyProgram(join(dir, 'none'), deps)(question);
+    expect(missing).toMatchObject({ ok: false, reason: expect.stringContaining('cannot be run') });
+  });
+
+  it('is refused at the start when it is no program, or others can change it', async () => {
+    const path = await program('exit 0');
+    await expect(checkPolicyProgram(path)).resolves.toBeUndefined();
+    await chmod(path, 0o722);
+    await expect(checkPolicyProgram(path)).rejects.toMatchObject({ code: 'LOOSE_PERMISSIONS' });
+    await chmod(path, 0o600);
+    await expect(checkPolicyProgram(path)).rejects.toMatchObject({ code: 'BAD_CONFIG' });
+    await expect(checkPolicyProgram(dir)).rejects.toMatchObject({ code: 'BAD_CONFIG' });
+    await expect(checkPolicyProgram(join(dir, 'none'))).rejects.toMatchObject({
+      code: 'BAD_CONFIG',
+    });
+  });
+
+  it.each([
+    ['#!/bin/sh\r\nexit 0\r\n', /Windows line ends \(CRLF\)/],
+    ['#!/usr/bin/env sh\r\n', /CRLF/],
+    ['#!/opt/none/python3 -u\n', /needs \/opt\/none\/python3/],
+    ['#! none\n', /needs none/],
+    ['#!/usr/bin/env no-such-program\n', /needs no-such-program/],
+  ])(
+    'that begins with %j is refused at the start, as it could never run',
+    async (text, message) => {
+      const path = await program('');
+      await writeFile(path, text);
+      await expect(checkPolicyProgram(path)).rejects.toMatchObject({ code: 'BAD_CONFIG', message });
+      expect(await policyProgram(path, deps)(question)).toMatchObject({ ok: false });
+    },
+  );
+
+  it.each([
+    ['#!/bin/sh\n'],
+    ['#! /bin/sh -e\n'],
+    ['#!/usr/bin/env sh\n'],
+    ['#!/usr/bin/env -S sh -e\n'],
+    ['#!/usr/bin/env A=1 sh\n'],
+    ['exit 0\r\n'],
+    [''],
+  ])('that begins with %j is accepted', async (text) => {
+    const path = await program('');
+    await writeFile(path, text);
+    await expect(checkPolicyProgram(path)).resolves.toBeUndefined();
+  });
+
+  describe('in a folder', () => {
+    let folder: string;
+    let path: string;
+    beforeEach(async () => {
+      folder = await mkdtemp(join(dir, 'folder-'));
+      await mkdir(join(folder, 'bin'));
+      path = join(folder, 'bin/policy');
+      await writeFile(path, '#!/bin/sh\n', { mode: 0o755 });
+    });
+    const refused = { code: 'LOOSE_PERMISSIONS', message: expect.stringContaining('theirs') };
+
+    it.each([
+      ['that all may write', 0o777, undefined, false],
+      ['where each may move only what is theirs', 0o1777, undefined, true],
+      ['of a group of people', 0o775, 1_000, false],
+      ['of a group of the system, as /usr/local on Debian', 0o2775, 50, true],
+    ])('%s', async (_name, mode, group, accepted) => {
+      for (const place of [folder, join(folder, 'bin')]) {
+        if (group !== undefined) {
+          if (process.getuid?.() !== 0) return;
+          await chown(place, 0, group);
+        }
+        await chmod(place, mode);
+        if (accepted) await expect(checkPolicyProgram(path)).resolves.toBeUndefined();
+        else await expect(checkPolicyProgram(path)).rejects.toMatchObject(refused);
+        await chmod(place, 0o755);
+      }
+    });
+
+    it('that a link leads to, or stands in, is looked at as well', async () => {
+      const link = join(await mkdtemp(join(dir, 'link-')), 'policy');
+      await symlink(`../${basename(folder)}/bin/policy`, link);
+      await expect(checkPolicyProgram(link)).resolves.toBeUndefined();
+      await chmod(join(folder, 'bin'), 0o777);
+      await expect(checkPolicyProgram(link)).rejects.toMatchObject(refused);
+      await chmod(join(folder, 'bin'), 0o755);
+      await chmod(dirname(link), 0o777);
+      await expect(checkPolicyProgram(link)).rejects.toMatchObject(refused);
+    });
+
+    it('of a usual place is accepted', async () => {
+      await expect(checkPolicyProgram('/bin/sh')).resolves.toBeUndefined();
+    });
+  });
+});

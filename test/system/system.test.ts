@@ -1,0 +1,26 @@
+/** Timers of any length: Node would fire one of more than 24.8 days at once. */
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { systemClock } from '../../src/system/system.ts';
+
+const DAY_MS = 24 * 3_600_000;
+
+beforeEach(() => void vi.useFakeTimers());
+afterEach(() => void vi.useRealTimers());
+
+it('a timer of 60 days ends after 60 days', () => {
+  const end = vi.fn();
+  systemClock.after(60 * DAY_MS, end);
+  vi.advanceTimersByTime(59.9 * DAY_MS);
+  expect(end).not.toHaveBeenCalled();
+  vi.advanceTimersByTime(0.2 * DAY_MS);
+  expect(end).toHaveBeenCalledOnce();
+});
+
+it('and can be cancelled in its second half', () => {
+  const end = vi.fn();
+  const cancel = systemClock.after(60 * DAY_MS, end);
+  vi.advanceTimersByTime(40 * DAY_MS);
+  cancel();
+  vi.advanceTimersByTime(40 * DAY_MS);
+  expect(end).not.toHaveBeenCalled();
+});
