@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { LIMITS } from '../src/base/limits.ts';
-import { Journal } from '../src/dht/journal.ts';
+import { Journal } from '../src/dht/storage/journal.ts';
 import { Answers } from '../src/mpc/party/results/answers.ts';
 import { Outbox } from '../src/mpc/sessions/outbox.ts';
 import { openResult } from '../src/mpc/sessions/result.ts';

@@ -59,7 +59,7 @@ export interface HostOptions {
 export interface HostDeps {
   readonly gate: Gate;
   readonly log: Logger;
-  /** From `dht/kad-init.ts`: protocol id, validators, time-outs. */
+  /** From `kad/kad-init.ts`: protocol id, validators, time-outs. */
   readonly kad: KadDHTInit;
   /**
    * The guarded store of the DHT's records. The peer store stays in memory: the address book keeps

@@ -60,7 +60,7 @@ export interface NetworkDeps {
   readonly store: KeyValue;
   /** Knows the leader, which decides on joining and leaving; absent with the election off. */
   readonly election?: Pick<JoinDeps, 'leader' | 'handOver'>;
-  /** From `dht/kad-init.ts` and `dht/guard.ts`. */
+  /** From `kad/kad-init.ts` and `storage/guard.ts`. */
   readonly kad: HostDeps['kad'];
   readonly datastore: HostDeps['datastore'];
   readonly visitors?: HostDeps['visitors'];

@@ -14,7 +14,7 @@ import { type Config, type Effective, isGiven, SETTING_LIST, SETTINGS } from '..
 import { replaceFile } from '../config/replace-file.ts';
 import { sharedSettings } from '../config/shared.ts';
 import { settingText } from '../config/table.ts';
-import type { HybridOptions } from '../dht/hybrid-options.ts';
+import type { HybridOptions } from '../dht/backends/hybrid-options.ts';
 import type { Announcer, SelfState } from '../net/announcer.ts';
 import type { EventLog } from '../system/log/events.ts';
 import type { Resolver, ResolverOptions } from '../ucxl/resolver.ts';

@@ -10,7 +10,7 @@ import { Blocks, type BlocksOptions } from '../../src/dht/blocks/blocks.ts';
 import { BlockCounters } from '../../src/dht/blocks/counters.ts';
 import { pieceFetcher, Spool } from '../../src/dht/blocks/spool.ts';
 import type { BlockStream } from '../../src/dht/blocks/wire.ts';
-import { Providers } from '../../src/dht/providers.ts';
+import { Providers } from '../../src/dht/kad/providers.ts';
 import { BlockStreams } from '../../src/net/block-streams.ts';
 import { spoolFiles } from '../../src/storage/spool-file.ts';
 import { systemRandom } from '../../src/system/system.ts';

@@ -7,7 +7,7 @@ import {
   type BreakerPace,
   type BreakerState,
   breakerStep,
-} from '../../src/dht/breaker.ts';
+} from '../../src/dht/backends/breaker.ts';
 
 const PACE: BreakerPace = {
   thresholdErrors: 3,

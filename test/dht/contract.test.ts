@@ -1,7 +1,7 @@
 /** The contract, for each backend: on a cluster of three, and on a node alone. */
 import { afterAll } from 'vitest';
-import { HybridStore } from '../../src/dht/hybrid-store.ts';
-import { LocalRecords } from '../../src/dht/local-records.ts';
+import { HybridStore } from '../../src/dht/backends/hybrid-store.ts';
+import { LocalRecords } from '../../src/dht/backends/local-records.ts';
 import { systemRandom } from '../../src/system/system.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 import { quietLogger } from '../support/world.ts';

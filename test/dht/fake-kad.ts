@@ -8,8 +8,8 @@ import { Libp2pRecord } from '@libp2p/record';
 import type { PeerId } from '../../src/base/brands.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { Clock } from '../../src/base/ports.ts';
-import type { RecordGuard } from '../../src/dht/guard.ts';
 import { nameOf, type Rules } from '../../src/dht/rules.ts';
+import type { RecordGuard } from '../../src/dht/storage/guard.ts';
 import { testSigner } from '../support/world.ts';
 
 const peer = async (name: string): Promise<PeerId> => (await testSigner(name)).peerId;

@@ -4,9 +4,9 @@ import type { Batch, Key } from 'interface-datastore';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { Counters } from '../../src/dht/counters.ts';
-import { type GuardDeps, type GuardOptions, RecordGuard } from '../../src/dht/guard.ts';
 import { probeValue } from '../../src/dht/probe.ts';
 import { datastoreKey } from '../../src/dht/rules.ts';
+import { type GuardDeps, type GuardOptions, RecordGuard } from '../../src/dht/storage/guard.ts';
 import { quietLogger, type TestClock, testClock } from '../support/world.ts';
 import { content, openDisk, RULES, seqOf, sequence } from './support.ts';
 

@@ -1,6 +1,6 @@
 /** What may change: a majority of the home is asked, the newest wins, the stale are repaired. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { NetworkEvent } from '../../src/dht/dht-store.ts';
+import type { NetworkEvent } from '../../src/dht/backends/dht-store.ts';
 import { nearest } from '../../src/dht/replica-set.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 import {

@@ -1,8 +1,8 @@
 /** The hybrid store over real nodes that fall silent and come back; times are those of the host. */
 import { afterAll, expect, it } from 'vitest';
-import type { HybridEvent } from '../../src/dht/hybrid-options.ts';
-import { HybridStore } from '../../src/dht/hybrid-store.ts';
-import { LocalRecords } from '../../src/dht/local-records.ts';
+import type { HybridEvent } from '../../src/dht/backends/hybrid-options.ts';
+import { HybridStore } from '../../src/dht/backends/hybrid-store.ts';
+import { LocalRecords } from '../../src/dht/backends/local-records.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 import { quietLogger } from '../support/world.ts';
 import { answer, cluster, content, onDisk, RULES, stopAll, until } from './support.ts';

@@ -1,11 +1,11 @@
 /** A hybrid store over members whose faults a test chooses, with a turned clock. */
 import type { KeyValue } from '../../src/base/ports.ts';
+import { DhtStore } from '../../src/dht/backends/dht-store.ts';
+import type { HybridEvent, HybridOptions } from '../../src/dht/backends/hybrid-options.ts';
+import { HybridStore } from '../../src/dht/backends/hybrid-store.ts';
+import { LocalRecords } from '../../src/dht/backends/local-records.ts';
 import { Counters } from '../../src/dht/counters.ts';
-import { DhtStore } from '../../src/dht/dht-store.ts';
-import type { HybridEvent, HybridOptions } from '../../src/dht/hybrid-options.ts';
-import { HybridStore } from '../../src/dht/hybrid-store.ts';
-import { Journal } from '../../src/dht/journal.ts';
-import { LocalRecords } from '../../src/dht/local-records.ts';
+import { Journal } from '../../src/dht/storage/journal.ts';
 import {
   allOfToday,
   memoryKeyValue,

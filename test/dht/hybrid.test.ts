@@ -1,7 +1,7 @@
 /** The hybrid store over members whose faults are chosen; every time is the test clock's. */
 import { describe, expect, it } from 'vitest';
 import { encode } from '../../src/base/codec.ts';
-import { REFUSED_AFTER } from '../../src/dht/replicate.ts';
+import { REFUSED_AFTER } from '../../src/dht/anti-entropy/replicate.ts';
 import { UNCERTAIN } from '../../src/dht/store.ts';
 import { type Mode, OTHERS, SELF } from './fake-kad.ts';
 import { type Lab, lab, settle } from './hybrid-support.ts';

@@ -3,7 +3,7 @@ import { expect, it, vi } from 'vitest';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import type { KeyValue } from '../../src/base/ports.ts';
 import { Counters } from '../../src/dht/counters.ts';
-import { Journal } from '../../src/dht/journal.ts';
+import { Journal } from '../../src/dht/storage/journal.ts';
 import { memoryKeyValue, quietLogger, testRandom } from '../support/world.ts';
 import { AGEING, content, RULES } from './support.ts';
 

@@ -5,12 +5,12 @@
 import { openSync, writeSync } from 'node:fs';
 import { flushCompileCache } from 'node:module';
 import { join } from 'node:path';
+import { DhtStore } from '../../src/dht/backends/dht-store.ts';
+import { HybridStore } from '../../src/dht/backends/hybrid-store.ts';
+import { LocalRecords } from '../../src/dht/backends/local-records.ts';
 import { Counters } from '../../src/dht/counters.ts';
-import { DhtStore } from '../../src/dht/dht-store.ts';
-import { RecordGuard } from '../../src/dht/guard.ts';
-import { HybridStore } from '../../src/dht/hybrid-store.ts';
-import { Journal } from '../../src/dht/journal.ts';
-import { LocalRecords } from '../../src/dht/local-records.ts';
+import { RecordGuard } from '../../src/dht/storage/guard.ts';
+import { Journal } from '../../src/dht/storage/journal.ts';
 import type { RecordStore } from '../../src/dht/store.ts';
 import { openStore } from '../../src/storage/store.ts';
 import { systemClock, systemRandom } from '../../src/system/system.ts';

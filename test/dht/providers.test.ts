@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { contentCid } from '../../src/base/codec.ts';
-import { Providers, type ProvidersOptions } from '../../src/dht/providers.ts';
+import { Providers, type ProvidersOptions } from '../../src/dht/kad/providers.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 import {
   type BareNode,

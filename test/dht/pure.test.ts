@@ -2,11 +2,11 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
-import { askPeers, type Question } from '../../src/dht/ask-peers.ts';
-import { Backlog } from '../../src/dht/backlog.ts';
-import { deadline } from '../../src/dht/deadline.ts';
+import { deadline } from '../../src/base/deadline.ts';
+import { Backlog } from '../../src/dht/anti-entropy/backlog.ts';
+import { askPeers, type Question } from '../../src/dht/kad/ask-peers.ts';
+import { RequestSlots } from '../../src/dht/kad/request-slots.ts';
 import { meets, needOf, outcomeOf } from '../../src/dht/quorum.ts';
-import { RequestSlots } from '../../src/dht/request-slots.ts';
 import { testClock } from '../support/world.ts';
 
 const peer = (name: string): PeerId => name as PeerId;

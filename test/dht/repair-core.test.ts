@@ -10,7 +10,7 @@ import {
   repairStart,
   repairStep,
   turnAt,
-} from '../../src/dht/repair-core.ts';
+} from '../../src/dht/anti-entropy/repair-core.ts';
 import { nearest } from '../../src/dht/replica-set.ts';
 import { testSigner } from '../support/world.ts';
 

@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
+import { Repairer } from '../../src/dht/anti-entropy/repair.ts';
 import { Counters } from '../../src/dht/counters.ts';
-import { Repairer } from '../../src/dht/repair.ts';
 import { quietLogger, testClock, testSigner } from '../support/world.ts';
 
 it('what came after the change is not looked at, in any rank', async () => {

@@ -1,12 +1,12 @@
 /** When records are republished, on the test clock. */
 import { describe, expect, it } from 'vitest';
-import { Republisher } from '../../src/dht/republish.ts';
+import { Republisher } from '../../src/dht/anti-entropy/republish.ts';
 import {
   type RepublishEvent,
   type RepublishPace,
   type RepublishState,
   republishStep,
-} from '../../src/dht/republish-core.ts';
+} from '../../src/dht/anti-entropy/republish-core.ts';
 import { quietLogger, testClock, testRandom } from '../support/world.ts';
 
 const PACE: RepublishPace = { intervalMs: 1_000_000, soonMs: 1_000, pauseMs: 10 };

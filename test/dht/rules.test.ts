@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { toBase32, utf8Bytes } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
-import { kadInit } from '../../src/dht/kad-init.ts';
+import { kadInit } from '../../src/dht/kad/kad-init.ts';
 import { PROBE } from '../../src/dht/probe.ts';
 import { createRules, datastoreKey, nameOf, refusalOf } from '../../src/dht/rules.ts';
 import { CONTENT, content, NAMESPACES, RULES, sequence } from './support.ts';

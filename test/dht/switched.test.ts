@@ -4,9 +4,9 @@ import { BackendMeter, RequestCounts } from '../../src/base/backend-meter.ts';
 import type { PeerId } from '../../src/base/brands.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { type Backend, backendFor, Switch } from '../../src/base/switch.ts';
+import { SwitchedStore } from '../../src/dht/backends/switched-store.ts';
 import type { HealthStatus } from '../../src/dht/health.ts';
 import type { Found, PutOutcome, RecordStore } from '../../src/dht/store.ts';
-import { SwitchedStore } from '../../src/dht/switched-store.ts';
 import { testClock } from '../support/world.ts';
 
 const SELF = 'self' as PeerId;

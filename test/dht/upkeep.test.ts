@@ -1,10 +1,10 @@
 /** Passes over what this node wrote itself, however much that is. */
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
+import { RecordUpkeep, type RecordUpkeepDeps } from '../../src/dht/anti-entropy/record-upkeep.ts';
+import { Repairer } from '../../src/dht/anti-entropy/repair.ts';
 import { Counters } from '../../src/dht/counters.ts';
-import { Journal } from '../../src/dht/journal.ts';
-import { RecordUpkeep, type RecordUpkeepDeps } from '../../src/dht/record-upkeep.ts';
-import { Repairer } from '../../src/dht/repair.ts';
+import { Journal } from '../../src/dht/storage/journal.ts';
 import {
   memoryKeyValue,
   quietLogger,

@@ -13,7 +13,7 @@ import type { PeerId } from '../../src/base/brands.ts';
 import { createSigner } from '../../src/base/envelope.ts';
 import type { BzzzError } from '../../src/base/errors.ts';
 import type { KeyValue, Logger } from '../../src/base/ports.ts';
-import { kadInit } from '../../src/dht/kad-init.ts';
+import { kadInit } from '../../src/dht/kad/kad-init.ts';
 import { Network } from '../../src/net/network.ts';
 import type { NetworkOptions } from '../../src/net/network-ports.ts';
 import { entriesFrom } from '../../src/roster/chain.ts';

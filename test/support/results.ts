@@ -3,8 +3,8 @@ import type { KeyId, PeerId, SessionId } from '../../src/base/brands.ts';
 import { sha256, utf8Bytes } from '../../src/base/bytes.ts';
 import type { Clock, Signer } from '../../src/base/ports.ts';
 import { Counters } from '../../src/dht/counters.ts';
-import { type GuardOptions, RecordGuard } from '../../src/dht/guard.ts';
 import { createRules, type Rules } from '../../src/dht/rules.ts';
+import { type GuardOptions, RecordGuard } from '../../src/dht/storage/guard.ts';
 import { certificateKind } from '../../src/mpc/certificate/certificate.ts';
 import {
   requestIdOf,

@@ -7,10 +7,10 @@
 import { CID } from 'multiformats/cid';
 import type { PeerId } from '../../base/brands.ts';
 import { contentPin } from '../../base/codec.ts';
+import { deadline } from '../../base/deadline.ts';
 import { BzzzError, isBadMessage } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
-import { deadline } from '../deadline.ts';
-import { RequestSlots } from '../request-slots.ts';
+import { RequestSlots } from '../kad/request-slots.ts';
 import type { BlockCounters } from './counters.ts';
 import { rootOf } from './list.ts';
 import {

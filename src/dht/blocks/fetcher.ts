@@ -5,7 +5,7 @@
  */
 import type { PeerId } from '../../base/brands.ts';
 import type { Clock, Random } from '../../base/ports.ts';
-import { RequestSlots } from '../request-slots.ts';
+import { RequestSlots } from '../kad/request-slots.ts';
 import type { BlockClient } from './client.ts';
 import type { BlockCounters } from './counters.ts';
 import { holderOrder } from './holder-order.ts';

@@ -4,8 +4,8 @@
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
+import { deadline } from '../../base/deadline.ts';
 import type { Clock } from '../../base/ports.ts';
-import { deadline } from '../deadline.ts';
 import { type BlockClient, partialBlock } from './client.ts';
 import { chunkSize, decodeBlockList } from './list.ts';
 

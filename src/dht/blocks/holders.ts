@@ -6,7 +6,7 @@
 import type { PeerId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import type { Clock, Random } from '../../base/ports.ts';
-import { askPeers } from '../ask-peers.ts';
+import { askPeers } from '../kad/ask-peers.ts';
 import { type BlockClient, type HoldAnswer, type PartialBlock, partialBlock } from './client.ts';
 import type { BlockCounters } from './counters.ts';
 import { chunkSize, decodeBlockList } from './list.ts';

@@ -6,9 +6,9 @@
  */
 import { setMaxListeners } from 'node:events';
 import type { PeerId } from '../../base/brands.ts';
+import { deadline } from '../../base/deadline.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
-import { deadline } from '../deadline.ts';
 import type { BlockCounters } from './counters.ts';
 import { decodeBlockList } from './list.ts';
 import { storageProof } from './storage-proof.ts';

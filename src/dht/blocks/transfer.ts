@@ -13,7 +13,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { pause } from '../../base/pause.ts';
 import type { Clock, Random } from '../../base/ports.ts';
-import { chanceOf } from '../republish.ts';
+import { chanceOf } from '../anti-entropy/republish.ts';
 import { type BlockClient, type FetchResult, type PartialBlock, partialBlock } from './client.ts';
 import { type BlockList, chunkSize } from './list.ts';
 

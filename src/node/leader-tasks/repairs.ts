@@ -16,7 +16,7 @@ import { check, decode, encode, field, wireObject } from '../../base/codec.ts';
 import { BzzzError, type ErrorCode, textOf, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, Direct, Logger } from '../../base/ports.ts';
-import { REPAIR_TOPIC, type Repairer, type RepairReport } from '../../dht/repair.ts';
+import { REPAIR_TOPIC, type Repairer, type RepairReport } from '../../dht/anti-entropy/repair.ts';
 
 /** Prefix of a job's subject that names holders and not an address. */
 const SUBJECT = 'holders:';

@@ -7,10 +7,10 @@
 import { BzzzError } from '../../base/errors.ts';
 import type { Service } from '../../base/ports.ts';
 import { requireExactAddress } from '../../base/write-address.ts';
+import type { Repairer } from '../../dht/anti-entropy/repair.ts';
 import { Blocks, type BlocksDeps, type BlocksOptions } from '../../dht/blocks/blocks.ts';
 import { pieceFetcher, Spool, type SpoolDeps } from '../../dht/blocks/spool.ts';
-import type { Providers } from '../../dht/providers.ts';
-import type { Repairer } from '../../dht/repair.ts';
+import type { Providers } from '../../dht/kad/providers.ts';
 import { BlockStreams, type BlockStreamsDeps } from '../../net/block-streams.ts';
 import type { Address } from '../../ucxl/address.ts';
 import { parseConcrete } from '../../ucxl/parse.ts';

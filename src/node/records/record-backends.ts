@@ -12,17 +12,17 @@ import type { PeerId } from '../../base/brands.ts';
 import { toBzzzError } from '../../base/errors.ts';
 import type { Clock, Logger, Random, Service } from '../../base/ports.ts';
 import { type Choice, mainBackend, Switch } from '../../base/switch.ts';
+import type { DhtStore } from '../../dht/backends/dht-store.ts';
+import type { HybridEvent, HybridOptions } from '../../dht/backends/hybrid-options.ts';
+import { HybridStore } from '../../dht/backends/hybrid-store.ts';
+import { LocalRecords } from '../../dht/backends/local-records.ts';
+import { SwitchedStore } from '../../dht/backends/switched-store.ts';
 import type { Counters } from '../../dht/counters.ts';
-import type { DhtStore } from '../../dht/dht-store.ts';
-import type { RecordGuard } from '../../dht/guard.ts';
 import type { HealthStatus } from '../../dht/health.ts';
 import { toHealthStatus } from '../../dht/health.ts';
-import type { HybridEvent, HybridOptions } from '../../dht/hybrid-options.ts';
-import { HybridStore } from '../../dht/hybrid-store.ts';
-import type { Journal } from '../../dht/journal.ts';
-import { LocalRecords } from '../../dht/local-records.ts';
 import type { Rules } from '../../dht/rules.ts';
-import { SwitchedStore } from '../../dht/switched-store.ts';
+import type { RecordGuard } from '../../dht/storage/guard.ts';
+import type { Journal } from '../../dht/storage/journal.ts';
 import type { SwitchedComponent } from './backends.ts';
 
 export interface RecordBackendsOptions {

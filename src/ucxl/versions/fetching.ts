@@ -5,11 +5,11 @@
  */
 import type { PeerId } from '../../base/brands.ts';
 import { contentPin } from '../../base/codec.ts';
+import { deadline } from '../../base/deadline.ts';
 import { BzzzError, textOf } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel, Clock, Direct, Logger } from '../../base/ports.ts';
-import { askPeers } from '../../dht/ask-peers.ts';
-import { deadline } from '../../dht/deadline.ts';
+import { askPeers } from '../../dht/kad/ask-peers.ts';
 import type { Contents } from './contents.ts';
 import type { Debt, Owed } from './owed.ts';
 import { Partner, type PartnerDeps } from './partner.ts';

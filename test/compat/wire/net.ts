@@ -4,7 +4,7 @@ import { openSeal, sealHead } from '../../../src/audit/seal.ts';
 import * as witness from '../../../src/audit/witness.ts';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
-import { kadInit } from '../../../src/dht/kad-init.ts';
+import { kadInit } from '../../../src/dht/kad/kad-init.ts';
 import {
   type Announcement,
   openAnnouncement,

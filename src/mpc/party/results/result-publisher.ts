@@ -10,7 +10,7 @@
  *
  * A record in the DHT costs more than its signature, so only one of the hosts with the result
  * publishes all copies. The others store their own without asking anybody. If the author dies,
- * hosts that hold its records restore missing copies (src/dht/repair.ts).
+ * hosts that hold its records restore missing copies (src/dht/anti-entropy/repair.ts).
  * @module
  */
 import { textOf } from '../../../base/errors.ts';

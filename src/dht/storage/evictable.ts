@@ -3,7 +3,7 @@
  * depends on the number of writers, not of records.
  * @module
  */
-import type { PeerId } from '../base/brands.ts';
+import type { PeerId } from '../../base/brands.ts';
 
 export interface WriterTotal {
   /** Results do not displace records of another namespace, of which there are far fewer. */

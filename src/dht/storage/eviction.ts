@@ -4,8 +4,8 @@
  * an index, which costs a few dozen reads for each new result on average.
  * @module
  */
-import type { Logger } from '../base/ports.ts';
-import type { Counters } from './counters.ts';
+import type { Logger } from '../../base/ports.ts';
+import type { Counters } from '../counters.ts';
 import type { EvictableRecord, EvictableTotals, WriterTotal } from './evictable.ts';
 import { EVICTED_PART } from './store-space.ts';
 

@@ -4,12 +4,12 @@
  * time, pauses between slices, and asks members for a record before it sends them one.
  * @module
  */
-import type { PeerId } from '../base/brands.ts';
-import { pause } from '../base/pause.ts';
-import type { Cancel, Clock, Logger } from '../base/ports.ts';
-import type { Counters } from './counters.ts';
-import type { Page } from './guard.ts';
-import { Listeners } from './listeners.ts';
+import type { PeerId } from '../../base/brands.ts';
+import { Listeners } from '../../base/listeners.ts';
+import { pause } from '../../base/pause.ts';
+import type { Cancel, Clock, Logger } from '../../base/ports.ts';
+import type { Counters } from '../counters.ts';
+import type { Page } from '../storage/guard.ts';
 import {
   type RepairEffect,
   type RepairEvent,

@@ -3,8 +3,8 @@
  * like one that gets no answer, with TIMEOUT.
  * @module
  */
-import { BzzzError } from '../base/errors.ts';
-import { Slots } from '../base/slots.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { Slots } from '../../base/slots.ts';
 
 /** Runs requests in the order in which they come. */
 export class RequestSlots {

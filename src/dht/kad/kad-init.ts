@@ -4,10 +4,10 @@
  * @module
  */
 import { type KadDHTInit, passthroughMapper } from '@libp2p/kad-dht';
-import type { Counters } from './counters.ts';
-import { KAD_PREFIX } from './guard.ts';
-import { createRules, type Rules, refusalOf, refused } from './rules.ts';
-import type { Namespace } from './store.ts';
+import type { Counters } from '../counters.ts';
+import { createRules, type Rules, refusalOf, refused } from '../rules.ts';
+import { KAD_PREFIX } from '../storage/guard.ts';
+import type { Namespace } from '../store.ts';
 
 /** Most streams on one connection in each direction. The record store needs far fewer. */
 const MAX_STREAMS = 256;

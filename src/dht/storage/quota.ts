@@ -8,7 +8,7 @@
  * Unsigned records of this node itself count against no writer. They only reduce the free space.
  * @module
  */
-import { BzzzError } from '../base/errors.ts';
+import { BzzzError } from '../../base/errors.ts';
 
 /** The limit that a write exceeded, for the error's details. */
 type QuotaKind = `${QuotaName | 'writer'}${'Bytes' | 'Records'}`;

@@ -4,15 +4,15 @@
  * cluster, and peers can still read those.
  * @module
  */
-import { BoundedMap } from '../base/bounded.ts';
-import type { PeerId } from '../base/brands.ts';
-import { toBzzzError } from '../base/errors.ts';
-import type { Cancel, Clock } from '../base/ports.ts';
-import type { HealthStatus } from './health.ts';
-import { toHealthStatus } from './health.ts';
-import { OwnCopies, type OwnCopiesDeps } from './own-copies.ts';
-import { providableCid } from './provider-records.ts';
-import { requireAck } from './quorum.ts';
+import { BoundedMap } from '../../base/bounded.ts';
+import type { PeerId } from '../../base/brands.ts';
+import { toBzzzError } from '../../base/errors.ts';
+import type { Cancel, Clock } from '../../base/ports.ts';
+import type { HealthStatus } from '../health.ts';
+import { toHealthStatus } from '../health.ts';
+import { requireAck } from '../quorum.ts';
+import { OwnCopies, type OwnCopiesDeps } from '../storage/own-copies.ts';
+import { providableCid } from '../storage/provider-records.ts';
 import type {
   Found,
   GetOptions,
@@ -22,8 +22,8 @@ import type {
   RecordStore,
   Stored,
   Uncertain,
-} from './store.ts';
-import { closedError, UNCERTAIN } from './store.ts';
+} from '../store.ts';
+import { closedError, UNCERTAIN } from '../store.ts';
 
 export interface LocalDeps extends OwnCopiesDeps {
   readonly self: PeerId;

@@ -11,13 +11,13 @@ import type { PeerId as Libp2pPeerId } from '@libp2p/interface';
 import { type KadDHT, MessageType, type QueryEvent } from '@libp2p/kad-dht';
 import { peerIdFromString } from '@libp2p/peer-id';
 import { Libp2pRecord } from '@libp2p/record';
-import type { PeerId } from '../base/brands.ts';
-import { equalBytes, sha256 } from '../base/bytes.ts';
-import { assert, BzzzError } from '../base/errors.ts';
-import type { Clock } from '../base/ports.ts';
-import { deadline } from './deadline.ts';
+import type { PeerId } from '../../base/brands.ts';
+import { equalBytes, sha256 } from '../../base/bytes.ts';
+import { deadline } from '../../base/deadline.ts';
+import { assert, BzzzError } from '../../base/errors.ts';
+import type { Clock } from '../../base/ports.ts';
+import { viewStored } from '../storage/stored-record.ts';
 import { RequestSlots } from './request-slots.ts';
-import { viewStored } from './stored-record.ts';
 
 /** A peer's answer to a read. The value is unchecked. `rubbish` is a record of another key. */
 type Answer =

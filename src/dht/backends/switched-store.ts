@@ -8,12 +8,12 @@
  * was still running at the switch has ended.
  * @module
  */
-import type { BackendMeter } from '../base/backend-meter.ts';
-import type { PeerId } from '../base/brands.ts';
-import { type ErrorCode, toBzzzError } from '../base/errors.ts';
-import type { Cancel, Clock } from '../base/ports.ts';
-import { type Backend, mainBackend, type Switch, type SwitchState } from '../base/switch.ts';
-import type { HealthStatus } from './health.ts';
+import type { BackendMeter } from '../../base/backend-meter.ts';
+import type { PeerId } from '../../base/brands.ts';
+import { type ErrorCode, toBzzzError } from '../../base/errors.ts';
+import type { Cancel, Clock } from '../../base/ports.ts';
+import { type Backend, mainBackend, type Switch, type SwitchState } from '../../base/switch.ts';
+import type { HealthStatus } from '../health.ts';
 import type {
   Found,
   GetOptions,
@@ -23,7 +23,7 @@ import type {
   RecordStore,
   Stored,
   Uncertain,
-} from './store.ts';
+} from '../store.ts';
 
 export interface SwitchedDeps {
   /** They must share the disk and the journal. */

@@ -3,13 +3,13 @@
  * the cluster (guard). Every backend reads here first, and the local one reads nothing else.
  * @module
  */
-import { equalBytes } from '../base/bytes.ts';
-import type { Cancel } from '../base/ports.ts';
-import type { Counters } from './counters.ts';
+import { equalBytes } from '../../base/bytes.ts';
+import type { Cancel } from '../../base/ports.ts';
+import type { Counters } from '../counters.ts';
+import type { Rules } from '../rules.ts';
+import type { Stored } from '../store.ts';
 import type { RecordGuard } from './guard.ts';
 import type { Journal } from './journal.ts';
-import type { Rules } from './rules.ts';
-import type { Stored } from './store.ts';
 
 export interface OwnCopiesDeps {
   readonly journal: Journal;

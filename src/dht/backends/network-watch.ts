@@ -6,8 +6,8 @@
  * and neither is a put below its quorum, which the `dht` backend completes later.
  * @module
  */
-import { BzzzError } from '../base/errors.ts';
-import type { Cancel, Clock, Logger } from '../base/ports.ts';
+import { BzzzError } from '../../base/errors.ts';
+import type { Cancel, Clock, Logger } from '../../base/ports.ts';
 import { BREAKER_START, type BreakerEvent, type BreakerState, breakerStep } from './breaker.ts';
 import type { DhtStore } from './dht-store.ts';
 import type { WatchPace } from './hybrid-options.ts';

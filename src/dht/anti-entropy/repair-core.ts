@@ -26,8 +26,8 @@
  * present members. While a cluster signs, there are thousands of them between two ranks.
  * @module
  */
-import type { PeerId } from '../base/brands.ts';
-import { byRank, nearest } from './replica-set.ts';
+import type { PeerId } from '../../base/brands.ts';
+import { byRank, nearest } from '../replica-set.ts';
 
 /** Times in ms. */
 export interface RepairPace {

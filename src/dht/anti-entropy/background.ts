@@ -24,20 +24,20 @@
  * and each pass reads the journal.
  * @module
  */
-import type { PeerId } from '../base/brands.ts';
-import type { Cancel, Clock, Logger, Random, Service } from '../base/ports.ts';
-import { type Copies, isShort, isWhole } from './copies.ts';
-import type { Counters } from './counters.ts';
-import type { RecordGuard } from './guard.ts';
-import type { Journal } from './journal.ts';
-import { Listeners } from './listeners.ts';
-import type { OwnCopies } from './own-copies.ts';
-import type { PeerRequests } from './peer-requests.ts';
+import type { PeerId } from '../../base/brands.ts';
+import { Listeners } from '../../base/listeners.ts';
+import type { Cancel, Clock, Logger, Random, Service } from '../../base/ports.ts';
+import type { Counters } from '../counters.ts';
+import { type Copies, isShort, isWhole } from '../kad/copies.ts';
+import type { PeerRequests } from '../kad/peer-requests.ts';
+import type { Rules } from '../rules.ts';
+import type { RecordGuard } from '../storage/guard.ts';
+import type { Journal } from '../storage/journal.ts';
+import type { OwnCopies } from '../storage/own-copies.ts';
 import { RecordUpkeep } from './record-upkeep.ts';
 import { Repairer } from './repair.ts';
 import { type BacklogEvent, Replicator } from './replicate.ts';
 import { Republisher } from './republish.ts';
-import type { Rules } from './rules.ts';
 
 /** Explained in `DhtOptions`. Times in ms. */
 export interface BackgroundOptions {

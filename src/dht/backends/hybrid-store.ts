@@ -17,17 +17,14 @@
  * version ignores them, because all their records are in the journal.
  * @module
  */
-import { type HybridCounts, RequestCounts } from '../base/backend-meter.ts';
-import type { Millis, PeerId } from '../base/brands.ts';
-import { toBzzzError } from '../base/errors.ts';
-import type { Cancel, Clock, Logger, Service } from '../base/ports.ts';
-import type { DhtStore } from './dht-store.ts';
-import type { HealthStatus } from './health.ts';
-import { toHealthStatus } from './health.ts';
-import { type HybridEvent, type HybridOptions, paceOf } from './hybrid-options.ts';
-import { Listeners } from './listeners.ts';
-import { NetworkWatch } from './network-watch.ts';
-import type { BacklogEvent } from './replicate.ts';
+import { type HybridCounts, RequestCounts } from '../../base/backend-meter.ts';
+import type { Millis, PeerId } from '../../base/brands.ts';
+import { toBzzzError } from '../../base/errors.ts';
+import { Listeners } from '../../base/listeners.ts';
+import type { Cancel, Clock, Logger, Service } from '../../base/ports.ts';
+import type { BacklogEvent } from '../anti-entropy/replicate.ts';
+import type { HealthStatus } from '../health.ts';
+import { toHealthStatus } from '../health.ts';
 import type {
   Found,
   GetOptions,
@@ -37,8 +34,11 @@ import type {
   RecordStore,
   Stored,
   Uncertain,
-} from './store.ts';
-import { closedError } from './store.ts';
+} from '../store.ts';
+import { closedError } from '../store.ts';
+import type { DhtStore } from './dht-store.ts';
+import { type HybridEvent, type HybridOptions, paceOf } from './hybrid-options.ts';
+import { NetworkWatch } from './network-watch.ts';
 
 export interface HybridDeps {
   readonly dht: DhtStore;

@@ -10,31 +10,31 @@
  */
 
 import type { KadDHT } from '@libp2p/kad-dht';
-import { CHECK_DISK } from '../base/advice.ts';
-import type { PeerId } from '../base/brands.ts';
-import { equalBytes } from '../base/bytes.ts';
-import { toBzzzError } from '../base/errors.ts';
-import { LIMITS } from '../base/limits.ts';
-import type { Cancel, Clock, Logger, Random, Service } from '../base/ports.ts';
-import type { TagSupport } from '../base/tags.ts';
-import { Background } from './background.ts';
-import { Copies } from './copies.ts';
-import type { Counters } from './counters.ts';
-import { deadline } from './deadline.ts';
-import type { RecordGuard } from './guard.ts';
-import type { HealthStatus } from './health.ts';
-import { toHealthStatus } from './health.ts';
-import type { Journal } from './journal.ts';
-import { Listeners } from './listeners.ts';
-import { OwnCopies } from './own-copies.ts';
-import { attributeWrites, createPeerRequests, type PeerRequests } from './peer-requests.ts';
-import { PROBE, probeValue } from './probe.ts';
-import { Providers } from './providers.ts';
-import { type Need, outcomeOf, requireAck } from './quorum.ts';
-import { readNetwork } from './read-network.ts';
-import type { Repairer } from './repair.ts';
-import type { BacklogEvent } from './replicate.ts';
-import { nameOf, type Rules, refusalOf } from './rules.ts';
+import { CHECK_DISK } from '../../base/advice.ts';
+import type { PeerId } from '../../base/brands.ts';
+import { equalBytes } from '../../base/bytes.ts';
+import { deadline } from '../../base/deadline.ts';
+import { toBzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { Listeners } from '../../base/listeners.ts';
+import type { Cancel, Clock, Logger, Random, Service } from '../../base/ports.ts';
+import type { TagSupport } from '../../base/tags.ts';
+import { Background } from '../anti-entropy/background.ts';
+import type { Repairer } from '../anti-entropy/repair.ts';
+import type { BacklogEvent } from '../anti-entropy/replicate.ts';
+import type { Counters } from '../counters.ts';
+import type { HealthStatus } from '../health.ts';
+import { toHealthStatus } from '../health.ts';
+import { Copies } from '../kad/copies.ts';
+import { attributeWrites, createPeerRequests, type PeerRequests } from '../kad/peer-requests.ts';
+import { Providers } from '../kad/providers.ts';
+import { readNetwork } from '../kad/read-network.ts';
+import { PROBE, probeValue } from '../probe.ts';
+import { type Need, outcomeOf, requireAck } from '../quorum.ts';
+import { nameOf, type Rules, refusalOf } from '../rules.ts';
+import type { RecordGuard } from '../storage/guard.ts';
+import type { Journal } from '../storage/journal.ts';
+import { OwnCopies } from '../storage/own-copies.ts';
 import type {
   Found,
   GetOptions,
@@ -44,8 +44,8 @@ import type {
   RecordStore,
   Stored,
   Uncertain,
-} from './store.ts';
-import { closedError, UNCERTAIN } from './store.ts';
+} from '../store.ts';
+import { closedError, UNCERTAIN } from '../store.ts';
 
 /** Times in ms. */
 export interface DhtOptions {

@@ -3,13 +3,14 @@
  * copies it to those that do not have it. The parts of background.ts call it.
  * @module
  */
-import { type Copies, type CopiesMade, isShort, isWhole } from './copies.ts';
-import type { Counters } from './counters.ts';
-import type { Page, RecordGuard } from './guard.ts';
-import type { Journal } from './journal.ts';
-import type { OwnCopies } from './own-copies.ts';
+
+import type { Counters } from '../counters.ts';
+import { type Copies, type CopiesMade, isShort, isWhole } from '../kad/copies.ts';
+import { nameOf, type Rules } from '../rules.ts';
+import type { Page, RecordGuard } from '../storage/guard.ts';
+import type { Journal } from '../storage/journal.ts';
+import type { OwnCopies } from '../storage/own-copies.ts';
 import type { Replicator } from './replicate.ts';
-import { nameOf, type Rules } from './rules.ts';
 
 export interface RecordUpkeepDeps {
   readonly guard: RecordGuard;

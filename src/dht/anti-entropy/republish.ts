@@ -3,7 +3,7 @@
  * decides on.
  * @module
  */
-import type { Cancel, Clock, Logger, Random } from '../base/ports.ts';
+import type { Cancel, Clock, Logger, Random } from '../../base/ports.ts';
 import {
   REPUBLISH_START,
   type RepublishEvent,

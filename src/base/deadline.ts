@@ -3,8 +3,8 @@
  * @module
  */
 import { setMaxListeners } from 'node:events';
-import { BzzzError } from '../base/errors.ts';
-import type { Clock } from '../base/ports.ts';
+import { BzzzError } from './errors.ts';
+import type { Clock } from './ports.ts';
 
 /** Makes a signal that aborts after `ms`, or with `outer`. `end` must be called after the work. */
 export function deadline(

@@ -3,16 +3,16 @@
  * if it returned a valid value that contains this node's value. An acknowledgement is no proof.
  * @module
  */
-import type { PeerId } from '../base/brands.ts';
-import type { Clock } from '../base/ports.ts';
-import type { TagSupport } from '../base/tags.ts';
+import type { PeerId } from '../../base/brands.ts';
+import type { Clock } from '../../base/ports.ts';
+import type { TagSupport } from '../../base/tags.ts';
+import type { Counters } from '../counters.ts';
+import { type Need, needOf } from '../quorum.ts';
+import { nearest } from '../replica-set.ts';
+import type { Rule, Rules } from '../rules.ts';
+import type { RecordGuard } from '../storage/guard.ts';
 import { askPeers } from './ask-peers.ts';
-import type { Counters } from './counters.ts';
-import type { RecordGuard } from './guard.ts';
 import type { PeerRequests, Sent } from './peer-requests.ts';
-import { type Need, needOf } from './quorum.ts';
-import { nearest } from './replica-set.ts';
-import type { Rule, Rules } from './rules.ts';
 
 export interface CopiesOptions {
   readonly replication: number;

@@ -11,12 +11,12 @@
  * The space of results counts as free for all other records, so results never prevent a `put`.
  * @module
  */
-import type { PeerId } from '../base/brands.ts';
-import { BzzzError } from '../base/errors.ts';
+import type { PeerId } from '../../base/brands.ts';
+import { BzzzError } from '../../base/errors.ts';
+import type { Rule, Rules } from '../rules.ts';
 import type { LedgerEntry } from './charge-ledger.ts';
 import { type EvictableRecord, EvictableTotals, type WriterTotal } from './evictable.ts';
 import { Quota, type QuotaLimits } from './quota.ts';
-import type { Rule, Rules } from './rules.ts';
 import { viewStored } from './stored-record.ts';
 
 /** Used part from which on old results are no longer copied, and operators are warned. */

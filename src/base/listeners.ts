@@ -2,8 +2,8 @@
  * A list of event listeners. If one of them throws, the others are called all the same.
  * @module
  */
-import { REPORT_IT } from '../base/advice.ts';
-import type { Cancel, Logger } from '../base/ports.ts';
+import { REPORT_IT } from './advice.ts';
+import type { Cancel, Logger } from './ports.ts';
 
 /** Calls back in the order of `add`. */
 export class Listeners<T> {

@@ -10,9 +10,9 @@
  */
 import type { LevelDatastore } from 'datastore-level';
 import { z } from 'zod';
-import { decode, encode } from '../base/codec.ts';
-import { BzzzError, isBadMessage } from '../base/errors.ts';
-import type { Logger } from '../base/ports.ts';
+import { decode, encode } from '../../base/codec.ts';
+import { BzzzError, isBadMessage } from '../../base/errors.ts';
+import type { Logger } from '../../base/ports.ts';
 import type { QuotaName } from './quota.ts';
 
 const PREFIX = '/charges/';

@@ -3,9 +3,9 @@
  * Every write, read and repair of the record store uses it, so that no slow peer delays a call.
  * @module
  */
-import type { PeerId } from '../base/brands.ts';
-import type { Cancel, Clock } from '../base/ports.ts';
-import { deadline } from './deadline.ts';
+import type { PeerId } from '../../base/brands.ts';
+import { deadline } from '../../base/deadline.ts';
+import type { Cancel, Clock } from '../../base/ports.ts';
 
 /**
  * `done`: return now. `enough`: wait for further answers, but for `graceMs` at most. `more`: wait

@@ -3,10 +3,10 @@
  * backlog in memory. Records that a restart or a full backlog loses are found by the republisher.
  * @module
  */
-import type { Millis } from '../base/brands.ts';
-import type { Cancel, Clock, Logger, Random } from '../base/ports.ts';
+import type { Millis } from '../../base/brands.ts';
+import type { Cancel, Clock, Logger, Random } from '../../base/ports.ts';
+import type { Counters } from '../counters.ts';
 import { Backlog, type BacklogEntry } from './backlog.ts';
-import type { Counters } from './counters.ts';
 import { chanceOf } from './republish.ts';
 
 export type BacklogEvent =

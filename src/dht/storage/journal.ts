@@ -6,16 +6,16 @@
  * other.
  * @module
  */
-import { CHECK_DISK } from '../base/advice.ts';
-import { equalBytes, toHex } from '../base/bytes.ts';
-import { BzzzError } from '../base/errors.ts';
-import { EvictionOrder } from '../base/eviction-order.ts';
-import { KeyQueue } from '../base/key-queue.ts';
-import type { Cancel, KeyValue, Logger, Random } from '../base/ports.ts';
-import type { Counters } from './counters.ts';
-import { Listeners } from './listeners.ts';
-import { nameOf, type Rule, type Rules } from './rules.ts';
-import type { Namespace, Stored } from './store.ts';
+import { CHECK_DISK } from '../../base/advice.ts';
+import { equalBytes, toHex } from '../../base/bytes.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { EvictionOrder } from '../../base/eviction-order.ts';
+import { KeyQueue } from '../../base/key-queue.ts';
+import { Listeners } from '../../base/listeners.ts';
+import type { Cancel, KeyValue, Logger, Random } from '../../base/ports.ts';
+import type { Counters } from '../counters.ts';
+import { nameOf, type Rule, type Rules } from '../rules.ts';
+import type { Namespace, Stored } from '../store.ts';
 
 export interface JournalDeps {
   /** A namespace that nothing else uses. Its keys are `<namespace>/<suffix>`. */

@@ -6,15 +6,15 @@
  * set answered: only in that case is it certain that no newer value was missed.
  * @module
  */
-import type { PeerId } from '../base/brands.ts';
-import { equalBytes } from '../base/bytes.ts';
-import type { Clock } from '../base/ports.ts';
+import type { PeerId } from '../../base/brands.ts';
+import { equalBytes } from '../../base/bytes.ts';
+import { deadline } from '../../base/deadline.ts';
+import type { Clock } from '../../base/ports.ts';
+import type { Counters } from '../counters.ts';
+import type { Rule, Rules } from '../rules.ts';
 import { askPeers, type Verdict } from './ask-peers.ts';
 import type { Copies, PeerCopy } from './copies.ts';
-import type { Counters } from './counters.ts';
-import { deadline } from './deadline.ts';
 import type { PeerRequests } from './peer-requests.ts';
-import type { Rule, Rules } from './rules.ts';
 
 export interface Reading {
   readonly key: Uint8Array;
