@@ -1,6 +1,6 @@
 /** For each control route and ssh-agent request, valid requests that differ for every `n`. */
 import type { AgentRequestType, RouteName } from '../../src/base/budgets.ts';
-import { SshWriter } from '../../src/mpc/forms/ssh-wire.ts';
+import { SshWriter } from '../../src/mpc/formats/ssh-wire.ts';
 import { type Costs, hash, hex, page } from './row.ts';
 
 interface Call {

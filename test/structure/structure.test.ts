@@ -7,7 +7,6 @@ const root = resolve(import.meta.dirname, '../..');
 /** The top-level folders of `src`. Each may import only those before it. */
 const LAYERS = [
   'base',
-  'formats',
   'client',
   'roster',
   'dht',

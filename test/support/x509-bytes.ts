@@ -1,6 +1,6 @@
 /** Parts of certificates, and whole revocation lists, as an authority writes them. */
-import { contextConstructed, der, derInteger, derOid, TAG } from '../../src/mpc/forms/der.ts';
-import { ED25519, encodeExtensions, encodeTime } from '../../src/mpc/forms/x509-parts.ts';
+import { contextConstructed, der, derInteger, derOid, TAG } from '../../src/mpc/formats/der.ts';
+import { ED25519, encodeExtensions, encodeTime } from '../../src/mpc/formats/x509-parts.ts';
 
 const IDS: Readonly<Record<string, string>> = { CN: '2.5.4.3', C: '2.5.4.6', O: '2.5.4.10' };
 

@@ -10,8 +10,8 @@
 import { createPublicKey, type KeyObject, sign } from 'node:crypto';
 import { isIP, isIPv4 } from 'node:net';
 import { sha256, toHex } from '../../base/bytes.ts';
-import { context, contextConstructed, der, derOid, TAG } from '../../mpc/forms/der.ts';
-import { base64Lines } from '../../mpc/forms/files/armour.ts';
+import { context, contextConstructed, der, derOid, TAG } from '../../mpc/formats/der.ts';
+import { base64Lines } from '../../mpc/formats/files/armour.ts';
 
 export interface CertificateWish {
   readonly key: KeyObject;

@@ -43,7 +43,7 @@ async function agent(context: Context, { shell }: AgentOptions): Promise<void> {
       hint: 'type the command there, or log in with `ssh -A`',
     });
   }
-  const { sshFingerprint, sshKeyBlob } = await import('../../mpc/forms/ssh-key.ts');
+  const { sshFingerprint, sshKeyBlob } = await import('../../mpc/formats/ssh-key.ts');
   const { agentPath } = await import('../../frontends/ssh-agent/agent.ts');
   // A shell that starts must not wait for a daemon that does.
   const client = await context.client({ patient: false });

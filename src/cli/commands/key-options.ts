@@ -3,7 +3,7 @@
  * @module
  */
 import type { Command } from 'commander';
-import { mixedRawWarning } from '../../mpc/forms/rules.ts';
+import { mixedRawWarning } from '../../mpc/policy/formats/rules.ts';
 import { POLICIES } from '../../mpc/types.ts';
 import type { Context } from '../terminal/context.ts';
 import { commaList, oneOf, wholeNumber } from '../terminal/input.ts';

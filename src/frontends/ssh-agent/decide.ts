@@ -12,10 +12,10 @@
  * @module
  */
 import { equalBytes } from '../../base/bytes.ts';
-import { readMessage } from '../../mpc/forms/reading.ts';
-import { sshKeyBlob, unknownCertificateType } from '../../mpc/forms/ssh-key.ts';
-import { decode as decodeLogin } from '../../mpc/forms/ssh-login.ts';
-import type { Reading } from '../../mpc/forms/types.ts';
+import { readMessage } from '../../mpc/formats/reading.ts';
+import { sshKeyBlob, unknownCertificateType } from '../../mpc/formats/ssh-key.ts';
+import { decode as decodeLogin } from '../../mpc/formats/ssh-login.ts';
+import type { Reading } from '../../mpc/formats/types.ts';
 import { type OfferedKey, SSH_FORMS, type SshForm } from './offered.ts';
 import { type AgentRequest, FAILURE, signAnswer } from './protocol.ts';
 

@@ -4,8 +4,8 @@
  * @module
  */
 import type { AgentRequestType } from '../../base/budgets.ts';
-import { sshFingerprint, sshKeyBlob } from '../../mpc/forms/ssh-key.ts';
-import { SshReader, SshWriter } from '../../mpc/forms/ssh-wire.ts';
+import { sshFingerprint, sshKeyBlob } from '../../mpc/formats/ssh-key.ts';
+import { SshReader, SshWriter } from '../../mpc/formats/ssh-wire.ts';
 
 /** RFC 9987, section 6.1. */
 const TYPE = {

@@ -6,7 +6,7 @@
 import { z } from 'zod';
 import { count, type DocumentOf, hex, peerId, time } from '../../base/documents.ts';
 import { ROLES } from '../../roster/types.ts';
-import { FORMS } from '../forms/types.ts';
+import { FORMS } from '../formats/types.ts';
 import { VALIDITIES } from '../keys/key-age.ts';
 import { POLICIES, SUITES } from '../types.ts';
 

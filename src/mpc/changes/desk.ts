@@ -26,8 +26,8 @@ import {
   sealDenial,
 } from '../certificate/consents.ts';
 import { checkConfirmed } from '../certificate/retirement.ts';
-import { validateRules } from '../forms/rule-text.ts';
 import type { KeyEntry, Keyring } from '../keys/keyring.ts';
+import { validateRules } from '../policy/formats/rule-text.ts';
 import { sameHolders, termsOf } from '../terms.ts';
 import type { Terms } from '../types.ts';
 import { ChangeBook, messageOf } from './book.ts';

@@ -4,7 +4,7 @@
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
-import { minisignKeyText } from '../forms/files/minisign.ts';
+import { minisignKeyText } from '../formats/files/minisign.ts';
 import type { KeyFormat, Suite } from '../suites/types.ts';
 import type { KeyInfo, KeyShare } from '../types.ts';
 import { type KeyPackage, type PublicKeyPackage, publicToJson } from './key-package.ts';

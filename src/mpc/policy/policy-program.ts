@@ -19,7 +19,7 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import { Slots } from '../../base/slots.ts';
-import type { Reading } from '../forms/types.ts';
+import type { Reading } from '../formats/types.ts';
 import type { SigningRequest } from '../signing/request.ts';
 import type { PolicyMode, SealedProposal, SignProposal } from '../types.ts';
 

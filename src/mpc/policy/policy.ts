@@ -9,9 +9,7 @@ import type { KeyId, PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { RosterView } from '../../roster/types.ts';
-import { userIdOf } from '../forms/files/openpgp-write.ts';
-import { validateRules } from '../forms/rule-text.ts';
-import { whyNotAllowed } from '../forms/rules.ts';
+import { userIdOf } from '../formats/files/openpgp-write.ts';
 import { noRoom } from '../keys/key-admission.ts';
 import { OTHER_NAME, refusalHint } from '../request-errors.ts';
 import {
@@ -22,6 +20,8 @@ import {
   type SigningRequest,
 } from '../signing/request.ts';
 import type { KeygenProposal, KeyInfo, Proposal, SignProposal } from '../types.ts';
+import { validateRules } from './formats/rule-text.ts';
+import { whyNotAllowed } from './formats/rules.ts';
 
 /** A session that runs on this node. */
 interface Running {

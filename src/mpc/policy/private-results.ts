@@ -7,7 +7,7 @@
  * Keys without form rules publish everything, because programs read results at their addresses.
  * @module
  */
-import type { Form } from '../forms/types.ts';
+import type { Form } from '../formats/types.ts';
 import type { SigningRequest } from '../signing/request.ts';
 
 /** Whether whoever has the signature can pass for somebody. */

@@ -6,7 +6,7 @@
 import { counted } from '../../base/counted.ts';
 import { quoteIfOdd } from '../../base/escape.ts';
 import type { ChangeDocument } from '../api/documents.ts';
-import { ruleText } from '../forms/rule-text.ts';
+import { ruleText } from '../policy/formats/rule-text.ts';
 import type { FormRule, Terms as KeyTerms } from '../types.ts';
 import { type Detail, listRow, row } from './detail.ts';
 

@@ -10,7 +10,7 @@
 import { isUtf8 } from 'node:buffer';
 import { counted } from '../../base/counted.ts';
 import { escapeText } from '../../base/escape.ts';
-import { timeField } from '../forms/words.ts';
+import { timeField } from '../formats/words.ts';
 
 /** One row. The name never comes from the request; each value is one escaped line. */
 export interface Detail {

@@ -3,7 +3,7 @@
  * @module
  */
 import { quoted, quoteIfOdd } from '../../base/escape.ts';
-import type { Question } from '../forms/types.ts';
+import type { Question } from '../formats/types.ts';
 import { contentRows, type Detail, listRow, timeText } from './detail.ts';
 
 const TOKEN = /"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s"{}[\],:]+/g;

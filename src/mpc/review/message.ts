@@ -3,7 +3,7 @@
  * @module
  */
 import { counted } from '../../base/counted.ts';
-import type { Form, Question, Reading } from '../forms/types.ts';
+import type { Form, Question, Reading } from '../formats/types.ts';
 import type { SigningRequest } from '../signing/request.ts';
 import { contentRows, type Detail, row } from './detail.ts';
 import { jwsDetails } from './jws.ts';

@@ -4,10 +4,10 @@
  */
 import { toHex } from '../../base/bytes.ts';
 import { quoted } from '../../base/escape.ts';
-import { decode, OPENPGP_TYPE } from '../forms/openpgp.ts';
-import { SUBPACKET } from '../forms/openpgp-numbers.ts';
-import { SshReader } from '../forms/ssh-wire.ts';
-import type { Question, Reading } from '../forms/types.ts';
+import { decode, OPENPGP_TYPE } from '../formats/openpgp.ts';
+import { SUBPACKET } from '../formats/openpgp-numbers.ts';
+import { SshReader } from '../formats/ssh-wire.ts';
+import type { Question, Reading } from '../formats/types.ts';
 import { contentRows, type Detail, hexText, listRow, row, timeText } from './detail.ts';
 
 const CRITICAL = 0x80;

@@ -4,12 +4,12 @@
  */
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { quoted, quoteIfOdd } from '../../base/escape.ts';
-import { decode as decodeCertificate } from '../forms/ssh-cert.ts';
-import { isSshKeyOf, sshFingerprint } from '../forms/ssh-key.ts';
-import { decode as decodeLogin } from '../forms/ssh-login.ts';
-import { decode as decodeSignature } from '../forms/ssh-sig.ts';
-import { SshReader, SshWriter } from '../forms/ssh-wire.ts';
-import type { Question, Reading } from '../forms/types.ts';
+import { decode as decodeCertificate } from '../formats/ssh-cert.ts';
+import { isSshKeyOf, sshFingerprint } from '../formats/ssh-key.ts';
+import { decode as decodeLogin } from '../formats/ssh-login.ts';
+import { decode as decodeSignature } from '../formats/ssh-sig.ts';
+import { SshReader, SshWriter } from '../formats/ssh-wire.ts';
+import type { Question, Reading } from '../formats/types.ts';
 import { type Detail, hexText, listRow, preimageRows, row, timeText } from './detail.ts';
 
 const keyText = (blob: Uint8Array, groupKey: Uint8Array): string =>

@@ -5,12 +5,12 @@
 import { createHash } from 'node:crypto';
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { quoted, quoteIfOdd } from '../../base/escape.ts';
-import { context, DerReader, oidText, TAG } from '../forms/der.ts';
-import type { Question, Reading } from '../forms/types.ts';
-import { decode as decodeCertificate, EXTENSION, ed25519PublicKey } from '../forms/x509-cert.ts';
-import { decode as decodeRevocationList } from '../forms/x509-crl.ts';
-import { type Extension, readName, readTime } from '../forms/x509-parts.ts';
-import { KEY_USAGES } from '../forms/x509-rights.ts';
+import { context, DerReader, oidText, TAG } from '../formats/der.ts';
+import type { Question, Reading } from '../formats/types.ts';
+import { decode as decodeCertificate, EXTENSION, ed25519PublicKey } from '../formats/x509-cert.ts';
+import { decode as decodeRevocationList } from '../formats/x509-crl.ts';
+import { type Extension, readName, readTime } from '../formats/x509-parts.ts';
+import { KEY_USAGES } from '../formats/x509-rights.ts';
 import { type Detail, hexText, listRow, row, timeText } from './detail.ts';
 
 type Value = ReturnType<DerReader['any']>;

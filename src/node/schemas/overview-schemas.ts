@@ -7,7 +7,7 @@ import { backendMetrics } from '../../base/backend-metrics.ts';
 import { count, type DocumentOf, hex, peerId, text, time } from '../../base/documents.ts';
 import { healthStatus } from '../../dht/health.ts';
 import { details } from '../../mpc/api/documents.ts';
-import { FORMS } from '../../mpc/forms/types.ts';
+import { FORMS } from '../../mpc/formats/types.ts';
 
 export const overviewQuery = z.strictObject({ find: text(128).optional() });
 

@@ -10,8 +10,8 @@ import {
 } from '../../../src/frontends/ssh-agent/offered.ts';
 import { listAnswer, readRequest, signAnswer } from '../../../src/frontends/ssh-agent/protocol.ts';
 import type { KeyDocument } from '../../../src/mpc/api/documents.ts';
-import { sshFingerprint } from '../../../src/mpc/forms/ssh-key.ts';
-import { SshWriter } from '../../../src/mpc/forms/ssh-wire.ts';
+import { sshFingerprint } from '../../../src/mpc/formats/ssh-key.ts';
+import { SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import { KEY as DOCUMENT, PEER_A, PEER_B } from '../../api/fake-services.ts';
 import { bind, blob, certificate, fileHash, HOST, KEY, LIST, login, signing } from './messages.ts';

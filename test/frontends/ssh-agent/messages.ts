@@ -1,5 +1,5 @@
 /** Messages to the agent, and the bytes that ssh has signed, as OpenSSH makes them. */
-import { SshWriter } from '../../../src/mpc/forms/ssh-wire.ts';
+import { SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
 
 export const KEY = new Uint8Array(32).fill(7);
 export const HOST = new Uint8Array(32).fill(8);

@@ -1,22 +1,22 @@
 /** Operators see every decoded field of a message, and no value can hide or forge another. */
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { context, der, derOid, TAG } from '../../../src/mpc/forms/der.ts';
-import { encodeJws } from '../../../src/mpc/forms/jws.ts';
-import { encodeOpenPgpShown } from '../../../src/mpc/forms/openpgp.ts';
-import { readMessage } from '../../../src/mpc/forms/reading.ts';
-import { SshWriter } from '../../../src/mpc/forms/ssh-wire.ts';
-import type { Question } from '../../../src/mpc/forms/types.ts';
+import { context, der, derOid, TAG } from '../../../src/mpc/formats/der.ts';
+import { encodeJws } from '../../../src/mpc/formats/jws.ts';
+import { encodeOpenPgpShown } from '../../../src/mpc/formats/openpgp.ts';
+import { readMessage } from '../../../src/mpc/formats/reading.ts';
+import { SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
+import type { Question } from '../../../src/mpc/formats/types.ts';
 import {
   EXTENSION,
   ed25519PublicKey,
   encodeCertificate,
-} from '../../../src/mpc/forms/x509-cert.ts';
+} from '../../../src/mpc/formats/x509-cert.ts';
 import { SHORT_TEXT_BYTES } from '../../../src/mpc/review/detail.ts';
 import { messageDetails } from '../../../src/mpc/review/message.ts';
 import { userCertificate } from '../../support/ssh-bytes.ts';
 import { encodeName } from '../../support/x509-bytes.ts';
-import { SIGNED, signed } from '../forms/vectors/vectors.ts';
+import { SIGNED, signed } from '../formats/vectors/vectors.ts';
 
 const groupKey = new Uint8Array(32).fill(1);
 

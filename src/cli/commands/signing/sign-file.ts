@@ -8,21 +8,21 @@ import { basename } from 'node:path';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import type { KeyDocument, SignDocument } from '../../../mpc/api/documents.ts';
-import { CanonicalText, inlineSigned } from '../../../mpc/forms/files/canonical-text.ts';
-import { fileKind } from '../../../mpc/forms/files/file-kind.ts';
+import { CanonicalText, inlineSigned } from '../../../mpc/formats/files/canonical-text.ts';
+import { fileKind } from '../../../mpc/formats/files/file-kind.ts';
 import {
   encodeMinisignComment,
   minisignText,
   signifyText,
-} from '../../../mpc/forms/files/minisign.ts';
+} from '../../../mpc/formats/files/minisign.ts';
 import {
   documentSignature,
   openPgpText,
   trailerOf,
-} from '../../../mpc/forms/files/openpgp-write.ts';
-import { NAMESPACE, sshSignatureText } from '../../../mpc/forms/files/ssh.ts';
-import type { FileFormat } from '../../../mpc/forms/files/types.ts';
-import { encodeSshSig } from '../../../mpc/forms/ssh-sig.ts';
+} from '../../../mpc/formats/files/openpgp-write.ts';
+import { NAMESPACE, sshSignatureText } from '../../../mpc/formats/files/ssh.ts';
+import type { FileFormat } from '../../../mpc/formats/files/types.ts';
+import { encodeSshSig } from '../../../mpc/formats/ssh-sig.ts';
 import { SHORT_TEXT_BYTES } from '../../../mpc/review/detail.ts';
 import type { Context } from '../../terminal/context.ts';
 import { eachPiece, type MessageOptions } from '../../terminal/input.ts';

@@ -3,7 +3,7 @@
  * @module
  */
 import { BzzzError } from '../../../base/errors.ts';
-import type { FileFormat } from '../../../mpc/forms/files/types.ts';
+import type { FileFormat } from '../../../mpc/formats/files/types.ts';
 
 export interface FileOptions {
   readonly namespace?: string;

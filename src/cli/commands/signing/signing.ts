@@ -8,8 +8,8 @@ import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import type { KeyDocument, VerifyDocument } from '../../../mpc/api/documents.ts';
 import { checkMeta } from '../../../mpc/api/meta-text.ts';
-import { pastedText } from '../../../mpc/forms/files/pasted-text.ts';
-import { FILE_FORMATS, type FileFormat } from '../../../mpc/forms/files/types.ts';
+import { pastedText } from '../../../mpc/formats/files/pasted-text.ts';
+import { FILE_FORMATS, type FileFormat } from '../../../mpc/formats/files/types.ts';
 import { SIGNATURE_BYTES } from '../../../mpc/suites/sizes.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
@@ -127,7 +127,7 @@ async function signatureOf(o: VerifyOptions): Promise<Uint8Array> {
   const bytes = await readInput(path, VERIFY_FILE_BYTES, tooLarge);
   if (isOfTool(bytes)) return bytes;
   // Imported here, because its libraries would slow down the start of every command.
-  const { readBareValue } = await import('../../../mpc/forms/files/bare-value.ts');
+  const { readBareValue } = await import('../../../mpc/formats/files/bare-value.ts');
   const bare = readBareValue(pastedText(bytes), 'signature')?.bytes;
   const signature = bare !== undefined && bare.length >= SIGNATURE_BYTES.ed25519 ? bare : bytes;
   if (signature.length > 512) throw tooLarge(path);
@@ -188,7 +188,7 @@ async function verifyLarge(
   signature: Uint8Array,
 ): Promise<VerifyDocument> {
   if (suite !== 'ed25519') throw tooLargeToSign(LIMITS.signMessageBytes)('the message');
-  const { signs } = await import('../../../mpc/forms/files/plain-check.ts');
+  const { signs } = await import('../../../mpc/formats/files/plain-check.ts');
   return { valid: signs(Buffer.from(publicKey, 'hex'), message, signature) };
 }
 

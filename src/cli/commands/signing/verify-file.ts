@@ -4,13 +4,13 @@
  */
 import { BzzzError } from '../../../base/errors.ts';
 import type { KeyDocument } from '../../../mpc/api/documents.ts';
-import { checkFile } from '../../../mpc/forms/files/check.ts';
-import { minisignKey } from '../../../mpc/forms/files/minisign.ts';
-import { exportedKey } from '../../../mpc/forms/files/openpgp-key.ts';
-import { readKeyFile } from '../../../mpc/forms/files/read-key.ts';
-import { readSignatureFile } from '../../../mpc/forms/files/read-signature.ts';
-import { NAMESPACE } from '../../../mpc/forms/files/ssh.ts';
-import type { KeyFile, SignatureFile, Verdict } from '../../../mpc/forms/files/types.ts';
+import { checkFile } from '../../../mpc/formats/files/check.ts';
+import { minisignKey } from '../../../mpc/formats/files/minisign.ts';
+import { exportedKey } from '../../../mpc/formats/files/openpgp-key.ts';
+import { readKeyFile } from '../../../mpc/formats/files/read-key.ts';
+import { readSignatureFile } from '../../../mpc/formats/files/read-signature.ts';
+import { NAMESPACE } from '../../../mpc/formats/files/ssh.ts';
+import type { KeyFile, SignatureFile, Verdict } from '../../../mpc/formats/files/types.ts';
 import type { Context } from '../../terminal/context.ts';
 import { eachPiece, hexBytes, type MessageOptions, readInput } from '../../terminal/input.ts';
 import { visible } from '../../terminal/text.ts';

@@ -4,7 +4,7 @@
  */
 import type { Millis, PeerId, SessionId } from '../../../base/brands.ts';
 import type { Cancel } from '../../../base/ports.ts';
-import type { Reading } from '../../forms/types.ts';
+import type { Reading } from '../../formats/types.ts';
 import type { Failure, SealedProposal } from '../../types.ts';
 import type { ProposeBody } from './wire.ts';
 

@@ -10,7 +10,7 @@
 import type { PeerId, SessionId } from '../../../base/brands.ts';
 import { KeyQueue } from '../../../base/key-queue.ts';
 import type { Cancel } from '../../../base/ports.ts';
-import { inShort } from '../../forms/reading.ts';
+import { inShort } from '../../formats/reading.ts';
 import type { EventData, EventKind } from '../../sessions/events.ts';
 import { isSigning } from '../../sessions/proposal.ts';
 import type { SealedProposal } from '../../types.ts';

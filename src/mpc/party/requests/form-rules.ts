@@ -3,7 +3,7 @@
  * @module
  */
 import { counted } from '../../../base/counted.ts';
-import { parseRules } from '../../forms/rule-text.ts';
+import { parseRules } from '../../policy/formats/rule-text.ts';
 import { allow } from '../../terms.ts';
 import type { FormRule, SuiteName } from '../../types.ts';
 import { badRequest } from '../ports/plan.ts';

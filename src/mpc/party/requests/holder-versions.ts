@@ -7,7 +7,7 @@ import { counted } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import type { Tag } from '../../../base/tags.ts';
-import { tagForRules } from '../../forms/limits.ts';
+import { tagForRules } from '../../policy/formats/limits.ts';
 import type { PartyPool } from '../../pool.ts';
 import type { FormRule, Terms } from '../../types.ts';
 import type { PartyDeps } from '../ports/ports.ts';

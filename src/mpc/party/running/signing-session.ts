@@ -6,8 +6,8 @@
 import type { Millis, PeerId } from '../../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import type { ApprovalDocument } from '../../api/documents.ts';
-import { inShort } from '../../forms/reading.ts';
-import type { Reading } from '../../forms/types.ts';
+import { inShort } from '../../formats/reading.ts';
+import type { Reading } from '../../formats/types.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import { isPrivate } from '../../policy/private-results.ts';
 import type { VerifiedResult } from '../../sessions/result.ts';

@@ -1,6 +1,6 @@
 /** What common tools have signed; `make.ts` beside this file makes it. */
 import { readFileSync } from 'node:fs';
-import type { Question } from '../../../../src/mpc/forms/types.ts';
+import type { Question } from '../../../../src/mpc/formats/types.ts';
 
 /** A message with the signature that the tool accepted. */
 export interface Signed extends Question {

@@ -1,6 +1,6 @@
 /** Which feature tag a holder needs for a key's rules. */
 import { expect, it, onTestFinished } from 'vitest';
-import { LIMITS_OF, type Limit, tagForRules } from '../../../src/mpc/forms/limits.ts';
+import { LIMITS_OF, type Limit, tagForRules } from '../../../../src/mpc/policy/formats/limits.ts';
 
 const tagFor = (...names: string[]) =>
   tagForRules([{ form: 'jws', limits: names.map((name) => [name, 'x'] as const) }]);

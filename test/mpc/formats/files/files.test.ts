@@ -1,13 +1,13 @@
 import { createHash, generateKeyPairSync, randomBytes, sign, verify } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { BzzzError } from '../../../../src/base/errors.ts';
-import { CanonicalText } from '../../../../src/mpc/forms/files/canonical-text.ts';
-import { checkFile } from '../../../../src/mpc/forms/files/check.ts';
-import { openPgpKey, userIdOf } from '../../../../src/mpc/forms/files/openpgp-write.ts';
-import { plainCheck } from '../../../../src/mpc/forms/files/plain-check.ts';
-import { readKeyFile } from '../../../../src/mpc/forms/files/read-key.ts';
-import { readSignatureFile } from '../../../../src/mpc/forms/files/read-signature.ts';
-import type { Verdict } from '../../../../src/mpc/forms/files/types.ts';
+import { CanonicalText } from '../../../../src/mpc/formats/files/canonical-text.ts';
+import { checkFile } from '../../../../src/mpc/formats/files/check.ts';
+import { openPgpKey, userIdOf } from '../../../../src/mpc/formats/files/openpgp-write.ts';
+import { plainCheck } from '../../../../src/mpc/formats/files/plain-check.ts';
+import { readKeyFile } from '../../../../src/mpc/formats/files/read-key.ts';
+import { readSignatureFile } from '../../../../src/mpc/formats/files/read-signature.ts';
+import type { Verdict } from '../../../../src/mpc/formats/files/types.ts';
 import { EXPIRED_PRIMARY, TOOL_FILES } from './tool-files.ts';
 
 const HELLO = Buffer.from('hello\n');

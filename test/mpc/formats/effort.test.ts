@@ -1,9 +1,9 @@
 /** Messages that are made to keep a holder busy: each is read at once, or not at all. */
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { readMessage } from '../../../src/mpc/forms/reading.ts';
-import { encodeSshSig } from '../../../src/mpc/forms/ssh-sig.ts';
-import { ed25519PublicKey, encodeCertificate } from '../../../src/mpc/forms/x509-cert.ts';
+import { readMessage } from '../../../src/mpc/formats/reading.ts';
+import { encodeSshSig } from '../../../src/mpc/formats/ssh-sig.ts';
+import { ed25519PublicKey, encodeCertificate } from '../../../src/mpc/formats/x509-cert.ts';
 import { encodeName } from '../../support/x509-bytes.ts';
 
 const groupKey = new Uint8Array(32).fill(1);

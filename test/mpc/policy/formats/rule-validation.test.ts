@@ -1,8 +1,8 @@
 /** Rules as they arrive from another host: structures that no honest parser has produced. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { ruleText, validateRules } from '../../../src/mpc/forms/rule-text.ts';
-import type { FormRule } from '../../../src/mpc/types.ts';
+import { ruleText, validateRules } from '../../../../src/mpc/policy/formats/rule-text.ts';
+import type { FormRule } from '../../../../src/mpc/types.ts';
 
 const rule = (form: string, ...limits: (readonly [string, string])[]): FormRule => ({
   form,

@@ -1,12 +1,12 @@
 /** What holders are shown of messages that common tools sign, and of messages made to mislead. */
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { der, derInteger, TAG } from '../../../src/mpc/forms/der.ts';
-import { describeRaw } from '../../../src/mpc/forms/raw.ts';
-import { readMessage } from '../../../src/mpc/forms/reading.ts';
-import { HEAD_BYTES, resemblance } from '../../../src/mpc/forms/resemblance.ts';
-import { encodeSshSig } from '../../../src/mpc/forms/ssh-sig.ts';
-import { SshReader, SshWriter } from '../../../src/mpc/forms/ssh-wire.ts';
+import { der, derInteger, TAG } from '../../../src/mpc/formats/der.ts';
+import { describeRaw } from '../../../src/mpc/formats/raw.ts';
+import { readMessage } from '../../../src/mpc/formats/reading.ts';
+import { HEAD_BYTES, resemblance } from '../../../src/mpc/formats/resemblance.ts';
+import { encodeSshSig } from '../../../src/mpc/formats/ssh-sig.ts';
+import { SshReader, SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
 import { ed25519Suite } from '../../../src/mpc/suites/ed25519.ts';
 import { SIGNED, signed } from './vectors/vectors.ts';
 

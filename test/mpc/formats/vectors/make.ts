@@ -2,7 +2,7 @@
  * Makes the vectors: what common tools have signed, with the public key and their signature. Needs
  * OpenSSH with its server, git, minisign, GnuPG, openssl and npm; all keys are thrown away.
  *
- *     node test/mpc/forms/vectors/make.ts > test/mpc/forms/vectors/signed.json
+ *     node test/mpc/formats/vectors/make.ts > test/mpc/formats/vectors/signed.json
  */
 import { spawn } from 'node:child_process';
 import { createHash, generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
@@ -10,9 +10,9 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { DerReader, TAG } from '../../../../src/mpc/forms/der.ts';
-import { sshKeyBlob } from '../../../../src/mpc/forms/ssh-key.ts';
-import { SshReader, SshWriter } from '../../../../src/mpc/forms/ssh-wire.ts';
+import { DerReader, TAG } from '../../../../src/mpc/formats/der.ts';
+import { sshKeyBlob } from '../../../../src/mpc/formats/ssh-key.ts';
+import { SshReader, SshWriter } from '../../../../src/mpc/formats/ssh-wire.ts';
 
 const home = mkdtempSync(join(tmpdir(), 'vectors-'));
 const at = (name: string): string => join(home, name);

@@ -1,11 +1,11 @@
 /** Altered messages: never two readings, no exception, and no work that a false length asks for. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { encodeJws } from '../../../src/mpc/forms/jws.ts';
-import { readMessage, STRICT_READERS } from '../../../src/mpc/forms/reading.ts';
-import { encodeSshSig } from '../../../src/mpc/forms/ssh-sig.ts';
-import { SshWriter } from '../../../src/mpc/forms/ssh-wire.ts';
-import type { Question } from '../../../src/mpc/forms/types.ts';
+import { encodeJws } from '../../../src/mpc/formats/jws.ts';
+import { readMessage, STRICT_READERS } from '../../../src/mpc/formats/reading.ts';
+import { encodeSshSig } from '../../../src/mpc/formats/ssh-sig.ts';
+import { SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
+import type { Question } from '../../../src/mpc/formats/types.ts';
 import { SIGNED, signed } from './vectors/vectors.ts';
 
 const accepting = (question: Question): number =>

@@ -1,8 +1,8 @@
 /** The codecs of SSH and DER: one encoding for each value, and no trust in lengths. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { DerReader, der, derInteger, derOid, oidText, TAG } from '../../../src/mpc/forms/der.ts';
-import { SshReader, SshWriter } from '../../../src/mpc/forms/ssh-wire.ts';
+import { DerReader, der, derInteger, derOid, oidText, TAG } from '../../../src/mpc/formats/der.ts';
+import { SshReader, SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 

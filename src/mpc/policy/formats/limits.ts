@@ -2,11 +2,11 @@
  * The limits that rules can set for each form: which values they take, and how they are checked.
  * @module
  */
-import { TAGS, type Tag } from '../../base/tags.ts';
-import type { FormRule } from '../types.ts';
-import { FORMS, type Form, type Reading } from './types.ts';
-import { list } from './words.ts';
-import { DEFAULT_EXTENSIONS, DEFAULT_PURPOSES, PURPOSES } from './x509-ids.ts';
+import { TAGS, type Tag } from '../../../base/tags.ts';
+import { FORMS, type Form, type Reading } from '../../formats/types.ts';
+import { list } from '../../formats/words.ts';
+import { DEFAULT_EXTENSIONS, DEFAULT_PURPOSES, PURPOSES } from '../../formats/x509-ids.ts';
+import type { FormRule } from '../../types.ts';
 
 /** A message, the values of one limit, which are alternatives, and the holder's clock. */
 interface Case {

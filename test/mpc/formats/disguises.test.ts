@@ -2,14 +2,14 @@
 import { createHash, generateKeyPairSync, sign, X509Certificate } from 'node:crypto';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { DerReader, der, derInteger, TAG } from '../../../src/mpc/forms/der.ts';
-import { describeRaw } from '../../../src/mpc/forms/raw.ts';
-import { readMessage } from '../../../src/mpc/forms/reading.ts';
-import { HEAD_BYTES } from '../../../src/mpc/forms/resemblance.ts';
-import { parseRules } from '../../../src/mpc/forms/rule-text.ts';
-import { whyNotAllowed } from '../../../src/mpc/forms/rules.ts';
-import { SshReader, SshWriter } from '../../../src/mpc/forms/ssh-wire.ts';
-import { ED25519, encodeTime } from '../../../src/mpc/forms/x509-parts.ts';
+import { DerReader, der, derInteger, TAG } from '../../../src/mpc/formats/der.ts';
+import { describeRaw } from '../../../src/mpc/formats/raw.ts';
+import { readMessage } from '../../../src/mpc/formats/reading.ts';
+import { HEAD_BYTES } from '../../../src/mpc/formats/resemblance.ts';
+import { SshReader, SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
+import { ED25519, encodeTime } from '../../../src/mpc/formats/x509-parts.ts';
+import { parseRules } from '../../../src/mpc/policy/formats/rule-text.ts';
+import { whyNotAllowed } from '../../../src/mpc/policy/formats/rules.ts';
 import { encodeName } from '../../support/x509-bytes.ts';
 import { signed } from './vectors/vectors.ts';
 

@@ -1,8 +1,8 @@
 /** Key files to which somebody without the secret key has added something. */
 import { describe, expect, it } from 'vitest';
-import { checkFile } from '../../../../src/mpc/forms/files/check.ts';
-import { readKeyFile } from '../../../../src/mpc/forms/files/read-key.ts';
-import { readSignatureFile } from '../../../../src/mpc/forms/files/read-signature.ts';
+import { checkFile } from '../../../../src/mpc/formats/files/check.ts';
+import { readKeyFile } from '../../../../src/mpc/formats/files/read-key.ts';
+import { readSignatureFile } from '../../../../src/mpc/formats/files/read-signature.ts';
 import { concat, MESSAGE } from './differential/case.ts';
 import { flags, Key, packet } from './differential/packets.ts';
 import { TOOL_FILES } from './tool-files.ts';

@@ -2,12 +2,12 @@
  * Parses, validates and formats key rules, such as `ssh-cert:principal=deploy,max=8h`.
  * @module
  */
-import { BzzzError } from '../../base/errors.ts';
-import { quoted } from '../../base/escape.ts';
-import type { FormRule } from '../types.ts';
+import { BzzzError } from '../../../base/errors.ts';
+import { quoted } from '../../../base/escape.ts';
+import { FORMS, type Form } from '../../formats/types.ts';
+import { prose, quote } from '../../formats/words.ts';
+import type { FormRule } from '../../types.ts';
 import { LIMITS_OF, vagueForms } from './limits.ts';
-import { FORMS, type Form } from './types.ts';
-import { prose, quote } from './words.ts';
 
 const EXAMPLE = 'write for instance ssh-cert:principal=deploy,max=8h';
 

@@ -1,22 +1,22 @@
 /** Rules allow only the rights that they name: purposes, extensions, options and key terms. */
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { der, derOid, TAG } from '../../../src/mpc/forms/der.ts';
-import { openPgpKey } from '../../../src/mpc/forms/files/openpgp-write.ts';
-import { encodeJws } from '../../../src/mpc/forms/jws.ts';
+import { der, derOid, TAG } from '../../../src/mpc/formats/der.ts';
+import { openPgpKey } from '../../../src/mpc/formats/files/openpgp-write.ts';
+import { encodeJws } from '../../../src/mpc/formats/jws.ts';
 import {
   encodeOpenPgpKey,
   encodeOpenPgpShown,
   encodeOpenPgpUserId,
   OPENPGP_TYPE,
-} from '../../../src/mpc/forms/openpgp.ts';
-import { readMessage } from '../../../src/mpc/forms/reading.ts';
-import { parseRule, parseRules } from '../../../src/mpc/forms/rule-text.ts';
-import { whyNotAllowed } from '../../../src/mpc/forms/rules.ts';
-import { SshWriter } from '../../../src/mpc/forms/ssh-wire.ts';
-import { ed25519PublicKey, encodeCertificate } from '../../../src/mpc/forms/x509-cert.ts';
-import { EXTENSION } from '../../../src/mpc/forms/x509-ids.ts';
-import type { Extension } from '../../../src/mpc/forms/x509-parts.ts';
+} from '../../../src/mpc/formats/openpgp.ts';
+import { readMessage } from '../../../src/mpc/formats/reading.ts';
+import { SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
+import { ed25519PublicKey, encodeCertificate } from '../../../src/mpc/formats/x509-cert.ts';
+import { EXTENSION } from '../../../src/mpc/formats/x509-ids.ts';
+import type { Extension } from '../../../src/mpc/formats/x509-parts.ts';
+import { parseRule, parseRules } from '../../../src/mpc/policy/formats/rule-text.ts';
+import { whyNotAllowed } from '../../../src/mpc/policy/formats/rules.ts';
 import { encodeName } from '../../support/x509-bytes.ts';
 import { signed } from './vectors/vectors.ts';
 

@@ -2,9 +2,10 @@
  * The rules of a key about the forms that it signs.
  * @module
  */
-import type { FormRule } from '../types.ts';
+
+import type { Form, Reading } from '../../formats/types.ts';
+import type { FormRule } from '../../types.ts';
 import { LIMITS_OF, textsOf, vagueForms } from './limits.ts';
-import type { Form, Reading } from './types.ts';
 
 /** `ssh` in a rule stands for the three forms that begin so. */
 const covers = (rule: FormRule, form: Form): boolean =>

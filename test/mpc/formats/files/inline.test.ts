@@ -1,7 +1,7 @@
 /** Texts that stand in one file with their signature: nothing else may stand there. */
 import { describe, expect, it } from 'vitest';
-import { inlineSigned, splitInline } from '../../../../src/mpc/forms/files/canonical-text.ts';
-import { readSignatureFile } from '../../../../src/mpc/forms/files/read-signature.ts';
+import { inlineSigned, splitInline } from '../../../../src/mpc/formats/files/canonical-text.ts';
+import { readSignatureFile } from '../../../../src/mpc/formats/files/read-signature.ts';
 
 const signature = '-----BEGIN PGP SIGNATURE-----\n\niHUE\n-----END PGP SIGNATURE-----\n';
 const file = Buffer.from(inlineSigned(Buffer.from('Pay Ada.\n- now\n'), signature)).toString();

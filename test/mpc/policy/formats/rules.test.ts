@@ -1,17 +1,17 @@
 /** What the rules of a key allow, and how they are typed. */
 import { describe, expect, it } from 'vitest';
-import { der, TAG } from '../../../src/mpc/forms/der.ts';
-import { readMessage } from '../../../src/mpc/forms/reading.ts';
-import { parseRule, parseRules, ruleText } from '../../../src/mpc/forms/rule-text.ts';
-import { whyNotAllowed } from '../../../src/mpc/forms/rules.ts';
-import type { Reading } from '../../../src/mpc/forms/types.ts';
+import { der, TAG } from '../../../../src/mpc/formats/der.ts';
+import { readMessage } from '../../../../src/mpc/formats/reading.ts';
+import type { Reading } from '../../../../src/mpc/formats/types.ts';
 import {
   EXTENSION,
   ed25519PublicKey,
   encodeCertificate,
-} from '../../../src/mpc/forms/x509-cert.ts';
-import { encodeName } from '../../support/x509-bytes.ts';
-import { signed } from './vectors/vectors.ts';
+} from '../../../../src/mpc/formats/x509-cert.ts';
+import { parseRule, parseRules, ruleText } from '../../../../src/mpc/policy/formats/rule-text.ts';
+import { whyNotAllowed } from '../../../../src/mpc/policy/formats/rules.ts';
+import { encodeName } from '../../../support/x509-bytes.ts';
+import { signed } from '../../formats/vectors/vectors.ts';
 
 const MINUTE = 60_000;
 /** When the vectors were made. */

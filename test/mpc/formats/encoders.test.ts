@@ -1,20 +1,20 @@
 /** What the encoders write is what common programs, and the readers, take for valid. */
 import { generateKeyPairSync, sign, X509Certificate } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { der, TAG } from '../../../src/mpc/forms/der.ts';
+import { der, TAG } from '../../../src/mpc/formats/der.ts';
 import {
   encodeOpenPgpKey,
   encodeOpenPgpShown,
   encodeOpenPgpUserId,
   OPENPGP_TYPE,
-} from '../../../src/mpc/forms/openpgp.ts';
-import { readMessage } from '../../../src/mpc/forms/reading.ts';
+} from '../../../src/mpc/formats/openpgp.ts';
+import { readMessage } from '../../../src/mpc/formats/reading.ts';
 import {
   EXTENSION,
   ed25519PublicKey,
   encodeCertificate,
-} from '../../../src/mpc/forms/x509-cert.ts';
-import { ED25519 } from '../../../src/mpc/forms/x509-parts.ts';
+} from '../../../src/mpc/formats/x509-cert.ts';
+import { ED25519 } from '../../../src/mpc/formats/x509-parts.ts';
 import { encodeName, encodeRevocationList } from '../../support/x509-bytes.ts';
 import { signed } from './vectors/vectors.ts';
 
