@@ -10,7 +10,7 @@ import { encode } from '../src/base/codec.ts';
 import type { KeyValueOp } from '../src/base/ports.ts';
 import { datastoreKey, type Rules } from '../src/dht/rules.ts';
 import { KAD_PREFIX } from '../src/dht/storage/guard.ts';
-import { resultAddress } from '../src/mpc/sessions/result.ts';
+import { resultAddress } from '../src/mpc/protocols/sign/machine/result.ts';
 import type { Store } from '../src/storage/store.ts';
 import { parseConcrete } from '../src/ucxl/parse.ts';
 import { recordPlace } from '../src/ucxl/places.ts';

@@ -8,7 +8,7 @@ import { toHex } from '../base/bytes.ts';
 import { text } from '../base/documents.ts';
 import * as s from '../mpc/api/documents.ts';
 import { denyRequest } from '../mpc/api/requests.ts';
-import { GATHERING_TEXT } from '../mpc/party/gathering/gathering-token.ts';
+import { GATHERING_TEXT } from '../mpc/protocols/dkg/gathering-token.ts';
 import type { Call, Route } from './route.ts';
 import { route } from './route.ts';
 

@@ -19,7 +19,7 @@ import type { PeerId } from '../base/brands.ts';
 import { textOf } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Clock, Logger } from '../base/ports.ts';
-import { deniedText } from '../mpc/party/running/denied-text.ts';
+import { deniedText } from '../mpc/protocols/sign/denied-text.ts';
 import type { Entry } from '../roster/entry.ts';
 import { Allowance } from '../system/limits/allowance.ts';
 import { currentSender, OWNER } from '../system/limits/sender.ts';

@@ -3,7 +3,7 @@
  * @module
  */
 import { keeper } from '../base/keeper.ts';
-import type { KeyGlance } from '../mpc/party/all-keys.ts';
+import type { KeyGlance } from '../mpc/service/all-keys.ts';
 
 /** What a holder does for a key. */
 type HolderState = 'signs' | 'not ready' | 'away' | 'no share';

@@ -5,7 +5,7 @@
 import { loadPeers } from '../../bootstrap/loader.ts';
 import type { Logger } from '../base/ports.ts';
 import type { Config, Effective } from '../config/config.ts';
-import type { PartyOptions } from '../mpc/party/ports/ports.ts';
+import type { PartyOptions } from '../mpc/runtime/ports.ts';
 import type { NodeFiles } from '../storage/cluster.ts';
 import type { KeepRule } from '../ucxl/versions/retention.ts';
 import { cacheOptions, hybridOptions, type LiveSettings } from './config-reload.ts';

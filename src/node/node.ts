@@ -10,7 +10,7 @@ import type { Audit } from '../audit/audit.ts';
 import type { TokenBook } from '../auth/token-book.ts';
 import { BzzzError, textOf } from '../base/errors.ts';
 import type { Cancel } from '../base/ports.ts';
-import type { Party } from '../mpc/party/party.ts';
+import type { Party } from '../mpc/service/party.ts';
 import { DialBack } from '../net/diagnostics/dial-back.ts';
 import type { Network } from '../net/network.ts';
 import type { InvitationBook } from '../roster/invitation-book.ts';

@@ -3,8 +3,9 @@
  * away they are. `node.ts` passes these ports to the party service.
  * @module
  */
-import type { ReachPort } from '../mpc/party/ports/ports.ts';
+
 import type { AnnouncedParty, AnnouncementView } from '../mpc/pool.ts';
+import type { ReachPort } from '../mpc/runtime/ports.ts';
 import { SUITE_TABLE } from '../mpc/suites/index.ts';
 import type { Network } from '../net/network.ts';
 import type { RosterService } from '../roster/service.ts';

@@ -7,7 +7,7 @@ import type { BackendMetrics } from '../base/backend-meter.ts';
 import type { BlocksStatus } from '../dht/blocks/blocks.ts';
 import type { BlockCounterName } from '../dht/blocks/counters.ts';
 import type { HealthStatus } from '../dht/health.ts';
-import type { PartyFigures } from '../mpc/party/party.ts';
+import type { PartyFigures } from '../mpc/service/party.ts';
 import type { Node } from '../node/node.ts';
 import type { BackendDocument } from '../node/schemas/schemas.ts';
 import { type FigureReading, readFigures } from './figures.ts';

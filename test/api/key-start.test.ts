@@ -1,6 +1,6 @@
 /** The owner's decision to retire a key cannot be undone through the group's socket. */
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { forever, keyEverywhere, TestCluster, until } from '../mpc/party/cluster.ts';
+import { forever, keyEverywhere, TestCluster, until } from '../mpc/service/cluster.ts';
 import { Harness } from './harness.ts';
 
 let cluster: TestCluster;

@@ -9,8 +9,8 @@ import { holderOrder } from '../../src/dht/blocks/holder-order.ts';
 import { byRank } from '../../src/dht/replica-set.ts';
 import { nextByRank } from '../../src/election/jobs/plan.ts';
 import { checkComposition } from '../../src/mpc/composition.ts';
+import { rankHolders } from '../../src/mpc/protocols/sign/machine/rank.ts';
 import { selectParties } from '../../src/mpc/selection.ts';
-import { rankHolders } from '../../src/mpc/signing/rank.ts';
 import { staticPool } from '../support/static-pool.ts';
 
 const peers = ['a', 'b', 'c', 'd', 'e', 'f', 'g'] as PeerId[];

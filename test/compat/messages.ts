@@ -3,11 +3,11 @@ import type { ClusterId, Epoch, KeyId, SessionId, Term } from '../../src/base/br
 import { encode } from '../../src/base/codec.ts';
 import { sealVote } from '../../src/election/machine/vote.ts';
 import { encodeMessage as electionMessage } from '../../src/election/wire.ts';
-import { sealMessage as sealKeygen } from '../../src/mpc/keygen/messages.ts';
-import { encodeNonceRequest, sealBatch } from '../../src/mpc/nonces/batch.ts';
-import { wire } from '../../src/mpc/party/ports/wire.ts';
+import { sealMessage as sealKeygen } from '../../src/mpc/protocols/dkg/machine/messages.ts';
+import { sealMessage as sealSigning } from '../../src/mpc/protocols/sign/machine/messages.ts';
+import { encodeNonceRequest, sealBatch } from '../../src/mpc/protocols/sign/nonces/batch.ts';
+import { wire } from '../../src/mpc/runtime/wire.ts';
 import { EVENT_KINDS } from '../../src/mpc/sessions/events.ts';
-import { sealMessage as sealSigning } from '../../src/mpc/signing/messages.ts';
 import { Announcer } from '../../src/net/announcer.ts';
 import { encodeDirectFrame } from '../../src/net/direct/wire.ts';
 import { helloOf } from '../../src/roster/exchange-wire.ts';

@@ -1,4 +1,4 @@
-/** `sessions.key_max_age` on a running daemon. test/mpc/party/max-age.test.ts has the protocol. */
+/** `sessions.key_max_age` on a running daemon. test/mpc/service/max-age.test.ts has the protocol. */
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { run, until } from '../support/cluster.ts';

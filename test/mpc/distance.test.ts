@@ -3,9 +3,9 @@ import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { distances, slowestOfNearestMs } from '../../src/mpc/distance.ts';
-import { withLatency } from '../../src/mpc/signing/latency.ts';
-import { overLine, SIGNING_TIMING } from '../../src/mpc/signing/timing.ts';
-import { Net, peer } from './signing/net.ts';
+import { withLatency } from '../../src/mpc/protocols/sign/machine/latency.ts';
+import { overLine, SIGNING_TIMING } from '../../src/mpc/protocols/sign/machine/timing.ts';
+import { Net, peer } from './protocols/sign/net.ts';
 
 const PEERS = [1, 2, 3, 4].map(peer);
 const at =

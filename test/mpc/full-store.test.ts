@@ -10,7 +10,7 @@ import type { RecordRules } from '../../src/ucxl/records.ts';
 import { openDisk } from '../dht/support.ts';
 import { guardOver, recordRules, resultOf, type Storable, storable } from '../support/results.ts';
 import { type TestClock, testClock, testSigner } from '../support/world.ts';
-import { forever, keyEverywhere, TestCluster } from './party/cluster.ts';
+import { forever, keyEverywhere, TestCluster } from './service/cluster.ts';
 
 let disk: Awaited<ReturnType<typeof openDisk>>;
 let clock: TestClock;

@@ -1,6 +1,6 @@
 /** The risks that `status`, `doctor` and the web UI report, and when they end. */
 import { describe, expect, it } from 'vitest';
-import type { KeyGlance } from '../../src/mpc/party/all-keys.ts';
+import type { KeyGlance } from '../../src/mpc/service/all-keys.ts';
 import { outlooks } from '../../src/node/key-outlook.ts';
 import { type RiskFacts, type RiskHost, risksOf } from '../../src/status/risks.ts';
 

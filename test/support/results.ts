@@ -11,14 +11,14 @@ import {
   resultAddress,
   resultKind,
   sealResult,
-} from '../../src/mpc/sessions/result.ts';
+} from '../../src/mpc/protocols/sign/machine/result.ts';
 import type { Store } from '../../src/storage/store.ts';
 import { recordNamespaces } from '../../src/ucxl/namespaces.ts';
 import { parseConcrete } from '../../src/ucxl/parse.ts';
 import { placeRecord } from '../../src/ucxl/places.ts';
 import type { RecordRules } from '../../src/ucxl/records.ts';
 import { rosterKind } from '../../src/ucxl/roster-kind.ts';
-import { clusterId } from '../mpc/party/cluster.ts';
+import { clusterId } from '../mpc/service/cluster.ts';
 import { quietLogger } from './world.ts';
 
 /** Every roster entry is valid here; certificates and results are checked as ever. */

@@ -7,15 +7,15 @@ import type { ClusterId, PeerId, SessionId } from '../../src/base/brands.ts';
 import { toHex } from '../../src/base/bytes.ts';
 import { openEnvelope } from '../../src/base/envelope.ts';
 import { isBadMessage } from '../../src/base/errors.ts';
-import { TOPICS, wire } from '../../src/mpc/party/ports/wire.ts';
-import { openProposal } from '../../src/mpc/sessions/proposal.ts';
+import { openProposal } from '../../src/mpc/proposal.ts';
 import {
   type MessageOf,
   openAny,
   type PackageMessage,
   type Received,
-} from '../../src/mpc/signing/messages.ts';
-import { packageId } from '../../src/mpc/signing/package.ts';
+} from '../../src/mpc/protocols/sign/machine/messages.ts';
+import { packageId } from '../../src/mpc/protocols/sign/machine/package.ts';
+import { TOPICS, wire } from '../../src/mpc/runtime/wire.ts';
 import { suiteOf } from '../../src/mpc/suites/index.ts';
 import type { NonceCommitment } from '../../src/mpc/suites/types.ts';
 import type { KeyInfo, SignProposal } from '../../src/mpc/types.ts';

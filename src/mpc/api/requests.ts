@@ -6,7 +6,7 @@
 import { z } from 'zod';
 import { type DocumentOf, encoding, reference, text, timeoutMs } from '../../base/documents.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Content } from '../signing/request.ts';
+import type { Content } from '../policy/request.ts';
 import { POLICIES } from '../types.ts';
 import { limits } from './documents.ts';
 

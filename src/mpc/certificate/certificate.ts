@@ -14,7 +14,7 @@ import { type Address, series } from '../../ucxl/address.ts';
 import { keyAgent } from '../../ucxl/agents.ts';
 import type { HeadKind, HeadOrder } from '../../ucxl/kinds.ts';
 import * as fixed from '../../ucxl/protocol-addresses.ts';
-import { seatPeers } from '../sessions/proposal.ts';
+import { seatPeers } from '../proposal.ts';
 import { sameHolders } from '../terms.ts';
 import type { DealtProposal, KeyInfo, ReshareProposal, SealedProposal } from '../types.ts';
 import { openChain } from './chain.ts';

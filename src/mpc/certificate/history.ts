@@ -16,7 +16,7 @@ import type { ClusterId, KeyId } from '../../base/brands.ts';
 import { compareText, equalBytes, taggedHash, toHex } from '../../base/bytes.ts';
 import { assert } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { seatPeers } from '../sessions/proposal.ts';
+import { seatPeers } from '../proposal.ts';
 import { sameHolders, termsHash, termsOf, withTerms } from '../terms.ts';
 import type { KeyInfo, Terms } from '../types.ts';
 import {

@@ -14,7 +14,7 @@ import { decode, encode, field } from '../../base/codec.ts';
 import { type Opened, openEnvelope } from '../../base/envelope.ts';
 import { assert, BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { isDealt, openProposal, seatPeers } from '../sessions/proposal.ts';
+import { isDealt, openProposal, seatPeers } from '../proposal.ts';
 import { SUITE_TABLE, suiteOf } from '../suites/index.ts';
 import type { Suites } from '../suites/types.ts';
 import { sameHolders, termsOf } from '../terms.ts';

@@ -10,7 +10,7 @@ import type { PeerId } from '../../base/brands.ts';
 import { compareText, equalBytes, fromHex, taggedHash, toHex } from '../../base/bytes.ts';
 import { encode } from '../../base/codec.ts';
 import { BzzzError, isBadMessage } from '../../base/errors.ts';
-import type { ImportedShare } from '../keygen/index.ts';
+import type { ImportedShare } from '../protocols/dkg/machine/index.ts';
 import { suiteOf } from '../suites/index.ts';
 import type { DkgPublic, Suite, Suites } from '../suites/types.ts';
 import type { ImportedKey, KeygenProposal } from '../types.ts';

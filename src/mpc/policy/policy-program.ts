@@ -20,8 +20,8 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import { Slots } from '../../base/slots.ts';
 import type { Reading } from '../formats/types.ts';
-import type { SigningRequest } from '../signing/request.ts';
 import type { PolicyMode, SealedProposal, SignProposal } from '../types.ts';
+import type { SigningRequest } from './request.ts';
 
 /** What the program reads on its standard input, as one line of JSON. */
 export interface PolicyQuestion {

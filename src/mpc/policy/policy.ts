@@ -12,16 +12,16 @@ import type { RosterView } from '../../roster/types.ts';
 import { userIdOf } from '../formats/files/openpgp-write.ts';
 import { noRoom } from '../keys/key-admission.ts';
 import { OTHER_NAME, refusalHint } from '../request-errors.ts';
+import type { KeygenProposal, KeyInfo, Proposal, SignProposal } from '../types.ts';
+import { validateRules } from './formats/rule-text.ts';
+import { whyNotAllowed } from './formats/rules.ts';
 import {
   type Content,
   checkMessageHash,
   checkTerms,
   hashRequest,
   type SigningRequest,
-} from '../signing/request.ts';
-import type { KeygenProposal, KeyInfo, Proposal, SignProposal } from '../types.ts';
-import { validateRules } from './formats/rule-text.ts';
-import { whyNotAllowed } from './formats/rules.ts';
+} from './request.ts';
 
 /** A session that runs on this node. */
 interface Running {

@@ -8,7 +8,7 @@
  * @module
  */
 import type { Form } from '../formats/types.ts';
-import type { SigningRequest } from '../signing/request.ts';
+import type { SigningRequest } from './request.ts';
 
 /** Whether whoever has the signature can pass for somebody. */
 const IS_CREDENTIAL: Readonly<Record<Form, boolean>> = {

@@ -4,7 +4,7 @@
  */
 import { counted } from '../../base/counted.ts';
 import type { Form, Question, Reading } from '../formats/types.ts';
-import type { SigningRequest } from '../signing/request.ts';
+import type { SigningRequest } from '../policy/request.ts';
 import { contentRows, type Detail, row } from './detail.ts';
 import { jwsDetails } from './jws.ts';
 import { minisignDetails } from './minisign.ts';

@@ -11,8 +11,8 @@ import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { openEnvelope } from '../../base/envelope.ts';
 import { BzzzError, textOf } from '../../base/errors.ts';
 import type { Logger, Signer } from '../../base/ports.ts';
+import { metaSchema } from '../proposal.ts';
 import type { SealedProposal } from '../types.ts';
-import { metaSchema } from './proposal.ts';
 
 /** The longest note with its envelope. */
 export const SEALED_META_BYTES = 1_024;

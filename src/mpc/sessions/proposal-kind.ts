@@ -9,7 +9,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { series } from '../../ucxl/address.ts';
 import type { TraceKind } from '../../ucxl/kinds.ts';
 import { parseProtocolAddress } from '../../ucxl/protocol-addresses.ts';
-import { openProposal } from './proposal.ts';
+import { openProposal } from '../proposal.ts';
 
 /** Media type of a proposal record. */
 const PROPOSAL_TYPE = 'application/vnd.bzzz.proposal+cbor';

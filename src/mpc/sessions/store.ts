@@ -24,12 +24,12 @@ import { readStoredEnvelope } from '../../base/envelope.ts';
 import { BzzzError, textOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, KeyValue, KeyValueOp, Logger, Signer } from '../../base/ports.ts';
+import { isKeygen, isSigning, metaSchema, openProposal } from '../proposal.ts';
 import type { SealedProposal } from '../types.ts';
 import type { Chain, EventData, EventKind, OpenedEvent } from './events.ts';
 import { addToChain, chainPrefix, eventKey, lastOf, openEvent, sealEvent } from './events.ts';
 import type { SessionFacts, SessionView } from './fold.ts';
 import { foldAuthor, foldSession, isTerminal, PARTY_TABLE } from './fold.ts';
-import { isKeygen, isSigning, metaSchema, openProposal } from './proposal.ts';
 import { Refusals } from './refusals.ts';
 import { Verdicts } from './verdicts.ts';
 

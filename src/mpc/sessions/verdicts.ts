@@ -32,8 +32,8 @@ import { decode, encode, field } from '../../base/codec.ts';
 import { textOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, Logger } from '../../base/ports.ts';
+import { askingOf } from '../proposal.ts';
 import type { KeyInfo, SignProposal } from '../types.ts';
-import { askingOf } from './proposal.ts';
 
 /** Answers that are kept. An operator types each; the oldest give way, and are asked for again. */
 const KEPT = 1_024;

@@ -3,7 +3,7 @@
  * outdated.
  * @module
  */
-import type { Party } from '../../mpc/party/party.ts';
+import type { Party } from '../../mpc/service/party.ts';
 import type { Network } from '../../net/network.ts';
 import type { RosterService } from '../../roster/service.ts';
 import type { BackupStatus } from '../schemas/schemas.ts';

@@ -14,7 +14,7 @@
  */
 import { counted } from '../../base/counted.ts';
 import type { Executors } from '../../election/jobs/ports.ts';
-import type { Party } from '../../mpc/party/party.ts';
+import type { Party } from '../../mpc/service/party.ts';
 import type { Records } from '../records/records.ts';
 import { refreshByJob } from './refreshes.ts';
 import { Repairs } from './repairs.ts';

@@ -14,7 +14,7 @@ import { JobService } from '../../election/jobs/service.ts';
 import { LeaderPublisher } from '../../election/record/publisher.ts';
 import { ElectionService } from '../../election/service.ts';
 import { warmUp } from '../../election/warm-up.ts';
-import type { Party } from '../../mpc/party/party.ts';
+import type { Party } from '../../mpc/service/party.ts';
 import { SUITE_TABLE } from '../../mpc/suites/index.ts';
 import type { Network } from '../../net/network.ts';
 import { RecoveryService } from '../../roster/recovery.ts';

@@ -19,7 +19,7 @@ import { LONGEST_SUBMIT_MS } from '../../election/jobs/ports.ts';
 import type { Submission } from '../../election/jobs/table.ts';
 import type { KeyDocument } from '../../mpc/api/documents.ts';
 import { dueKeys, type KeyAge } from '../../mpc/keys/key-age.ts';
-import type { Party } from '../../mpc/party/party.ts';
+import type { Party } from '../../mpc/service/party.ts';
 
 export interface RefreshDeps {
   readonly keys: () => readonly KeyAge[];

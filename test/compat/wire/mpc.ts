@@ -14,27 +14,31 @@ import {
 } from '../../../src/mpc/certificate/consents.ts';
 import { encodeCertificate, keyIdOf } from '../../../src/mpc/certificate/link.ts';
 import { openRetirement, sealRetirement } from '../../../src/mpc/certificate/retirement.ts';
+import { keyStateWire } from '../../../src/mpc/changes/key-state-wire.ts';
 import { decodeChanges, encodeChanges } from '../../../src/mpc/changes/wire.ts';
 import { openToken, sealToken } from '../../../src/mpc/join-token.ts';
-import * as keygen from '../../../src/mpc/keygen/messages.ts';
+import { openProposal, sealProposal } from '../../../src/mpc/proposal.ts';
+import {
+  openGatheringToken,
+  sealGatheringToken,
+} from '../../../src/mpc/protocols/dkg/gathering-token.ts';
+import * as keygen from '../../../src/mpc/protocols/dkg/machine/messages.ts';
+import * as repair from '../../../src/mpc/protocols/repair/machine/messages.ts';
+import * as signing from '../../../src/mpc/protocols/sign/machine/messages.ts';
+import {
+  openResult,
+  requestIdOf,
+  sealResult,
+} from '../../../src/mpc/protocols/sign/machine/result.ts';
 import {
   decodeNonceRequest,
   encodeNonceRequest,
   openBatch,
   sealBatch,
-} from '../../../src/mpc/nonces/batch.ts';
-import { keyStateWire } from '../../../src/mpc/party/exchange/key-state-wire.ts';
-import {
-  openGatheringToken,
-  sealGatheringToken,
-} from '../../../src/mpc/party/gathering/gathering-token.ts';
-import { wire } from '../../../src/mpc/party/ports/wire.ts';
-import * as repair from '../../../src/mpc/repair/messages.ts';
+} from '../../../src/mpc/protocols/sign/nonces/batch.ts';
+import { wire } from '../../../src/mpc/runtime/wire.ts';
 import { openEvent, sealEvent } from '../../../src/mpc/sessions/events.ts';
 import { openMeta, sealMeta } from '../../../src/mpc/sessions/meta.ts';
-import { openProposal, sealProposal } from '../../../src/mpc/sessions/proposal.ts';
-import { openResult, requestIdOf, sealResult } from '../../../src/mpc/sessions/result.ts';
-import * as signing from '../../../src/mpc/signing/messages.ts';
 import type { KeygenProposal, Proposal, ReshareProposal, Terms } from '../../../src/mpc/types.ts';
 import { ada, ben } from '../../roster/support.ts';
 import { amendCertificate, extendCertificate } from '../../support/certificates.ts';

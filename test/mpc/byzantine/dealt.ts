@@ -4,8 +4,13 @@ import { encode } from '../../../src/base/codec.ts';
 import { verifyCertificate } from '../../../src/mpc/certificate/certificate.ts';
 import { encodeCertificate } from '../../../src/mpc/certificate/link.ts';
 import { keygenDomain } from '../../../src/mpc/certificate/statement.ts';
-import { type Payloads, pack, type SignedKind, unpack } from '../../../src/mpc/keygen/messages.ts';
-import { checkReshare } from '../../../src/mpc/reshare/rules.ts';
+import {
+  type Payloads,
+  pack,
+  type SignedKind,
+  unpack,
+} from '../../../src/mpc/protocols/dkg/machine/messages.ts';
+import { checkReshare } from '../../../src/mpc/protocols/dkg/machine/reshare-rules.ts';
 import { suiteOf } from '../../../src/mpc/suites/index.ts';
 import type { ReshareProposal } from '../../../src/mpc/types.ts';
 import { extendCertificate } from '../../support/certificates.ts';
@@ -15,9 +20,16 @@ import {
   deliverCertificate,
   flipLastBit,
   openPacket,
-} from '../keygen/alter-messages.ts';
-import { CLUSTER, expectNoKey, keyInfoOf, Network, type Node, TTL_MS } from '../keygen/network.ts';
-import { type Held, handOn, makeKey } from '../reshare/support.ts';
+} from '../protocols/dkg/alter-messages.ts';
+import {
+  CLUSTER,
+  expectNoKey,
+  keyInfoOf,
+  Network,
+  type Node,
+  TTL_MS,
+} from '../protocols/dkg/network.ts';
+import { type Held, handOn, makeKey } from '../protocols/dkg/reshare/support.ts';
 import { attack, type Protocol, type Size } from './rows.ts';
 
 const DEALT = ['keygen', 'refresh', 'reshare'] as const satisfies readonly Protocol[];

@@ -4,7 +4,6 @@ import type { PeerId } from '../../../src/base/brands.ts';
 import { toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
 import { keygenDomain } from '../../../src/mpc/certificate/statement.ts';
-import { sealResult } from '../../../src/mpc/sessions/result.ts';
 import {
   type Draftable,
   type MessageOf,
@@ -12,12 +11,13 @@ import {
   packResult,
   type SigningMessage,
   signingDomain,
-} from '../../../src/mpc/signing/messages.ts';
-import { packageId } from '../../../src/mpc/signing/package.ts';
+} from '../../../src/mpc/protocols/sign/machine/messages.ts';
+import { packageId } from '../../../src/mpc/protocols/sign/machine/package.ts';
+import { sealResult } from '../../../src/mpc/protocols/sign/machine/result.ts';
 import type { SealedProposal, SignProposal } from '../../../src/mpc/types.ts';
-import { CLUSTER, type Heard, type Net, peer, type Wire } from '../signing/net.ts';
-import { Pools } from '../signing/pools.ts';
-import { realNet, signerOf } from '../signing/real-net.ts';
+import { CLUSTER, type Heard, type Net, peer, type Wire } from '../protocols/sign/net.ts';
+import { Pools } from '../protocols/sign/pools.ts';
+import { realNet, signerOf } from '../protocols/sign/real-net.ts';
 import { BAD_POINTS, BAD_SCALARS } from './dealt.ts';
 import { attack, type Protocol, type Size } from './rows.ts';
 

@@ -11,11 +11,15 @@ import {
   keyIdOf,
   verifyCertificate,
 } from '../../../src/mpc/certificate/certificate.ts';
-import { openMessage, type Payloads, sealMessage } from '../../../src/mpc/keygen/messages.ts';
+import {
+  openMessage,
+  type Payloads,
+  sealMessage,
+} from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { suiteOf } from '../../../src/mpc/suites/index.ts';
 import { keyAgent } from '../../../src/ucxl/agents.ts';
 import { toyDkg } from '../../support/toy-dkg.ts';
-import { CLUSTER, keyInfoOf, Network, SIGNERS, TTL_MS, toyOpen } from '../keygen/network.ts';
+import { CLUSTER, keyInfoOf, Network, SIGNERS, TTL_MS, toyOpen } from '../protocols/dkg/network.ts';
 
 const suite = toyDkg();
 const deps = { open: toyOpen, suites: new Map([[suite.name, suite]]) };

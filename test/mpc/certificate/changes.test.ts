@@ -17,8 +17,8 @@ import { keyOfLink, openLink } from '../../../src/mpc/certificate/link.ts';
 import { termsOf, withTerms } from '../../../src/mpc/terms.ts';
 import type { KeygenProposal, KeyInfo, Terms } from '../../../src/mpc/types.ts';
 import { amendCertificate, extendCertificate } from '../../support/certificates.ts';
-import { CLUSTER, type Network, SIGNERS, toySigner } from '../keygen/network.ts';
-import { certificateDeps, handOn, makeKey } from '../reshare/support.ts';
+import { CLUSTER, type Network, SIGNERS, toySigner } from '../protocols/dkg/network.ts';
+import { certificateDeps, handOn, makeKey } from '../protocols/dkg/reshare/support.ts';
 
 const held = makeKey(2, 3);
 const made = held.certified.keyInfo;

@@ -1,8 +1,8 @@
 /** Limits of the key history rule that the simulator does not reach. */
 import { expect, it } from 'vitest';
 import { advance, keyOf, MAX_EPOCH, openEvidence } from '../../../src/mpc/certificate/history.ts';
-import { CLUSTER } from '../keygen/network.ts';
-import { certificateDeps, makeKey } from '../reshare/support.ts';
+import { CLUSTER } from '../protocols/dkg/network.ts';
+import { certificateDeps, makeKey } from '../protocols/dkg/reshare/support.ts';
 
 const deps = { ...certificateDeps, clusterId: CLUSTER };
 const { certificate, certified } = makeKey(2, 3);

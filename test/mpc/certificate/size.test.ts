@@ -5,8 +5,8 @@ import { checkReshareFits } from '../../../src/mpc/certificate/certificate.ts';
 import { linkInForce } from '../../../src/mpc/certificate/history.ts';
 import { entryOf, type LocalFacts } from '../../../src/mpc/keys/key-entry.ts';
 import type { SealedProposal } from '../../../src/mpc/types.ts';
-import type { Network } from '../keygen/network.ts';
-import { type Held, handOn, makeKey, next, type Wish } from '../reshare/support.ts';
+import type { Network } from '../protocols/dkg/network.ts';
+import { type Held, handOn, makeKey, next, type Wish } from '../protocols/dkg/reshare/support.ts';
 
 const proposalOf = ({ sealed }: Network): SealedProposal<never> => sealed as SealedProposal<never>;
 

@@ -18,8 +18,8 @@ import {
 } from '../../../src/mpc/changes/pending-change.ts';
 import { termsOf } from '../../../src/mpc/terms.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
-import { toySigner } from '../keygen/network.ts';
-import { makeKey } from '../reshare/support.ts';
+import { toySigner } from '../protocols/dkg/network.ts';
+import { makeKey } from '../protocols/dkg/reshare/support.ts';
 
 const { keyInfo: key } = makeKey(2, 3).certified;
 const [a, b, c] = key.parties.map(({ peerId }) => peerId) as [PeerId, PeerId, PeerId];

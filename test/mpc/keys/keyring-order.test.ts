@@ -5,8 +5,8 @@ import { planChangeOf, sealConsent } from '../../../src/mpc/certificate/consents
 import { Keyring } from '../../../src/mpc/keys/keyring.ts';
 import { termsOf } from '../../../src/mpc/terms.ts';
 import { memoryKeyValue, quietLogger } from '../../support/world.ts';
-import { CLUSTER, SIGNERS, toySigner } from '../keygen/network.ts';
-import { certificateDeps, handOn, makeKey } from '../reshare/support.ts';
+import { CLUSTER, SIGNERS, toySigner } from '../protocols/dkg/network.ts';
+import { certificateDeps, handOn, makeKey } from '../protocols/dkg/reshare/support.ts';
 
 const held = makeKey(2, 3);
 const { keyInfo: key } = held.certified;

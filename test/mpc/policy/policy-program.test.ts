@@ -8,7 +8,7 @@ import {
   policyGate,
 } from '../../../src/mpc/policy/policy-program.ts';
 import { quietLogger, testClock } from '../../support/world.ts';
-import { forever, TestCluster, until } from '../party/cluster.ts';
+import { forever, TestCluster, until } from '../service/cluster.ts';
 
 const question = (n: number): PolicyQuestion => ({
   v: 1,

@@ -19,7 +19,7 @@ import {
   checkSigning,
   type PolicyContext,
 } from '../../../src/mpc/policy/policy.ts';
-import { requestIdOf } from '../../../src/mpc/sessions/result.ts';
+import { requestIdOf } from '../../../src/mpc/protocols/sign/machine/result.ts';
 import type { KeygenProposal, KeyInfo, Party, SignProposal } from '../../../src/mpc/types.ts';
 import type { Member, Role, RosterView } from '../../../src/roster/types.ts';
 import { testRandom, testSigner } from '../../support/world.ts';

@@ -3,8 +3,8 @@ import type { ClusterId, Epoch, KeyId, PeerId } from '../../../src/base/brands.t
 import { compareText } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
 import type { Signer } from '../../../src/base/ports.ts';
-import { openProposal, proposalDomain, sealProposal } from '../../../src/mpc/sessions/proposal.ts';
-import { requestIdOf } from '../../../src/mpc/sessions/result.ts';
+import { openProposal, proposalDomain, sealProposal } from '../../../src/mpc/proposal.ts';
+import { requestIdOf } from '../../../src/mpc/protocols/sign/machine/result.ts';
 import type { KeygenProposal, SignProposal } from '../../../src/mpc/types.ts';
 import { testSigner } from '../../support/world.ts';
 

@@ -1,7 +1,7 @@
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { ClusterId, Epoch, KeyId } from '../../../src/base/brands.ts';
 import type { KeyValue, Signer } from '../../../src/base/ports.ts';
-import { sealProposal } from '../../../src/mpc/sessions/proposal.ts';
+import { sealProposal } from '../../../src/mpc/proposal.ts';
 import { Refusals } from '../../../src/mpc/sessions/refusals.ts';
 import type { DealtProposal, SealedProposal } from '../../../src/mpc/types.ts';
 import { memoryKeyValue, quietLogger, testRandom, testSigner } from '../../support/world.ts';

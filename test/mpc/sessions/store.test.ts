@@ -1,9 +1,9 @@
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { ClusterId, Epoch, KeyId, PeerId } from '../../../src/base/brands.ts';
 import type { KeyValue, Signer } from '../../../src/base/ports.ts';
+import { isSigning, sealProposal } from '../../../src/mpc/proposal.ts';
+import { requestIdOf } from '../../../src/mpc/protocols/sign/machine/result.ts';
 import { sealEvent } from '../../../src/mpc/sessions/events.ts';
-import { isSigning, sealProposal } from '../../../src/mpc/sessions/proposal.ts';
-import { requestIdOf } from '../../../src/mpc/sessions/result.ts';
 import { SessionStore } from '../../../src/mpc/sessions/store.ts';
 import type { SealedProposal } from '../../../src/mpc/types.ts';
 import {

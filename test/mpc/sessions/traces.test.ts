@@ -4,6 +4,7 @@ import type { ClusterId, Epoch, PeerId, SessionId } from '../../../src/base/bran
 import { encode } from '../../../src/base/codec.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
 import type { Signer } from '../../../src/base/ports.ts';
+import { proposalDomain, sealProposal } from '../../../src/mpc/proposal.ts';
 import {
   type EventData,
   type EventKind,
@@ -12,7 +13,6 @@ import {
   sealEvent,
 } from '../../../src/mpc/sessions/events.ts';
 import { encodeEvents, eventsKind } from '../../../src/mpc/sessions/events-kind.ts';
-import { proposalDomain, sealProposal } from '../../../src/mpc/sessions/proposal.ts';
 import { proposalKind } from '../../../src/mpc/sessions/proposal-kind.ts';
 import { series, seriesId } from '../../../src/ucxl/address.ts';
 import { recordNamespaces } from '../../../src/ucxl/namespaces.ts';

@@ -4,7 +4,7 @@
  */
 import { afterEach, expect, it } from 'vitest';
 import { collect } from '../../../src/node/backup/collect.ts';
-import { forever, putBack, TestCluster, type TestNode, until } from '../../mpc/party/cluster.ts';
+import { forever, putBack, TestCluster, type TestNode, until } from '../../mpc/service/cluster.ts';
 import { memoryKeyValue, testClock } from '../../support/world.ts';
 import { head, identity } from './contents.ts';
 

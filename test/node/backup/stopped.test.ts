@@ -3,7 +3,7 @@ import { afterEach, expect, it } from 'vitest';
 import type { KeyId } from '../../../src/base/brands.ts';
 import { collect } from '../../../src/node/backup/collect.ts';
 import { sealBackup } from '../../../src/node/backup/file.ts';
-import { forever, keyEverywhere, TestCluster } from '../../mpc/party/cluster.ts';
+import { forever, keyEverywhere, TestCluster } from '../../mpc/service/cluster.ts';
 import { memoryKeyValue, testClock, testRandom } from '../../support/world.ts';
 import { head, identity } from './contents.ts';
 

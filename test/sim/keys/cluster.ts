@@ -15,14 +15,14 @@ import { encode } from '../../../src/base/codec.ts';
 import { toBzzzError } from '../../../src/base/errors.ts';
 import type { Direct } from '../../../src/base/ports.ts';
 import type { AgreedChange } from '../../../src/mpc/certificate/consents.ts';
+import { keyStateWire } from '../../../src/mpc/changes/key-state-wire.ts';
 import { CHANGE_TOPIC, encodeChanges } from '../../../src/mpc/changes/wire.ts';
-import { pack } from '../../../src/mpc/keygen/messages.ts';
-import { keyStateWire } from '../../../src/mpc/party/exchange/key-state-wire.ts';
-import type { PartyDeps } from '../../../src/mpc/party/ports/ports.ts';
-import { TOPICS, wire } from '../../../src/mpc/party/ports/wire.ts';
+import { pack } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
+import type { PartyDeps } from '../../../src/mpc/runtime/ports.ts';
+import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { sameTerms, termsOf, withTerms } from '../../../src/mpc/terms.ts';
 import type { Terms } from '../../../src/mpc/types.ts';
-import { forever, type TestNode, until } from '../../mpc/party/cluster.ts';
+import { forever, type TestNode, until } from '../../mpc/service/cluster.ts';
 import {
   consented,
   converged,
@@ -31,7 +31,7 @@ import {
   key,
   Scene,
   sign,
-} from '../../mpc/party/key-scenes.ts';
+} from '../../mpc/service/key-scenes.ts';
 import { createRng, type Rng } from '../random.ts';
 import type { SeedResult } from '../seeds.ts';
 import { Violation } from '../violation.ts';

@@ -5,7 +5,7 @@ import { BzzzError } from '../../../src/base/errors.ts';
 import type { KeyValue } from '../../../src/base/ports.ts';
 import type { AgreedChange } from '../../../src/mpc/certificate/consents.ts';
 import type { StoredShare } from '../../../src/mpc/keys/keystore.ts';
-import { encodeAttestation } from '../../../src/mpc/party/running/attestation.ts';
+import { encodeAttestation } from '../../../src/mpc/protocols/dkg/attestation.ts';
 import { memoryKeyValue, testClock } from '../../support/world.ts';
 import { Violation } from '../violation.ts';
 import { type Config, configOf, type Ledger, type Link, peerOf, shortTerms } from './ledger.ts';

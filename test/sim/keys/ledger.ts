@@ -19,7 +19,7 @@ import {
 } from '../../../src/mpc/certificate/consents.ts';
 import { encodeCertificate, keyIdOf } from '../../../src/mpc/certificate/link.ts';
 import { keygenDomain, type Statement } from '../../../src/mpc/certificate/statement.ts';
-import { sealProposal } from '../../../src/mpc/sessions/proposal.ts';
+import { sealProposal } from '../../../src/mpc/proposal.ts';
 import type { DealtProposal, KeyInfo, Terms } from '../../../src/mpc/types.ts';
 import { testKey } from '../../support/world.ts';
 import { createSigner } from '../sessions/envelope.ts';

@@ -60,7 +60,7 @@ export const KEY_MUTANTS: readonly KeyMutant[] = [
   },
   {
     name: 'participants do not compare configurations',
-    file: 'src/mpc/party/running/agreement.ts',
+    file: 'src/mpc/protocols/dkg/agreement.ts',
     snippet: 'await states.requireAgreement(',
     replacement: 'void (',
     expects: 'DEALING',

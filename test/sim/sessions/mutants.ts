@@ -24,7 +24,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     name: 'a retry uses the same nonce',
     edits: [
       {
-        file: 'src/mpc/signing/commit.ts',
+        file: 'src/mpc/protocols/sign/machine/commit.ts',
         snippet: COMMIT,
         replacement: keeping('slot.driver'),
       },
@@ -36,7 +36,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     name: 'two drivers are served with one commitment',
     edits: [
       {
-        file: 'src/mpc/signing/commit.ts',
+        file: 'src/mpc/protocols/sign/machine/commit.ts',
         snippet: COMMIT,
         replacement: keeping("'all'"),
       },
@@ -48,7 +48,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     name: 'nobody compares echoes',
     edits: [
       {
-        file: 'src/mpc/keygen/machine.ts',
+        file: 'src/mpc/protocols/dkg/machine/machine.ts',
         snippet: "state.phase === 'echo' && disagreeing(draft).length === 0",
         replacement: "state.phase === 'echo'",
       },
@@ -60,7 +60,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     name: 'a certificate is made of n-1 statements',
     edits: [
       {
-        file: 'src/mpc/keygen/machine.ts',
+        file: 'src/mpc/protocols/dkg/machine/machine.ts',
         snippet: 'state.statements.size === seatsOf(draft).length',
         replacement: 'state.statements.size >= Math.max(2, seatsOf(draft).length - 1)',
       },
@@ -82,7 +82,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     name: 'the old epoch is dropped before the new one is certified',
     edits: [
       {
-        file: 'src/mpc/party/running/dealt-session.ts',
+        file: 'src/mpc/protocols/dkg/dealt-session.ts',
         snippet: '    this.#attestation = attestation;\n  }',
         replacement:
           '    this.#attestation = attestation;\n    await this.host.deps.keystore.dropActive(attestation.keyId);\n  }',
@@ -95,7 +95,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     name: 'two changes of one epoch are agreed to',
     edits: [
       {
-        file: 'src/mpc/party/running/registry.ts',
+        file: 'src/mpc/runtime/registry.ts',
         snippet: '    requireUnlocked(this.live(), proposal, this.#services.deps);\n',
         replacement: '',
       },
@@ -112,7 +112,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
         replacement: '{}',
       },
       {
-        file: 'src/mpc/party/running/repair-session.ts',
+        file: 'src/mpc/protocols/repair/repair-session.ts',
         snippet: 'return expected !== undefined && equalBytes(point, expected);',
         replacement: 'return true;',
       },
@@ -124,7 +124,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     name: 'silence is blamed',
     edits: [
       {
-        file: 'src/mpc/signing/drive.ts',
+        file: 'src/mpc/protocols/sign/machine/drive.ts',
         snippet: '    state.silent.add(peer);\n',
         replacement: "    state.culprits.set(peer, 'badShare');\n",
       },
@@ -136,7 +136,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     name: 'a share is attested before it is on the disk',
     edits: [
       {
-        file: 'src/mpc/keygen/finish.ts',
+        file: 'src/mpc/protocols/dkg/machine/finish.ts',
         snippet: '  draft.effects.push(\n    share === undefined\n',
         replacement: '  attest(draft);\n  draft.effects.push(\n    share === undefined\n',
       },
@@ -147,7 +147,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     name: 'a refusal is said before it is on the disk',
     edits: [
       {
-        file: 'src/mpc/keygen/refusal.ts',
+        file: 'src/mpc/protocols/dkg/machine/refusal.ts',
         snippet: "  effects.push({ type: 'store', name: 'refusal', refusal });",
         replacement: `  sendAll(draft, pack('refusal', refusal));
   effects.push({ type: 'store', name: 'refusal', refusal });`,
@@ -159,7 +159,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     name: 'a party that attested refuses at its deadline',
     edits: [
       {
-        file: 'src/mpc/keygen/refusal.ts',
+        file: 'src/mpc/protocols/dkg/machine/refusal.ts',
         snippet: "    case 'attested':\n    case 'certifying':\n",
         replacement: "    case 'certifying':\n",
       },
@@ -171,7 +171,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     name: "an attested share is wiped for another's refusal",
     edits: [
       {
-        file: 'src/mpc/keygen/refusal.ts',
+        file: 'src/mpc/protocols/dkg/machine/refusal.ts',
         snippet: "if (!state.attested) draft.effects.push({ type: 'wipe' });",
         replacement: "draft.effects.push({ type: 'wipe' });",
       },
@@ -183,7 +183,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     name: 'nobody ends a session that others run',
     edits: [
       {
-        file: 'src/mpc/party/reports/watchdog.ts',
+        file: 'src/mpc/runtime/watchdog.ts',
         snippet: '} else if (now >= deadline && !runs) {',
         replacement: '} else if (now < 0) {',
       },
@@ -194,7 +194,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     name: 'nobody takes over from a driver that died',
     edits: [
       {
-        file: 'src/mpc/signing/machine.ts',
+        file: 'src/mpc/protocols/sign/machine/machine.ts',
         snippet: "else if (name === 'takeover') onTakeover(context);",
         replacement: "else if (name === 'takeover') return;",
       },

@@ -4,8 +4,8 @@
  */
 import type { PeerId } from '../../../src/base/brands.ts';
 import { BzzzError, toBzzzError } from '../../../src/base/errors.ts';
-import { TOPICS, wire } from '../../../src/mpc/party/ports/wire.ts';
-import { openProposal } from '../../../src/mpc/sessions/proposal.ts';
+import { openProposal } from '../../../src/mpc/proposal.ts';
+import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { type Carrier, Endpoint, type Frame } from '../endpoint.ts';
 import { Lines } from '../lines.ts';
 import type { Host } from './host.ts';

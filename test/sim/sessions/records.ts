@@ -2,7 +2,7 @@
  * Where results and certificates stand: every host keeps what it published and what reached it, and
  * reads what it can reach. The real stores are tested elsewhere.
  */
-import type { RecordsPort } from '../../../src/mpc/party/ports/ports.ts';
+import type { RecordsPort } from '../../../src/mpc/runtime/ports.ts';
 import type { Host } from './host.ts';
 import type { Process } from './process.ts';
 import type { World } from './world.ts';

@@ -1,7 +1,7 @@
 /** One seed: a key in peace, then faults, then peace again, and what must have come of it. */
 import type { PeerId, SessionId } from '../../../src/base/brands.ts';
 import type { SessionDocument } from '../../../src/mpc/api/documents.ts';
-import type { PartyDeps } from '../../../src/mpc/party/ports/ports.ts';
+import type { PartyDeps } from '../../../src/mpc/runtime/ports.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import { Disk } from '../disk.ts';
 import type { SeedResult } from '../seeds.ts';

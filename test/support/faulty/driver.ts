@@ -6,9 +6,9 @@
 import { existsSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
-import { CommitmentPool } from '../../../src/mpc/nonces/pool.ts';
-import type { PooledCommitment } from '../../../src/mpc/nonces/types.ts';
-import { wire } from '../../../src/mpc/party/ports/wire.ts';
+import { CommitmentPool } from '../../../src/mpc/protocols/sign/nonces/pool.ts';
+import type { PooledCommitment } from '../../../src/mpc/protocols/sign/nonces/types.ts';
+import { wire } from '../../../src/mpc/runtime/wire.ts';
 
 const home = dirname(process.env.BZZZ_DATA_DIR ?? '');
 const cheats = (how: string): boolean => existsSync(join(home, how));

@@ -1,0 +1,150 @@
+/**
+ * An operator's request for other terms of a key: asks the operators of its holders, and waits for
+ * their answers as long as the client does. The change goes on without the client.
+ * @module
+ */
+
+import type { ChangeId, PeerId } from '../../base/brands.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import type { KeyRulesRequest } from '../api/requests.ts';
+import { checkInUse } from '../certificate/retirement.ts';
+import type { KeyEntry } from '../keys/keyring.ts';
+import { checkRules } from '../protocols/dkg/form-rules.ts';
+import { checkLimits, requestersOf } from '../protocols/dkg/plan-key.ts';
+import { badRequest, timeoutOf } from '../runtime/plan.ts';
+import type { PartyDeps } from '../runtime/ports.ts';
+import { connectedPeers } from '../runtime/presence.ts';
+import type { Services } from '../runtime/services.ts';
+import { throwIfGone } from '../runtime/wait.ts';
+import { sameTerms, termsOf } from '../terms.ts';
+import type { KeyInfo, SigningLimits, Terms } from '../types.ts';
+import type { ChangeSession } from './document.ts';
+import { requireTerms } from './holder-versions.ts';
+
+/** Gives a key other rules. @throws BAD_REQUEST, NOT_A_MEMBER; what {@link askTerms} throws. */
+export async function changeRules(
+  request: KeyRulesRequest,
+  signal: AbortSignal,
+  services: Pick<Services, 'deps' | 'options' | 'shares' | 'changes'>,
+): Promise<KeyEntry> {
+  const { keyring, roster, clock } = services.deps;
+  const untilMs = clock.now() + timeoutOf(request.timeoutMs, services.options);
+  const entry = keyring.get(request.key);
+  checkInUse(entry, services.shares);
+  const { key } = entry;
+  const { requesters, policy = key.policy } = request;
+  const limits = checkLimits(limitsOf(key.limits, request.limits));
+  const allow = allowedAfter(key, request.allow);
+  const { limits: _limits, allow: _allow, ...rest } = termsOf(key);
+  const asked = requesters === undefined ? key.requesters : (requesters ?? undefined);
+  const terms: Terms = {
+    ...rest,
+    policy,
+    requesters: requestersOf(asked, key.parties, roster()),
+    ...(limits === undefined ? {} : { limits }),
+    ...(allow === undefined ? {} : { allow }),
+  };
+  if (sameTerms(terms, key)) {
+    throw badRequest(`key ${key.name} has these rules already`, '`bzzz key show` has its rules');
+  }
+  return askTerms(entry, terms, untilMs, signal, services);
+}
+
+const allowedAfter = (key: KeyInfo, asked: KeyRulesRequest['allow']): Terms['allow'] =>
+  asked === undefined ? key.allow : asked === null ? undefined : checkRules(asked, key.suite);
+
+function limitsOf(
+  before: SigningLimits | undefined,
+  asked: KeyRulesRequest['limits'],
+): SigningLimits {
+  const all = { ...before, ...asked };
+  const set = Object.entries(all).filter(([, n]) => n !== null && n !== undefined);
+  return Object.fromEntries(set);
+}
+
+/**
+ * Asks, and waits until the terms are in force.
+ * @param untilMs on the steady clock, when the client goes.
+ * @throws what `ChangeDesk.ask` throws; REFUSED_BY_POLICY when operators denied it; SESSION_EXPIRED
+ * with the change still open; INTERRUPTED.
+ */
+export async function askTerms(
+  entry: KeyEntry,
+  terms: Terms,
+  untilMs: number,
+  signal: AbortSignal,
+  { changes, deps }: Pick<Services, 'changes' | 'deps'>,
+): Promise<KeyEntry> {
+  throwIfGone(signal);
+  requireTerms(connectedHolders(entry.key, deps), terms, deps);
+  const id = await changes.ask(entry, terms);
+  const end = await endOf(id, untilMs - deps.clock.now(), signal, { changes, deps });
+  if (end.change.state === 'done') return deps.keyring.get(entry.key.keyId);
+  if (end.change.state === 'over') {
+    throw new BzzzError('REFUSED_BY_POLICY', `key ${entry.key.name} stays as it is`, {
+      why: end.change.reason ?? 'the change was not agreed',
+      hint: 'ask again when its holders agree',
+      details: { rule: 'consent', sessionId: id },
+    });
+  }
+  changes.ended.leave(id);
+  throw stillOpen(end);
+}
+
+const connectedHolders = ({ parties }: KeyInfo, deps: PartyDeps): readonly PeerId[] => {
+  const here = connectedPeers(deps);
+  return parties.flatMap(({ peerId }) => (here.has(peerId) ? [peerId] : []));
+};
+
+/** The error when the client's time is over and the change still open. */
+function stillOpen({ sessionId, change }: ChangeSession): BzzzError {
+  const { waitingFor, key, reason = 'its new shares are not made yet' } = change;
+  const isOpen = change.state === 'open';
+  const short = sessionId.slice(0, 16);
+  return new BzzzError(
+    'SESSION_EXPIRED',
+    isOpen ? `the change of key ${key} waits for consent` : `key ${key} has no new shares yet`,
+    {
+      why: isOpen ? `asked and not answered: ${waitingFor.join(', ')}` : reason,
+      hint: isOpen
+        ? `type on these hosts: bzzz session approve ${short}; then it comes about by itself`
+        : `it goes on by itself once the hosts are there; \`bzzz key show ${key}\` tells`,
+      details: { sessionId, waitingFor },
+    },
+  );
+}
+
+/** The state at the end of the change, or of the client's time. @throws INTERRUPTED. */
+function endOf(
+  id: ChangeId,
+  waitMs: number,
+  signal: AbortSignal,
+  { changes, deps }: Pick<Services, 'changes' | 'deps'>,
+): Promise<ChangeSession> {
+  return new Promise((resolve, reject) => {
+    const settle = (act: () => void): void => {
+      stop();
+      cancel();
+      signal.removeEventListener('abort', onAbort);
+      act();
+    };
+    const look = (session = changes.find(id)): void => {
+      if (session?.sessionId !== id || !['done', 'over'].includes(session.change.state)) return;
+      settle(() => resolve(session));
+    };
+    const onAbort = (): void =>
+      settle(() => reject(new BzzzError('INTERRUPTED', 'the request was withdrawn')));
+    const stop = changes.onChange((session) => look(session));
+    const cancel = deps.clock.after(Math.max(0, Math.min(waitMs, LIMITS.sessionTtlMs)), () => {
+      const session = changes.find(id);
+      settle(() =>
+        session === undefined
+          ? reject(new BzzzError('INTERNAL', `change ${id} is not known any more`))
+          : resolve(session),
+      );
+    });
+    signal.addEventListener('abort', onAbort, { once: true });
+    look();
+  });
+}

@@ -1,0 +1,102 @@
+/**
+ * The holders whose configuration of a key still differs from this host's after an exchange of
+ * certificates. A conflict changes nothing by itself; the operator sees it in `key show`. The list
+ * is kept in memory, and the exchange on connect rebuilds it.
+ * @module
+ */
+import type { KeyId, PeerId } from '../../base/brands.ts';
+import { hasPassed, type KeyHistory, linkInForce } from '../certificate/history.ts';
+import { epochOf } from '../certificate/link.ts';
+import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
+import type { PartyDeps } from '../runtime/ports.ts';
+
+/** What a peer reported about a key. */
+export interface Report {
+  readonly peer: PeerId;
+  readonly configHash: string;
+  /** Undefined if the peer's certificate does not lead to its hash. */
+  readonly history: KeyHistory | undefined;
+}
+
+type ConflictDeps = Pick<PartyDeps, 'roster' | 'logger' | 'emit'>;
+
+export class Conflicts {
+  readonly #deps: ConflictDeps;
+  readonly #reports = new Map<KeyId, Map<PeerId, Report>>();
+  /** This host's configuration hash at the last event about each key. */
+  readonly #announced = new Map<KeyId, string>();
+
+  constructor(deps: ConflictDeps) {
+    this.#deps = deps;
+  }
+
+  /** The reports of members that conflict with this state of the key. */
+  of(entry: KeyEntry): readonly Report[] {
+    const reports = [...(this.#reports.get(entry.key.keyId)?.values() ?? [])];
+    const { members } = this.#deps.roster();
+    return reports.filter((report) => members.has(report.peer) && isConflict(entry, report));
+  }
+
+  /** The keys about which any peer has a report here. */
+  get keyIds(): readonly KeyId[] {
+    return [...this.#reports.keys()];
+  }
+
+  /** The keys about which a peer has a report here. */
+  keysOf(peer: PeerId): readonly KeyId[] {
+    return [...this.#reports].flatMap(([keyId, reports]) => (reports.has(peer) ? [keyId] : []));
+  }
+
+  /** Replaces the peer's earlier report. Emits `key.conflict` once per key and configuration. */
+  record(entry: KeyEntry, report: Report): void {
+    const { keyId, name, epoch } = entry.key;
+    const { peer } = report;
+    if (!isConflict(entry, report)) {
+      this.clear(keyId, peer);
+      return;
+    }
+    this.#reports.set(
+      keyId,
+      (this.#reports.get(keyId) ?? new Map<PeerId, Report>()).set(peer, report),
+    );
+    if (this.#announced.get(keyId) === entry.configHash) return;
+    this.#announced.set(keyId, entry.configHash);
+    const { logger, emit } = this.#deps;
+    logger.warn(
+      { keyId, name, peer, hint: `\`bzzz key show ${name}\` compares the configurations` },
+      'a holder has another configuration of a key; this host keeps its own',
+    );
+    emit('key.conflict', {
+      keyId,
+      name,
+      from: peer,
+      configHash: entry.configHash,
+      peerHash: report.configHash,
+    });
+    // The name of this event in version 0.2, for the programs that wait for it.
+    const peerEpoch = report.history === undefined ? epoch : epochOf(linkInForce(report.history));
+    emit('key.contested', {
+      sessionId: report.configHash,
+      keyId,
+      name,
+      epoch: peerEpoch,
+      from: peer,
+    });
+  }
+
+  /** Removes the report of one peer, or all reports about the key. */
+  clear(keyId: KeyId, peer?: PeerId): void {
+    const reports = this.#reports.get(keyId);
+    if (peer !== undefined) reports?.delete(peer);
+    if (peer === undefined || reports?.size === 0) this.#reports.delete(keyId);
+  }
+}
+
+function isConflict(entry: KeyEntry, { peer, configHash, history }: Report): boolean {
+  if (configHash === entry.configHash) return false;
+  const holds =
+    isHolder(entry.key, peer) || (history !== undefined && isHolder(history.terms, peer));
+  // A peer that is merely behind will catch up, unless its shares are newer than the ones here.
+  const hasNewerShares = history !== undefined && epochOf(linkInForce(history)) > entry.key.epoch;
+  return holds && (hasNewerShares || !hasPassed(entry.state, configHash));
+}

@@ -1,0 +1,130 @@
+/**
+ * The operator's remedies when hosts disagree about a key: `key trust` for a host that was misled or
+ * cannot verify a key's past, and `key forget` for unwanted keys. Forks are in resolve-key.ts.
+ * @module
+ */
+import type { KeyId } from '../../base/brands.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import type { ForgetDocument } from '../api/documents.ts';
+import type { ForgetKeysRequest, TrustKeyRequest } from '../api/requests.ts';
+import { linkInForce } from '../certificate/history.ts';
+import { epochOf } from '../certificate/link.ts';
+import { badRequest } from '../runtime/plan.ts';
+import type { Services } from '../runtime/services.ts';
+import type { Comparison } from './key-states.ts';
+
+export type Parts = Pick<
+  Services,
+  'deps' | 'self' | 'clusterId' | 'states' | 'shares' | 'changes' | 'certificates'
+>;
+
+/** Compares a key with every connected member that can. Members that fail are left out. */
+export async function compareWithAll(
+  keyId: KeyId,
+  { deps, states }: Parts,
+): Promise<readonly Comparison[]> {
+  const peers = deps.direct.connected().filter((peer) => states.canCompare(peer));
+  const all = await Promise.all(
+    peers.map((peer) =>
+      states.compare(keyId, peer, { wantsConsents: true }).catch((thrown: unknown) => {
+        const { code, message } = toBzzzError(thrown);
+        deps.logger.info({ peer, keyId, code }, `could not compare the state of a key: ${message}`);
+        return undefined;
+      }),
+    ),
+  );
+  return all.filter((comparison) => comparison !== undefined);
+}
+
+/**
+ * Adopts a peer's state of a key. This is the only way around the key history rule.
+ * @throws NOT_FOUND if no member shows a state with that hash; DISK_FAILED.
+ */
+export async function trustKey(
+  { key, configHash: hash }: TrustKeyRequest,
+  parts: Parts,
+): Promise<void> {
+  const { deps, states } = parts;
+  const { keyId, name } = deps.keyring.get(key).key;
+  const compared = await compareWithAll(keyId, parts);
+  const entry = deps.keyring.get(keyId);
+  if (entry.configHash === hash) return;
+  const [newest] = [...compared, ...states.conflicts.of(entry)]
+    .flatMap((report) => (report.configHash === hash ? (report.history ?? []) : []))
+    .toSorted((a, b) => epochOf(linkInForce(b)) - epochOf(linkInForce(a)));
+  if (newest === undefined) {
+    throw new BzzzError(
+      'NOT_FOUND',
+      `no connected member has the configuration ${hash} of key ${name}`,
+      {
+        why: 'the hash may be mistyped, or its hosts may be offline',
+        hint: `copy the hash from \`bzzz key show ${name}\` on a holder that you trust`,
+      },
+    );
+  }
+  await parts.shares.update(await deps.keyring.trust(newest));
+  // Clears the conflict on the other hosts too.
+  await compareWithAll(keyId, parts);
+  deps.logger.warn(
+    {
+      keyId,
+      name,
+      configHash: hash,
+      replaced: entry.configHash,
+      hint: 'if that was not you: `bzzz key stop NAME`',
+    },
+    'the operator replaced the state of a key with that of another host',
+  );
+  deps.emit('key.trusted', { keyId, name, configHash: hash, replaced: entry.configHash });
+}
+
+/**
+ * Deletes one key, or all keys of one creator, and blocks their return. Keys with a share here stay.
+ * @throws NOT_FOUND; BAD_REQUEST; REFUSED_BY_POLICY for a single key that is held here; DISK_FAILED.
+ */
+export async function forgetKeys(
+  request: ForgetKeysRequest,
+  parts: Parts,
+): Promise<ForgetDocument> {
+  const { deps, shares, changes, states } = parts;
+  const { keyring } = deps;
+  const { key, creator } = request;
+  const named = key ?? creator;
+  if (named === undefined || (key !== undefined && creator !== undefined)) {
+    throw badRequest('name either a key or a creator', 'for example: bzzz key forget KEY');
+  }
+  if (request.undo === true) return unblock(named, parts);
+  const all =
+    key === undefined
+      ? keyring.list().filter((entry) => entry.creator === creator)
+      : [keyring.get(key)];
+  const held = await shares.heldAmong(all);
+  const [single] = key === undefined ? [] : all;
+  if (single !== undefined && held.has(single.key.keyId)) {
+    throw new BzzzError('REFUSED_BY_POLICY', `this host holds a share of key ${single.key.name}`, {
+      hint: `if nobody needs the key, ask its holders to end it and erase the share here: bzzz key retire ${single.key.keyId} --wipe`,
+    });
+  }
+  const forgotten = all.map((entry) => entry.key.keyId).filter((keyId) => !held.has(keyId));
+  await keyring.forget(forgotten, single?.key.keyId ?? named);
+  for (const keyId of forgotten) {
+    states.conflicts.clear(keyId);
+    await changes.forget(keyId);
+  }
+  deps.emit('key.forgotten', {
+    count: forgotten.length,
+    ...(single ? { keyId: single.key.keyId, name: single.key.name } : { creator }),
+  });
+  return { forgotten, kept: [...held] };
+}
+
+async function unblock(blocked: string, { deps, certificates }: Parts): Promise<ForgetDocument> {
+  if (!(await deps.keyring.unblock(blocked))) {
+    throw new BzzzError('NOT_FOUND', `${blocked} is not the id of a forgotten key or creator`, {
+      why: 'a forgotten key has no name on this host, so it needs its full id',
+      hint: 'give the key id or the creator that `bzzz key forget` printed',
+    });
+  }
+  await Promise.all(deps.direct.connected().map((peer) => certificates.pull(peer)));
+  return { forgotten: [], kept: [] };
+}

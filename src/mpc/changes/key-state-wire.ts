@@ -1,0 +1,51 @@
+/**
+ * The messages of the topic `mpc/key-state`, on which two hosts compare their states of one key.
+ * Only hosts with the tag `keys/3` get them.
+ * @module
+ */
+import { z } from 'zod';
+import type { KeyId, SessionId } from '../../base/brands.ts';
+import { decode, encode, field, wireObject } from '../../base/codec.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { ANSWER_BYTES } from '../certificate/consents.ts';
+import { MAX_CHANGES } from '../certificate/encoding.ts';
+
+/** Most consents that one host gives to the repair of one fork. */
+const RESOLUTION_CONSENTS = MAX_CHANGES + 1;
+
+/** A host's configuration hash, and the session of its link in force. */
+const stateSchema = wireObject({ config: field.hash<string>(), link: field.hash<SessionId>() });
+export type KeyState = z.infer<typeof stateSchema>;
+
+const bytesUpTo = (most: number): z.ZodType<Uint8Array> => field.bytesUpTo(most);
+const certificate = bytesUpTo(LIMITS.recordBytes).exactOptional();
+
+const requestSchema = wireObject({
+  v: z.literal(1),
+  keyId: field.hash<KeyId>(),
+  state: stateSchema,
+  /** Evidence for the receiver to apply before it responds. */
+  certificate,
+  /** Asks for the receiver's consents to the repair of a fork. */
+  wantsConsents: z.literal(true).exactOptional(),
+});
+export type KeyStateRequest = z.infer<typeof requestSchema>;
+
+const responseSchema = wireObject({
+  v: z.literal(1),
+  /** null if the key is not known there. */
+  state: stateSchema.nullable(),
+  /** Present if the state differs from the requester's. */
+  certificate,
+  consents: z.array(bytesUpTo(ANSWER_BYTES)).max(RESOLUTION_CONSENTS).readonly().exactOptional(),
+});
+export type KeyStateResponse = z.infer<typeof responseSchema>;
+
+export const keyStateWire = {
+  request: (request: Omit<KeyStateRequest, 'v'>) => encode({ v: 1, ...request }),
+  readRequest: (bytes: Uint8Array) =>
+    decode('key state request', requestSchema, bytes, LIMITS.directFrameBytes),
+  response: (response: Omit<KeyStateResponse, 'v'>) => encode({ v: 1, ...response }),
+  readResponse: (bytes: Uint8Array) =>
+    decode('key state response', responseSchema, bytes, LIMITS.directFrameBytes),
+} as const;

@@ -1,0 +1,290 @@
+/**
+ * Anti-entropy for a single key. Two hosts compare their configuration hash and link, and exchange
+ * certificates if those differ. Whatever difference remains is a conflict (conflicts.ts).
+ *
+ * Holders compare shortly after a key changes, so that rival links converge and rival changes are
+ * noticed at once. The participants of a refresh or reshare compare before they attest.
+ * @module
+ */
+import type { KeyId, PeerId } from '../../base/brands.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import type { Cancel } from '../../base/ports.ts';
+import { type Consent, electorate } from '../certificate/consents.ts';
+import { configHash } from '../certificate/history.ts';
+import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
+import type { PartyDeps } from '../runtime/ports.ts';
+import { TOPICS } from '../runtime/wire.ts';
+import { Conflicts, type Report } from './conflicts.ts';
+import {
+  type KeyState,
+  type KeyStateRequest,
+  type KeyStateResponse,
+  keyStateWire,
+} from './key-state-wire.ts';
+
+/** Delay before a comparison, in ms. By then the other holders normally have the same change. */
+const DELAY_MS = 500;
+/** Timeout of one request, in ms. It covers a participant that has to reconnect. */
+const REQUEST_MS = 15_000;
+
+type KeyStateDeps = Pick<
+  PartyDeps,
+  'direct' | 'keyring' | 'tags' | 'roster' | 'clock' | 'signer' | 'logger' | 'emit'
+>;
+
+/** The outcome of a comparison with one peer. */
+export interface Comparison extends Report {
+  /** The peer's consents to the repair of a fork, if they were requested. */
+  readonly consents: readonly Uint8Array[];
+}
+
+/** This host's consents to the repair of a fork, and the holders who may collect them. */
+interface ResolutionConsents {
+  readonly consents: readonly Consent[];
+  readonly voters: readonly PeerId[];
+}
+
+const stateOf = ({ configHash: config, key }: KeyEntry): KeyState => ({ config, link: key.sid });
+
+const isSame = (entry: KeyEntry, { config, link }: KeyState): boolean =>
+  config === entry.configHash && (link === entry.key.sid || entry.state.retired !== undefined);
+
+export class KeyStates {
+  readonly conflicts: Conflicts;
+  /** This host's consents to the repair of a fork, for peers to collect. */
+  readonly resolutionConsents = new Map<KeyId, ResolutionConsents>();
+  readonly #deps: KeyStateDeps;
+  /** The keys to compare with each peer when the timer fires. */
+  readonly #due = new Map<PeerId, Set<KeyId>>();
+  /** Peers with a scheduled comparison under way. */
+  readonly #busy = new Set<PeerId>();
+  /** For each restored key, the configuration hash that each member has reported. */
+  readonly #confirmations = new Map<KeyId, Map<PeerId, string>>();
+  #timer: Cancel | undefined;
+  #unsubscribe: Cancel | undefined;
+
+  constructor(deps: KeyStateDeps) {
+    this.#deps = deps;
+    this.conflicts = new Conflicts(deps);
+  }
+
+  /** Running timers. */
+  get timers(): number {
+    return this.#timer === undefined ? 0 : 1;
+  }
+
+  start(): void {
+    const { direct, keyring } = this.#deps;
+    direct.handle(TOPICS.keyState, async (from, body) =>
+      keyStateWire.response(await this.#respond(from, keyStateWire.readRequest(body))),
+    );
+    this.#unsubscribe = keyring.onChange((entry) => this.#changed(entry));
+  }
+
+  close(): void {
+    this.#unsubscribe?.();
+    this.#unsubscribe = undefined;
+    this.#timer?.();
+    this.#timer = undefined;
+    this.#due.clear();
+  }
+
+  /**
+   * Exchanges certificates of a key with a peer that has the tag `keys/3`.
+   * @returns undefined if the key is not known there.
+   * @throws PEER_UNREACHABLE, TIMEOUT, BAD_MESSAGE; NOT_FOUND if the key is not known here.
+   */
+  async compare(
+    keyId: KeyId,
+    peer: PeerId,
+    { wantsConsents = false, timeoutMs = REQUEST_MS } = {},
+  ): Promise<Comparison | undefined> {
+    const { keyring } = this.#deps;
+    const extra = wantsConsents ? { wantsConsents } : {};
+    let response = await this.#request(keyId, peer, extra, timeoutMs);
+    if (response.state === null || !isSame(keyring.get(keyId), response.state)) {
+      const { certificate } = keyring.get(keyId);
+      response = await this.#request(keyId, peer, { ...extra, certificate }, timeoutMs);
+    }
+    if (response.state === null) return undefined;
+    const report = await this.#note(keyId, peer, response.state.config, response.certificate);
+    return { ...report, consents: response.consents ?? [] };
+  }
+
+  /** Sends a peer evidence about a key. @throws as {@link compare}. */
+  async offer(keyId: KeyId, peer: PeerId, certificate: Uint8Array): Promise<void> {
+    await this.#request(keyId, peer, { certificate });
+  }
+
+  /**
+   * Checks that every participant of a refresh, reshare or repair has this host's configuration. A host
+   * that was led onto a forged branch therefore gets no share, and a completed refresh proves that
+   * all holders have the current rules. Each pair compares directly, so no third host can interfere.
+   * @param ttlMs the lifetime of the session.
+   * @throws CONFLICT; as {@link compare}.
+   */
+  async requireAgreement(
+    keyId: KeyId,
+    participants: readonly PeerId[],
+    ttlMs: number,
+  ): Promise<void> {
+    const { keyring } = this.#deps;
+    // A comparison takes two requests at most.
+    const timeoutMs = Math.min(REQUEST_MS, ttlMs / 2);
+    await Promise.all(
+      participants
+        .filter((peer) => this.canCompare(peer))
+        .map(async (peer) => {
+          const theirs = await this.compare(keyId, peer, { timeoutMs });
+          const { key, configHash: own } = keyring.get(keyId);
+          if (theirs?.configHash === own) return;
+          throw new BzzzError('CONFLICT', `${peer} has another configuration of key ${key.name}`, {
+            hint: `\`bzzz key show ${key.name}\` on both hosts shows the difference`,
+            details: { party: peer },
+          });
+        }),
+    );
+  }
+
+  canCompare(peer: PeerId): boolean {
+    const { signer, tags } = this.#deps;
+    return peer !== signer.peerId && tags.supports(peer, 'keys/3');
+  }
+
+  /** Checks a peer's earlier reports again. A pull does not: equal states send no certificate. */
+  recheck(peer: PeerId): void {
+    for (const keyId of this.conflicts.keysOf(peer)) {
+      // An older host sends its certificate again in the pull, if it still ranks it higher.
+      if (this.canCompare(peer)) this.#schedule(keyId, peer);
+      else this.conflicts.clear(keyId, peer);
+    }
+  }
+
+  /** Follows up a certificate from a pull that differs from this host's, or may confirm it. */
+  async received(keyId: KeyId, peer: PeerId, certificate: Uint8Array): Promise<void> {
+    if (this.canCompare(peer)) {
+      this.#schedule(keyId, peer);
+      // A restored key cannot sign until then, so it does not wait for the timer.
+      if (this.#deps.keyring.get(keyId).isRestored) void this.#compareDue(peer);
+      return;
+    }
+    // An older host reports no hash; its certificate is all there is.
+    const history = this.#deps.keyring.claimed(certificate, undefined);
+    if (history !== undefined)
+      await this.#record(keyId, { peer, configHash: configHash(history), history });
+  }
+
+  async #request(
+    keyId: KeyId,
+    peer: PeerId,
+    extra: Pick<KeyStateRequest, 'certificate' | 'wantsConsents'>,
+    timeoutMs = REQUEST_MS,
+  ): Promise<KeyStateResponse> {
+    const { direct, keyring } = this.#deps;
+    const request = keyStateWire.request({ keyId, state: stateOf(keyring.get(keyId)), ...extra });
+    const bytes = await direct.request(peer, TOPICS.keyState, request, timeoutMs);
+    const response = keyStateWire.readResponse(bytes);
+    if (response.certificate !== undefined) await this.#apply(keyId, peer, response.certificate);
+    return response;
+  }
+
+  async #respond(from: PeerId, request: KeyStateRequest): Promise<Omit<KeyStateResponse, 'v'>> {
+    const { keyring, clock } = this.#deps;
+    const { keyId, state, certificate, wantsConsents } = request;
+    if (certificate !== undefined) await this.#apply(keyId, from, certificate);
+    if (keyring.byId(keyId) === undefined) return { state: null };
+    // A first request has no certificate. If the hashes differ, a second one brings it.
+    if (certificate !== undefined || state.config === keyring.get(keyId).configHash) {
+      await this.#note(keyId, from, state.config, certificate);
+    }
+    const entry = keyring.get(keyId);
+    const given = this.resolutionConsents.get(keyId);
+    const consents = (given?.voters.includes(from) ? given.consents : [])
+      .filter(({ untilMs }) => untilMs > clock.wallMs())
+      .map(({ envelope }) => envelope);
+    return {
+      state: stateOf(entry),
+      ...(isSame(entry, state) ? {} : { certificate: entry.certificate }),
+      ...(wantsConsents ? { consents } : {}),
+    };
+  }
+
+  #apply(keyId: KeyId, from: PeerId, certificate: Uint8Array): Promise<unknown> {
+    return this.#deps.keyring.add(certificate, { from, keyId });
+  }
+
+  /** Records the hash that a peer reported, with the state that its certificate shows. */
+  async #note(
+    keyId: KeyId,
+    peer: PeerId,
+    hash: string,
+    certificate: Uint8Array | undefined,
+  ): Promise<Report> {
+    const { keyring } = this.#deps;
+    const entry = keyring.get(keyId);
+    const history =
+      hash === entry.configHash ? entry.state : certificate && keyring.claimed(certificate, hash);
+    const report = { peer, configHash: hash, history };
+    await this.#record(keyId, report);
+    return report;
+  }
+
+  async #record(keyId: KeyId, report: Report): Promise<void> {
+    const entry = this.#deps.keyring.get(keyId);
+    this.conflicts.record(entry, report);
+    if (entry.isRestored) await this.#confirm(entry, report);
+  }
+
+  /**
+   * A restored host would enforce the rules of its backup. It takes part again once a threshold of
+   * other holders have the same configuration, because at least one of them is honest.
+   */
+  async #confirm({ key, configHash: own }: KeyEntry, report: Report): Promise<void> {
+    const { keyring, logger } = this.#deps;
+    const { keyId, name } = key;
+    const hashes = this.#confirmations.get(keyId) ?? new Map<PeerId, string>();
+    this.#confirmations.set(keyId, hashes.set(report.peer, report.configHash));
+    if (electorate(key).filter((holder) => hashes.get(holder) === own).length < key.threshold)
+      return;
+    this.#confirmations.delete(keyId);
+    await keyring.confirm(keyId);
+    logger.info({ keyId, name }, 'the other holders confirmed a restored key');
+  }
+
+  #changed(entry: KeyEntry): void {
+    const { key, changes } = entry;
+    // A new key has nothing to compare.
+    const holds = isHolder(key, this.#deps.signer.peerId) && (key.epoch > 0 || changes > 0);
+    const holders = holds ? key.parties.map(({ peerId }) => peerId) : [];
+    for (const peer of [...holders, ...this.conflicts.of(entry).map((report) => report.peer)]) {
+      if (this.canCompare(peer)) this.#schedule(key.keyId, peer);
+    }
+  }
+
+  #schedule(keyId: KeyId, peer: PeerId): void {
+    if (this.#unsubscribe === undefined) return;
+    this.#due.set(peer, (this.#due.get(peer) ?? new Set<KeyId>()).add(keyId));
+    this.#timer ??= this.#deps.clock.after(DELAY_MS, () => {
+      this.#timer = undefined;
+      for (const due of this.#due.keys()) void this.#compareDue(due);
+    });
+  }
+
+  /** One comparison per peer at a time. A peer that is offline compares when it connects. */
+  async #compareDue(peer: PeerId): Promise<void> {
+    const { direct, logger } = this.#deps;
+    if (this.#busy.has(peer)) return;
+    this.#busy.add(peer);
+    for (let keyIds = this.#due.get(peer); keyIds !== undefined; keyIds = this.#due.get(peer)) {
+      this.#due.delete(peer);
+      for (const keyId of keyIds) {
+        if (this.#unsubscribe === undefined || !direct.connected().includes(peer)) break;
+        await this.compare(keyId, peer).catch((thrown: unknown) => {
+          const { code, message } = toBzzzError(thrown);
+          logger.debug({ peer, keyId, code }, `could not compare the state of a key: ${message}`);
+        });
+      }
+    }
+    this.#busy.delete(peer);
+  }
+}

@@ -1,0 +1,235 @@
+/**
+ * `key resolve`: leads two branches of a fork to one configuration, with ordinary changes.
+ *
+ * Earlier holders can forge a branch, so a peer's claim must not decide what this host signs. The
+ * operator names the host that has the target terms. The other branch can only add a few changes
+ * that alter nothing to the target, and gets this host's consent only when it cannot lie in this
+ * host's future.
+ * @module
+ */
+import type { KeyId, PeerId } from '../../base/brands.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import type { ResolutionDocument } from '../api/documents.ts';
+import type { ResolveKeyRequest } from '../api/requests.ts';
+import { checkResolutionFits } from '../certificate/certificate.ts';
+import { type Consent, electorate, openConsent, sealConsent } from '../certificate/consents.ts';
+import { encodeParts } from '../certificate/encoding.ts';
+import { configHash, firstLink, type KeyHistory, linkInForce } from '../certificate/history.ts';
+import { obstacle, type PlannedChange, planResolution } from '../certificate/resolution.ts';
+import { checkConfirmed } from '../certificate/retirement.ts';
+import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
+import { sameTerms } from '../terms.ts';
+import { compareWithAll, type Parts } from './key-conflicts.ts';
+import type { Comparison } from './key-states.ts';
+
+/** Most changes that one resolution adds to the target branch. */
+const MAX_PADDING = 4;
+
+/** The states that a plan is made from. */
+interface Fork {
+  readonly entry: KeyEntry;
+  readonly reports: readonly Comparison[];
+  readonly target: KeyHistory;
+  readonly other: KeyHistory;
+}
+
+/**
+ * Consents to the changes that resolve a fork, and applies those that have enough consents.
+ * @throws NOT_FOUND, PEER_UNREACHABLE; CONFLICT if the named host's branch cannot be the target;
+ * TOO_LARGE; REFUSED_BY_POLICY on a restored host.
+ */
+export async function resolveKey(
+  request: ResolveKeyRequest,
+  parts: Parts,
+): Promise<Omit<ResolutionDocument, 'key'>> {
+  const { keyId } = parts.deps.keyring.get(request.key).key;
+  let fork = await findFork(keyId, request, parts);
+  let waitingFor: readonly PeerId[] = [];
+  // The first round may pad this host's branch, after which it can consent for the other one.
+  for (let round = 0; round < 2 && fork !== undefined; round++) {
+    const { target } = fork;
+    waitingFor = await consentAndApply(fork, parts);
+    fork = await findFork(keyId, { ...request, configHash: undefined }, parts);
+    if (fork !== undefined && !sameOutcome(fork.target, target))
+      throw changedMeanwhile(request, fork.entry);
+  }
+  return fork === undefined ? { state: 'done', waitingFor: [] } : { state: 'waiting', waitingFor };
+}
+
+/** Whether two histories differ in their padding at most. A retired key keeps its last terms. */
+const sameOutcome = (a: KeyHistory, b: KeyHistory): boolean =>
+  sameTerms(a.terms, b.terms) && (a.retired === undefined) === (b.retired === undefined);
+
+/** Compares with all members. @returns undefined if there is nothing to resolve. */
+async function findFork(
+  keyId: KeyId,
+  request: ResolveKeyRequest,
+  parts: Parts,
+): Promise<Fork | undefined> {
+  const reports = await compareWithAll(keyId, parts);
+  const entry = parts.deps.keyring.get(keyId);
+  const { name } = entry.key;
+  checkConfirmed(entry);
+  const stateAt = (host: string): KeyHistory => {
+    const state =
+      host === parts.self ? entry.state : reports.find(({ peer }) => peer === host)?.history;
+    if (state !== undefined) return state;
+    throw new BzzzError('PEER_UNREACHABLE', `${host} sent no verifiable state of key ${name}`, {
+      why: 'it must be connected, know the key, and run a version that has `key resolve`',
+      hint: `\`bzzz key show ${name}\` lists the holders that disagree`,
+    });
+  };
+  const target = stateAt(request.with);
+  const hash = configHash(target);
+  if ((request.configHash ?? hash) !== hash) throw changedMeanwhile(request, entry);
+  const ofHolders = reports.flatMap(({ peer, history }) =>
+    isHolder(entry.key, peer) ? (history ?? []) : [],
+  );
+  const candidates =
+    entry.configHash !== hash
+      ? [entry.state]
+      : request.from === undefined
+        ? ofHolders
+        : [stateAt(request.from)];
+  const branches = new Map(candidates.map((state) => [configHash(state), state]));
+  branches.delete(hash);
+  const [other, ...more] = branches.values();
+  if (more.length > 0) {
+    throw new BzzzError('CONFLICT', `key ${name} has ${branches.size} other configurations`, {
+      hint: 'resolve one at a time: name a host that has it with --from',
+    });
+  }
+  if (other === undefined) {
+    const silent = parts.states.conflicts
+      .of(entry)
+      .filter(({ peer }) => !reports.some((report) => report.peer === peer));
+    if (silent.length === 0) return undefined;
+    throw new BzzzError('PEER_UNREACHABLE', `the other branch of key ${name} did not respond`, {
+      why: `it was last seen on ${silent.map(({ peer }) => peer).join(', ')}`,
+      hint: 'start or upgrade those hosts, then run the command again',
+    });
+  }
+  checkTarget(other, target, name);
+  return { entry, reports, target, other };
+}
+
+const changedMeanwhile = (request: ResolveKeyRequest, { key: { name } }: KeyEntry): BzzzError =>
+  new BzzzError('CONFLICT', `${request.with} now has another configuration of key ${name}`, {
+    hint: `check \`bzzz key show ${name}\` and run the command again`,
+  });
+
+/** @throws CONFLICT if `other` cannot be led to `target`. */
+function checkTarget(other: KeyHistory, target: KeyHistory, name: string): void {
+  const isLong =
+    target.retired === undefined && other.changes.length - target.changes.length >= MAX_PADDING;
+  const reason = obstacle(other, target) ?? (isLong ? 'longer' : undefined);
+  if (reason === undefined) return;
+  const why = {
+    retired: 'the other branch has retired the key, and retirement is final',
+    newer: 'the other branch has other holders and newer shares',
+    longer: `the other branch has at least ${MAX_PADDING} more changes`,
+  }[reason];
+  throw new BzzzError('CONFLICT', `the fork of key ${name} cannot be resolved with that host`, {
+    why,
+    hint: `if the operators made that branch, name one of its hosts; if not, run \`bzzz key trust\` on its hosts`,
+  });
+}
+
+/** @returns the holders whose consents are missing. */
+async function consentAndApply(
+  { entry, reports, target, other }: Fork,
+  parts: Parts,
+): Promise<readonly PeerId[]> {
+  const { deps, self, clusterId, states } = parts;
+  const { keyId } = entry.key;
+  const branches = [target, other];
+  const plan = planResolution(target, branches);
+  for (const [i, branch] of branches.entries()) {
+    checkResolutionFits(
+      branch,
+      (plan[i] ?? []).map(({ change }) => change),
+    );
+  }
+  const steps = plan.flat();
+  const signed = steps.filter(
+    (step) => electorate(step.before).includes(self) && isSafe(step, entry),
+  );
+  const own = [...new Set(signed.map(({ change }) => change.id))].map((id) =>
+    sealConsent(id, deps.clock.wallMs(), clusterId, deps.signer),
+  );
+  const voters = [...new Set(steps.flatMap(({ before }) => electorate(before)))];
+  states.resolutionConsents.set(keyId, { consents: own, voters });
+  const consents = [
+    ...own,
+    ...reports
+      .filter(({ peer }) => voters.includes(peer))
+      .flatMap((report) => consentsOf(report, parts)),
+  ];
+  const missing = new Set<PeerId>();
+  for (const branch of plan) {
+    const votes = branch.map((step) => ({ ...step, given: votesFor(step, consents) }));
+    const short = votes.filter(({ before, given }) => given.length < before.threshold);
+    for (const { before, given } of short) {
+      for (const peer of electorate(before)) {
+        if (peer !== self && !given.some(({ by }) => by === peer)) missing.add(peer);
+      }
+    }
+    if (short.length > 0 || votes.length === 0) continue;
+    const changes = votes.map(({ change, before, given }) => ({
+      body: change.body,
+      consents: given.slice(0, before.threshold).map(({ envelope }) => envelope),
+    }));
+    const links = [...new Set([firstLink(target), linkInForce(target)])];
+    await spread(keyId, encodeParts({ links, changes }), reports, parts);
+  }
+  return [...missing];
+}
+
+/**
+ * Whether a consent cannot undo a change that this host makes later: the step alters nothing, or
+ * replaces a configuration whose number this host has reached.
+ */
+const isSafe = ({ change, before }: PlannedChange, { changes, state }: KeyEntry): boolean =>
+  state.retired !== undefined ||
+  change.number <= changes + 1 ||
+  (change.terms !== null && sameTerms(change.terms, before));
+
+/** A peer's own unexpired consents. A peer that sends a malformed one has none that count. */
+function consentsOf(
+  { peer, consents }: Comparison,
+  { deps, clusterId }: Parts,
+): readonly Consent[] {
+  try {
+    return consents
+      .map((envelope) => openConsent(envelope, clusterId))
+      .filter(({ by, untilMs }) => by === peer && untilMs > deps.clock.wallMs());
+  } catch (thrown) {
+    const { code, message } = toBzzzError(thrown);
+    deps.logger.info({ peer, code }, `ignored the consents of a member: ${message}`);
+    return [];
+  }
+}
+
+const votesFor = (
+  { change, before }: PlannedChange,
+  consents: readonly Consent[],
+): readonly Consent[] =>
+  electorate(before).flatMap(
+    (peer) => consents.find((consent) => consent.by === peer && consent.change === change.id) ?? [],
+  );
+
+/** Applies evidence here and offers it to the peers. Those that miss it learn it on connect. */
+async function spread(
+  keyId: KeyId,
+  evidence: Uint8Array,
+  reports: readonly Comparison[],
+  { deps, states }: Parts,
+): Promise<void> {
+  await deps.keyring.add(evidence);
+  const offers = await Promise.allSettled(
+    reports.map(({ peer }) => states.offer(keyId, peer, evidence)),
+  );
+  const missed = reports.filter((_, i) => offers[i]?.status === 'rejected').map(({ peer }) => peer);
+  if (missed.length > 0)
+    deps.logger.info({ keyId, missed }, 'some members did not get the resolution of a fork');
+}

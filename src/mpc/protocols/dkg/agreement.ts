@@ -1,0 +1,54 @@
+/**
+ * The check before a participant of a refresh or reshare attests: every other participant has this
+ * host's configuration of the key, and the change that new holders need still follows it.
+ * @module
+ */
+import { toBzzzError } from '../../../base/errors.ts';
+import { checkInUse } from '../../certificate/retirement.ts';
+import { seatPeers } from '../../proposal.ts';
+import type { Host } from '../../runtime/host.ts';
+import type { ReshareProposal } from '../../types.ts';
+import { changedDuringReshare, checkNotOvertaking, isRefresh } from './machine/reshare-rules.ts';
+
+export class Agreement {
+  readonly #host: Host;
+  readonly #proposal: ReshareProposal;
+  /** The configuration hash that all participants had at the start; undefined if they differed. */
+  #early: Promise<string | undefined> | undefined;
+
+  constructor(host: Host, proposal: ReshareProposal) {
+    this.#host = host;
+    this.#proposal = proposal;
+  }
+
+  /** Compares while the first rounds run, so that the check normally adds no latency. */
+  begin(): void {
+    this.#early = this.#compare().catch((thrown: unknown) => {
+      // A new holder may not know the key yet. `require` compares again.
+      const { code, message } = toBzzzError(thrown);
+      this.#host.deps.logger.debug({ code }, `the participants do not agree yet: ${message}`);
+      return undefined;
+    });
+  }
+
+  /** @throws CONFLICT; REFUSED_BY_POLICY for a retired key; what `KeyStates.compare` throws. */
+  async require(): Promise<void> {
+    const { deps, changes } = this.#host;
+    const proposal = this.#proposal;
+    const agreed = await this.#early;
+    if (agreed !== deps.keyring.get(proposal.keyId).configHash) await this.#compare();
+    const entry = deps.keyring.get(proposal.keyId);
+    checkInUse(entry, { isStopped: () => false });
+    if (isRefresh(proposal, entry.key)) return checkNotOvertaking(entry);
+    if (changes.agreed(entry, proposal, true)) return deps.keyring.noteReshare(entry);
+    throw changedDuringReshare(entry.key);
+  }
+
+  async #compare(): Promise<string> {
+    const { deps, states } = this.#host;
+    const { keyId } = this.#proposal;
+    const { configHash } = deps.keyring.get(keyId);
+    await states.requireAgreement(keyId, seatPeers(this.#proposal), this.#proposal.ttlMs);
+    return configHash;
+  }
+}

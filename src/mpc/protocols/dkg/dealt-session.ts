@@ -1,0 +1,258 @@
+/**
+ * A session that ends in a certificate, on this node: runs the machine of `keygen/` on real ports.
+ * keygen-session.ts and reshare-session.ts store the certificate. No statement leaves before the
+ * share was written and read back.
+ * @module
+ */
+import type { PeerId } from '../../../base/brands.ts';
+import { openEnvelope } from '../../../base/envelope.ts';
+import { type ErrorShape, toBzzzError } from '../../../base/errors.ts';
+import { isInMemoryOnly } from '../../keys/memory-shares.ts';
+import { seatPeers } from '../../proposal.ts';
+import type { Host } from '../../runtime/host.ts';
+import { type KindOf, Session } from '../../runtime/session.ts';
+import type { ProposeBody } from '../../runtime/wire.ts';
+import { suiteOf } from '../../suites/index.ts';
+import type { DealtProposal, KeyInfo, KeyShare, SealedProposal } from '../../types.ts';
+import { encodeAttestation } from './attestation.ts';
+import {
+  type Attestation,
+  checkPending,
+  createKeygen,
+  type Dealing,
+  type DealingDeps,
+  type KeygenDeps,
+  type KeygenEffect,
+  type KeygenInput,
+  type KeygenOutcome,
+  type KeygenState,
+  type PersistedKeygen,
+  resumeKeygen,
+  stepKeygen,
+} from './machine/index.ts';
+
+type Store = Extract<KeygenEffect, { readonly type: 'store' }>;
+
+/** The difference between the kinds of session. */
+export interface DealtKind {
+  /** The epoch of the new shares. */
+  readonly epoch: number;
+  /** Undefined for a new key. */
+  readonly dealing: ((deps: DealingDeps) => Dealing) | undefined;
+  /** The last check before this party attests. @throws the reason to refuse instead. */
+  beforeAttesting?(): Promise<void>;
+  /** Makes the certificate durable, and the share that it certifies active. */
+  certified(certificate: Uint8Array, key: KeyInfo): Promise<void>;
+}
+
+type Dealt<P extends DealtProposal> = KindOf<
+  P,
+  KeygenState,
+  KeygenInput,
+  KeygenEffect,
+  KeygenOutcome
+>;
+
+/** One running session. */
+export abstract class DealtSession<P extends DealtProposal> extends Session<Dealt<P>> {
+  readonly #kind: DealtKind;
+  readonly #deps: KeygenDeps;
+  #pending = false;
+  #isAbandoned = false;
+  /** Whether this run has begun to store a share or a consent. */
+  #hasWritten = false;
+  #attestation: Attestation | undefined;
+
+  constructor(
+    host: Host,
+    sealed: SealedProposal<P>,
+    body: ProposeBody | undefined,
+    kind: DealtKind,
+  ) {
+    const deps = machineDeps(host, sealed.proposal, kind);
+    super(host, {
+      sealed,
+      body,
+      parties: seatPeers(sealed.proposal),
+      state: createKeygen(sealed, deps),
+      step: (state, input) => stepKeygen(state, input, deps),
+    });
+    this.#kind = kind;
+    this.#deps = deps;
+  }
+
+  override get pending(): boolean {
+    return this.#pending;
+  }
+
+  /** What this party attested, while the certificate is awaited. */
+  get attestation(): Attestation | undefined {
+    return this.#attestation;
+  }
+
+  /** Takes the session up again as the disk has it. @throws BAD_MESSAGE for damaged bytes. */
+  resume(persisted: PersistedKeygen): void {
+    const step = resumeKeygen(persisted, this.#deps);
+    this.#attestation = persisted.attestation;
+    this.begin(step);
+  }
+
+  override receive(from: PeerId, envelope: Uint8Array): void {
+    const takesPart = this.parties.includes(from) || from === this.sealed.proposal.proposer;
+    if (takesPart) super.receive(from, envelope);
+  }
+
+  /** A certificate that arrived in another way. */
+  certify(certificate: Uint8Array): void {
+    this.feed({ type: 'certificate', certificate });
+  }
+
+  /** A stream to a peer opened. */
+  met(peer: PeerId): void {
+    this.feed({ type: 'connected', peer });
+  }
+
+  /**
+   * Stops waiting for the certificate. An attested share stays on disk: if the link exists
+   * somewhere, it may still come into force.
+   */
+  abandon(error: ErrorShape): void {
+    const waits = !this.ended || this.#pending;
+    this.#isAbandoned = true;
+    this.close();
+    this.host.background('forget a session', this.host.deps.sessions.dropConsent(this.sid));
+    if (waits) this.finish({ state: 'failed', error, culprits: [], silent: [] });
+  }
+
+  override close(): void {
+    super.close();
+    this.#pending = false;
+  }
+
+  protected perform(effect: Dealt<P>['effect']): undefined | Promise<KeygenInput | undefined> {
+    switch (effect.type) {
+      case 'store':
+        return this.#store(effect);
+      case 'clearance':
+        // Not awaited: the deadline and cancellations must not wait for a silent peer.
+        void this.#clear();
+        return undefined;
+      case 'wipe':
+        this.#attestation = undefined;
+        return this.#wipePending();
+      case 'done':
+        this.#pending = effect.pending;
+        // A share that is kept without waiting for a certificate is not shown as a pending key.
+        if (!effect.pending) this.#attestation = undefined;
+        this.finish(effect.outcome);
+        return undefined;
+    }
+  }
+
+  async #clear(): Promise<void> {
+    try {
+      await this.#kind.beforeAttesting?.();
+      this.feed({ type: 'cleared' });
+    } catch (thrown) {
+      const error = toBzzzError(thrown);
+      this.host.deps.logger.info(
+        { sessionId: this.sid, code: error.code },
+        `not attesting: ${error.message}`,
+      );
+      this.feed({ type: 'withdraw', error: error.toShape() });
+    }
+  }
+
+  /** Never erases what an earlier run stored, because that run may have sent its statement. */
+  async #wipePending(): Promise<undefined> {
+    if (!this.#hasWritten) return;
+    await this.host.shares.dropPending(this.sid);
+    await this.host.deps.sessions.dropConsent(this.sid);
+  }
+
+  async #store(effect: Store): Promise<KeygenInput> {
+    const { name } = effect;
+    const isAttesting = name === 'share' || name === 'consent';
+    this.#hasWritten ||= isAttesting;
+    try {
+      await this.#write(effect);
+      // Abandoned during the write: no statement will leave, so no link can need this share.
+      if (isAttesting && this.#isAbandoned) await this.#wipePending();
+      return { type: 'stored', name };
+    } catch (thrown) {
+      const error = toBzzzError(thrown, 'DISK_FAILED');
+      const { logger } = this.host.deps;
+      logger.error({ sessionId: this.sid, store: name, code: error.code }, error.message);
+      return { type: 'storeFailed', name, error: error.toShape() };
+    }
+  }
+
+  async #write(effect: Store): Promise<void> {
+    const { sessions } = this.host.deps;
+    switch (effect.name) {
+      case 'accepted':
+        await this.#storeAccepted();
+        return;
+      case 'share':
+        await this.#storeShare(effect.share, effect.attestation);
+        return;
+      case 'consent':
+        await sessions.putConsent(this.sid, encodeAttestation(effect.attestation));
+        this.#attestation = effect.attestation;
+        return;
+      case 'refusal':
+        await sessions.refusals.put(this.sealed, effect.refusal);
+        return;
+      case 'certificate':
+        await this.#kind.certified(effect.certificate, effect.keyInfo);
+        this.#attestation = undefined;
+    }
+  }
+
+  /** Stores the promise never to start this session a second time. */
+  async #storeAccepted(): Promise<void> {
+    const options = { taking: true, sync: true };
+    await this.host.deps.sessions.remember(this.sealed, this.parties, this.parties.length, options);
+    this.host.reports.add(this.sid, 'joined');
+    this.host.reports.add(this.sid, 'started');
+  }
+
+  async #storeShare(share: KeyShare, attestation: Attestation): Promise<void> {
+    const { suite } = this.#deps;
+    const proposal: DealtProposal = this.sealed.proposal;
+    if (isInMemoryOnly(proposal.parties.find(({ peerId }) => peerId === this.host.self)?.role)) {
+      // The share stays in memory, but the fact that this party attested must outlive the process
+      // (K4).
+      const imported = proposal.kind === 'keygen' ? proposal.imported?.groupKey : undefined;
+      const held = this.host.shares.memory.putPending(this.sid, share, imported);
+      checkPending(suite, held, attestation);
+      const consent = encodeAttestation(attestation);
+      await this.host.deps.sessions.putConsent(this.sid, consent);
+      this.#attestation = attestation;
+      return;
+    }
+    const stored = { share, epoch: this.#kind.epoch, attached: encodeAttestation(attestation) };
+    await this.host.deps.keystore.putPending(this.sid, stored, (back) => {
+      checkPending(suite, back, attestation);
+      return true;
+    });
+    this.#attestation = attestation;
+  }
+
+  protected override note(kind: string): void {
+    if (kind === 'phase' || kind === 'resumed' || kind === 'bad-message') return;
+    this.host.reports.add(this.sid, 'note', { what: kind });
+  }
+}
+
+function machineDeps(host: Host, { suite: name }: DealtProposal, kind: DealtKind): KeygenDeps {
+  const { self, clusterId, deps } = host;
+  const { random, signer, suites } = deps;
+  const suite = suiteOf(name, suites);
+  const dealing = kind.dealing?.({ clusterId, open: openEnvelope, suite });
+  return {
+    ...{ self, clusterId, random, signer, open: openEnvelope, suite },
+    ...(dealing === undefined ? {} : { dealing }),
+    needsClearance: kind.beforeAttesting !== undefined,
+  };
+}

@@ -1,0 +1,61 @@
+/**
+ * Imports an existing key through the phases of a key generation. Nobody deals: rounds 1 and 2 are
+ * empty, and each party uses the share that its operator imported. From the echo on the session is
+ * like any other, so the key is usable here only after every party has stated it (K4).
+ * @module
+ */
+import { assert, BzzzError } from '../../../../base/errors.ts';
+import { isImport } from '../../../certificate/link.ts';
+import type { DkgPublic } from '../../../suites/types.ts';
+import type { KeygenProposal, KeyShare, SealedProposal } from '../../../types.ts';
+import { type Dealing, type DealingDeps, keygenDealing } from './dealing.ts';
+
+/** A share that an operator imported, checked against the public half of its key. */
+export interface ImportedShare {
+  /** The code that takes it wipes it after use. */
+  readonly share: KeyShare;
+  readonly public: DkgPublic;
+}
+
+/**
+ * Creates the dealing of an import.
+ * @param take returns this party's imported share, once all parties have echoed the same proposal;
+ * undefined if it was never imported here, or is gone.
+ */
+export function importDealing(
+  sealed: SealedProposal<KeygenProposal>,
+  deps: DealingDeps,
+  take: () => ImportedShare | undefined = () => undefined,
+): Dealing {
+  const { imported, threshold } = sealed.proposal;
+  assert(imported !== undefined, 'a proposal to import a key');
+  const { suite } = deps;
+  const noDealer = (): never => {
+    throw new BzzzError('INTERNAL', 'nobody deals a key that is imported');
+  };
+  return {
+    ...keygenDealing(sealed, deps),
+    dealers: [],
+    begin: noDealer,
+    check: noDealer,
+    subshares: () => new Map(),
+    finish(seat) {
+      const brought = take();
+      const good = brought?.share.index === seat && isImport(imported, brought.public);
+      if (brought !== undefined && good) return brought.share;
+      brought?.share.signingShare.fill(0);
+      throw new BzzzError('NOT_FOUND', 'the share to import is not here any more', {
+        why: 'it is kept for an hour, and not over a restart',
+        hint: 'run the same `bzzz key import` on this host again',
+      });
+    },
+    outcome() {
+      const found = suite.publicOfShares(threshold, imported.verifyingShares);
+      if (isImport(imported, found)) return found;
+      throw new BzzzError('BAD_MESSAGE', 'the shares to import are not those of the public key', {
+        why: 'the files are of different keys',
+        hint: 'give `bzzz key import` the files of one key on each holder',
+      });
+    },
+  };
+}

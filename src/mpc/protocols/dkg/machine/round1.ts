@@ -1,0 +1,72 @@
+/**
+ * Round 1: every dealer commits to a polynomial and proves that it knows the secret in it. The
+ * steps are those of eprint 2020/852, figure 1, round 1; the suite does their arithmetic.
+ *
+ * A party signs one first-round message in a session. Whoever receives two different ones has the
+ * proof that their dealer broke the protocol.
+ * @module
+ */
+import { equalBytes, taggedHash } from '../../../../base/bytes.ts';
+import { complain, isValidRound1 } from './complaint.ts';
+import {
+  type Draft,
+  dealersOf,
+  enterPhase,
+  event,
+  head,
+  indexOf,
+  open,
+  seal,
+  sendParties,
+} from './draft.ts';
+import { type OpenedMessage, pack } from './messages.ts';
+import type { Round1Entry } from './types.ts';
+
+const entryOf = ({ payload, bytes, envelope }: OpenedMessage<'round1'>): Round1Entry => ({
+  commitments: payload.commitments,
+  proof: payload.proof,
+  envelope,
+  bytes,
+  hash: taggedHash('bzzz/keygen/round1/1', bytes),
+});
+
+/** The session is on disk: a dealer draws its polynomial and publishes the commitments. */
+export function beginRound1(draft: Draft): void {
+  const { deps, state } = draft;
+  if (!dealersOf(draft).includes(state.index)) {
+    enterPhase(draft, 'round1');
+    return;
+  }
+  // Steps 1 to 3: "Every participant P_i samples t random values (a_i0, ..., a_i(t-1))", "computes
+  // a proof of knowledge to the corresponding secret a_i0" and "a public commitment C_i".
+  const { secret, round1 } = state.dealing.begin(state.index, deps.random);
+  state.secret = secret;
+  const envelope = seal(draft, 'round1', { ...head(draft), ...round1 });
+  state.round1.set(state.index, entryOf(open(draft, 'round1', envelope)));
+  enterPhase(draft, 'round1');
+  // Step 4: "Every P_i broadcasts C_i, σ_i to all other participants." See echo.ts.
+  sendParties(draft, pack('round1', envelope));
+}
+
+/**
+ * A first-round message, from its dealer or passed on by a party whose echo differs. A second,
+ * different one makes its dealer a culprit in every phase.
+ */
+export function onRound1(draft: Draft, message: OpenedMessage<'round1'>): void {
+  const { state } = draft;
+  const dealer = indexOf(draft, message.author);
+  if (!dealersOf(draft).includes(dealer)) return;
+  const known = state.round1.get(dealer);
+  if (known !== undefined) {
+    if (equalBytes(known.bytes, message.bytes)) return;
+    // Signed with this node's own key, but not by this process: its data directory runs twice.
+    if (dealer === state.index) event(draft, 'copied-identity', { party: message.author });
+    else complain(draft, dealer, 'two-round1', [known.envelope, message.envelope]);
+    return;
+  }
+  if (state.phase !== 'accepting' && state.phase !== 'round1') return;
+  if (dealer === state.index) return;
+  // Step 5: "Upon receiving C_l, σ_l [...], participant P_i verifies σ_l, aborting on failure".
+  if (isValidRound1(draft, dealer, message)) state.round1.set(dealer, entryOf(message));
+  else complain(draft, dealer, 'round1', [message.envelope]);
+}

@@ -1,0 +1,176 @@
+/**
+ * Resumes sessions that end in a certificate from the disk, after a restart or when a peer
+ * inquires. A party that may have attested never refuses afterwards.
+ * @module
+ */
+import type { SessionId } from '../../../base/brands.ts';
+import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import { firstLink } from '../../certificate/history.ts';
+import { wipe } from '../../keys/sharefile.ts';
+import { checkCommon } from '../../policy/policy.ts';
+import { isDealt, isKeygen, isReshare } from '../../proposal.ts';
+import type { Host } from '../../runtime/host.ts';
+import type { Sessions } from '../../runtime/sessions.ts';
+import { isTerminal } from '../../sessions/fold.ts';
+import { suiteOf } from '../../suites/index.ts';
+import type { DealtProposal, SealedProposal } from '../../types.ts';
+import { decodeAttestation } from './attestation.ts';
+import { KeygenSession } from './keygen-session.ts';
+import { type Attestation, checkPending, type PersistedKeygen } from './machine/index.ts';
+import { dropPassedRefusals, ReshareSession } from './reshare-session.ts';
+
+/**
+ * Collects the input of `resumeKeygen`.
+ * @returns undefined when there is nothing to resume: the key has passed the epoch in question; or
+ * the pending share cannot be read, so the party, which may have attested and must not refuse,
+ * stays silent until an operator has looked; or this node had no part in the session and refuses no
+ * more made-up sessions of its proposer.
+ */
+export async function readPersisted(
+  sealed: SealedProposal<DealtProposal>,
+  host: Host,
+  registry: Pick<Sessions, 'policy'>,
+): Promise<PersistedKeygen | undefined> {
+  const { keyring, sessions, logger } = host.deps;
+  const { sid, proposal } = sealed;
+  if (proposal.kind === 'reshare') {
+    const entry = keyring.byId(proposal.keyId);
+    if (entry === undefined || entry.key.epoch < proposal.keyEpoch) {
+      logger.warn(
+        { sessionId: sid, hint: 'start the other holders of the key' },
+        'a change of a key is not complete: this host waits to hear of its end',
+      );
+      return undefined;
+    }
+    if (entry.key.epoch > proposal.keyEpoch) {
+      await passed(sid, host);
+      return undefined;
+    }
+  } else {
+    const entry = keyring.bySession(sid);
+    if (entry !== undefined) {
+      await host.shares.update(entry);
+      return { sealed, certificate: firstLink(entry.state).bytes };
+    }
+  }
+  const refusal = await sessions.refusals.get(sid);
+  if (refusal !== undefined) return { sealed, refusal };
+  try {
+    const attestation = await attested(sealed, host);
+    if (attestation !== undefined) return { sealed, attestation };
+    const takesPart = sessions.get(sid)?.taking === true;
+    return takesPart || mayRefuse(proposal, host, registry) ? { sealed } : undefined;
+  } catch (thrown) {
+    const { code, message } = toBzzzError(thrown);
+    logger.error(
+      {
+        sessionId: sid,
+        code,
+        hint: '`bzzz key ls` says whether the share is lost; then `bzzz key repair NAME PEER`',
+      },
+      `a change of a key was not completed on this host: ${message}`,
+    );
+    return undefined;
+  }
+}
+
+/**
+ * Whether this node refuses a session that it does not know. Each refusal stays on the disk.
+ * Silence only delays the proposer's own sessions.
+ */
+function mayRefuse(
+  proposal: DealtProposal,
+  { deps }: Pick<Host, 'deps'>,
+  registry: Pick<Sessions, 'policy'>,
+): boolean {
+  try {
+    checkCommon(proposal, registry.policy);
+  } catch (thrown) {
+    const { code, message } = toBzzzError(thrown);
+    deps.logger.debug({ proposer: proposal.proposer, code }, `no answer to an inquiry: ${message}`);
+    return false;
+  }
+  return deps.sessions.refusals.hasRoom(proposal.proposer);
+}
+
+/** The machine that continues from the result of {@link readPersisted}. */
+export function dealtSession(
+  sealed: SealedProposal<DealtProposal>,
+  host: Host,
+): KeygenSession | ReshareSession {
+  if (isKeygen(sealed)) return new KeygenSession(host, sealed, undefined);
+  const entry = isReshare(sealed) ? host.deps.keyring.byId(sealed.proposal.keyId) : undefined;
+  if (!isReshare(sealed) || entry === undefined) {
+    throw new BzzzError('INTERNAL', `session ${sealed.sid} without its key`);
+  }
+  return new ReshareSession(host, sealed, undefined, { key: entry.key, hash: entry.hash });
+}
+
+/** The next epoch is certified, by this session or another: settles what the session left. */
+async function passed(sid: SessionId, host: Host): Promise<void> {
+  const { keyring, sessions } = host.deps;
+  const entry = keyring.bySession(sid);
+  if (entry !== undefined) {
+    await host.shares.update(entry);
+    await sessions.markCompleted(sid);
+  }
+  await sessions.dropConsent(sid);
+  const stale = { code: 'STALE_EPOCH', message: 'another change was certified' } as const;
+  if (entry === undefined) host.reports.add(sid, 'failed', stale);
+  else host.reports.add(sid, 'completed', { keyId: entry.key.keyId });
+}
+
+/** Whether the disk has a share or a consent of a session, so its statement may have been sent. */
+export async function hasAttested(sid: SessionId, { deps }: Pick<Host, 'deps'>): Promise<boolean> {
+  const { keystore, sessions } = deps;
+  if ((await sessions.consent(sid)) !== undefined) return true;
+  return (await keystore.pendingSessions()).includes(sid);
+}
+
+/** @throws SHARE_CORRUPT, BAD_MESSAGE. */
+async function attested(
+  { sid, proposal }: SealedProposal<DealtProposal>,
+  { deps: { keystore, sessions, suites } }: Pick<Host, 'deps'>,
+): Promise<Attestation | undefined> {
+  const consent = await sessions.consent(sid);
+  if (consent !== undefined) return decodeAttestation(consent);
+  const stored = await keystore.pending(sid);
+  if (stored === undefined) return undefined;
+  try {
+    const attestation = decodeAttestation(stored.attached);
+    checkPending(suiteOf(proposal.suite, suites), stored.share, attestation);
+    return attestation;
+  } finally {
+    wipe(stored.share.signingShare);
+  }
+}
+
+/** Resumes every such session that was running, or left a share without a certificate. */
+export async function recoverSessions(
+  { deps, shares }: Pick<Host, 'deps' | 'shares'>,
+  registry: Pick<Sessions, 'resumeDealt'>,
+): Promise<void> {
+  const { sessions, keystore, keyring, logger } = deps;
+  await dropPassedRefusals(deps);
+  for (const { sealed, taking, view } of sessions.list()) {
+    if (isDealt(sealed) && taking && !isTerminal(view.state)) await registry.resumeDealt(sealed);
+  }
+  // The share of a rival link in the current epoch stays on disk, but waits for nothing.
+  const rivals = (await shares.pending.list())
+    .filter(({ keyId, epoch }) => keyring.byId(keyId)?.key.epoch === epoch)
+    .map(({ id }) => id);
+  const awaited = (await keystore.pendingSessions()).filter((sid) => !rivals.includes(sid));
+  for (const sid of [...awaited, ...(await sessions.consents())]) {
+    const sealed = sessions.get(sid)?.sealed;
+    if (sealed !== undefined && isDealt(sealed)) await registry.resumeDealt(sealed);
+    // Kept, because the certificate may still arrive, or an inquiry that contains the proposal.
+    else if (!sessions.refusals.has(sid))
+      logger.error(
+        {
+          sessionId: sid,
+          hint: 'nothing to do, unless `bzzz key ls` shows a lost key: `bzzz key repair NAME PEER`',
+        },
+        'a share is left over from a change of a key that this host does not remember',
+      );
+  }
+}

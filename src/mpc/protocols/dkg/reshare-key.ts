@@ -1,0 +1,215 @@
+/**
+ * Gives a key new shares as the proposer: refresh and reshare. If a dealer is proven to have
+ * cheated, or has lost its share, the others try again without its dealing.
+ * @module
+ */
+import type { KeyId, PeerId } from '../../../base/brands.ts';
+import { compareText } from '../../../base/bytes.ts';
+import type { BzzzError } from '../../../base/errors.ts';
+import type { ChangeKeyRequest } from '../../api/requests.ts';
+import { checkReshareFits } from '../../certificate/certificate.ts';
+import { checkInUse } from '../../certificate/retirement.ts';
+import { askTerms } from '../../changes/change-rules.ts';
+import { requireTerms } from '../../changes/holder-versions.ts';
+import type { KeyEntry } from '../../keys/keyring.ts';
+import { wipe } from '../../keys/sharefile.ts';
+import { checkCommon } from '../../policy/policy.ts';
+import { checkRefreshes } from '../../policy/rate.ts';
+import { seatPeers } from '../../proposal.ts';
+import { dealersShare } from '../../runtime/admit.ts';
+import { type Plan, timeoutOf } from '../../runtime/plan.ts';
+import type { PartyDeps } from '../../runtime/ports.ts';
+import { planPatiently } from '../../runtime/presence.ts';
+import type { Services } from '../../runtime/services.ts';
+import type { Sessions } from '../../runtime/sessions.ts';
+import { failureError } from '../../runtime/wait.ts';
+import { samePeers, termsOf } from '../../terms.ts';
+import type { Failure, Party, ReshareProposal, Terms } from '../../types.ts';
+import { proposeToAll, untilClientGoes } from './create-key.ts';
+import {
+  changedDuringReshare,
+  checkNotOvertaking,
+  checkReshare,
+  isRefresh,
+} from './machine/reshare-rules.ts';
+import { planChange } from './plan-change.ts';
+
+type ReshareServices = Pick<
+  Services,
+  'deps' | 'options' | 'self' | 'shares' | 'rates' | 'background'
+>;
+type ReshareSessions = Pick<Sessions, 'policy' | 'checkUnlocked' | 'openReshare'>;
+
+/** The first attempt, and one more for each of two holders that cannot or must not deal. */
+const ATTEMPTS = 3;
+
+/**
+ * Gives a key new shares. To the same holders that is a refresh, which begins at once; to others it
+ * waits for the consents of operators, see changes/desk.ts, and goes on without this request.
+ * @returns the key in its new epoch.
+ * @throws NOT_FOUND, CONFLICT for the key or while another change is open; what `planChange`,
+ * `checkReshare`, `checkReshareFits` and `askTerms` throw, before anything is sent; the refusal of
+ * a party; SESSION_FAILED, SESSION_EXPIRED, CANCELLED; INTERRUPTED.
+ */
+export async function changeKey(
+  request: ChangeKeyRequest,
+  signal: AbortSignal,
+  services: ReshareServices & Pick<Services, 'changes'>,
+  registry: ReshareSessions,
+): Promise<KeyEntry> {
+  const { deps, changes } = services;
+  const { keyring, clock } = deps;
+  const untilMs = clock.now() + timeoutOf(request.timeoutMs, services.options);
+  const entry = keyring.get(request.key);
+  const wish = { ...request, participants: inOrder(request.participants, entry) };
+  const { threshold = entry.key.threshold, participants } = wish;
+  const same =
+    threshold === entry.key.threshold &&
+    (participants === undefined ||
+      samePeers(participants as readonly PeerId[], peersOf(entry.key.parties)));
+  // The same command again, after its change took effect without the client.
+  if (same && participants && changes.ended.answered(entry.key, entry.key)) return entry;
+  if (same) return deal(request, signal, services, registry);
+  const { sealed } = await plan(wish, new Set(), new Set(), signal, services, registry);
+  const { proposal } = sealed;
+  registry.checkUnlocked(proposal);
+  const { parties, requesters } = proposal;
+  const terms: Terms = { ...termsOf(entry.key), threshold, parties, requesters };
+  requireTerms(seatPeers(proposal), terms, deps);
+  return askTerms(entry, terms, untilMs, signal, services);
+}
+
+/**
+ * Orders the participants, so that equal requests are one change: holders keep their places, others
+ * follow.
+ */
+function inOrder(
+  asked: readonly string[] | undefined,
+  { key }: KeyEntry,
+): readonly string[] | undefined {
+  if (asked === undefined || new Set(asked).size < asked.length) return asked;
+  const place = new Map<string, number>(key.parties.map(({ peerId, index }) => [peerId, index]));
+  const at = (peer: string): number => place.get(peer) ?? Infinity;
+  return [...asked].sort((a, b) => (at(a) === at(b) ? compareText(a, b) : at(a) - at(b)));
+}
+
+const peersOf = (parties: readonly Party[]): readonly PeerId[] =>
+  parties.map(({ peerId }) => peerId);
+
+/** Deals the shares of agreed terms. @throws as {@link changeKey}. */
+export async function dealTerms(
+  keyId: KeyId,
+  { threshold, parties }: Terms,
+  timeoutMs: number,
+  signal: AbortSignal,
+  services: ReshareServices,
+  registry: ReshareSessions,
+): Promise<void> {
+  const participants = peersOf(parties);
+  await deal({ key: keyId, threshold, participants, timeoutMs }, signal, services, registry);
+}
+
+async function deal(
+  request: ChangeKeyRequest,
+  signal: AbortSignal,
+  services: ReshareServices,
+  registry: ReshareSessions,
+): Promise<KeyEntry> {
+  const { self, deps, shares } = services;
+  const hasShare = shares.standing(deps.keyring.get(request.key).key.keyId) === 'active';
+  const unfit = new Set<PeerId>(hasShare ? [] : [self]);
+  const away = new Set<PeerId>();
+  for (let attempt = 1; ; attempt++) {
+    const end = await attemptChange(request, unfit, away, signal, services, registry);
+    if (!('failure' in end)) return end.entry;
+    const { failure, error } = end;
+    const { culprits } = failure;
+    const found = [...culprits, ...shareless(error)].filter((peer) => !unfit.has(peer));
+    const skipped = obstructors(end, request, deps).filter((peer) => !away.has(peer));
+    if (found.length + skipped.length === 0 || attempt === ATTEMPTS) throw error;
+    for (const peer of found) unfit.add(peer);
+    for (const peer of skipped) away.add(peer);
+    deps.logger.warn(
+      { culprits, left: found, skipped },
+      'a change of a key failed at some of its holders; the others try again',
+    );
+  }
+}
+
+/** The holder that was to deal and has no share. */
+const shareless = ({ code, details }: BzzzError): readonly PeerId[] =>
+  code === 'NOT_FOUND' && details?.party !== undefined ? [details.party as PeerId] : [];
+
+/**
+ * The departing holders that refused, cheated or stayed silent. The next attempt leaves them out
+ * like offline ones, so that no holder can block its own removal.
+ */
+function obstructors(
+  { failure, error }: Extract<End, { readonly failure: Failure }>,
+  { key, participants }: ChangeKeyRequest,
+  { keyring }: Pick<PartyDeps, 'keyring'>,
+): readonly PeerId[] {
+  const holders = peersOf(keyring.get(key).key.parties);
+  const named = [error.details.party, ...failure.culprits, ...failure.silent];
+  return holders.filter((peer) => named.includes(peer) && participants?.includes(peer) === false);
+}
+
+type End = { readonly entry: KeyEntry } | { readonly failure: Failure; readonly error: BzzzError };
+
+async function attemptChange(
+  request: ChangeKeyRequest,
+  unfit: ReadonlySet<PeerId>,
+  away: ReadonlySet<PeerId>,
+  signal: AbortSignal,
+  services: ReshareServices,
+  registry: ReshareSessions,
+): Promise<End> {
+  const { entry, ...planned } = await plan(request, unfit, away, signal, services, registry);
+  const { deps, rates } = services;
+  const { proposal } = planned.sealed;
+  const share = await dealersShare(proposal, entry.key, services);
+  try {
+    registry.checkUnlocked(proposal);
+    if (isRefresh(proposal, entry.key)) {
+      checkRefreshes(entry.key, rates, deps.clock.now());
+    }
+  } catch (error) {
+    if (share !== undefined) wipe(share.signingShare);
+    throw error;
+  }
+  const { key, hash } = entry;
+  const old = { key, hash, ...(share === undefined ? {} : { share }) };
+  const session = await registry.openReshare(planned.sealed, planned.body, old);
+  proposeToAll(session, planned.body, services);
+  const outcome = await untilClientGoes(session, signal, services);
+  if (outcome.state !== 'completed') {
+    return { failure: outcome, error: failureError(outcome, session.sid) };
+  }
+  const now = deps.keyring.get(key.keyId);
+  if (now.key.epoch > key.epoch) return { entry: now };
+  throw changedDuringReshare(key);
+}
+
+/** Plans a change and checks it completely, before anything is sent. */
+async function plan(
+  request: ChangeKeyRequest,
+  unfit: ReadonlySet<PeerId>,
+  away: ReadonlySet<PeerId>,
+  signal: AbortSignal,
+  { deps, options, shares }: ReshareServices,
+  registry: ReshareSessions,
+): Promise<Plan<ReshareProposal> & { readonly entry: KeyEntry }> {
+  const planNow = () => {
+    const entry = deps.keyring.get(request.key);
+    checkInUse(entry, shares);
+    return { ...planChange(request, entry, { unfit, away }, options, deps), entry };
+  };
+  const { entry, ...planned } = await planPatiently(planNow, () => true, deps, signal);
+  const { proposal } = planned.sealed;
+  checkCommon(proposal, registry.policy);
+  // Holders check the consents themselves; here the operators may only just have been asked.
+  checkReshare(proposal, entry, deps.roster(), true);
+  checkReshareFits(entry, planned.sealed);
+  if (isRefresh(proposal, entry.key)) checkNotOvertaking(entry);
+  return { ...planned, entry };
+}

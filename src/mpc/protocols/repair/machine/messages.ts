@@ -1,0 +1,134 @@
+/**
+ * The messages of a share repair, with their schemas. Each is a signed envelope. The signature
+ * covers the cluster and the kind of message, and the payload names the session, so a message is
+ * never valid in another place.
+ * @module
+ */
+
+import { z } from 'zod';
+import type { ClusterId, PeerId, SessionId } from '../../../../base/brands.ts';
+import { decode, encode, field, wireObject } from '../../../../base/codec.ts';
+import type { Opened } from '../../../../base/envelope.ts';
+import { BzzzError } from '../../../../base/errors.ts';
+import { LIMITS } from '../../../../base/limits.ts';
+import type { Signer } from '../../../../base/ports.ts';
+import { ELEMENT_BYTES } from '../../../suites/sizes.ts';
+
+interface Head {
+  readonly v: 1;
+  readonly sid: SessionId;
+}
+
+/** A helper's part for another helper. */
+interface Delta extends Head {
+  /** Index of the receiving helper. */
+  readonly to: number;
+  readonly part: Uint8Array;
+  /** The link of the sender's share. Absent in epoch 0, and from versions up to 0.2. */
+  readonly link?: SessionId;
+}
+
+/** The sum of all parts that a helper got, only for the party that lost its share. */
+interface Sigma extends Head {
+  readonly part: Uint8Array;
+}
+
+/** "My share is on disk again, and matches the certificate." */
+type Done = Head;
+
+const REPAIR_REFUSALS = [
+  /** `evidence` is a delta or sigma that is not a valid scalar. */
+  'bad-part',
+  /** The parts are valid scalars, but belong to different links or do not add up to the share. */
+  'mismatch',
+  'deadline',
+  'disk',
+  'cancelled',
+] as const;
+export type RepairRefusal = (typeof REPAIR_REFUSALS)[number];
+
+/** Ends the session for all participants. */
+interface Refusal extends Head {
+  readonly reason: RepairRefusal;
+  /** The signed message with the invalid part; null for other reasons. */
+  readonly evidence: Uint8Array | null;
+}
+
+/** The kinds and their payloads. */
+export interface Payloads {
+  readonly delta: Delta;
+  readonly sigma: Sigma;
+  readonly done: Done;
+  readonly refusal: Refusal;
+}
+export type RepairKind = keyof Payloads;
+
+const KINDS = ['delta', 'sigma', 'done', 'refusal'] as const;
+/** Longest signed message, in bytes. */
+const MESSAGE_BYTES = 8_192;
+const head = { v: z.literal(1), sid: field.hash<SessionId>() };
+const part = field.bytesUpTo(ELEMENT_BYTES);
+const envelope = field.bytesUpTo(MESSAGE_BYTES);
+
+const schemas: { readonly [K in RepairKind]: z.ZodType<Payloads[K]> } = {
+  delta: wireObject({
+    ...head,
+    to: z.int().min(1).max(LIMITS.parties),
+    part,
+    link: field.hash<SessionId>().exactOptional(),
+  }),
+  sigma: wireObject({ ...head, part }),
+  done: wireObject(head),
+  refusal: wireObject({
+    ...head,
+    reason: z.enum(REPAIR_REFUSALS),
+    evidence: field.bytesUpTo(MESSAGE_BYTES / 2).nullable(),
+  }),
+};
+const packetSchema = wireObject({ kind: z.enum(KINDS), body: envelope });
+
+/** Signature domain of one kind of message in one cluster. */
+const repairDomain = (clusterId: ClusterId, kind: RepairKind): string =>
+  `bzzz/${clusterId}/repair/${kind}/1`;
+
+/** A message with a valid signature and schema. */
+export interface OpenedMessage<K extends RepairKind> {
+  readonly author: PeerId;
+  readonly payload: Payloads[K];
+  readonly envelope: Uint8Array;
+}
+
+/** What {@link openRepair} needs to check signatures. */
+export interface OpenDeps {
+  readonly clusterId: ClusterId;
+  readonly open: (domain: string, envelope: Uint8Array) => Opened;
+}
+
+/** Signs a message and encodes it as a packet. */
+export const sealRepair = <K extends RepairKind>(
+  { clusterId, signer }: { readonly clusterId: ClusterId; readonly signer: Signer },
+  kind: K,
+  payload: Payloads[K],
+): Uint8Array =>
+  encode({ kind, body: signer.seal(repairDomain(clusterId, kind), encode(payload)) });
+
+/** Decodes a packet. @throws BAD_MESSAGE. */
+export const unpackRepair = (
+  packet: Uint8Array,
+): { readonly kind: RepairKind; readonly body: Uint8Array } =>
+  decode('a message of a repair', packetSchema, packet, 2 * MESSAGE_BYTES);
+
+/** Opens an envelope as one kind. @throws BAD_MESSAGE: signature, domain, schema or session. */
+export function openRepair<K extends RepairKind>(
+  { clusterId, open }: OpenDeps,
+  sid: SessionId,
+  kind: K,
+  bytes: Uint8Array,
+): OpenedMessage<K> {
+  const { signer, payload } = open(repairDomain(clusterId, kind), bytes);
+  const read = decode(`a message of a repair (${kind})`, schemas[kind], payload, MESSAGE_BYTES);
+  if ((read satisfies Head).sid !== sid) {
+    throw new BzzzError('BAD_MESSAGE', `a message of a repair (${kind}) is of another session`);
+  }
+  return { author: signer, payload: read, envelope: bytes };
+}

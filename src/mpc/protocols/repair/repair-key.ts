@@ -1,0 +1,88 @@
+/**
+ * Repairs a lost share, as the proposer.
+ * @module
+ */
+import type { PeerId } from '../../../base/brands.ts';
+import type { ErrorCode } from '../../../base/errors.ts';
+import type { RepairKeyRequest } from '../../api/requests.ts';
+import { checkInUse } from '../../certificate/retirement.ts';
+import { checkCommon } from '../../policy/policy.ts';
+import { timeoutOf } from '../../runtime/plan.ts';
+import { missingOf } from '../../runtime/presence.ts';
+import type { Services } from '../../runtime/services.ts';
+import type { Sessions } from '../../runtime/sessions.ts';
+import { failureError, throwIfGone } from '../../runtime/wait.ts';
+import { proposeToAll, untilClientGoes } from '../dkg/create-key.ts';
+import { planRepair } from '../dkg/plan-change.ts';
+import { checkRepair, startOfRepair } from './admit-repair.ts';
+import type { RepairSession } from './repair-session.ts';
+
+type RepairServices = Pick<
+  Services,
+  'deps' | 'options' | 'self' | 'shares' | 'states' | 'background'
+>;
+
+/**
+ * Rebuilds the share of one party by the others, as the proposer. A helper whose death nobody
+ * noticed yet holds an attempt up to its end; the next one takes others. All holders are not asked
+ * at once, because each would have to give up a masked share for nothing.
+ * @throws NOT_FOUND, CONFLICT for the key; what `planRepair` throws; CONFLICT when the share is
+ * there; the refusal of a party; SESSION_FAILED, SESSION_EXPIRED, CANCELLED; INTERRUPTED.
+ */
+export async function repairKey(
+  request: RepairKeyRequest,
+  signal: AbortSignal,
+  services: RepairServices,
+  registry: Pick<Sessions, 'policy' | 'openRepair'>,
+): Promise<void> {
+  const { clock } = services.deps;
+  const until = clock.now() + timeoutOf(request.timeoutMs, services.options);
+  const failures = new Map<PeerId, number>();
+  for (let left = ATTEMPTS; ; left--) {
+    const timeoutMs = Math.max(1, Math.ceil((until - clock.now()) / left));
+    const session = await beginRepair(
+      { ...request, timeoutMs },
+      failures,
+      signal,
+      services,
+      registry,
+    );
+    const outcome = await untilClientGoes(session, signal, services);
+    if (outcome.state === 'completed') return;
+    const isLast = left === 1 || clock.now() >= until;
+    if (isLast || !PASSING.has(outcome.error.code)) throw failureError(outcome, session.sid);
+    for (const peer of [...session.parties, ...outcome.silent]) {
+      failures.set(peer, (failures.get(peer) ?? 0) + 1);
+    }
+  }
+}
+
+/** Attempts of one request, within its time. */
+const ATTEMPTS = 3;
+/** Ends after which another attempt may succeed. */
+const PASSING: ReadonlySet<ErrorCode> = new Set(['SESSION_EXPIRED', 'PEER_UNREACHABLE', 'TIMEOUT']);
+
+async function beginRepair(
+  request: RepairKeyRequest,
+  failures: ReadonlyMap<PeerId, number>,
+  signal: AbortSignal,
+  services: RepairServices,
+  registry: Pick<Sessions, 'policy' | 'openRepair'>,
+): Promise<RepairSession> {
+  throwIfGone(signal);
+  const { deps, options, shares } = services;
+  const { parties, threshold } = deps.keyring.get(request.key).key;
+  const lost = request.peer as PeerId;
+  const others = parties.flatMap(({ peerId }) => (peerId === lost ? [] : [peerId]));
+  await missingOf([lost], 1, deps, signal);
+  await missingOf(others, threshold, deps, signal);
+  const entry = deps.keyring.get(request.key);
+  const { key } = entry;
+  checkInUse(entry, shares);
+  const { sealed, body } = planRepair(request, key, failures, options, deps);
+  checkCommon(sealed.proposal, registry.policy);
+  await checkRepair(sealed.proposal, entry, services);
+  const session = await registry.openRepair(await startOfRepair(sealed, key, services), body);
+  proposeToAll(session, body, services);
+  return session;
+}

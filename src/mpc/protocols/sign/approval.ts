@@ -1,0 +1,93 @@
+/**
+ * An operator's decision about a signing session of a key with policy `approve`, for this node
+ * alone. `sessions/verdicts.ts` keeps the answer for the next session of the same request, which
+ * begins with it.
+ *
+ * | state    | approve  | deny     | the session ends |
+ * | -------- | -------- | -------- | ---------------- |
+ * | waiting  | approved | denied   | over             |
+ * | approved | CONFLICT | denied   | approved         |
+ * | denied   | CONFLICT | CONFLICT | denied           |
+ * | over     | CONFLICT | CONFLICT | over             |
+ *
+ * A yes can be taken back until the session ends; a share that has left stays where it is.
+ * @module
+ */
+import { toHex } from '../../../base/bytes.ts';
+import { BzzzError } from '../../../base/errors.ts';
+import type { ApprovalDocument } from '../../api/documents.ts';
+import type { SigningRequest } from '../../policy/request.ts';
+import type { SealedProposal, SignProposal } from '../../types.ts';
+
+/** One question to the operator of this node. */
+export class Approval {
+  readonly #asked: Omit<ApprovalDocument, 'state' | 'reason'>;
+  readonly #changed: (document: ApprovalDocument) => void;
+  #state: ApprovalDocument['state'] = 'waiting';
+  #reason: string | undefined;
+  #ended = false;
+
+  /**
+   * @param isApproved whether the operator said yes in an earlier session of the request.
+   * @param changed is called with every state but the first.
+   */
+  constructor(
+    { proposal }: SealedProposal<SignProposal>,
+    { key, message, what, meta }: SigningRequest,
+    isApproved: boolean,
+    changed: (document: ApprovalDocument) => void,
+  ) {
+    this.#asked = {
+      key: key.name,
+      purpose: proposal.purpose,
+      requester: proposal.proposer,
+      messageHash: toHex(proposal.messageHash),
+      messageSize: message.length,
+      what: what(),
+      ...(meta === undefined ? {} : { meta }),
+    };
+    this.#changed = changed;
+    if (isApproved) this.#state = 'approved';
+  }
+
+  get document(): ApprovalDocument {
+    const reason = this.#reason;
+    return { state: this.#state, ...this.#asked, ...(reason === undefined ? {} : { reason }) };
+  }
+
+  /** Whether an answer still counts. */
+  get waits(): boolean {
+    return this.#state === 'waiting';
+  }
+
+  /** @throws CONFLICT. */
+  approve(): void {
+    this.#check(this.waits);
+    this.#set('approved');
+  }
+
+  /** @throws CONFLICT. */
+  deny(reason: string): void {
+    this.#check(this.waits || (this.#state === 'approved' && !this.#ended));
+    this.#reason = reason;
+    this.#set('denied');
+  }
+
+  /** The session has ended, with or without an answer. */
+  end(): void {
+    this.#ended = true;
+    if (this.waits) this.#set('over');
+  }
+
+  #check(counts: boolean): void {
+    if (counts) return;
+    throw new BzzzError('CONFLICT', `the session waits for no answer: it is ${this.#state}`, {
+      hint: '`bzzz session ls` shows what waits',
+    });
+  }
+
+  #set(state: ApprovalDocument['state']): void {
+    this.#state = state;
+    this.#changed(this.document);
+  }
+}

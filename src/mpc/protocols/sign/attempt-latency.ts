@@ -1,0 +1,64 @@
+/**
+ * Measures from the events of signing sessions how long attempts take on this node's keys.
+ *
+ * | event      | of                              | measured                                      |
+ * | ---------- | ------------------------------- | --------------------------------------------- |
+ * | `package`  | any attempt                     | it begins                                     |
+ * | `gathered` | an attempt whose shares are here | its time, also when another was begun since  |
+ * | `result`   | the one attempt of another node | its time, when its own driver gave the result |
+ *
+ * If another node made several attempts, nothing shows which of them gave the result.
+ * @module
+ */
+import { BoundedMap } from '../../../base/bounded.ts';
+import type { KeyId, Millis } from '../../../base/brands.ts';
+import type { Clock } from '../../../base/ports.ts';
+import { type AttemptTimes, addAttempt, sessionMs, withLatency } from './machine/latency.ts';
+import { overLine, SIGNING_TIMING, type SigningTiming } from './machine/timing.ts';
+
+/** Keys with known durations; the least recently used one makes room. */
+const KEYS = 256;
+
+/** Takes the events of one session. */
+export type LatencyReader = (kind: string, data: Readonly<Record<string, unknown>>) => void;
+
+/** The durations of attempts, by key. */
+export class AttemptLatency {
+  readonly #clock: Clock;
+  readonly #times = new BoundedMap<KeyId, AttemptTimes>(KEYS);
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /**
+   * The waits of a session of this key that begins now.
+   * @param lineMs round trip to the hosts that it waits for.
+   */
+  timing(keyId: KeyId, lineMs = 0): SigningTiming {
+    return withLatency(overLine(SIGNING_TIMING, lineMs), this.#times.get(keyId), lineMs);
+  }
+
+  /** When a session of this key takes longer than others, in ms; at least `leastMs`. */
+  longMs(keyId: KeyId, leastMs: number): number {
+    const times = this.#times.get(keyId);
+    return times === undefined ? leastMs : Math.max(leastMs, sessionMs(times));
+  }
+
+  /** A reader for the events of one session. */
+  reader(keyId: KeyId): LatencyReader {
+    const begun = new Map<unknown, { readonly driver: unknown; readonly at: Millis }>();
+    const took = (since: Millis): void =>
+      this.#times.set(keyId, addAttempt(this.#times.get(keyId), this.#clock.now() - since));
+    return (kind, { attempt, driver, author }) => {
+      if (kind === 'package') begun.set(attempt, { driver, at: this.#clock.now() });
+      const gathered = kind === 'gathered' ? begun.get(attempt) : undefined;
+      const [only, more] = kind === 'result' ? [...begun.values()] : [];
+      const told = more === undefined && only?.driver === author ? only : undefined;
+      const done = gathered ?? told;
+      if (done === undefined) return;
+      took(done.at);
+      begun.clear();
+    };
+  }
+}

@@ -1,0 +1,199 @@
+/**
+ * Brings a message above 1 MiB to as many holders as sign it, and to a spare one. A session begins
+ * when enough have it, so that its waits are those of any other; each further holder joins when it
+ * has it too. Where operators decide, all holders get the message.
+ *
+ * | a holder                                        | then                                    |
+ * | ----------------------------------------------- | --------------------------------------- |
+ * | is among the nearest that are connected         | asked, again and again, until it has it |
+ * | refuses, goes away, or gets no more of it       | the next one is asked in its place      |
+ * | too few are left, and no session has begun      | the request fails, with the reasons     |
+ * @module
+ */
+import type { Millis, PeerId } from '../../../base/brands.ts';
+import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import { LIMITS } from '../../../base/limits.ts';
+import { pause } from '../../../base/pause.ts';
+import type { Cancel } from '../../../base/ports.ts';
+import { outdated } from '../../changes/holder-versions.ts';
+import { distances } from '../../distance.ts';
+import { refusalHint, tooFewHolders } from '../../request-errors.ts';
+import type { Services } from '../../runtime/services.ts';
+import { throwIfGone } from '../../runtime/wait.ts';
+import { type PiecesOf, TOPICS, wire } from '../../runtime/wire.ts';
+import type { KeyInfo } from '../../types.ts';
+
+/** Between two questions to a holder, in ms. */
+const POLL_MS = 100;
+const ANSWER_MS = 5_000;
+/** A holder that gets nothing for so long is replaced, in ms. */
+const STALLED_MS = 15_000;
+
+interface Asked {
+  have: number;
+  since: Millis;
+}
+
+type Parts = Pick<Services, 'deps' | 'self'>;
+
+/** One message on its way to the holders of a key. */
+export class HandOut {
+  readonly #key: KeyInfo;
+  readonly #services: Parts;
+  readonly #list: Uint8Array;
+  /** This host, and the holders that have the message. */
+  readonly #at: PeerId[];
+  readonly #asked = new Map<PeerId, Asked>();
+  readonly #failed = new Map<PeerId, BzzzError>();
+  readonly #listeners = new Set<() => void>();
+
+  /** @param list of the pieces of the message, which is here. */
+  constructor(key: KeyInfo, list: Uint8Array, services: Parts) {
+    this.#key = key;
+    this.#list = list;
+    this.#services = services;
+    this.#at = [services.self];
+  }
+
+  /** For proposals. The hosts in it become more. */
+  get pieces(): PiecesOf {
+    return { list: this.#list, at: this.#at };
+  }
+
+  /** Calls back when another holder has the message. */
+  onMore(listener: () => void): Cancel {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
+  /**
+   * Resolves when a session can begin, and goes on until the signal aborts.
+   * @throws INSUFFICIENT_PARTIES; NOT_SUPPORTED naming the hosts to update; the refusal of a holder
+   * if too few are left; INTERRUPTED.
+   */
+  start(signal: AbortSignal): Promise<void> {
+    return new Promise((begin, fail) => {
+      // After `begin` nobody waits for an error, and the session finds out who is gone.
+      this.#run(begin, signal)
+        .catch(fail)
+        .finally(() => this.#end());
+    });
+  }
+
+  async #run(begin: () => void, signal: AbortSignal): Promise<void> {
+    const { clock } = this.#services.deps;
+    const end = clock.now() + LIMITS.connectingMs;
+    const decide = this.#key.policy === 'approve';
+    const need = this.#need;
+    for (let hasBegun = false; ; ) {
+      throwIfGone(signal);
+      const usable = this.#usable();
+      // Right after a start, streams are just being opened.
+      if (!hasBegun && usable.length < need && clock.now() >= end) throw this.#tooFew(usable);
+      const chosen = decide ? usable : usable.slice(0, need + 1);
+      for (const peer of this.#asked.keys()) if (!chosen.includes(peer)) this.#asked.delete(peer);
+      // Once a session runs, it keeps the message at the holders that have it.
+      const lacking = chosen.filter((peer) => !hasBegun || !this.#at.includes(peer));
+      await Promise.all(lacking.map((peer) => this.#ask(peer)));
+      const here = chosen.filter((peer) => this.#at.includes(peer)).length;
+      if (!hasBegun && usable.length >= need && (decide || here >= need)) {
+        hasBegun = true;
+        begin();
+      }
+      await pause(clock, POLL_MS, signal);
+    }
+  }
+
+  /** Holders without a session drop the message at once; without this word, after a while. */
+  #end(): void {
+    const { direct } = this.#services.deps;
+    const word = wire.pieces(this.#key.keyId, this.#list, true);
+    for (const peer of this.#asked.keys()) {
+      // One that does not hear it is away, or drops the message by itself.
+      direct.send(peer, TOPICS.pieces, word).catch(() => {});
+    }
+  }
+
+  /** Other hosts that have to have it: this one may hold a share too. */
+  get #need(): number {
+    const { parties, threshold } = this.#key;
+    return threshold - (parties.some(({ peerId }) => peerId === this.#services.self) ? 1 : 0);
+  }
+
+  /** Those that are asked already first, then the nearest. */
+  #usable(): readonly PeerId[] {
+    const { reach, tags } = this.#services.deps;
+    const connected = this.#connected().filter((peer) => !this.#failed.has(peer));
+    const far = distances(connected, this.#need, reach.roundTrip);
+    const rank = (peer: PeerId): number => (this.#asked.has(peer) ? -1 : (far.get(peer) ?? 0));
+    return connected
+      .filter((peer) => tags.supports(peer, 'forms/1') && reach.isReady(peer))
+      .sort((a, b) => rank(a) - rank(b));
+  }
+
+  #connected(): readonly PeerId[] {
+    const holders = new Set(this.#key.parties.map(({ peerId }) => peerId));
+    return this.#services.deps.direct.connected().filter((peer) => holders.has(peer));
+  }
+
+  async #ask(peer: PeerId): Promise<void> {
+    const { direct, clock } = this.#services.deps;
+    const known = this.#asked.get(peer) ?? { have: 0, since: clock.now() };
+    this.#asked.set(peer, known);
+    try {
+      const question = wire.pieces(this.#key.keyId, this.#list);
+      const answer = await direct.request(peer, TOPICS.pieces, question, ANSWER_MS);
+      const { have, isHere } = wire.readProgress(answer);
+      if (have > known.have || isHere) known.since = clock.now();
+      known.have = have;
+      if (isHere) this.#has(peer);
+    } catch (thrown) {
+      const error = toBzzzError(thrown);
+      const isSilent = error.code === 'TIMEOUT' || error.code === 'PEER_UNREACHABLE';
+      if (!isSilent) this.#fail(peer, error);
+    }
+    if (clock.now() - known.since > STALLED_MS) {
+      this.#fail(peer, tooFewHolders(`${peer} does not get the message`, this.#shortage([])));
+    }
+  }
+
+  #has(peer: PeerId): void {
+    if (this.#at.includes(peer)) return;
+    this.#at.push(peer);
+    for (const listener of this.#listeners) listener();
+  }
+
+  #fail(peer: PeerId, error: BzzzError): void {
+    this.#asked.delete(peer);
+    this.#failed.set(peer, error);
+  }
+
+  #shortage(usable: readonly PeerId[]) {
+    const { parties, name, threshold } = this.#key;
+    const missing = parties
+      .map(({ peerId }) => peerId)
+      .filter((peer) => peer !== this.#services.self && !usable.includes(peer));
+    const have = usable.length + threshold - this.#need;
+    const why = `key ${name} needs ${threshold} holders that have the whole message`;
+    return { why, need: threshold, have, missing };
+  }
+
+  #tooFew(usable: readonly PeerId[]): BzzzError {
+    const [refusal] = this.#failed.values();
+    if (refusal?.code === 'REFUSED_BY_POLICY') {
+      // Errors from other hosts arrive without a hint.
+      const { code, message, details } = refusal;
+      return new BzzzError(code, message, {
+        ...refusalHint(details.rule, this.#key.name),
+        details,
+      });
+    }
+    if (refusal !== undefined) return refusal;
+    const { tags } = this.#services.deps;
+    const here = this.#connected();
+    const old = here.filter((peer) => !tags.supports(peer, 'forms/1'));
+    if (old.length > 0 && here.length >= this.#need) return outdated(old, 'messages above 1 MiB');
+    const shortage = this.#shortage(usable);
+    return tooFewHolders(`${shortage.have} of ${shortage.need} holders connected`, shortage);
+  }
+}

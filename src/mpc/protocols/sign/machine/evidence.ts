@@ -1,0 +1,120 @@
+/**
+ * Evidence against faulty parties. A party is blamed only for messages that it signed itself and
+ * that everybody can check; silence, delay, loss and repetition are not faults. The number of a
+ * nonce pair is chosen by its holder, so it proves nothing against a driver. A party that finds
+ * evidence sends it to all, and each receiver checks it itself.
+ * @module
+ */
+import type { PeerId } from '../../../../base/brands.ts';
+import { equalBytes, toHex } from '../../../../base/bytes.ts';
+import { BzzzError } from '../../../../base/errors.ts';
+import { requireChallenge } from './challenge.ts';
+import { type Context, event, send } from './draft.ts';
+import { type Evidence, type MessageOf, openKind, openPackage } from './messages.ts';
+import { packageId, readCommitment, readPackage } from './package.ts';
+import type { Session, SigningDeps } from './types.ts';
+
+/**
+ * Checks evidence. @returns the party that it convicts.
+ * @throws BAD_MESSAGE when it proves nothing against a party of this session.
+ */
+function judge(session: Session, deps: SigningDeps, evidence: Evidence): PeerId {
+  switch (evidence.fault) {
+    case 'badCommitment':
+      return judgeCommitment(session, deps, evidence.commitment);
+    case 'badPackage':
+      return judgePackage(session, deps, evidence.package);
+    case 'twoPackages':
+      return judgePackages(session, deps, evidence.first, evidence.second);
+    case 'badShare':
+      return judgeShare(session, deps, evidence.package, evidence.share);
+  }
+}
+
+/** Sends everybody evidence that this party found. */
+export function accuse(context: Context, evidence: Evidence): void {
+  const { state, deps } = context;
+  const culprit = judge(state.session, deps, evidence);
+  if (state.culprits.has(culprit)) return;
+  send(context, state.session.members, { kind: 'blame', evidence });
+  convict(context, culprit, evidence);
+}
+
+/** Takes another party's evidence. @throws BAD_MESSAGE when it proves nothing. */
+export function onBlame(context: Context, { evidence }: MessageOf<'blame'>): void {
+  if (evidence.fault === 'twoUses') throw unproven('each holder numbers its commitments itself');
+  convict(context, judge(context.state.session, context.deps, evidence), evidence);
+}
+
+function convict(context: Context, culprit: PeerId, { fault }: Evidence): void {
+  const { culprits } = context.state;
+  if (culprits.has(culprit)) return;
+  culprits.set(culprit, fault);
+  event(context, 'culprit', { peerId: culprit, fault });
+}
+
+const unproven = (why: string): BzzzError =>
+  new BzzzError('BAD_MESSAGE', `a host was accused without proof: ${why}`);
+
+function judgeCommitment(session: Session, deps: SigningDeps, envelope: Uint8Array): PeerId {
+  const received = openKind('commitment', session.sid, envelope, deps);
+  const { points } = readCommitment(session, deps, received);
+  if (points === undefined) throw unproven('the commitment is valid');
+  return received.author;
+}
+
+function packageOf(session: Session, deps: SigningDeps, envelope: Uint8Array) {
+  const received = openPackage(session.sid, envelope, deps);
+  if (!session.members.includes(received.author)) throw unproven('it has no part in this session');
+  return received;
+}
+
+function judgePackage(session: Session, deps: SigningDeps, envelope: Uint8Array): PeerId {
+  const received = packageOf(session, deps, envelope);
+  if (readPackage(session, deps, received).ok) throw unproven('the signing package is valid');
+  return received.author;
+}
+
+function judgePackages(
+  session: Session,
+  deps: SigningDeps,
+  first: Uint8Array,
+  second: Uint8Array,
+): PeerId {
+  const a = packageOf(session, deps, first);
+  const b = packageOf(session, deps, second);
+  const sameSlot =
+    a.author === b.author &&
+    a.message.boot === b.message.boot &&
+    a.message.counter === b.message.counter;
+  if (!sameSlot || equalBytes(a.payload, b.payload))
+    throw unproven('the attempts are not the same');
+  return a.author;
+}
+
+/**
+ * An honest signer signs a share only for a valid package with its own exact commitment. A share
+ * that does not fit its package is therefore its author's fault, even when the driver lied.
+ */
+function judgeShare(
+  session: Session,
+  deps: SigningDeps,
+  packageEnvelope: Uint8Array,
+  shareEnvelope: Uint8Array,
+): PeerId {
+  const packaged = packageOf(session, deps, packageEnvelope);
+  const reading = readPackage(session, deps, packaged);
+  if (!reading.ok) throw unproven('the signing package itself is not valid');
+  const { author, message } = openKind('share', session.sid, shareEnvelope, deps);
+  const { members } = reading.attempt;
+  const member = members.find((one) => one.author === author);
+  if (member === undefined || toHex(message.attempt) !== packageId(packaged)) {
+    throw unproven('its part is of another signing package');
+  }
+  const { key, message: signed } = session.start;
+  requireChallenge(session.start, deps.suite, members);
+  if (deps.suite.verifyShare(key, members, signed, member.index, message.share)) {
+    throw unproven('its part of the signature is valid');
+  }
+  return author;
+}

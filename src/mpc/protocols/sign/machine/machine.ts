@@ -1,0 +1,462 @@
+/**
+ * The state machine of a signing session: `stepSigning` takes a state and an input, and returns the
+ * next state and its effects. types.ts has the table of states. The party service runs it; it does
+ * no I/O of its own.
+ * @module
+ */
+
+import type { PeerId } from '../../../../base/brands.ts';
+import { BzzzError, isBadMessage } from '../../../../base/errors.ts';
+import { checkMessageHash, checkTerms } from '../../../policy/request.ts';
+import { onApproved } from './approval.ts';
+import type { StandBack } from './arbiter.ts';
+import { ChallengeNeeded, setAside, takeChallenge } from './challenge.ts';
+import { onCommitRequest } from './commit.ts';
+import { beginStep, type Context, clearTimer, endStep, event, send, setTimer } from './draft.ts';
+import {
+  onCommitment,
+  onDriveTimer,
+  onSignerGone,
+  onSpent,
+  onStoodBack,
+  pursue,
+  startAttempt,
+} from './drive.ts';
+import { onBlame } from './evidence.ts';
+import { acceptResult, expire, fail, failIfTooFew, sendResult } from './finish.ts';
+import type { Refusal } from './messages.ts';
+import {
+  NO_PART,
+  openMessage,
+  type Received,
+  type SigningMessage,
+  shortReason,
+  shortRefusal,
+  unpackResult,
+} from './messages.ts';
+import { endPledge, GAVE_UP, PLEDGE } from './pledge.ts';
+import { rankHolders } from './rank.ts';
+import {
+  AGGREGATE,
+  finishHeld,
+  onAggregateTimer,
+  onPackage,
+  onShare,
+  onShareTimer,
+  onSignOwn,
+  SHARE,
+} from './share.ts';
+import type {
+  Session,
+  SigningDeps,
+  SigningInput,
+  SigningStart,
+  SigningState,
+  SigningStep,
+} from './types.ts';
+import { NonceVault } from './vault.ts';
+
+/**
+ * The state before `start`. Throws for a proposal that does not fit its request (S2).
+ * @throws BAD_MESSAGE naming what does not fit.
+ */
+export function openSigning(start: SigningStart, deps: SigningDeps): SigningState {
+  checkStart(start, deps);
+  const session = openSession(start, deps);
+  return {
+    session,
+    phase: 'ready',
+    turn: session.rank,
+    vault: new NonceVault((nonces) => deps.suite.wipeNonces(nonces)),
+    drive: undefined,
+    counter: 0,
+    attempts: new Map(),
+    packages: 0,
+    early: new Map(),
+    refused: new Map(),
+    culprits: new Map(),
+    silent: new Set(),
+    aside: new Set(),
+    yields: 0,
+    waits: 0,
+    supersededBy: undefined,
+    bound: false,
+    pledgedTo: undefined,
+    pledged: new Set(),
+    progress: new Map(),
+    timers: new Set(),
+    result: undefined,
+    unhashed: new Map(),
+    hashesFor: new Map(),
+  };
+}
+
+function checkStart(start: SigningStart, deps: SigningDeps): void {
+  const { sealed, key, share } = start;
+  const { proposal } = sealed;
+  const refuse = (what: string): never => {
+    throw new BzzzError('BAD_MESSAGE', `request ${sealed.sid} is not valid: ${what}`);
+  };
+  if (proposal.clusterId !== deps.clusterId) refuse('it is of another cluster');
+  if (deps.suite.name !== key.suite) refuse('it is for another kind of key');
+  checkTerms(proposal, key);
+  checkMessageHash(proposal, start);
+  const index = key.parties.find(({ peerId }) => peerId === deps.self)?.index;
+  if (share !== undefined && share.index !== index) refuse('the share is that of another holder');
+  if (index === undefined && proposal.proposer !== deps.self) refuse('this host has no part in it');
+}
+
+function openSession(start: SigningStart, { self }: SigningDeps): Session {
+  const { proposer, requestId } = start.sealed.proposal;
+  const holders = new Map(start.key.parties.map(({ peerId, index }) => [peerId, index]));
+  const ranked = rankHolders(requestId, proposer, holders.keys());
+  const rank = self === proposer ? 0 : ranked.indexOf(self) + 1;
+  const members = [...new Set([...holders.keys(), proposer])];
+  return { sid: start.sealed.sid, start, proposer, holders, members, ranked, rank };
+}
+
+/**
+ * One step. Pure apart from the vault and the injected randomness: the old state stays as it was,
+ * except that used nonces are gone from both.
+ */
+export function stepSigning(
+  state: SigningState,
+  input: SigningInput,
+  deps: SigningDeps,
+): SigningStep {
+  if (input.type === 'challenge') return onChallenge(state, input, deps);
+  try {
+    return stepOnce(state, input, deps);
+  } catch (error) {
+    if (!isBadMessage(error)) throw error;
+    // Refused without blame: the handler's changes are dropped with the draft.
+    const from = input.type === 'message' || input.type === 'refused' ? input.from : deps.self;
+    return { state, effects: [{ type: 'ignored', from, reason: error.message }] };
+  }
+}
+
+/** @throws BAD_MESSAGE. */
+function stepOnce(state: SigningState, input: SigningInput, deps: SigningDeps): SigningStep {
+  const context = beginStep(state, deps);
+  try {
+    handle(context, input);
+    failIfTooFew(context);
+    pursue(context);
+    return endStep(context);
+  } catch (error) {
+    if (error instanceof ChallengeNeeded) return setAside(state, input, error);
+    throw error;
+  }
+}
+
+function onChallenge(
+  state: SigningState,
+  input: Extract<SigningInput, { readonly type: 'challenge' }>,
+  deps: SigningDeps,
+): SigningStep {
+  const taken = takeChallenge(state, input);
+  return taken.inputs.reduce<SigningStep>(
+    (before, waited) => {
+      const next = stepSigning(before.state, waited, deps);
+      return { state: next.state, effects: [...before.effects, ...next.effects] };
+    },
+    { state: taken.state, effects: [] },
+  );
+}
+
+function handle(context: Context, input: SigningInput): void {
+  switch (input.type) {
+    case 'start':
+      onStart(context);
+      break;
+    case 'message':
+      onMessage(context, input.from, input.envelope);
+      break;
+    case 'timer':
+      onTimer(context, input.name);
+      break;
+    case 'signOwn':
+      onSignOwn(context, input.attempt);
+      break;
+    case 'gone':
+      onGone(context, input.peer);
+      break;
+    case 'superseded':
+      onSuperseded(context, input);
+      break;
+    case 'resumed':
+      onResumed(context);
+      break;
+    case 'cancel':
+      onCancel(context, input.by, input.reason);
+      break;
+    case 'withdraw':
+      onWithdraw(context, input);
+      break;
+    case 'approved':
+      onApproved(context, input.share);
+      break;
+    case 'refused':
+      onRefuse(context, input.from, input);
+      break;
+    case 'result':
+      onForeignResult(context, input.record);
+      break;
+    // A signing session stores nothing before it ends; `stepSigning` takes hashes itself.
+    case 'challenge':
+    case 'stored':
+    case 'storeFailed':
+      break;
+  }
+}
+
+function onStart(context: Context): void {
+  const { state } = context;
+  const { start, rank } = state.session;
+  if (state.phase !== 'ready') return;
+  state.phase = 'running';
+  event(context, 'started', { rank });
+  if (start.result !== undefined && isKnown(context, start.result)) return;
+  setTimer(context, 'deadline', start.sealed.proposal.ttlMs);
+  if (state.supersededBy === undefined) takeTurn(context);
+}
+
+/** Whether the node's own copy of a result ends the session. A damaged copy is passed over. */
+function isKnown(context: Context, record: Uint8Array): boolean {
+  try {
+    onForeignResult(context, record);
+    return true;
+  } catch (error) {
+    if (!isBadMessage(error)) throw error;
+    context.effects.push({ type: 'ignored', from: context.deps.self, reason: error.message });
+    return false;
+  }
+}
+
+/** The proposer drives at once; the others do when no driver makes progress. */
+function takeTurn(context: Context): void {
+  const { session, turn } = context.state;
+  if (session.rank === 0) startAttempt(context);
+  else setTimer(context, 'takeover', turn * context.deps.timing.rankMs);
+}
+
+function onMessage(context: Context, from: PeerId, envelope: Uint8Array): void {
+  const { state, deps } = context;
+  if (!state.session.members.includes(from)) {
+    throw new BzzzError('BAD_MESSAGE', `${from} has no part in this signature`);
+  }
+  if (state.phase === 'ready') {
+    throw new BzzzError('BAD_MESSAGE', `${from} sent a message before the session began here`);
+  }
+  const record = unpackResult(envelope);
+  if (record !== undefined) {
+    acceptResult(context, record);
+    return;
+  }
+  const received = openMessage(state.session.sid, envelope, deps);
+  if (received.author !== from) {
+    throw new BzzzError(
+      'BAD_MESSAGE',
+      `${from} sent a message of ${received.author}, which only that host may send`,
+    );
+  }
+  if (state.phase === 'running') onRunning(context, received);
+  else onEnded(context, received);
+}
+
+function onRunning(context: Context, received: Received): void {
+  const { state } = context;
+  const { author, message } = received;
+  // Evidence proves itself, so it is taken from anyone, even from a party that is proven faulty.
+  if (message.kind !== 'blame' && state.culprits.has(author)) {
+    throw new BzzzError(
+      'BAD_MESSAGE',
+      `${author} broke the rules of this signature, so its ${message.kind} is ignored`,
+    );
+  }
+  switch (message.kind) {
+    case 'blame':
+      onBlame(context, message);
+      break;
+    case 'commitRequest':
+      onCommitRequest(context, { ...received, message });
+      break;
+    case 'commitment':
+      onCommitment(context, { ...received, message });
+      break;
+    case 'package':
+    case 'pooled':
+      onPackage(context, { ...received, message });
+      break;
+    case 'spent':
+      onSpent(context, { ...received, message });
+      break;
+    case 'share':
+      onShare(context, { ...received, message });
+      break;
+    case 'refuse':
+      onRefuse(context, author, message);
+      break;
+    case 'cancel':
+      onCancel(context, author, message.reason);
+      break;
+    case 'superseded':
+      if (message.by === GAVE_UP) onGaveUp(context, author);
+      else onStoodBack(context, { ...received, message });
+      break;
+  }
+}
+
+/**
+ * An ended session still takes evidence. A driver that missed the end gets the result, or the
+ * answer that this holder takes no part. Without an answer it would wait until its deadline, and
+ * hold up the next session of the request (S4).
+ */
+function onEnded(context: Context, { author, message }: Received): void {
+  if (message.kind === 'blame') onBlame(context, message);
+  else if (!isDriving(message.kind)) return;
+  else if (context.state.phase === 'completed') sendResult(context, [author]);
+  else send(context, [author], NO_PART);
+}
+
+/** Whether a driver that sends such a message to an ended session missed its end. */
+export const isDriving = (kind: SigningMessage['kind']): boolean =>
+  kind === 'commitRequest' || kind === 'package' || kind === 'pooled';
+
+function onTimer(context: Context, name: string): void {
+  const { state } = context;
+  // A timer that was cleared may have been on its way.
+  if (state.phase !== 'running' || !state.timers.delete(name)) return;
+  if (name === 'deadline') expire(context);
+  else if (name === 'drive') onDriveTimer(context);
+  else if (name === 'takeover') onTakeover(context);
+  else if (name === PLEDGE) onPledgeOver(context);
+  else if (name.startsWith(SHARE)) onShareTimer(context, name.slice(SHARE.length));
+  else if (name.startsWith(AGGREGATE)) onAggregateTimer(context, name.slice(AGGREGATE.length));
+}
+
+/**
+ * The driver had its time, or is gone: this party completes what waited, or serves other drivers.
+ * @returns whether the session ended with it.
+ */
+function onPledgeOver(context: Context): boolean {
+  endPledge(context);
+  return finishHeld(context);
+}
+
+/** A driver gave up the attempt that it has this party's share for. */
+function onGaveUp(context: Context, driver: PeerId): void {
+  if (context.state.pledgedTo === driver) onPledgeOver(context);
+}
+
+function onTakeover(context: Context): void {
+  const { state, deps } = context;
+  const idle = state.drive === undefined && state.supersededBy === undefined;
+  // A holder that waits for its operator leaves the driving to holders that may sign.
+  const able = state.session.start.share !== undefined || deps.self === state.session.proposer;
+  if (!idle || !able || state.culprits.has(deps.self)) return;
+  if (state.pledgedTo !== undefined) {
+    setTimer(context, 'takeover', state.turn * deps.timing.goneMs);
+    return;
+  }
+  // The earlier drivers are silent or slow: other holders sign first.
+  for (const peer of [state.session.proposer, ...state.progress.keys()]) state.aside.add(peer);
+  startAttempt(context);
+}
+
+/**
+ * Replaces the driver's signer at once; when the driver is gone, the next holder soon takes over.
+ */
+function onGone(context: Context, peer: PeerId): void {
+  const { state, deps } = context;
+  if (state.phase !== 'running') return;
+  if (state.pledgedTo === peer && onPledgeOver(context)) return;
+  if (state.drive !== undefined) {
+    onSignerGone(context, peer);
+    return;
+  }
+  const drove = peer === state.session.proposer || state.progress.has(peer);
+  if (!drove || !state.timers.has('takeover')) return;
+  setTimer(context, 'takeover', state.turn * deps.timing.goneMs);
+}
+
+/** Stands back: stops driving and answers no driver. Nonces that were committed stay unused. */
+function onSuperseded(context: Context, { by, bound }: StandBack): void {
+  const { state } = context;
+  if (state.phase !== 'ready' && state.phase !== 'running') return;
+  state.bound = bound;
+  if (!bound && finishHeld(context)) return;
+  if (state.supersededBy === by) return;
+  state.supersededBy = by;
+  state.drive = undefined;
+  clearTimer(context, 'drive');
+  clearTimer(context, 'takeover');
+  event(context, 'superseded', { by });
+}
+
+/** The other session ended without a result. */
+function onResumed(context: Context): void {
+  const { state } = context;
+  if (state.supersededBy === undefined) return;
+  state.supersededBy = undefined;
+  state.bound = false;
+  event(context, 'resumed');
+  if (state.phase === 'running' && !finishHeld(context)) takeTurn(context);
+}
+
+/** Only the proposer may cancel. On any other node a cancellation withdraws that node alone. */
+function onCancel(context: Context, by: PeerId, reason: string): void {
+  const { state, deps } = context;
+  const { proposer, members, sid } = state.session;
+  if (state.phase !== 'running') return;
+  if (by === deps.self && by !== proposer) {
+    onWithdraw(context, { code: 'CANCELLED' });
+    return;
+  }
+  if (by !== proposer) {
+    throw new BzzzError('BAD_MESSAGE', `${by} cannot cancel a session that another host began`);
+  }
+  if (by === deps.self) send(context, members, { kind: 'cancel', reason: shortReason(reason) });
+  const error = new BzzzError('CANCELLED', `session ${sid} was cancelled by its proposer`, {
+    why: shortReason(reason),
+  });
+  fail(context, 'cancelled', error.toShape());
+}
+
+/** This party takes no further part, and sends the others its refusal. */
+function onWithdraw(context: Context, refusal: Refusal): void {
+  const { state, deps } = context;
+  const { proposer, members, sid } = state.session;
+  if (state.phase !== 'running' && state.phase !== 'ready') return;
+  const { code, rule, reason } = shortRefusal(refusal);
+  if (deps.self === proposer) {
+    onCancel(context, proposer, `withdrawn: ${reason ?? code}`);
+    return;
+  }
+  send(context, members, { kind: 'refuse', ...shortRefusal(refusal) });
+  const error = new BzzzError(code, `this node withdrew from session ${sid}`, {
+    ...(reason === undefined ? {} : { why: reason }),
+    ...(rule === undefined ? {} : { details: { rule } }),
+  });
+  fail(context, 'failed', error.toShape());
+}
+
+function onRefuse(context: Context, from: PeerId, refusal: Refusal): void {
+  const { state, deps } = context;
+  if (!state.session.holders.has(from) || from === deps.self) {
+    throw new BzzzError('BAD_MESSAGE', `${from} refuses to sign, and was not asked to`);
+  }
+  if (state.phase !== 'running' || state.refused.has(from)) return;
+  state.refused.set(from, shortRefusal(refusal));
+  event(context, 'refused', { peerId: from, ...shortRefusal(refusal) });
+}
+
+/**
+ * A result from another session or from the store. The proposer may have no other way to get it.
+ */
+function onForeignResult(context: Context, record: Uint8Array): void {
+  const { state } = context;
+  const before = state.result;
+  acceptResult(context, record);
+  if (state.result !== before) sendResult(context, [state.session.proposer]);
+}

@@ -1,0 +1,116 @@
+/**
+ * A client's request for a signature, from its check to the signed proposal.
+ * @module
+ */
+import { type Millis, millis } from '../../../base/brands.ts';
+import { LIMITS } from '../../../base/limits.ts';
+import { checkMeta } from '../../api/meta-text.ts';
+import type { SignRequest } from '../../api/requests.ts';
+import { checkMessage, checkRequester } from '../../policy/policy.ts';
+import { isPrivate } from '../../policy/private-results.ts';
+import { hashRequest, type SigningRequest } from '../../policy/request.ts';
+import { ASKING_BYTES } from '../../proposal.ts';
+import {
+  keyTerms,
+  type Plan,
+  proposalHead,
+  sealPlan,
+  timeoutOf,
+  withLink,
+} from '../../runtime/plan.ts';
+import type { PartyDeps, PartyOptions } from '../../runtime/ports.ts';
+import type { Services } from '../../runtime/services.ts';
+import { sealMeta } from '../../sessions/meta.ts';
+import type { KeyInfo, SignProposal } from '../../types.ts';
+import type { HandOut } from './hand-out.ts';
+
+/** A client's request that the terms of its key allow. */
+export interface CheckedRequest extends SigningRequest, Pick<SignRequest, 'fresh' | 'share'> {
+  /** The time that the client gave it, in ms, and its end on the steady clock. */
+  readonly timeoutMs: number;
+  readonly until: Millis;
+  /** For a message above 1 MiB: who has it. */
+  readonly handOut?: Pick<HandOut, 'pieces' | 'onMore'>;
+}
+
+/**
+ * The sessions of one request: their proposals have the same `name`, see `askingOf`. It is drawn
+ * with the first of them.
+ */
+export interface Asking {
+  name: Uint8Array | undefined;
+}
+
+/**
+ * Checks a client's request, once for all that this host does with it.
+ * @throws BAD_REQUEST for a time-out or `meta`; TOO_LARGE for more than 1 MiB; REFUSED_BY_POLICY for a
+ * requester the key does not allow, or a message that the key does not take.
+ */
+export function checkSignRequest(
+  { message, shown, meta: note, fresh, share, timeoutMs: asked }: SignRequest,
+  key: KeyInfo,
+  { self, clusterId, options, deps }: Pick<Services, 'self' | 'clusterId' | 'options' | 'deps'>,
+): CheckedRequest {
+  const timeoutMs = timeoutOf(asked, options, LIMITS.signRequestMs);
+  const until = millis(deps.clock.now() + timeoutMs);
+  const hashed = hashRequest(key, { message, shown }, clusterId);
+  const meta = checkMeta(note);
+  return withNewEpoch({ ...hashed, meta, fresh, share, timeoutMs, until }, key, { self, deps });
+}
+
+/**
+ * The same request for the key as it is now: its terms may have changed.
+ * @throws REFUSED_BY_POLICY.
+ */
+export function withNewEpoch(
+  request: CheckedRequest,
+  key: KeyInfo,
+  { self, deps }: Pick<Services, 'self' | 'deps'>,
+): CheckedRequest {
+  checkRequester(key, self);
+  checkMessage(key, request, deps.clock.wallMs(), deps.roster().clusterName);
+  return { ...request, key, fresh: request.fresh || isPrivate({ ...request, key }) };
+}
+
+/**
+ * How long the next session lasts: all of them about as long, so that none is too short for an
+ * operator to answer. In ms.
+ */
+export function sessionMs(leftMs: number, longestMs: number = LIMITS.sessionTtlMs): number {
+  const sessions = Math.ceil(leftMs / longestMs);
+  return Math.max(1, Math.floor(leftMs / Math.max(1, sessions)));
+}
+
+/**
+ * The proposal of a checked request's next session. It fits the key and the message, which it is
+ * made of.
+ */
+export function planSignature(
+  request: CheckedRequest,
+  asking: Asking,
+  options: PartyOptions,
+  deps: PartyDeps,
+): Plan<SignProposal> {
+  const { key, message, shown, meta, handOut, messageHash, requestId, fresh, until } = request;
+  const ttlMs = sessionMs(until - deps.clock.now(), options.longestSigningMs);
+  const head = proposalHead(ttlMs, options, deps);
+  const nonce = new Uint8Array(head.nonce);
+  asking.name ??= nonce.slice(0, ASKING_BYTES);
+  nonce.set(asking.name);
+  const proposal: SignProposal = {
+    ...{ ...head, nonce },
+    ...keyTerms(key),
+    kind: 'sign',
+    threshold: key.threshold,
+    purpose: key.purpose,
+    ...{ messageHash, requestId, fresh },
+  };
+  const inMemory = message instanceof Uint8Array ? message : null;
+  const { sealed, body } = sealPlan(proposal, key.parties, inMemory, deps);
+  const beside = {
+    ...(shown && { shown }),
+    ...(handOut && { pieces: handOut.pieces }),
+    ...(meta === undefined ? {} : { meta: sealMeta(meta, sealed, deps.signer) }),
+  };
+  return withLink({ sealed, body: { ...body, ...beside } }, key);
+}

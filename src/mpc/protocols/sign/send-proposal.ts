@@ -1,0 +1,111 @@
+/**
+ * Sends a signing proposal to one holder, in one frame with the first message of this node's
+ * machine to it. A signing session calls this for each holder that does not have the proposal yet.
+ * @module
+ */
+import type { KeyId, PeerId } from '../../../base/brands.ts';
+import { type BzzzError, toBzzzError } from '../../../base/errors.ts';
+import type { Live } from '../../runtime/live.ts';
+import type { PartyDeps } from '../../runtime/ports.ts';
+import type { Services } from '../../runtime/services.ts';
+import { type ProposeBody, TOPICS, wire } from '../../runtime/wire.ts';
+import type { SealedProposal, SignProposal } from '../../types.ts';
+import type { Refusal } from './machine/messages.ts';
+
+/** The session whose proposal is sent. */
+interface Proposed extends Pick<Live, 'sid' | 'ended' | 'cancel'> {
+  readonly sealed: SealedProposal<SignProposal>;
+  readonly body: ProposeBody;
+  refused(from: PeerId, refusal: Refusal): void;
+}
+
+type Parts = Pick<Services, 'deps' | 'self' | 'certificates'>;
+
+/**
+ * Whether a holder may be asked for a signature of this message. One above 1 MiB is at some of them
+ * only. Whoever takes over asks the others too if too few of those are left.
+ */
+export function canHave(
+  peer: PeerId,
+  { body, sealed, ended }: Pick<Proposed, 'body' | 'sealed' | 'ended'>,
+  { deps, self }: Pick<Parts, 'deps' | 'self'>,
+): boolean {
+  if (body.pieces === undefined) return true;
+  if (ended || !deps.tags.supports(peer, 'forms/1')) return false;
+  const { at } = body.pieces;
+  if (at.includes(peer)) return true;
+  const here = at.filter((one) => one !== self && deps.direct.connected().includes(one));
+  return sealed.proposal.proposer !== self && here.length + 1 < sealed.proposal.threshold;
+}
+
+/**
+ * What one host gets of a proposal: earlier versions refuse fields that they do not know. A key
+ * with rules has no such holders, also where a host that just started has not heard that yet.
+ */
+export function bodyFor(
+  peer: PeerId,
+  whole: ProposeBody,
+  keyId: KeyId | undefined,
+  { tags, keyring }: Pick<PartyDeps, 'tags' | 'keyring'>,
+): ProposeBody {
+  const { link, meta, ...common } = whole;
+  const body = {
+    ...common,
+    ...(link !== undefined && tags.supports(peer, 'keys/3') ? { link } : {}),
+    ...(meta !== undefined && tags.supports(peer, 'meta/1') ? { meta } : {}),
+  };
+  if (body.shown === undefined || tags.supports(peer, 'forms/1')) return body;
+  if (keyId && keyring.byId(keyId)?.key.allow !== undefined) return body;
+  const { shown: _unknown, ...rest } = body;
+  return rest;
+}
+
+/**
+ * Resolves when the holder has answered, or cannot be reached. A refusal goes to the session. An
+ * ended session sends its result along, to which no answer is needed.
+ */
+export async function sendProposal(
+  session: Proposed,
+  peer: PeerId,
+  first: Uint8Array | null,
+  parts: Parts,
+): Promise<void> {
+  const { direct, logger } = parts.deps;
+  const { keyId } = session.sealed.proposal;
+  try {
+    const frame = wire.propose(bodyFor(peer, session.body, keyId, parts.deps), first);
+    if (session.ended) {
+      await direct.send(peer, TOPICS.propose, frame);
+      return;
+    }
+    const refusal = wire.readAnswer(await direct.request(peer, TOPICS.propose, frame));
+    if (refusal?.code === 'STALE_EPOCH') await learnEpoch(session, peer, parts);
+    if (refusal !== undefined) session.refused(peer, refusalOf(refusal));
+  } catch (thrown) {
+    // Silence of a holder is no refusal: it may come later.
+    const { code, message } = toBzzzError(thrown);
+    logger.debug({ sessionId: session.sid, peer, code }, `a holder did not answer: ${message}`);
+  }
+}
+
+/** A holder has newer shares: learns their certificate, and the request begins anew with them. */
+async function learnEpoch(
+  session: Proposed,
+  peer: PeerId,
+  { certificates, deps, self }: Parts,
+): Promise<void> {
+  await certificates.pull(peer);
+  const { keyId, keyEpoch, proposer } = session.sealed.proposal;
+  const now = deps.keyring.byId(keyId)?.key;
+  if (now === undefined || proposer !== self) return;
+  if (now.epoch > keyEpoch || now.sid !== (session.body.link ?? now.sid)) {
+    session.cancel(self, `the key is in epoch ${now.epoch}`);
+  }
+}
+
+/** The error of a holder that does not sign, as the machine takes it. */
+export const refusalOf = ({ code, message, details }: BzzzError): Refusal => ({
+  code,
+  reason: message,
+  ...(typeof details.rule === 'string' ? { rule: details.rule } : {}),
+});

@@ -1,0 +1,424 @@
+/**
+ * A signing session on this node: runs the machine of `signing/` on real ports. No message leaves
+ * before the session's record is on the disk.
+ * @module
+ */
+import type { Millis, PeerId } from '../../../base/brands.ts';
+import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import type { ApprovalDocument } from '../../api/documents.ts';
+import { inShort } from '../../formats/reading.ts';
+import type { Reading } from '../../formats/types.ts';
+import { wipe } from '../../keys/sharefile.ts';
+import { isPrivate } from '../../policy/private-results.ts';
+import type { SigningRequest } from '../../policy/request.ts';
+import { checkAllowed, ownShare, wantsApproval } from '../../runtime/admit.ts';
+import type { Host } from '../../runtime/host.ts';
+import type { Services } from '../../runtime/services.ts';
+import { type KindOf, Session } from '../../runtime/session.ts';
+import type { ProposeBody } from '../../runtime/wire.ts';
+import type { KeyShare, SignProposal } from '../../types.ts';
+import { Approval } from './approval.ts';
+import type { LatencyReader } from './attempt-latency.ts';
+import { deniedText } from './denied-text.ts';
+import type { Released, StandBack } from './machine/arbiter.ts';
+import { unanswering } from './machine/drive.ts';
+import { silentParties } from './machine/finish.ts';
+import { openSigning, stepSigning } from './machine/machine.ts';
+import type { Refusal } from './machine/messages.ts';
+import type { VerifiedResult } from './machine/result.ts';
+import { SIGNING_TIMING, type SigningTiming } from './machine/timing.ts';
+import type {
+  SigningEffect,
+  SigningInput,
+  SigningOutcome,
+  SigningStart,
+  SigningState,
+} from './machine/types.ts';
+import { machineDeps } from './machine-deps.ts';
+import { canHave, refusalOf, sendProposal } from './send-proposal.ts';
+
+/** What signing sessions use beside the parts of every session. */
+export interface SigningHost
+  extends Host,
+    Pick<Services, 'nonces' | 'latency' | 'certificates' | 'large'> {
+  /** A share of this session is about to leave. */
+  released(session: SigningSession, effect: Released): void;
+  /** A holder refused this session, or does not answer; see `isStuck`. */
+  refused(session: SigningSession): void;
+  /** A valid result, the best so far. */
+  learnResult(start: SigningStart, result: VerifiedResult): void;
+}
+
+type Signing = KindOf<SignProposal, SigningState, SigningInput, SigningEffect, SigningOutcome>;
+
+/** A holder that takes part in a session sends something at least this often, in ms. */
+const HEARD_MS = SIGNING_TIMING.retryMaxMs;
+
+/** One running signing session. */
+export class SigningSession extends Session<Signing> {
+  declare readonly body: ProposeBody;
+  readonly #host: SigningHost;
+  readonly #start: SigningStart;
+  readonly #timing: SigningTiming;
+  /** Peers that have the proposal; the others get it with the first message to them. */
+  readonly #informed: Set<PeerId>;
+  readonly #approval: Approval | undefined;
+  readonly #latency: LatencyReader;
+  /**
+   * Messages that wait for `release`; undefined afterwards. The machine works while the session's
+   * record is written, and no message leaves before it is: writing first would delay the driver and
+   * then each signer.
+   */
+  #held: (() => void)[] | undefined = [];
+  #share: KeyShare | undefined;
+  /** Ends this session's use of a message above 1 MiB. */
+  readonly #leaveMessage: (isDone: boolean) => void;
+  readonly #refusers = new Set<unknown>();
+  /** Holders that did not answer when this session last asked. */
+  #owing: ReadonlySet<PeerId> = new Set();
+  readonly #heardAt = new Map<PeerId, Millis>();
+  /** The result is of an earlier session, so nobody else has to be informed of this one. */
+  #existed = false;
+
+  /**
+   * @param informed peers that have the proposal, beside its author and this node.
+   * @throws BAD_MESSAGE when the proposal does not fit its request.
+   */
+  constructor(
+    host: SigningHost,
+    start: SigningStart,
+    body: ProposeBody,
+    informed: readonly PeerId[],
+  ) {
+    const deps = machineDeps(host, body, start);
+    const { sealed, key } = start;
+    super(host, {
+      ...{ sealed, body },
+      parties: key.parties.map(({ peerId }) => peerId),
+      state: openSigning(start, deps),
+      step: (state, input) => stepSigning(state, input, deps),
+    });
+    this.#host = host;
+    this.#timing = deps.timing;
+    this.#start = start;
+    this.#share = start.share;
+    this.#informed = new Set([host.self, sealed.proposal.proposer, ...informed]);
+    this.#approval = this.#question();
+    // Long messages say nothing about the time of others.
+    this.#latency = body.pieces === undefined ? host.latency.reader(key.keyId) : () => {};
+    const { message } = start;
+    this.#leaveMessage = message instanceof Uint8Array ? () => {} : host.large.use(message);
+  }
+
+  /** The bytes that came with the request. */
+  get content(): SigningRequest {
+    return this.#start;
+  }
+
+  /** What is signed, as this node reads it. */
+  get what(): Reading {
+    return this.#start.what();
+  }
+
+  /** The question to this node's operator; undefined when there is none. */
+  get approval(): ApprovalDocument | undefined {
+    return this.#approval?.document;
+  }
+
+  override start(): void {
+    if (this.#approval?.waits === true) {
+      this.#report(this.#approval.document);
+      this.#host.reports.add(this.sid, 'note', { what: 'waiting' });
+    } else if (this.#approval !== undefined) {
+      this.#host.reports.add(this.sid, 'note', { what: 'approved' });
+    }
+    super.start();
+  }
+
+  /** The session is on the disk: messages that waited for that leave now, in their order. */
+  release(): void {
+    const held = this.#held ?? [];
+    this.#held = undefined;
+    for (const leave of held) leave();
+  }
+
+  /**
+   * The operator approves: this node signs.
+   * @throws CONFLICT when no answer is awaited; what `checkAllowed` throws, NOT_FOUND,
+   * SHARE_CORRUPT, and then it still waits.
+   */
+  async approve(): Promise<void> {
+    const approval = this.#asked();
+    const share = await ownShare(this.#start.key, this.#host);
+    try {
+      checkAllowed(this.#start, this.#host);
+      approval.approve();
+    } catch (error) {
+      // Perhaps another answer came, or the session ended, while the share was read.
+      wipe(share.signingShare);
+      throw error;
+    }
+    this.#rememberYes();
+    this.#share = share;
+    this.feed({ type: 'approved', share });
+    this.#host.reports.add(this.sid, 'note', { what: 'approved' });
+  }
+
+  /** A share that was missing when this node proposed is there now: it signs as well (S3). */
+  async regain(): Promise<void> {
+    const { key, share } = this.#start;
+    if (share !== undefined || this.#approval !== undefined) return;
+    const back = await this.#host.shares.open(key);
+    if (back === undefined) return;
+    if (this.ended || this.#share !== undefined) {
+      wipe(back.signingShare);
+      return;
+    }
+    this.#share = back;
+    this.feed({ type: 'approved', share: back });
+  }
+
+  /**
+   * The operator denies, perhaps after a yes: this node withdraws, before it handles anything else
+   * that waits. The caller stores the answer.
+   * @throws CONFLICT when no answer is awaited.
+   */
+  deny(reason: string): void {
+    this.#asked().deny(reason);
+    const said = { rule: 'approval', reason: deniedText(reason) };
+    this.feedFirst({ type: 'withdraw', code: 'REFUSED_BY_POLICY', ...said });
+  }
+
+  /** Withdraws from the request of another host that roster and rules allow no more. */
+  recheck(): void {
+    if (this.ended || this.sealed.proposal.proposer === this.#host.self) return;
+    try {
+      checkAllowed(this.#start, this.#host);
+    } catch (thrown) {
+      this.feedFirst({ type: 'withdraw', ...refusalOf(toBzzzError(thrown)) });
+    }
+  }
+
+  /** Another session of a request for one fresh signature has made it: a yes serves no second. */
+  spend(): void {
+    if (this.#approval?.document.state !== 'approved') return;
+    const why = { rule: 'approval', reason: 'approved for one signature, which was made' };
+    this.feedFirst({ type: 'withdraw', code: 'REFUSED_BY_POLICY', ...why });
+  }
+
+  /** For the next session of the request; if that fails, the operator is asked again. */
+  #rememberYes(): void {
+    const { sessions, clock } = this.#host.deps;
+    const yes = { answer: 'yes', reason: '' } as const;
+    const stored = sessions.verdicts.put(this.sealed.proposal, yes, clock.wallMs());
+    this.#host.background('store the operator’s answer', stored);
+  }
+
+  /** A holder answered the proposal with a refusal. */
+  refused(from: PeerId, refusal: Refusal): void {
+    this.feed({ type: 'refused', from, ...refusal });
+  }
+
+  /**
+   * A peer lost the session, or never had it. The next message brings it the proposal, to which it
+   * answers if it cannot join: its share may be gone, or be of a newer epoch.
+   */
+  lacksProposal(peer: PeerId): void {
+    this.#informed.delete(peer);
+  }
+
+  /** Holders that refused it, with their reasons. */
+  get refusals(): ReadonlyMap<PeerId, Refusal> {
+    return this.state.refused;
+  }
+
+  /** Whether a holder refused it. */
+  get wasRefused(): boolean {
+    return this.#refusers.size > 0;
+  }
+
+  /**
+   * Some holders refused it, and with those that are away or do not answer too few are left. A host
+   * that died may look connected for seconds.
+   */
+  get isStuck(): boolean {
+    if (!this.wasRefused) return false;
+    const { parties, threshold } = this.#start.key;
+    const present = new Set([this.#host.self, ...this.#host.deps.direct.connected()]);
+    // While the session stands back it asks nobody, so what it found before still holds.
+    if (this.state.drive !== undefined) this.#owing = unanswering(this.state, this.#timing);
+    const lacks = (peer: PeerId): boolean =>
+      this.#refusers.has(peer) || (this.#owing.has(peer) && !this.#isHeard(peer));
+    const left = parties.filter(({ peerId }) => present.has(peerId) && !lacks(peerId));
+    return left.length < threshold;
+  }
+
+  /**
+   * Whether a holder has sent something lately. Two that are there must not take each other for
+   * absent, because each would wait for the other's session.
+   */
+  #isHeard(peer: PeerId): boolean {
+    const at = this.#heardAt.get(peer);
+    return at !== undefined && this.#host.deps.clock.now() - at < HEARD_MS;
+  }
+
+  /** Whoever sends messages of the session has its proposal, even if it had to ask for it. */
+  override receive(from: PeerId, envelope: Uint8Array): void {
+    this.#informed.add(from);
+    this.#heardAt.set(from, this.#host.deps.clock.now());
+    super.receive(from, envelope);
+  }
+
+  /** Holders that owe this node an answer. */
+  get silent(): readonly PeerId[] {
+    return silentParties(this.state, this.#host.self);
+  }
+
+  /** The last stream to a peer was lost. */
+  gone(peer: PeerId): void {
+    this.feed({ type: 'gone', peer });
+  }
+
+  /**
+   * Sends the proposal to so many holders that any `threshold` of all can finish it: when
+   * n - threshold of those that have it are gone, one is left (S3). Where operators decide, every
+   * holder gets it; for a message above 1 MiB, those that have the message. Can be repeated.
+   */
+  spread(): void {
+    const { parties, threshold, policy } = this.#start.key;
+    const isForAll = policy === 'approve' || this.body.pieces !== undefined;
+    const need = isForAll ? parties.length : parties.length - threshold + 1;
+    for (const { peerId } of parties) {
+      const have = parties.filter((party) => this.#informed.has(party.peerId)).length;
+      if (have >= need) return;
+      this.#sendTo(peerId, null);
+    }
+  }
+
+  /** A result from another session, or from the store. */
+  offer(record: Uint8Array): void {
+    this.feed({ type: 'result', record });
+  }
+
+  /** The arbiter's decision: stand back, or go on. */
+  rule(standBack: StandBack | undefined): void {
+    this.feed(standBack === undefined ? { type: 'resumed' } : { type: 'superseded', ...standBack });
+  }
+
+  override close(): void {
+    super.close();
+    this.#approval?.end();
+    this.#wipeShare();
+    this.#leaveMessage(false);
+  }
+
+  protected perform(effect: Signing['effect']): undefined | Promise<SigningInput> {
+    switch (effect.type) {
+      case 'signOwn': {
+        const { attempt } = effect;
+        const { nextTurn } = this.#host.deps;
+        return this.#released()
+          .then(nextTurn)
+          .then(() => ({ type: 'signOwn', attempt }));
+      }
+      case 'challenge':
+        this.#host.background('hash a large message', this.#hash(effect.groupCommitment));
+        return undefined;
+      case 'released':
+        this.#host.released(this, effect);
+        return undefined;
+      case 'record':
+        this.#existed = effect.result.record.sid !== this.sid;
+        this.#host.learnResult(this.#start, effect.result);
+        return undefined;
+      case 'ignored':
+        this.#host.deps.logger.debug(
+          { sessionId: this.sid, from: effect.from, reason: effect.reason },
+          'a session message was refused',
+        );
+        return undefined;
+      case 'done':
+        this.#wipeShare();
+        this.#approval?.end();
+        this.#leaveMessage(effect.outcome.state === 'completed');
+        this.finish(effect.outcome);
+        return undefined;
+    }
+  }
+
+  protected override send(to: readonly PeerId[], envelope: Uint8Array): void {
+    // By the next request it is known who did not answer the last one.
+    if (this.wasRefused) this.#host.refused(this);
+    for (const peer of to) this.#sendTo(peer, envelope);
+  }
+
+  /** Other inputs do not wait for it. */
+  async #hash(groupCommitment: Uint8Array): Promise<void> {
+    const { message, key } = this.#start;
+    // After the end nothing is signed, and the message may be gone.
+    if (message instanceof Uint8Array || this.ended) return;
+    const digest = await this.#host.large.challenge(message, groupCommitment, key);
+    this.feed({ type: 'challenge', groupCommitment, digest });
+  }
+
+  #released(): Promise<void> {
+    const held = this.#held;
+    return held === undefined ? Promise.resolve() : new Promise((resolve) => held.push(resolve));
+  }
+
+  #sendTo(peer: PeerId, envelope: Uint8Array | null): void {
+    if (this.#held !== undefined) {
+      this.#held.push(() => this.#sendTo(peer, envelope));
+      return;
+    }
+    if (!this.#informed.has(peer)) {
+      // Only those who take part get a private result.
+      if (this.#existed || (this.ended && isPrivate(this.#start))) return;
+      if (!canHave(peer, this, this.#host)) return;
+      this.#informed.add(peer);
+      this.#host.background('send a request', sendProposal(this, peer, envelope, this.#host));
+    } else if (envelope !== null) {
+      this.#host.send(this.sid, [peer], envelope);
+    }
+  }
+
+  /** Only events that matter to a later reader of the session. */
+  protected override note(kind: string, data: Readonly<Record<string, unknown>>): void {
+    this.#latency(kind, data);
+    if (kind === 'refused') {
+      this.#refusers.add(data.peerId);
+      this.#host.refused(this);
+    }
+    if (kind === 'driving' && typeof data.attempt === 'number' && data.attempt > 1) {
+      this.#host.reports.add(this.sid, 'note', { what: 'retrying', attempt: data.attempt });
+    } else if (kind === 'culprit' || kind === 'superseded' || kind === 'refused') {
+      this.#host.reports.add(this.sid, 'note', { what: kind });
+    }
+  }
+
+  /** An ended machine never signs; nothing else reads the share. */
+  #wipeShare(): void {
+    if (this.#share !== undefined) wipe(this.#share.signingShare);
+  }
+
+  #question(): Approval | undefined {
+    const { sealed, key, share } = this.#start;
+    const holds = this.parties.includes(this.#host.self);
+    if (!holds || !wantsApproval(key, sealed.proposal.proposer, this.#host.self)) return undefined;
+    const isApproved = share !== undefined;
+    return new Approval(sealed, this.#start, isApproved, (document) => this.#report(document));
+  }
+
+  #asked(): Approval {
+    if (this.#approval !== undefined) return this.#approval;
+    throw new BzzzError('CONFLICT', `session ${this.sid} needs no approval on this node`);
+  }
+
+  /** Logs the question and each answer: requester, key, message and decision. */
+  #report(document: ApprovalDocument): void {
+    const { logger, emit } = this.#host.deps;
+    const told = { sessionId: this.sid, ...document, what: inShort(this.what) };
+    logger.info(told, `approval: ${document.state}`);
+    emit('session.approval', told);
+  }
+}

@@ -1,0 +1,93 @@
+/**
+ * Messages of sessions whose proposal has not arrived yet. They wait for it a moment. Then their
+ * sender is asked for the proposal, because the proposer may have died while sending it.
+ * @module
+ */
+import type { PeerId, SessionId } from '../../base/brands.ts';
+import type { Cancel, Clock } from '../../base/ports.ts';
+
+/** How long the messages wait, in ms: the proposal is normally on its way on the same stream. */
+const GRACE_MS = 150;
+const SESSIONS = 128;
+const MESSAGES = 64;
+/** Most bytes that wait for one sender; much more than normally arrives before a proposal. */
+const SENDER_BYTES = 1_048_576;
+
+export interface EarlyMessage {
+  readonly from: PeerId;
+  readonly envelope: Uint8Array;
+}
+
+interface Waiting {
+  readonly messages: EarlyMessage[];
+  /** For each sender, the timer after which it is asked. */
+  readonly senders: Map<PeerId, Cancel>;
+}
+
+/**
+ * Bounded: the oldest sessions are dropped first, and so are further messages of a session or a
+ * sender above its limit.
+ */
+export class EarlyMessages {
+  readonly #clock: Clock;
+  readonly #ask: (sid: SessionId, from: PeerId) => void;
+  readonly #waiting = new Map<SessionId, Waiting>();
+
+  /**
+   * @param ask is called for each sender of a session without a proposal, because one of them may
+   * have died since.
+   */
+  constructor(clock: Clock, ask: (sid: SessionId, from: PeerId) => void) {
+    this.#clock = clock;
+    this.#ask = ask;
+  }
+
+  get timers(): number {
+    return [...this.#waiting.values()].reduce((sum, { senders }) => sum + senders.size, 0);
+  }
+
+  add(sid: SessionId, message: EarlyMessage): void {
+    if (this.#bytesOf(message.from) + message.envelope.length > SENDER_BYTES) return;
+    const known = this.#waiting.get(sid);
+    const waiting = known ?? { messages: [], senders: new Map<PeerId, Cancel>() };
+    this.#waiting.set(sid, waiting);
+    if (waiting.messages.length < MESSAGES) waiting.messages.push(message);
+    const { from } = message;
+    if (!waiting.senders.has(from)) {
+      waiting.senders.set(
+        from,
+        this.#clock.after(GRACE_MS, () => this.#ask(sid, from)),
+      );
+    }
+    const oldest = this.#waiting.keys().next();
+    if (this.#waiting.size > SESSIONS && oldest.done !== true) this.take(oldest.value);
+  }
+
+  /** Removes and returns the messages of a session. */
+  take(sid: SessionId): readonly EarlyMessage[] {
+    const waiting = this.#waiting.get(sid);
+    for (const cancel of waiting?.senders.values() ?? []) cancel();
+    this.#waiting.delete(sid);
+    return waiting?.messages ?? [];
+  }
+
+  /** A sender did not help. Without another one to ask, the messages are dropped. */
+  forget(sid: SessionId, from: PeerId): void {
+    const waiting = this.#waiting.get(sid);
+    waiting?.senders.get(from)?.();
+    waiting?.senders.delete(from);
+    if (waiting?.senders.size === 0) this.#waiting.delete(sid);
+  }
+
+  #bytesOf(sender: PeerId): number {
+    let bytes = 0;
+    for (const { messages } of this.#waiting.values()) {
+      for (const { from, envelope } of messages) if (from === sender) bytes += envelope.length;
+    }
+    return bytes;
+  }
+
+  close(): void {
+    for (const sid of this.#waiting.keys()) this.take(sid);
+  }
+}

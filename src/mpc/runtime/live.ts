@@ -1,0 +1,58 @@
+/**
+ * A session with a machine on this node, as everything else sees it, whatever its kind.
+ * @module
+ */
+import type { Millis, PeerId, SessionId } from '../../base/brands.ts';
+import type { Cancel } from '../../base/ports.ts';
+import type { Reading } from '../formats/types.ts';
+import type { Failure, SealedProposal } from '../types.ts';
+import type { ProposeBody } from './wire.ts';
+
+/** How a session ended, of whatever kind. */
+export type Ended<C> = (C & { readonly state: 'completed' }) | Failure;
+
+/** A session with a machine on this node. */
+export interface Live {
+  readonly sid: SessionId;
+  readonly sealed: SealedProposal;
+  readonly parties: readonly PeerId[];
+  /** What its parties need to take part; undefined for one that came back from the disk. */
+  readonly body: ProposeBody | undefined;
+  /** Of a signature: what is signed. */
+  readonly what?: Reading;
+  /** When the machine last reported something. */
+  readonly lastProgress: Millis;
+  /** Whether it has ended; it may still answer those who missed the end. */
+  readonly ended: boolean;
+  /** Keeps a share for a certificate that may come; never put away. */
+  readonly pending: boolean;
+  /** Running timers. */
+  readonly timers: number;
+  receive(from: PeerId, envelope: Uint8Array): void;
+  cancel(by: PeerId, reason: string): void;
+  /** Drops the machine and everything it holds. */
+  close(): void;
+}
+
+/** Those who wait for the end of a session. Callbacks are called once each. */
+export class Waiters<T> {
+  readonly #waiting = new Set<(end: T) => void>();
+  #end: T | undefined;
+
+  /** Calls back with the end, at once when it is there. */
+  add(callback: (end: T) => void): Cancel {
+    if (this.#end !== undefined) {
+      callback(this.#end);
+      return () => {};
+    }
+    this.#waiting.add(callback);
+    return () => void this.#waiting.delete(callback);
+  }
+
+  /** The first end counts for those who wait; later ones are evidence for the record. */
+  settle(end: T): void {
+    this.#end ??= end;
+    for (const callback of this.#waiting) callback(end);
+    this.#waiting.clear();
+  }
+}

@@ -1,0 +1,159 @@
+/**
+ * Session news by gossip: batches of this node's session events and proposals go out, and those of
+ * other nodes come in. They contain hashes, never a message to sign. No session depends on them.
+ * @module
+ */
+import type { ClusterId, PeerId } from '../../base/brands.ts';
+import { isBadMessage, textOf } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import type { Cancel } from '../../base/ports.ts';
+import { openProposal } from '../proposal.ts';
+import { type OpenedEvent, openEvent } from '../sessions/events.ts';
+import type { SealedProposal } from '../types.ts';
+import type { PartyDeps } from './ports.ts';
+import { seatsOf } from './seats.ts';
+import { TOPICS, wire } from './wire.ts';
+
+/**
+ * How long news wait to be sent in one batch, in ms. Longer when batches follow each other, because
+ * every node has to check each of them, however small.
+ */
+const BATCH_MS = 50;
+const BUSY_BATCH_MS = 500;
+/** News that wait; above this the oldest are dropped. */
+const BACKLOG = 2_048;
+/** Leaves room for the frame around the items. */
+const BATCH_BYTES = LIMITS.gossipBytes - 2_048;
+
+interface Item {
+  readonly kind: 'proposal' | 'event';
+  readonly bytes: Uint8Array;
+}
+
+export interface NewsDeps
+  extends Pick<PartyDeps, 'gossip' | 'roster' | 'keyring' | 'sessions' | 'clock' | 'logger'> {
+  readonly clusterId: ClusterId;
+  /** An event of another node that was new here. */
+  readonly onEvent: (opened: OpenedEvent) => void;
+  /** An event of a session whose proposal did not come here. */
+  readonly onUnknownEvent: (opened: OpenedEvent) => void;
+  /** A session that this node only observes. */
+  readonly onProposal: (sealed: SealedProposal) => void;
+}
+
+/** Sends and receives the news. */
+export class SessionNewsService {
+  readonly #deps: NewsDeps;
+  readonly #items: Item[] = [];
+  #timer: Cancel | undefined;
+  #flushedAt = Number.NEGATIVE_INFINITY;
+  #dropped = 0;
+
+  constructor(deps: NewsDeps) {
+    this.#deps = deps;
+  }
+
+  /** News lost to a full backlog. */
+  get dropped(): number {
+    return this.#dropped;
+  }
+
+  get timers(): number {
+    return this.#timer === undefined ? 0 : 1;
+  }
+
+  start(): void {
+    const { gossip, logger, roster } = this.#deps;
+    gossip.subscribe(
+      TOPICS.session,
+      (from, body) => roster().standing(from) === 'member' && body.length <= LIMITS.gossipBytes,
+      (from, body) => {
+        this.#receive(from, body).catch((error: unknown) => {
+          logger.debug({ from, error: textOf(error) }, 'session news were refused');
+        });
+      },
+    );
+  }
+
+  proposal(sealed: SealedProposal): void {
+    this.#add({ kind: 'proposal', bytes: sealed.envelope });
+  }
+
+  event(opened: OpenedEvent): void {
+    this.#add({ kind: 'event', bytes: opened.envelope });
+  }
+
+  close(): void {
+    this.#timer?.();
+    this.#timer = undefined;
+    this.#items.length = 0;
+  }
+
+  #add(item: Item): void {
+    this.#items.push(item);
+    if (this.#items.length > BACKLOG) {
+      this.#items.shift();
+      this.#dropped++;
+    }
+    const { clock } = this.#deps;
+    const rest = BUSY_BATCH_MS - (clock.now() - this.#flushedAt);
+    this.#timer ??= clock.after(Math.max(BATCH_MS, rest), () => {
+      this.#timer = undefined;
+      this.#flushedAt = clock.now();
+      this.#flush();
+    });
+  }
+
+  #flush(): void {
+    while (this.#items.length > 0) {
+      let size = 0;
+      let count = 0;
+      for (const { bytes } of this.#items) {
+        if (size + bytes.length + 8 > BATCH_BYTES || count >= 250) break;
+        size += bytes.length + 8;
+        count++;
+      }
+      const batch = this.#items.splice(0, Math.max(1, count));
+      const of = (kind: Item['kind']): Uint8Array[] =>
+        batch.filter((item) => item.kind === kind).map(({ bytes }) => bytes);
+      const body = wire.news({ proposals: of('proposal'), events: of('event') });
+      this.#deps.gossip.publish(TOPICS.session, body).catch((error: unknown) => {
+        this.#deps.logger.debug({ error: textOf(error) }, 'session news were not sent');
+      });
+    }
+  }
+
+  async #receive(from: PeerId, body: Uint8Array): Promise<void> {
+    const news = wire.readNews(body);
+    for (const bytes of news.proposals) await this.#guard(from, () => this.#onProposal(bytes));
+    for (const bytes of news.events) await this.#guard(from, () => this.#onEvent(bytes));
+  }
+
+  /** Logs an invalid item and continues with the others. */
+  async #guard(from: PeerId, work: () => Promise<void>): Promise<void> {
+    try {
+      await work();
+    } catch (error) {
+      if (!isBadMessage(error)) throw error;
+      this.#deps.logger.debug({ from, reason: error.message }, 'session news were refused');
+    }
+  }
+
+  async #onProposal(bytes: Uint8Array): Promise<void> {
+    const { clusterId, sessions, roster, onProposal } = this.#deps;
+    const sealed = openProposal(bytes, clusterId);
+    if (sessions.get(sealed.sid) !== undefined) return;
+    if (roster().standing(sealed.proposal.proposer) !== 'member') return;
+    const seats = seatsOf(sealed, this.#deps.keyring);
+    if (seats === undefined) return;
+    await sessions.remember(sealed, seats.parties, seats.needed, { taking: false, sync: false });
+    onProposal(sealed);
+  }
+
+  async #onEvent(bytes: Uint8Array): Promise<void> {
+    const { clusterId, sessions, onEvent, onUnknownEvent } = this.#deps;
+    const opened = openEvent(bytes, clusterId);
+    if (await sessions.add(opened)) onEvent(opened);
+    else if (sessions.get(opened.event.sid) === undefined) onUnknownEvent(opened);
+  }
+}

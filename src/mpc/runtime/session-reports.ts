@@ -1,0 +1,147 @@
+/**
+ * Reports on the sessions here: signed events for the other hosts; log lines, events and figures
+ * for this host's operator.
+ *
+ * Most signing sessions end within milliseconds, and every event costs each node a signature or its
+ * check, and a write. So for a session that completes at once, only its proposer reports the end,
+ * which implies the rest.
+ * @module
+ */
+import type { PeerId, SessionId } from '../../base/brands.ts';
+import { KeyQueue } from '../../base/key-queue.ts';
+import type { Cancel } from '../../base/ports.ts';
+import { inShort } from '../formats/reading.ts';
+import { isSigning } from '../proposal.ts';
+import type { AttemptLatency } from '../protocols/sign/attempt-latency.ts';
+import type { EventData, EventKind } from '../sessions/events.ts';
+import type { SealedProposal } from '../types.ts';
+import { Accusations } from './accusations.ts';
+import type { Ended, Live } from './live.ts';
+import type { SessionNewsService } from './news.ts';
+import type { PartyDeps } from './ports.ts';
+import { SessionMeter } from './session-meter.ts';
+
+/**
+ * Signing sessions that take longer than this, and longer than others of their key, are reported
+ * while they run. In ms.
+ */
+const MOMENT_MS = 250;
+
+export interface ReportsDeps
+  extends Pick<PartyDeps, 'sessions' | 'keyring' | 'clock' | 'logger' | 'emit'> {
+  readonly self: PeerId;
+  readonly latency: AttemptLatency;
+  readonly news: SessionNewsService;
+  /** Runs work nobody waits for; its failure is logged. */
+  readonly background: (what: string, work: Promise<unknown>) => void;
+}
+
+/** Never passed on to other nodes. */
+type Told = Pick<Live, 'what'>;
+const toldOf = ({ what }: Told) => (what === undefined ? {} : { what: inShort(what) });
+
+/** The reports on all sessions with a machine here. */
+export class SessionReports {
+  readonly meter: SessionMeter;
+  readonly accusations: Accusations;
+  readonly #deps: ReportsDeps;
+  /** Sessions whose beginning is not reported yet. */
+  readonly #untold = new Map<SessionId, Cancel>();
+  readonly #order = new KeyQueue();
+
+  constructor(deps: ReportsDeps) {
+    this.#deps = deps;
+    this.meter = new SessionMeter(deps.clock);
+    this.accusations = new Accusations(deps);
+  }
+
+  get timers(): number {
+    return this.#untold.size;
+  }
+
+  /**
+   * Adds an event to this node's chain of the session, and sends it to the others.
+   * @param of what is signed, which only this node's operator is told. It is read after the client
+   * has its answer: that takes a while for a long message.
+   */
+  add(sid: SessionId, kind: EventKind, data: EventData = {}, of: Told = {}): void {
+    const { sessions, news, emit, background } = this.#deps;
+    const said = sessions.append(sid, kind, data);
+    // Sent in the order of the calls: the writes of two events may finish in another order.
+    const work = this.#order.run(sid, async () => {
+      const opened = await said;
+      if (opened === undefined) return;
+      news.event(opened);
+      if (kind !== 'note') emit(`session.${kind}`, { sessionId: sid, ...data, ...toldOf(of) });
+    });
+    background('report about a session', Promise.all([said, work]));
+  }
+
+  /** A session begins: reported at once, or after a moment if it is a signature. */
+  begin({ sid, sealed }: Live): void {
+    if (!isSigning(sealed)) {
+      this.#propose(sealed);
+      return;
+    }
+    const { clock, latency } = this.#deps;
+    const cancel = clock.after(latency.longMs(sealed.proposal.keyId, MOMENT_MS), () => {
+      this.#untold.delete(sid);
+      this.#propose(sealed);
+      this.add(sid, 'joined');
+    });
+    this.#untold.set(sid, cancel);
+  }
+
+  /** Something happened in the machine: for `session watch` and the log. */
+  progress({ sid, sealed }: Live, kind: string, data: Readonly<Record<string, unknown>>): void {
+    const { self, logger, emit } = this.#deps;
+    this.meter.event(sid, sealed.proposal.kind, kind, data);
+    logger.debug({ sessionId: sid, event: kind, ...data }, 'session');
+    emit('session.progress', { sessionId: sid, event: kind, ...data });
+    if (kind === 'culprit' && (data.peerId === self || data.party === self)) {
+      this.accusations.add(sid);
+    }
+  }
+
+  end(live: Live, end: Ended<object>): void {
+    const { sid, sealed } = live;
+    const { self, keyring, logger, emit, news } = this.#deps;
+    this.meter.end(sid, sealed.proposal.kind, end);
+    const [own, untold] = [sealed.proposal.proposer === self, this.#withhold(sid)];
+    if (untold && own) news.proposal(sealed);
+    if (end.state === 'completed') {
+      const keyId = keyring.bySession(sid)?.key.keyId;
+      if (untold && !own) emit('session.completed', { sessionId: sid, ...toldOf(live) });
+      else this.add(sid, 'completed', keyId && { keyId }, live);
+      return;
+    }
+    const { culprits, silent } = end;
+    const { code, message } = end.error;
+    logger.warn({ sessionId: sid, code, culprits, silent }, message);
+    this.add(sid, end.state, { code, message: message.slice(0, 512), culprits, silent }, live);
+    if (culprits.includes(self)) this.accusations.add(sid);
+  }
+
+  /** The session did not begin after all, so nothing is reported. */
+  forget(sid: SessionId): void {
+    this.meter.forget(sid);
+    this.#withhold(sid);
+  }
+
+  close(): void {
+    for (const cancel of this.#untold.values()) cancel();
+    this.#untold.clear();
+  }
+
+  /** @returns whether the beginning of the session was not reported yet. */
+  #withhold(sid: SessionId): boolean {
+    this.#untold.get(sid)?.();
+    return this.#untold.delete(sid);
+  }
+
+  #propose(sealed: SealedProposal): void {
+    if (sealed.proposal.proposer !== this.#deps.self) return;
+    this.#deps.news.proposal(sealed);
+    this.add(sealed.sid, 'proposed');
+  }
+}

@@ -1,0 +1,213 @@
+/**
+ * Leaves the proposal of each key's session, and what this node saw of it, at the session's
+ * addresses, so that somebody can find out later why it failed. Reads there what other hosts left.
+ *
+ * Signatures leave none: there are hundreds a second, and their results name the signers.
+ * @module
+ */
+import type { ClusterId, PeerId, SessionId } from '../../base/brands.ts';
+import { textOf } from '../../base/errors.ts';
+import { pause } from '../../base/pause.ts';
+import type { Cancel } from '../../base/ports.ts';
+import { series } from '../../ucxl/address.ts';
+import { eventsAddress, proposalAddress } from '../../ucxl/protocol-addresses.ts';
+import { isSigning, openProposal } from '../proposal.ts';
+import type { Chain, EventKind, OpenedEvent } from '../sessions/events.ts';
+import { encodeEvents, openEvents } from '../sessions/events-kind.ts';
+import { foldSession } from '../sessions/fold.ts';
+import type { KnownSession } from '../sessions/store.ts';
+import type { PartyDeps } from './ports.ts';
+import { seatsOf } from './seats.ts';
+
+/** After its last event. Most parties end together, and a late event often follows the end. */
+const SOON_MS = 1_000;
+/** Sessions that ended before a restart are looked after again for so long. */
+const RECENT_MS = 3_600_000;
+/** How long an operator waits for what others left. */
+const READ_MS = 3_000;
+
+const ENDS: ReadonlySet<EventKind> = new Set<EventKind>([
+  'refused',
+  'completed',
+  'failed',
+  'expired',
+  'cancelled',
+]);
+
+export interface SessionTracesDeps
+  extends Pick<
+    PartyDeps,
+    'records' | 'sessions' | 'keyring' | 'roster' | 'clock' | 'logger' | 'signer'
+  > {
+  readonly clusterId: ClusterId;
+}
+
+/** Where the proposal and the reports of a session are. */
+export interface SessionPlaces {
+  readonly proposal: string;
+  readonly events: readonly string[];
+}
+
+/** Publishes one session after the other, behind everything else. */
+export class SessionTraces {
+  readonly #deps: SessionTracesDeps;
+  readonly #waiting = new Map<SessionId, Cancel>();
+  #last: Promise<void> = Promise.resolve();
+  #unsubscribe: Cancel | undefined;
+
+  constructor(deps: SessionTracesDeps) {
+    this.#deps = deps;
+  }
+
+  get timers(): number {
+    return this.#waiting.size;
+  }
+
+  /** Publishes from now on, and again what ended shortly before the start. */
+  start(): void {
+    const { sessions, clock, signer } = this.#deps;
+    this.#unsubscribe = sessions.onOwnEvent(({ event }) => {
+      if (ENDS.has(event.kind)) this.#soon(event.sid);
+    });
+    const since = clock.wallMs() - RECENT_MS;
+    for (const { sealed, view } of sessions.list()) {
+      const isOver = view.events.some(
+        ({ event }) =>
+          event.author === signer.peerId && event.timeMs > since && ENDS.has(event.kind),
+      );
+      if (isOver) this.#soon(sealed.sid);
+    }
+  }
+
+  /** Stores what waits without the network: the node is stopping. */
+  async flush(): Promise<void> {
+    const waiting = [...this.#waiting];
+    this.#waiting.clear();
+    for (const [, cancel] of waiting) cancel();
+    await Promise.all(waiting.map(([sid]) => this.#publish(sid, 'witness')));
+  }
+
+  close(): void {
+    this.#unsubscribe?.();
+    for (const cancel of this.#waiting.values()) cancel();
+    this.#waiting.clear();
+  }
+
+  /** @param parties those whose reports are named, beside the proposer. */
+  places({ sealed, parties }: Pick<KnownSession, 'sealed' | 'parties'>): SessionPlaces {
+    const { clusterName } = this.#deps.roster();
+    const { sid, proposal } = sealed;
+    return {
+      proposal: series(proposalAddress(clusterName, sid)),
+      events: authorsOf(proposal.proposer, parties).map((peer) =>
+        series(eventsAddress(clusterName, sid, peer)),
+      ),
+    };
+  }
+
+  /**
+   * A session of which this node knows nothing, by what its hosts left. Nothing is stored here.
+   * @returns undefined if no proposal was found.
+   */
+  async read(sid: SessionId): Promise<KnownSession | undefined> {
+    const { records, roster, keyring, clusterId, clock, signer } = this.#deps;
+    const [found] = await records.candidates(
+      series(proposalAddress(roster().clusterName, sid)),
+      'anywhere',
+    );
+    if (found === undefined) return undefined;
+    const sealed = openProposal(found, clusterId);
+    const { parties, needed } = seatsOf(sealed, keyring) ?? { parties: [], needed: 1 };
+    const { proposer } = sealed.proposal;
+    const events = await this.#eventsOf(sid, authorsOf(proposer, parties));
+    const chains = new Map(
+      events.map((chain): [PeerId, Chain] => [
+        chain[0]?.event.author ?? proposer,
+        new Map(chain.map((opened) => [opened.event.seq, [opened]])),
+      ]),
+    );
+    const facts = { self: signer.peerId, proposer, parties, needed, isSigning: isSigning(sealed) };
+    const view = foldSession({ ...facts, taking: false, evidence: false }, chains);
+    const receivedAtMs = view.events[0]?.event.timeMs ?? clock.wallMs();
+    return { sealed, parties, receivedAtMs, taking: false, view };
+  }
+
+  /** Adds what other hosts left about the end of a session, where their word did not come here. */
+  async complete({ sealed, parties, view }: KnownSession): Promise<void> {
+    const { sessions, signer } = this.#deps;
+    const ended = new Set(
+      view.events.flatMap(({ event }) => (ENDS.has(event.kind) ? [event.author] : [])),
+    );
+    const missing = authorsOf(sealed.proposal.proposer, parties).filter(
+      (peer) => peer !== signer.peerId && !ended.has(peer),
+    );
+    for (const opened of (await this.#eventsOf(sealed.sid, missing)).flat()) {
+      await sessions.add(opened);
+    }
+  }
+
+  /** The chains of those hosts that left one, as far as they are found in time. */
+  async #eventsOf(
+    sid: SessionId,
+    authors: readonly PeerId[],
+  ): Promise<readonly (readonly OpenedEvent[])[]> {
+    const { records, roster, clusterId, clock, logger } = this.#deps;
+    const { clusterName } = roster();
+    const chains: (readonly OpenedEvent[])[] = [];
+    const reads = authors.map(async (author) => {
+      try {
+        const address = series(eventsAddress(clusterName, sid, author));
+        const [bytes] = await records.candidates(address, 'anywhere');
+        if (bytes !== undefined) chains.push(openEvents(bytes, clusterId).events);
+      } catch (thrown) {
+        logger.debug({ sessionId: sid, author, error: textOf(thrown) }, 'a report was not read');
+      }
+    });
+    const enough = new AbortController();
+    await Promise.race([Promise.all(reads), pause(clock, READ_MS, enough.signal)]);
+    enough.abort();
+    return [...chains];
+  }
+
+  #soon(sid: SessionId): void {
+    const known = this.#deps.sessions.get(sid);
+    if (known === undefined || isSigning(known.sealed)) return;
+    const { peerId } = this.#deps.signer;
+    // Whoever only watched has nothing of its own to say.
+    if (!authorsOf(known.sealed.proposal.proposer, known.parties).includes(peerId)) return;
+    this.#waiting.get(sid)?.();
+    const cancel = this.#deps.clock.after(SOON_MS, () => {
+      this.#waiting.delete(sid);
+      this.#last = this.#last.then(() => this.#publish(sid, 'author'));
+    });
+    this.#waiting.set(sid, cancel);
+  }
+
+  async #publish(sid: SessionId, role: 'author' | 'witness'): Promise<void> {
+    const { sessions, records, signer, logger } = this.#deps;
+    const known = sessions.get(sid);
+    const events = sessions.ownEvents(sid);
+    if (known === undefined || events.length === 0) return;
+    const { sealed } = known;
+    const { clusterName } = this.#deps.roster();
+    const proposal = series(proposalAddress(clusterName, sid));
+    try {
+      const own = series(eventsAddress(clusterName, sid, signer.peerId));
+      await records.publish(own, encodeEvents(events), role);
+      // Each party leaves it, because its proposer may be gone. Who comes later finds it there.
+      if (role === 'author') await records.complete(proposal, sealed.envelope);
+      else await records.publish(proposal, sealed.envelope, role);
+    } catch (thrown) {
+      logger.warn(
+        { sessionId: sid, error: textOf(thrown) },
+        'what this host saw of a key’s session was not published; other hosts may have it',
+      );
+    }
+  }
+}
+
+/** The proposer, then all parties but it. */
+const authorsOf = (proposer: PeerId, parties: readonly PeerId[]): readonly PeerId[] => [
+  proposer,
+  ...parties.filter((peer) => peer !== proposer),
+];

@@ -1,0 +1,215 @@
+/**
+ * The common part of all sessions on this node: a pure machine whose inputs and effects pass
+ * through one actor, and callbacks for its end.
+ * @module
+ */
+
+import type { Millis, PeerId, SessionId } from '../../base/brands.ts';
+import { type ErrorShape, toBzzzError } from '../../base/errors.ts';
+import type { Step } from '../../base/machine-runner.ts';
+import type { Cancel } from '../../base/ports.ts';
+import type { CommonEffect, Proposal, SealedProposal, SessionInput } from '../types.ts';
+import { SessionActor } from './actor.ts';
+import type { Host } from './host.ts';
+import { type Ended, type Live, Waiters } from './live.ts';
+import { traceEffect } from './trace.ts';
+import type { ProposeBody } from './wire.ts';
+
+/** The types of one kind of machine, beside those that all have. */
+export interface Kind {
+  readonly proposal: Proposal;
+  readonly state: object;
+  readonly input: object;
+  readonly effect: { readonly type: string };
+  /** The fields of a completed session. */
+  readonly completed: object;
+}
+
+/** Builds a {@link Kind} from the types of its proposal, state, inputs, effects and outcomes. */
+export interface KindOf<
+  P extends Proposal,
+  S extends object,
+  I extends object,
+  E extends { readonly type: string },
+  O extends { readonly state: string },
+> extends Kind {
+  readonly proposal: P;
+  readonly state: S;
+  readonly input: I;
+  readonly effect: Exclude<E, CommonEffect>;
+  readonly completed: Extract<O, { readonly state: 'completed' }>;
+}
+
+type Input<K extends Kind> = SessionInput | K['input'];
+type Effect<K extends Kind> = CommonEffect | K['effect'];
+
+/** The input that an effect leads to; it is handled before all that wait. */
+export type Following<K extends Kind> = Input<K> | undefined | Promise<Input<K> | undefined>;
+
+/** A machine at its start. */
+export interface Machine<K extends Kind> {
+  readonly sealed: SealedProposal<K['proposal']>;
+  readonly parties: readonly PeerId[];
+  readonly body: ProposeBody | undefined;
+  readonly state: K['state'];
+  readonly step: (state: K['state'], input: Input<K>) => Step<K['state'], Effect<K>>;
+}
+
+/** One running session of any kind. */
+export abstract class Session<K extends Kind> implements Live {
+  readonly sid: SessionId;
+  readonly sealed: SealedProposal<K['proposal']>;
+  readonly parties: readonly PeerId[];
+  readonly body: ProposeBody | undefined;
+  protected readonly host: Host;
+  readonly #actor: SessionActor<K['state'], Input<K>, Effect<K>>;
+  readonly #waiters = new Waiters<Ended<K['completed']>>();
+  /** Why the proposer gave the session up; the machine knows only that it was cancelled. */
+  #reason: ErrorShape | undefined;
+  #lastProgress: Millis;
+  #ended = false;
+
+  constructor(host: Host, { sealed, parties, body, state, step }: Machine<K>) {
+    const { clock } = host.deps;
+    this.host = host;
+    this.sid = sealed.sid;
+    this.sealed = sealed;
+    this.parties = parties;
+    this.body = body;
+    this.#lastProgress = clock.now();
+    this.#actor = new SessionActor<K['state'], Input<K>, Effect<K>>(state, {
+      clock,
+      step,
+      perform: (effect) => {
+        traceEffect(sealed.proposal.kind, this.sid, effect);
+        return isCommon(effect) ? this.#performCommon(effect) : this.perform(effect);
+      },
+      timerInput: (name) => ({ type: 'timer', name }),
+      beforeTimer: () => host.deps.nextTurn(),
+      onCrash: (error) => this.#onCrash(error),
+    });
+  }
+
+  get lastProgress(): Millis {
+    return this.#lastProgress;
+  }
+
+  get ended(): boolean {
+    return this.#ended;
+  }
+
+  /** Whether the session waits for something after its end; most do not. */
+  get pending(): boolean {
+    return false;
+  }
+
+  get timers(): number {
+    return this.#actor.timers;
+  }
+
+  start(): void {
+    this.feed({ type: 'start' });
+  }
+
+  receive(from: PeerId, envelope: Uint8Array): void {
+    this.feed({ type: 'message', from, envelope });
+  }
+
+  cancel(by: PeerId, reason: string): void {
+    this.feed({ type: 'cancel', by, reason });
+  }
+
+  /** Ends the session as its proposer, for a reason of this node. */
+  giveUp(reason: ErrorShape): void {
+    if (this.#ended) return;
+    this.#reason ??= reason;
+    this.cancel(this.host.self, reason.message);
+  }
+
+  onEnd(callback: (end: Ended<K['completed']>) => void): Cancel {
+    return this.#waiters.add(callback);
+  }
+
+  close(): void {
+    void this.#actor.close();
+  }
+
+  protected get state(): K['state'] {
+    return this.#actor.state;
+  }
+
+  protected feed(input: Input<K>): void {
+    this.#actor.feed(input);
+  }
+
+  /** Before all inputs that wait. */
+  protected feedFirst(input: Input<K>): void {
+    this.#actor.feedFirst(input);
+  }
+
+  /** Continues from a step that was taken elsewhere. */
+  protected begin(step: Step<K['state'], Effect<K>>): void {
+    this.#actor.begin(step);
+  }
+
+  /** Carries out an effect that only this kind of machine has. */
+  protected abstract perform(effect: K['effect']): Following<K>;
+
+  protected send(to: readonly PeerId[], envelope: Uint8Array): void {
+    this.host.send(this.sid, to, envelope);
+  }
+
+  /** Adds an event to this node's chain of the session. Every event costs all nodes. */
+  protected note(_kind: string, _data: Readonly<Record<string, unknown>>): void {}
+
+  /** The machine reported an end, perhaps once more. */
+  protected finish(outcome: Ended<K['completed']>): void {
+    const reason = this.#reason;
+    const end: Ended<K['completed']> =
+      outcome.state === 'completed' || reason === undefined
+        ? outcome
+        : { ...outcome, state: 'failed', error: reason };
+    this.#ended = true;
+    this.host.over(this, end);
+    this.#waiters.settle(end);
+  }
+
+  #performCommon(effect: CommonEffect): undefined {
+    switch (effect.type) {
+      case 'send':
+        this.send(effect.to, effect.envelope);
+        return undefined;
+      case 'timer':
+        this.#actor.setTimer(effect.name, effect.ms);
+        return undefined;
+      case 'clearTimer':
+        this.#actor.clearTimer(effect.name);
+        return undefined;
+      case 'event':
+        this.#lastProgress = this.host.deps.clock.now();
+        this.host.reports.progress(this, effect.kind, effect.data);
+        this.note(effect.kind, effect.data);
+        return undefined;
+    }
+  }
+
+  #onCrash(thrown: unknown): void {
+    const error = toBzzzError(thrown);
+    this.host.deps.logger.error(
+      { sessionId: this.sid, code: error.code, cause: String(error.cause ?? '') },
+      `${this.sealed.proposal.kind} stopped: ${error.message}`,
+    );
+    this.close();
+    this.finish({ state: 'failed', error: error.toShape(), culprits: [], silent: [] });
+  }
+}
+
+const COMMON: ReadonlySet<string> = new Set<CommonEffect['type']>([
+  'send',
+  'timer',
+  'clearTimer',
+  'event',
+]);
+
+const isCommon = (effect: { readonly type: string }): effect is CommonEffect =>
+  COMMON.has(effect.type);

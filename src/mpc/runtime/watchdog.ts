@@ -1,0 +1,124 @@
+/**
+ * Reports sessions without progress, and ends sessions that this node only observes when their time
+ * is over. One timer serves all sessions; none runs while there is nothing to watch.
+ * @module
+ */
+import { CHECK_DISK } from '../../base/advice.ts';
+import type { Millis, SessionId } from '../../base/brands.ts';
+import { toBzzzError } from '../../base/errors.ts';
+import type { Cancel } from '../../base/ports.ts';
+import { isTerminal } from '../sessions/fold.ts';
+import type { SealedProposal } from '../types.ts';
+import type { Live } from './live.ts';
+import type { PartyDeps } from './ports.ts';
+
+const TICK_MS = 1_000;
+/** Observers learn of an end later than the parties. In ms. */
+const ONLOOKER_MS = 2_000;
+
+type WatchDeps = Pick<PartyDeps, 'clock' | 'sessions' | 'logger' | 'emit'>;
+
+/** Watches the sessions of one node. */
+export class Watch {
+  readonly #deps: WatchDeps;
+  readonly #stallMs: number;
+  readonly #live: () => readonly Live[];
+  /** Deadlines of sessions that others run, by the monotonic clock. */
+  readonly #deadlines = new Map<SessionId, Millis>();
+  readonly #stalled = new WeakSet<Live>();
+  #timer: Cancel | undefined;
+  #closed = false;
+
+  constructor(deps: WatchDeps, stallMs: number, live: () => readonly Live[]) {
+    this.#deps = deps;
+    this.#stallMs = stallMs;
+    this.#live = live;
+  }
+
+  get timers(): number {
+    return this.#timer === undefined ? 0 : 1;
+  }
+
+  /** After a start: sessions that were running before get their whole time again. */
+  resume(): void {
+    for (const { sealed, view } of this.#deps.sessions.list()) {
+      if (!isTerminal(view.state)) this.observe(sealed);
+    }
+  }
+
+  /**
+   * A session that others run. Its time counts from now, because the clocks of hosts may differ. A
+   * repeated proposal does not prolong it.
+   */
+  observe({ sid, proposal }: SealedProposal): void {
+    if (this.#deadlines.has(sid)) return;
+    const deadline = (this.#deps.clock.now() + proposal.ttlMs + ONLOOKER_MS) as Millis;
+    this.#deadlines.set(sid, deadline);
+    this.wake();
+  }
+
+  /** There is something to watch. */
+  wake(): void {
+    if (this.#closed || this.#timer !== undefined) return;
+    this.#timer = this.#deps.clock.after(TICK_MS, () => {
+      this.#timer = undefined;
+      this.#tick();
+    });
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#timer?.();
+    this.#timer = undefined;
+    this.#deadlines.clear();
+  }
+
+  #tick(): void {
+    const now = this.#deps.clock.now();
+    const running = this.#live().filter(({ ended }) => !ended);
+    for (const live of running) this.#check(live, now);
+    for (const [sid, deadline] of this.#deadlines) this.#sweep(sid, deadline, now);
+    if (running.length > 0 || this.#deadlines.size > 0) this.wake();
+  }
+
+  #check(live: Live, now: Millis): void {
+    const idleMs = now - live.lastProgress;
+    if (idleMs < this.#stallMs) {
+      this.#stalled.delete(live);
+    } else if (!this.#stalled.has(live)) {
+      this.#stalled.add(live);
+      const { emit, logger } = this.#deps;
+      logger.warn(
+        { sessionId: live.sid, idleMs, hint: '`bzzz session show ID` names who is silent' },
+        'a session makes no progress',
+      );
+      emit('session.stalled', { sessionId: live.sid, idleMs: Math.round(idleMs) });
+    }
+  }
+
+  #sweep(sid: SessionId, deadline: Millis, now: Millis): void {
+    const { sessions, logger, emit } = this.#deps;
+    const known = sessions.get(sid);
+    // A session that was refused here, and resumed by an inquiry, has an end that its chain does
+    // not take.
+    const runs = this.#live().some((live) => live.sid === sid && !live.ended);
+    if (known === undefined || isTerminal(known.view.state)) {
+      this.#deadlines.delete(sid);
+    } else if (now >= deadline && !runs) {
+      this.#deadlines.delete(sid);
+      const said = { code: 'SESSION_EXPIRED', message: 'no end was heard of in time' };
+      sessions.append(sid, 'expired', said).then(
+        (opened) => {
+          if (opened !== undefined) emit('session.expired', { sessionId: sid, ...said });
+        },
+        (thrown: unknown) => {
+          const { code, message } = toBzzzError(thrown);
+          logger.warn(
+            { sessionId: sid, code, hint: CHECK_DISK },
+            `the end of a session could not be stored: ${message}`,
+          );
+        },
+      );
+    }
+  }
+}

@@ -1,0 +1,67 @@
+/**
+ * What is asked often about all keys at once: by every open page after each event, by metrics and
+ * warnings. With thousands of keys it is derived again only after a key, a share or a member
+ * changed.
+ * @module
+ */
+import { keeper } from '../../base/keeper.ts';
+import type { KeyDocument } from '../api/documents.ts';
+import { type KeyAge, keyAge } from '../keys/key-age.ts';
+import type { ShareStanding } from '../keys/share-book.ts';
+import type { Services } from '../runtime/services.ts';
+
+/** A key in use, and how this node stands to it. */
+export interface KeyGlance {
+  readonly key: Pick<KeyDocument, 'name' | 'keyId' | 'threshold'> & {
+    readonly parties: readonly { readonly peerId: string }[];
+  };
+  readonly standing: ShareStanding | 'pending';
+}
+
+/** Of one node. */
+export class AllKeys {
+  readonly #services: Pick<Services, 'deps' | 'shares' | 'self'>;
+  readonly #glances = keeper<readonly KeyGlance[]>();
+  readonly #ages = keeper<readonly KeyAge[]>();
+
+  constructor(services: Pick<Services, 'deps' | 'shares' | 'self'>) {
+    this.#services = services;
+  }
+
+  /** Those that have not ended; the same array until one changes. */
+  glances(): readonly KeyGlance[] {
+    const { deps, shares } = this.#services;
+    const { keyring, stops } = deps;
+    const all = keyring.list();
+    return this.#glances([all, shares.changes, stops.changes], () =>
+      all.flatMap(({ key, retirement }) => {
+        if (retirement !== undefined) return [];
+        return {
+          key,
+          standing: stops.isStopped(key.keyId) ? 'stopped' : shares.standing(key.keyId),
+        };
+      }),
+    );
+  }
+
+  /** The keys in use on this host, as their upkeep sees them. */
+  ages(): readonly KeyAge[] {
+    const { deps, shares, self } = this.#services;
+    const { keyring, stops, clock, roster } = deps;
+    const all = keyring.list();
+    const { members } = roster();
+    return this.#ages([all, shares.changes, stops.changes, members], () =>
+      all
+        .filter(({ key, retirement }) => retirement === undefined && !stops.isStopped(key.keyId))
+        .map((entry) => {
+          const standing = shares.standing(entry.key.keyId);
+          return keyAge(
+            entry,
+            { self, standing },
+            () => clock.wallMs(),
+            (peer) => members.has(peer),
+          );
+        }),
+    );
+  }
+}

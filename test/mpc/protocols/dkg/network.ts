@@ -1,0 +1,395 @@
+/**
+ * Key generation machines in virtual time, with disks that survive a crash. A run can be crashed and
+ * repeated at any effect of any party.
+ */
+import { expect } from 'vitest';
+import { z } from 'zod';
+import type { ClusterId, Epoch, PeerId } from '../../../../src/base/brands.ts';
+import { equalBytes, sha256, taggedHash, toHex, utf8Bytes } from '../../../../src/base/bytes.ts';
+import { decode, encode, field } from '../../../../src/base/codec.ts';
+import { createSigner, type Opened, openEnvelope } from '../../../../src/base/envelope.ts';
+import { BzzzError } from '../../../../src/base/errors.ts';
+import type { Signer } from '../../../../src/base/ports.ts';
+import { sealProposal } from '../../../../src/mpc/proposal.ts';
+import {
+  type Attestation,
+  checkPending,
+  createKeygen,
+  type Dealing,
+  type DealingDeps,
+  type KeygenDeps,
+  type KeygenEffect,
+  type KeygenInput,
+  type KeygenOutcome,
+  type KeygenState,
+  readInquiry,
+  resumeKeygen,
+  stepKeygen,
+} from '../../../../src/mpc/protocols/dkg/machine/index.ts';
+import { openMessage } from '../../../../src/mpc/protocols/dkg/machine/messages.ts';
+import type { Suite } from '../../../../src/mpc/suites/types.ts';
+import type {
+  DealtProposal,
+  KeygenProposal,
+  KeyInfo,
+  KeyShare,
+  SealedProposal,
+} from '../../../../src/mpc/types.ts';
+import { Lines } from '../../../sim/lines.ts';
+import { createRng } from '../../../sim/random.ts';
+import { Timers, VirtualTime } from '../../../sim/time.ts';
+import { testKey, testRandom } from '../../../support/world.ts';
+
+export const CLUSTER = toHex(sha256(utf8Bytes('a cluster'))) as ClusterId;
+export const TTL_MS = 40_000;
+
+/** Real identities, made once: position i is the party of index i + 1; the last holds no share. */
+export const SIGNERS: readonly Signer[] = await Promise.all(
+  [1, 2, 3, 4, 5, 6, 7, 8].map(async (i) => createSigner(await testKey(`party ${i}`))),
+);
+
+const toySchema = z.strictObject({
+  p: field.peerId,
+  d: z.string(),
+  b: field.bytesUpTo(100_000),
+  t: field.bytes(32),
+});
+const toyTag = (peer: string, domain: string, payload: Uint8Array): Uint8Array =>
+  taggedHash('toy seal', utf8Bytes(peer), utf8Bytes(domain), payload);
+
+/** Seals without signatures: fast; tests that forge use the real ones. */
+export const toySigner = ({ peerId }: Signer): Signer => ({
+  peerId,
+  seal: (domain, payload) =>
+    encode({ p: peerId, d: domain, b: payload, t: toyTag(peerId, domain, payload) }),
+});
+
+export function toyOpen(domain: string, envelope: Uint8Array): Opened {
+  const { p, d, b, t } = decode('toy envelope', toySchema, envelope, 200_000);
+  if (d !== domain || !equalBytes(t, toyTag(p, d, b))) {
+    throw new BzzzError('BAD_MESSAGE', 'toy seal');
+  }
+  return { signer: p, payload: b };
+}
+
+interface Disk {
+  sealed?: SealedProposal<DealtProposal>;
+  /** Of a seat without a share. */
+  consent?: Attestation;
+  share?: { readonly share: KeyShare; readonly attestation: Attestation };
+  refusal?: Uint8Array;
+  certificate?: Uint8Array;
+}
+
+/** What a party may do to its own messages: return other packets, or none. */
+export type Twist = (to: PeerId, packet: Uint8Array, node: Node) => readonly Uint8Array[];
+
+export interface Node {
+  readonly peerId: PeerId;
+  readonly deps: KeygenDeps;
+  readonly disk: Disk;
+  state: KeygenState | undefined;
+  /** Those of the process that runs now: what an earlier one waited for is void. */
+  timers: Timers;
+  outcome: KeygenOutcome | undefined;
+  pending: boolean;
+  ends: KeygenOutcome[];
+  events: { readonly kind: string; readonly data: Readonly<Record<string, unknown>> }[];
+  twist: Twist | undefined;
+  /** The disk fails writes of these names. */
+  broken: Set<string>;
+}
+
+export interface Options {
+  readonly threshold: number;
+  readonly parties: number;
+  readonly suite: Suite;
+  /** Of what the network does. */
+  readonly seed?: number;
+  readonly real?: boolean;
+  /** Index into SIGNERS of the proposer; 0 by default. */
+  readonly proposer?: number;
+  /** Chance that a message is lost, and that it is delivered twice. */
+  readonly loss?: number;
+  readonly echoes?: number;
+  readonly nonce?: number;
+  readonly ttlMs?: number;
+  /** Another session than a key generation: its proposal, and what each seat deals. */
+  readonly other?: (used: readonly Signer[]) => {
+    readonly sealed: SealedProposal<DealtProposal>;
+    readonly dealing: (seat: number, deps: DealingDeps) => Dealing;
+  };
+}
+
+export class Network {
+  readonly nodes: readonly Node[];
+  readonly sealed: SealedProposal<DealtProposal>;
+  readonly down = new Set<Node>();
+  readonly frames: Uint8Array[] = [];
+  /** Effects executed so far; a crash is placed by this number. */
+  executed = 0;
+  onEffect: ((node: Node, effect: KeygenEffect, when: 'before' | 'after') => void) | undefined;
+  readonly #time = new VirtualTime(200_000);
+  readonly #lines: Lines<PeerId>;
+  readonly #options: Options;
+
+  constructor(options: Options) {
+    this.#options = options;
+    const { seed = 1, loss: drop = 0, echoes: duplicate = 0 } = options;
+    const plan = { drop, duplicate, delay: 10, straggle: 0, straggleMs: 0 };
+    this.#lines = new Lines({ rng: createRng(seed), plan, peaceful: false });
+    const { parties, threshold, suite, real = false, proposer = 0 } = options;
+    const used = SIGNERS.slice(0, Math.max(parties, proposer + 1)).map((s) =>
+      real ? s : toySigner(s),
+    );
+    const open = real ? openEnvelope : toyOpen;
+    const other = options.other?.(used);
+    this.sealed =
+      other?.sealed ??
+      sealProposal(
+        proposalOf(
+          used.map(({ peerId }) => peerId),
+          { ...options, proposer },
+        ),
+        used[proposer]!,
+      );
+    expect(this.sealed.proposal.threshold).toBe(threshold);
+    this.nodes = used
+      .filter((_, i) => i < parties || i === proposer)
+      .map((signer, i) => ({
+        peerId: signer.peerId,
+        deps: {
+          ...(other === undefined
+            ? {}
+            : { dealing: other.dealing(i + 1, { clusterId: CLUSTER, open, suite }) }),
+          self: signer.peerId,
+          clusterId: CLUSTER,
+          random: testRandom(`${signer.peerId}/${seed}`),
+          signer,
+          open,
+          suite,
+        },
+        disk: {},
+        state: undefined,
+        timers: new Timers(this.#time),
+        outcome: undefined,
+        pending: false,
+        ends: [],
+        events: [],
+        twist: undefined,
+        broken: new Set(),
+      }));
+  }
+
+  /** Whether envelopes are signed, and so the suite a real one. */
+  get isReal(): boolean {
+    return this.#options.real === true;
+  }
+
+  node(index: number): Node {
+    return this.nodes[index - 1]!;
+  }
+
+  /** @param late gets its `start` from the test. */
+  start(late?: Node): this {
+    for (const node of this.nodes) {
+      node.state = createKeygen(this.sealed, node.deps);
+      if (node !== late) this.tell(node, { type: 'start' });
+    }
+    return this;
+  }
+
+  /** Loses everything but the disk. */
+  crash(node: Node): void {
+    node.timers.stop();
+    const timers = new Timers(this.#time);
+    Object.assign(node, { state: undefined, timers, outcome: undefined, pending: false });
+  }
+
+  /** Comes back from the disk. A party that finds nothing knows of no session. */
+  restart(node: Node): void {
+    const { sealed, share, consent, refusal, certificate } = node.disk;
+    const attestation = consent ?? share?.attestation;
+    if (sealed === undefined) return;
+    if (share !== undefined) checkPending(node.deps.suite, share.share, share.attestation);
+    this.#take(
+      node,
+      resumeKeygen(
+        {
+          sealed,
+          ...(attestation === undefined ? {} : { attestation }),
+          ...(refusal === undefined ? {} : { refusal }),
+          ...(certificate === undefined ? {} : { certificate }),
+        },
+        node.deps,
+      ),
+    );
+  }
+
+  /** Lets `ms` pass, or less if `done` says so; see {@link VirtualTime.run}. */
+  run(ms?: number, done?: () => boolean): this {
+    this.#time.run(ms, done);
+    return this;
+  }
+
+  /** Lets all messages arrive, and those that answer them. No timer is as short. */
+  settle(): this {
+    return this.run(1_000);
+  }
+
+  /** Gives a machine an input behind all that is due now. */
+  tell(node: Node, input: KeygenInput): void {
+    this.#later(node, 0, () => this.input(node, input));
+  }
+
+  input(node: Node, input: KeygenInput): void {
+    if (node.state !== undefined) this.#take(node, stepKeygen(node.state, input, node.deps));
+  }
+
+  send(from: PeerId, to: PeerId, packet: Uint8Array): void {
+    this.frames.push(packet);
+    const node = this.nodes.find(({ peerId }) => peerId === to);
+    if (node === undefined) return;
+    for (const ms of this.#lines.copies()) {
+      this.#later(node, ms, () => this.#arrive(from, node, packet));
+    }
+  }
+
+  #arrive(from: PeerId, node: Node, packet: Uint8Array): void {
+    if (node.state !== undefined) {
+      this.input(node, { type: 'message', from, envelope: packet });
+      return;
+    }
+    // A running node without a record of the session: only an inquiry tells it of one.
+    if (node.disk.sealed !== undefined || this.down.has(node)) return;
+    const sealed = readInquiry(packet, CLUSTER, node.deps.open);
+    if (sealed !== undefined) this.#take(node, resumeKeygen({ sealed }, node.deps));
+  }
+
+  /** Plans `what` for a process; nothing comes of it if that dies before. */
+  #later(node: Node, ms: number, what: () => void): void {
+    const { timers } = node;
+    this.#time.at(ms, () => {
+      if (node.timers === timers) what();
+    });
+  }
+
+  /** Executes the effects of a step in order, then tells the machine what came of them. */
+  #take(node: Node, step: { state: KeygenState; effects: readonly KeygenEffect[] }): void {
+    const { timers } = node;
+    const results: KeygenInput[] = [];
+    node.state = step.state;
+    for (const effect of step.effects) {
+      this.executed++;
+      this.onEffect?.(node, effect, 'before');
+      if (node.timers !== timers) return;
+      if (effect.type === 'store') results.push(this.#store(node, effect));
+      else this.#execute(node, effect);
+      this.onEffect?.(node, effect, 'after');
+      if (node.timers !== timers) return;
+    }
+    for (const result of results) this.input(node, result);
+  }
+
+  #execute(node: Node, effect: Exclude<KeygenEffect, { type: 'store' }>): void {
+    switch (effect.type) {
+      case 'send':
+        for (const to of effect.to) {
+          expect(to).not.toBe(node.peerId);
+          const packets = node.twist?.(to, effect.envelope, node) ?? [effect.envelope];
+          for (const packet of packets) this.send(node.peerId, to, packet);
+        }
+        return;
+      case 'timer':
+        node.timers.set(effect.name, effect.ms, () =>
+          this.input(node, { type: 'timer', name: effect.name }),
+        );
+        return;
+      case 'clearTimer':
+        node.timers.clear(effect.name);
+        return;
+      case 'event':
+        node.events.push(effect);
+        return;
+      case 'wipe':
+        expect(refuserOf(node), "no share is wiped before its party's own refusal is durable").toBe(
+          node.peerId,
+        );
+        delete node.disk.share;
+        delete node.disk.consent;
+        return;
+      case 'done':
+        node.outcome = effect.outcome;
+        node.pending = effect.pending;
+        node.ends.push(effect.outcome);
+    }
+  }
+
+  #store(node: Node, effect: KeygenEffect & { type: 'store' }): KeygenInput {
+    const { name } = effect;
+    if (node.broken.has(name)) {
+      const error = new BzzzError('DISK_FAILED', `no space for ${name}`).toShape();
+      return { type: 'storeFailed', name, error };
+    }
+    if (effect.name === 'accepted') node.disk.sealed = this.sealed;
+    else if (effect.name === 'refusal') {
+      node.disk.refusal = effect.refusal;
+      node.disk.sealed ??= this.sealed;
+    } else if (effect.name === 'certificate') node.disk.certificate = effect.certificate;
+    else if (effect.name === 'consent') node.disk.consent = effect.attestation;
+    else if (effect.name === 'share') {
+      const { index, signingShare } = effect.share;
+      const share = { index, signingShare: signingShare.slice() };
+      checkPending(node.deps.suite, share, effect.attestation);
+      node.disk.share = { share, attestation: effect.attestation };
+    }
+    return { type: 'stored', name };
+  }
+}
+
+function proposalOf(
+  peers: readonly PeerId[],
+  { threshold, parties, proposer = 0, nonce = 1, ttlMs = TTL_MS, suite }: Options,
+): KeygenProposal {
+  const holders = peers.slice(0, parties);
+  return {
+    v: 1,
+    kind: 'keygen',
+    clusterId: CLUSTER,
+    proposer: peers[proposer]!,
+    rosterEpoch: 3 as Epoch,
+    ttlMs,
+    nonce: new Uint8Array(16).fill(nonce),
+    suite: suite.name,
+    name: 'release',
+    threshold,
+    parties: holders.map((peerId, i) => ({ peerId, index: i + 1, role: 'persistent' })),
+    purpose: 'releases',
+    requesters: [...holders].sort(),
+    policy: 'auto',
+  };
+}
+
+/** The author of the refusal that a node has on disk. */
+export const refuserOf = ({ deps, disk }: Node): PeerId | undefined =>
+  disk.refusal && openMessage(CLUSTER, deps.open, 'refusal', disk.refusal).author;
+
+/**
+ * No key came of the session. A share or a consent is left only where it was attested and another's
+ * refusal ended the session: that one may have attested to others, so a certificate may come.
+ */
+export function expectNoKey(node: Node, what = ''): void {
+  const { disk, outcome, peerId } = node;
+  expect(disk.certificate, what).toBeUndefined();
+  expect(outcome?.state, what).not.toBe('completed');
+  if (disk.share === undefined && disk.consent === undefined) return;
+  expect([undefined, peerId], what).not.toContain(refuserOf(node));
+}
+
+/** The key a node completed with. */
+export function keyInfoOf(node: Node): KeyInfo {
+  if (node.outcome?.state !== 'completed') {
+    throw new Error(`not completed: ${JSON.stringify(node.outcome)}`);
+  }
+  return node.outcome.keyInfo;
+}

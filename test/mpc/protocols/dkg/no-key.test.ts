@@ -1,0 +1,53 @@
+/**
+ * Dealers whose commitments add up to the identity make no key. test/mpc/suites/cancelling.test.ts
+ * shows how they can do that.
+ */
+import { expect, it } from 'vitest';
+import { BzzzError } from '../../../../src/base/errors.ts';
+import { unpack } from '../../../../src/mpc/protocols/dkg/machine/messages.ts';
+import type { Suite } from '../../../../src/mpc/suites/types.ts';
+import { toyDkg } from '../../../support/toy-dkg.ts';
+import { signPacket } from './alter-messages.ts';
+import { expectNoKey, Network } from './network.ts';
+
+const suite: Suite = {
+  ...toyDkg(),
+  dkgPublic: () => {
+    throw new BzzzError('BAD_MESSAGE', 'what was dealt cancels out');
+  },
+};
+const network = (): Network => new Network({ threshold: 2, parties: 4, suite, seed: 1 });
+
+it('a session whose commitments cancel out fails without a culprit and leaves no share', () => {
+  const net = network().start().run();
+  for (const node of net.nodes) {
+    expect(node.outcome).toMatchObject({ state: 'failed', culprits: [] });
+    expectNoKey(node);
+  }
+  expect(net.nodes.map(({ outcome }) => JSON.stringify(outcome)).join()).toContain('BAD_MESSAGE');
+});
+
+it('a complaint about a statement names no culprit while the outcome is unknown', () => {
+  const net = network();
+  const [accuser, accused] = [net.node(4), net.node(3)];
+  // The others wait for its subshares.
+  accused.twist = (_to, packet) =>
+    ['round1', 'echo'].includes(unpack(packet).kind) ? [packet] : [];
+  net.start().settle();
+  const { sid } = net.sealed;
+  const none = new Uint8Array(32);
+  const keyId = '00'.repeat(32) as never;
+  const words = { v: 1 as const, sid, keyId, transcript: none, groupKey: none };
+  const statement = signPacket(accused, 'statement', {
+    ...words,
+    commitments: [],
+    verifyingShares: [],
+  });
+  const evidence = [unpack(statement).body];
+  const complaint = { v: 1 as const, sid, accused: 3, kind: 'statement' as const, evidence };
+  const judge = net.node(1);
+  expect(judge.state?.phase).toBe('round2');
+  net.send(accuser.peerId, judge.peerId, signPacket(accuser, 'complaint', complaint));
+  net.settle();
+  expect([...(judge.state?.culprits ?? [])]).toEqual([]);
+});

@@ -1,0 +1,119 @@
+import { describe, expect, it } from 'vitest';
+import type { Epoch, PeerId } from '../../../../../src/base/brands.ts';
+import { BzzzError } from '../../../../../src/base/errors.ts';
+import { planReshare } from '../../../../../src/mpc/protocols/dkg/machine/reshare-plan.ts';
+import { checkReshare } from '../../../../../src/mpc/protocols/dkg/machine/reshare-rules.ts';
+import type { KeyInfo, Party, ReshareProposal } from '../../../../../src/mpc/types.ts';
+import type { Member, Role } from '../../../../../src/roster/types.ts';
+import { CLUSTER } from '../network.ts';
+import { makeKey } from './support.ts';
+
+const { keyInfo: made, hash } = makeKey(2, 5).certified;
+const peers = made.parties.map(({ peerId }) => peerId);
+const [a, b, c, d, e] = peers as [PeerId, PeerId, PeerId, PeerId, PeerId];
+const stranger = 'someone' as PeerId;
+const roster = (ids: readonly PeerId[], role: Role = 'persistent') => ({
+  members: new Map(
+    ids.map((peerId): [PeerId, Member] => [
+      peerId,
+      { peerId, role, voter: false, noVoter: false, since: 0 as Epoch },
+    ]),
+  ),
+});
+const seats = (ids: readonly PeerId[]): readonly Party[] =>
+  ids.map((peerId, i) => ({ peerId, index: i + 1, role: 'persistent' }));
+
+const proposal = (
+  change: Partial<ReshareProposal> = {},
+  next: readonly PeerId[] = peers,
+  away: readonly PeerId[] = [],
+  key: KeyInfo = made,
+): ReshareProposal => ({
+  v: 1,
+  kind: 'reshare',
+  clusterId: CLUSTER,
+  proposer: a,
+  rosterEpoch: 1 as Epoch,
+  ttlMs: 1_000,
+  nonce: new Uint8Array(16),
+  keyId: key.keyId,
+  keyEpoch: key.epoch,
+  previous: hash,
+  suite: key.suite,
+  ...planReshare(key, { threshold: 2, parties: seats(next) }, (peer) => !away.includes(peer)),
+  ...change,
+});
+
+function verdict(
+  wanted: ReshareProposal,
+  key: KeyInfo = made,
+  ids: readonly PeerId[] = peers,
+  isAgreed = true,
+) {
+  try {
+    checkReshare(wanted, { key, hash }, roster(ids), isAgreed);
+    return 'allowed';
+  } catch (error) {
+    if (!(error instanceof BzzzError)) throw error;
+    return typeof error.details.rule === 'string' ? error.details.rule : error.code;
+  }
+}
+
+describe('the rules for refresh and reshare', () => {
+  it.each([
+    ['a refresh by a holder', 'allowed', proposal()],
+    ['a refresh by any member', 'allowed', proposal({ proposer: stranger })],
+    ['a reshare that was agreed', 'allowed', proposal({}, [a, b, c])],
+    ['the same, begun by another host', 'allowed', proposal({ proposer: stranger }, [a, b, c])],
+    ['a minority of the holders', 'majority', proposal({}, [a, b], [c, d, e])],
+    ['a majority of the holders', 'allowed', proposal({}, [a, b, c], [d, e])],
+    ['a rival link of the epoch', 'STALE_EPOCH', proposal({ previous: new Uint8Array(32) })],
+    ['an epoch to come', 'NOT_FOUND', proposal({ keyEpoch: 1 })],
+    ['a holder that is not named', 'BAD_MESSAGE', proposal({ witnesses: [] }, [a, b, c])],
+    ['a witness that held no share', 'BAD_MESSAGE', proposal({ witnesses: [stranger] })],
+    ['too many dealers', 'BAD_MESSAGE', proposal({ dealers: [a, b, c].sort() })],
+    ['a dealer that holds no share', 'BAD_MESSAGE', proposal({ dealers: [a, stranger].sort() })],
+    ['other requesters', 'BAD_MESSAGE', proposal({ requesters: [a] })],
+    ['a party that is no member', 'NOT_A_MEMBER', proposal({}, [a, b, stranger])],
+  ])('%s: %s', (_what, expected, wanted) => {
+    expect(verdict(wanted)).toBe(expected);
+  });
+
+  it('K2: refuse a proposal for an older epoch with STALE_EPOCH', () => {
+    const key = { ...made, epoch: 1 };
+    expect(verdict(proposal({}, peers, [], made), key)).toBe('STALE_EPOCH');
+  });
+
+  it('count the majority among those holders that are still members', () => {
+    const wanted = proposal({}, [a, b], [c, d, e]);
+    expect(verdict(wanted, made, [a, b, c])).toBe('allowed');
+    expect(verdict(wanted, made, [a, b, c, d])).toBe('majority');
+  });
+
+  it.each(['auto', 'approve'] as const)(
+    'refuse new holders for a key with policy %s without consent',
+    (policy) => {
+      const key: KeyInfo = { ...made, policy };
+      expect(verdict(proposal(), key, peers, false)).toBe('allowed');
+      expect(verdict(proposal({}, [a, b, c]), key, peers, false)).toBe('consent');
+      expect(verdict(proposal({ threshold: 3 }), key, peers, false)).toBe('consent');
+      expect(verdict(proposal({}, [a, b, c]), key)).toBe('allowed');
+    },
+  );
+
+  it('replace the requesters by the new holders only if they were the old holders', () => {
+    expect(proposal({}, [a, b, c]).requesters).toEqual([a, b, c].sort());
+    const key: KeyInfo = { ...made, requesters: [stranger] };
+    expect(proposal({}, [a, b, c], [], key).requesters).toEqual([stranger]);
+  });
+
+  it('choose no dealer that was proven to have dealt badly', () => {
+    const wish = { threshold: 2, parties: seats(peers) };
+    const [first, second] = planReshare(made, wish, () => true).dealers as [PeerId, PeerId];
+    const { dealers } = planReshare(made, wish, () => true, new Set([first]));
+    expect(dealers).toContain(second);
+    expect(dealers).not.toContain(first);
+    expect(() => planReshare(made, wish, () => true, new Set([a, b, c, d]))).toThrow(/can deal/);
+    expect(() => planReshare(made, { ...wish, threshold: 6 }, () => true)).toThrow(/threshold 6/);
+  });
+});

@@ -1,0 +1,115 @@
+/**
+ * A faulty holder keeps on asking others for shares with attempts of its own, and finishes none. It
+ * holds up the honest ones for a moment at most (S3, S4).
+ */
+import { expect, it } from 'vitest';
+import type { PeerId, SessionId } from '../../../../src/base/brands.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
+import { Net, peer } from './net.ts';
+import { Pools } from './pools.ts';
+
+/** Asks holders for commitments, and has them sign packages that it makes of them. */
+class Greedy {
+  readonly #net: Net;
+  readonly #self: PeerId;
+  readonly #sid: SessionId;
+  readonly #own = new Map<number, Uint8Array>();
+  readonly #got = new Map<PeerId, { readonly counter: number; readonly envelope: Uint8Array }>();
+  #counter = 0;
+
+  constructor(net: Net, self: PeerId, sid: SessionId) {
+    this.#net = net;
+    this.#self = self;
+    this.#sid = sid;
+  }
+
+  ask(victims: readonly PeerId[]): void {
+    const [net, counter, boot] = [this.#net, ++this.#counter, 1];
+    const share = net.dealt.shares.get(this.#self);
+    if (share === undefined) throw new Error('no holder');
+    const { hiding, binding } = net.suite.commit(share, net.node(this.#self).random).commitment;
+    const slot = { driver: this.#self, boot, counter };
+    const commitment = { kind: 'commitment', ...slot, holderBoot: boot, hiding, binding } as const;
+    this.#own.set(counter, net.seal(this.#self, this.#sid, commitment));
+    const request = net.seal(this.#self, this.#sid, { kind: 'commitRequest', boot, counter });
+    for (const one of victims) net.at(1, () => net.inject(this.#self, one, this.#sid, request));
+  }
+
+  hear(from: PeerId, envelope: Uint8Array): string {
+    const heard = this.#net.heard(this.#sid, envelope);
+    if (heard.kind === 'commitment' && heard.driver === this.#self) {
+      this.#got.set(from, { counter: heard.counter, envelope });
+    }
+    return heard.kind;
+  }
+
+  /** Sends a package for the last commitment of a holder. */
+  pack(to: PeerId): void {
+    const net = this.#net;
+    const last = this.#got.get(to);
+    const own = this.#own.get(last?.counter ?? 0);
+    if (last === undefined || own === undefined) return;
+    this.#got.delete(to);
+    const indexOf = (one: PeerId): number => net.dealt.shares.get(one)?.index ?? 0;
+    const isFirst = indexOf(this.#self) < indexOf(to);
+    const commitments = isFirst ? [own, last.envelope] : [last.envelope, own];
+    const { counter } = last;
+    const body = { kind: 'package', boot: 1, counter, commitments } as const;
+    const envelope = net.seal(this.#self, this.#sid, body);
+    net.at(1, () => net.inject(this.#self, to, this.#sid, envelope));
+  }
+}
+
+it.each([0, 1, 2, 3, 4, 5])(
+  'S3, S4: two of four sign beside a dead proposer and an earlier driver that never finishes, %i',
+  (salt) => {
+    const net = new Net({ threshold: 2, n: 4 });
+    const message = utf8Bytes(`request ${salt}`);
+    const dead = peer(1);
+    const sealed = net.proposal(dead, message, { salt, ttlMs: 20_000 });
+    net.begin(peer(2), sealed, message);
+    net.runUntil(() => net.node(peer(2)).sessions.has(sealed.sid));
+    const [faulty, ...honest] = net.machine(peer(2), sealed.sid).state.session.ranked;
+    if (faulty === undefined) throw new Error('nobody is ranked');
+    for (const one of honest) net.begin(one, sealed, message);
+    const greedy = new Greedy(net, faulty, sealed.sid);
+    net.wire = ({ from, to, envelope }) => {
+      if (from === dead || to === dead) return [];
+      if (to !== faulty) return [{ envelope, delayMs: 1 }];
+      const kind = greedy.hear(from, envelope);
+      // Just when an honest holder begins to drive, it gets a package.
+      if (kind === 'commitRequest') net.at(1, () => greedy.pack(from));
+      if (kind === 'share') net.at(2, () => greedy.ask(honest));
+      return [];
+    };
+    net.at(5, () => greedy.ask(honest));
+    net.runUntil(() => honest.every((one) => net.outcomes(one, sealed.sid).length > 0));
+    for (const one of honest) net.completion(one, sealed.sid);
+    expect(net.now).toBeLessThan(3_000);
+  },
+);
+
+it('S3: the third holder is free for the proposer soon, whatever a faulty one asks of it', () => {
+  const pools = new Pools();
+  const net = new Net({ threshold: 2, n: 3, nonces: pools.portOf });
+  const [proposer, faulty, third] = [peer(1), peer(2), peer(3)];
+  pools.issue(net, proposer, 16);
+  const message = utf8Bytes('request');
+  const sealed = net.proposal(proposer, message, { ttlMs: 20_000 });
+  const greedy = new Greedy(net, faulty, sealed.sid);
+  net.wire = ({ from, to, envelope }) => {
+    if (to !== faulty) return [{ envelope, delayMs: 1 }];
+    greedy.hear(from, envelope);
+    return [];
+  };
+  net.begin(proposer, sealed, message);
+  net.begin(third, sealed, message);
+  // Just after the proposal, and again shortly before each pledge runs out.
+  for (const at of [1, 380, 760]) {
+    net.at(at, () => greedy.ask([third]));
+    net.at(at + 6, () => greedy.pack(third));
+  }
+  net.runUntil(() => net.outcomes(proposer, sealed.sid).length > 0);
+  net.completion(proposer, sealed.sid);
+  expect(net.now).toBeLessThan(1_000);
+});

@@ -1,0 +1,142 @@
+/** The tables of nonces that were exchanged in advance: a holder's stock and a driver's pool. */
+import { describe, expect, it } from 'vitest';
+import type { KeyId } from '../../../../src/base/brands.ts';
+import { CommitmentPool } from '../../../../src/mpc/protocols/sign/nonces/pool.ts';
+import { NonceStock } from '../../../../src/mpc/protocols/sign/nonces/stock.ts';
+import {
+  type KeyEpoch,
+  NONCE_LIMITS,
+  type PooledCommitment,
+  type TakenPair,
+} from '../../../../src/mpc/protocols/sign/nonces/types.ts';
+import { peer } from './net.ts';
+
+const LIMITS = { ...NONCE_LIMITS, stockPairs: 4, lists: 3 };
+const keyEpoch = (n = 1, epoch = 0): KeyEpoch => ({
+  keyId: String(n).padStart(64, '0') as KeyId,
+  epoch,
+});
+
+function makeStock() {
+  const wiped: TakenPair[] = [];
+  const stock = new NonceStock({ limits: LIMITS, wipe: (pair) => void wiped.push(pair) });
+  return { stock, wiped };
+}
+const pair = (): TakenPair => ({
+  nonces: { secret: 'nonces' },
+  commitment: { index: 1, hiding: new Uint8Array(32), binding: new Uint8Array(32) },
+});
+const pooled = (holder: number, seq: number, holderBoot = 1): PooledCommitment => ({
+  ...pair().commitment,
+  author: peer(holder),
+  index: holder,
+  seq,
+  holderBoot,
+});
+
+describe("N1: a holder's stock", () => {
+  it('returns a pair once, and only for its driver, key and epoch', () => {
+    const { stock } = makeStock();
+    const one = pair();
+    const seq = stock.add(keyEpoch(), peer(1), 1, one);
+    expect(stock.take(keyEpoch(), peer(2), seq)).toBeUndefined();
+    expect(stock.take(keyEpoch(2), peer(1), seq)).toBeUndefined();
+    expect(stock.take(keyEpoch(1, 1), peer(1), seq)).toBeUndefined();
+    expect(stock.take(keyEpoch(), peer(1), seq + 1)).toBeUndefined();
+    expect(stock.take(keyEpoch(), peer(1), seq)).toBe(one);
+    expect(stock.take(keyEpoch(), peer(1), seq)).toBeUndefined();
+  });
+
+  it('never uses a pair number again, even after all pairs were wiped', () => {
+    const { stock } = makeStock();
+    const seqs = [1, 2, 1].map((n) => stock.add(keyEpoch(n), peer(n), 1, pair()));
+    stock.clear();
+    seqs.push(stock.add(keyEpoch(), peer(1), 1, pair()));
+    expect(seqs).toEqual([1, 2, 3, 4]);
+    for (const seq of [1, 2, 3]) expect(stock.take(keyEpoch(), peer(1), seq)).toBeUndefined();
+  });
+
+  it('wipes the pairs of a driver that was restarted', () => {
+    const { stock, wiped } = makeStock();
+    const old = pair();
+    const seq = stock.add(keyEpoch(), peer(1), 1, old);
+    stock.add(keyEpoch(), peer(1), 2, pair());
+    expect(wiped).toEqual([old]);
+    expect(stock.take(keyEpoch(), peer(1), seq)).toBeUndefined();
+  });
+
+  it('P3: wipes the oldest pairs and lists when it is full', () => {
+    const { stock, wiped } = makeStock();
+    for (let i = 0; i < 10; i++) stock.add(keyEpoch(), peer(1), 1, pair());
+    expect([stock.size, wiped.length]).toEqual([4, 6]);
+    for (let n = 2; n <= 4; n++) stock.add(keyEpoch(n), peer(1), 1, pair());
+    expect([stock.size, wiped.length]).toEqual([3, 10]);
+    stock.prune(({ keyId }) => keyId === keyEpoch(3).keyId);
+    expect([stock.size, wiped.length]).toEqual([2, 11]);
+    stock.clear();
+    expect([stock.size, wiped.length]).toEqual([0, 13]);
+  });
+});
+
+describe("a driver's pool", () => {
+  it('draws its own commitment and those of holders with the most left, each once', () => {
+    const pool = new CommitmentPool(LIMITS);
+    pool.add(
+      keyEpoch(),
+      peer(3),
+      [1, 2].map((seq) => pooled(3, seq)),
+    );
+    pool.add(
+      keyEpoch(),
+      peer(1),
+      [1].map((seq) => pooled(1, seq)),
+    );
+    pool.add(
+      keyEpoch(),
+      peer(2),
+      [7].map((seq) => pooled(2, seq)),
+    );
+    const all = new Map([1, 2, 3].map((n) => [peer(n), 0]));
+    const draw = (count: number) =>
+      pool.draw(keyEpoch(), peer(3), all, count)?.map(({ index, seq }) => [index, seq]);
+    expect(draw(4)).toBeUndefined();
+    expect(draw(2)).toEqual([
+      [1, 1],
+      [3, 1],
+    ]);
+    expect(draw(2)).toEqual([
+      [2, 7],
+      [3, 2],
+    ]);
+    expect(draw(2)).toBeUndefined();
+  });
+
+  it('N1: ignores repeated commitments, and those of an earlier run of the holder', () => {
+    const pool = new CommitmentPool(LIMITS);
+    const batch = [1, 2].map((seq) => pooled(2, seq));
+    pool.add(keyEpoch(), peer(2), batch);
+    pool.add(keyEpoch(), peer(2), batch);
+    expect(pool.left(keyEpoch(), peer(2))).toBe(2);
+    pool.add(keyEpoch(), peer(2), [pooled(2, 1, 2)]);
+    expect(pool.left(keyEpoch(), peer(2))).toBe(1);
+    pool.add(keyEpoch(), peer(2), [pooled(2, 9, 1)]);
+    expect(pool.left(keyEpoch(), peer(2))).toBe(1);
+    pool.drop(keyEpoch(), peer(2));
+    pool.add(keyEpoch(), peer(2), [pooled(2, 1, 2)]);
+    expect(pool.left(keyEpoch(), peer(2))).toBe(0);
+  });
+
+  it('P3: drops the oldest commitments and lists when it is full', () => {
+    const pool = new CommitmentPool(LIMITS);
+    pool.add(
+      keyEpoch(),
+      peer(1),
+      [1, 2, 3, 4, 5, 6].map((seq) => pooled(1, seq)),
+    );
+    expect(pool.left(keyEpoch(), peer(1))).toBe(4);
+    for (const n of [2, 3, 4]) pool.add(keyEpoch(), peer(n), [pooled(n, 1)]);
+    expect(pool.left(keyEpoch(), peer(1))).toBe(0);
+    pool.prune((_keyEpoch, holder) => holder === peer(2));
+    expect([2, 3, 4].map((n) => pool.left(keyEpoch(), peer(n)))).toEqual([0, 1, 1]);
+  });
+});

@@ -1,0 +1,301 @@
+/** Signatures with commitments that were exchanged ahead: one exchange, and every way it fails. */
+import { describe, expect, it } from 'vitest';
+import type { PeerId, SessionId } from '../../../../src/base/brands.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
+import type { Draftable } from '../../../../src/mpc/protocols/sign/machine/messages.ts';
+import { SIGNING_TIMING } from '../../../../src/mpc/protocols/sign/machine/timing.ts';
+import type { PooledCommitment } from '../../../../src/mpc/protocols/sign/nonces/types.ts';
+import { createRng } from '../../../sim/random.ts';
+import { scalarBytes } from '../../../support/toy-suite.ts';
+import { badWire, Net, peer } from './net.ts';
+import { Pools } from './pools.ts';
+
+const message = utf8Bytes('in one exchange');
+const PARTIES = [1, 2, 3, 4, 5].map(peer);
+
+function setUp(threshold = 3, n = 5) {
+  const pools = new Pools();
+  const net = new Net({ threshold, n, nonces: pools.portOf });
+  const sealed = net.proposal(peer(1), message);
+  const kinds = (sid: SessionId = sealed.sid) => [
+    ...new Set(net.sent.filter((s) => s.sid === sid).map((s) => net.heard(sid, s.envelope).kind)),
+  ];
+  return { net, pools, sealed, sid: sealed.sid, kinds };
+}
+
+const pairOf = ({ author, holderBoot, seq, hiding, binding }: PooledCommitment) => ({
+  ...{ holder: author, boot: holderBoot, seq, hiding, binding },
+});
+
+/** A package with one issued commitment of each of `holders`, as its driver would sign it. */
+function packageOf(
+  issued: readonly PooledCommitment[],
+  holders: readonly PeerId[],
+  counter = 1,
+): Draftable {
+  const pairs = holders.flatMap((holder) => {
+    const one = issued.find(({ author }) => author === holder);
+    return one === undefined ? [] : [pairOf(one)];
+  });
+  return { kind: 'pooled', boot: 1, counter, pairs };
+}
+
+function expectClean(net: Net, pools: Pools, named: readonly PeerId[] = []): void {
+  pools.clear();
+  expect(net.toy.violations).toEqual([]);
+  expect(net.toy.liveNonces()).toBe(0);
+  expect(net.named()).toEqual(named);
+}
+
+describe('a pooled attempt', () => {
+  it.each([
+    [2, 3],
+    [3, 5],
+    [7, 10],
+  ])('completes after one exchange, %d of %d, without a round of commitments', (t, n) => {
+    const { net, pools, sealed, sid, kinds } = setUp(t, n);
+    pools.issue(net, peer(1), 2);
+    net.beginAll(sealed, message, 0);
+    net.run();
+    for (let i = 1; i <= n; i++) expect(net.completion(peer(i), sid).attempts).toBeLessThan(2);
+    expect(kinds().sort()).toEqual(['pooled', 'result', 'share']);
+    expectClean(net, pools);
+  });
+
+  it.each([
+    [2, 3],
+    [7, 10],
+  ])('costs each other signer of %d of %d a package and a share, each holder a result', (t, n) => {
+    const { net, pools, sealed, sid } = setUp(t, n);
+    pools.issue(net, peer(1), 2);
+    net.beginAll(sealed, message, 0);
+    net.run();
+    const heard = net.sent.map(({ envelope }) => net.heard(sid, envelope).kind);
+    const count = (kind: string) => heard.filter((one) => one === kind).length;
+    expect([count('pooled'), count('share'), count('result')]).toEqual([t - 1, t - 1, n - 1]);
+    expectClean(net, pools);
+  });
+
+  it("S3: sends the driver's share to the signers when none of theirs arrived", () => {
+    const { net, pools, sealed, sid } = setUp();
+    pools.issue(net, peer(1), 2);
+    net.wire = ({ to, envelope, message: { kind } }) =>
+      to === peer(1) && kind === 'share' ? [] : [{ envelope, delayMs: 1 }];
+    net.beginAll(sealed, message, 0);
+    net.runUntil(() => net.outcomes(peer(2), sid).length > 0);
+    expect(net.completion(peer(2), sid).attempts).toBe(1);
+    expect(net.now).toBeGreaterThanOrEqual(SIGNING_TIMING.exchangeMs);
+    net.run();
+    expectClean(net, pools);
+  });
+
+  it('asks for commitments while the pool has too few, and uses the pool again afterwards', () => {
+    const { net, pools, sealed, kinds } = setUp();
+    net.beginAll(sealed, message);
+    net.run();
+    expect(kinds()).toContain('commitRequest');
+    pools.issue(net, peer(1), 1);
+    const next = net.proposal(peer(1), message, { salt: 1, fresh: true });
+    net.beginAll(next, message);
+    net.run();
+    expect(kinds(next.sid)).not.toContain('commitRequest');
+    expectClean(net, pools);
+  });
+
+  it('N1: a restarted signer reports its lost pair, is not blamed, and others sign', () => {
+    const { net, pools, sealed, sid, kinds } = setUp();
+    pools.issue(net, peer(1), 1);
+    for (const one of PARTIES.slice(1)) net.restart(one);
+    net.beginAll(sealed, message);
+    net.run();
+    expect(kinds()).toContain('spent');
+    expect(pools.lost.length).toBeGreaterThan(0);
+    for (const one of PARTIES) expect(net.completion(one, sid).state).toBe('completed');
+    expectClean(net, pools);
+  });
+
+  it('replaces a signer at once when its stream closes, without waiting for a timer', () => {
+    const { net, pools, sealed, sid } = setUp();
+    pools.issue(net, peer(1), 2);
+    net.beginAll(sealed, message, 0);
+    let struck: PeerId | undefined;
+    net.wire = ({ message: m, to, envelope }) => {
+      if (m.kind === 'pooled' && struck === undefined) {
+        struck = to;
+        net.at(0, () => net.kill(to));
+        net.at(5, () => net.input(peer(1), sid, { type: 'gone', peer: to }));
+      }
+      return [{ envelope, delayMs: 1 }];
+    };
+    net.runUntil(() => net.outcomes(peer(1), sid).length > 0);
+    expect(net.completion(peer(1), sid).attempts).toBe(2);
+    expect(net.now).toBeLessThan(50);
+    net.run();
+    expect(net.named()).toEqual([]);
+  });
+
+  it('S3: has a new driver soon after the stream to the old one closed', () => {
+    const { net, pools, sealed, sid } = setUp();
+    pools.issue(net, peer(1), 1);
+    net.beginAll(sealed, message, 0);
+    net.at(1, () => net.kill(peer(1)));
+    for (const one of PARTIES.slice(1)) {
+      net.at(2, () => net.input(one, sid, { type: 'gone', peer: peer(1) }));
+    }
+    net.runUntil(() => PARTIES.slice(1).every((one) => net.outcomes(one, sid).length > 0));
+    expect(net.now).toBeLessThan(400);
+    expect(net.named()).toEqual([]);
+  });
+
+  it('S5: convicts the signer of a wrong share', () => {
+    const { net, pools, sealed, sid } = setUp();
+    pools.issue(net, peer(1), 2);
+    let culprit: PeerId | undefined;
+    net.wire = ({ from, envelope, message: m }) => {
+      if (m.kind !== 'share' || from === peer(1)) return [{ envelope, delayMs: 1 }];
+      culprit ??= from;
+      if (from !== culprit) return [{ envelope, delayMs: 1 }];
+      const wrong = net.seal(from, sid, { ...m, share: scalarBytes(5n) });
+      return [{ envelope: wrong, delayMs: 1 }];
+    };
+    net.beginAll(sealed, message, 0);
+    net.run();
+    expect(net.completion(peer(1), sid).culprits).toEqual([culprit]);
+    expectClean(net, pools, culprit === undefined ? [] : [culprit]);
+  });
+});
+
+describe('N1, N2: a nonce pair makes one share', () => {
+  it('when a package arrives twice, in any session state', () => {
+    const { net, pools, sealed, sid } = setUp();
+    pools.issue(net, peer(1), 1);
+    net.wire = ({ envelope, message: m }) =>
+      m.kind === 'pooled'
+        ? [1, 1, 3, 700].map((delayMs) => ({ envelope, delayMs }))
+        : [{ envelope, delayMs: 2 }];
+    net.beginAll(sealed, message, 0);
+    net.run();
+    for (const one of PARTIES) {
+      const events = net.machine(one, sid).events.filter(({ kind }) => kind === 'share');
+      expect(events.length).toBeLessThan(2);
+    }
+    expectClean(net, pools);
+  });
+
+  it('when another driver names it: that driver gets no share, and is informed', () => {
+    const { net, pools, sealed, sid } = setUp();
+    const issued = pools.issue(net, peer(1), 1);
+    pools.of(net, peer(1)).pool.prune(() => true);
+    net.beginAll(sealed, message, 0);
+    net.runUntil(() => net.node(peer(3)).sessions.has(sid));
+    const body = packageOf(issued, [peer(2), peer(3), peer(4)]);
+    net.inject(peer(2), peer(3), sid, net.seal(peer(2), sid, body));
+    const answers = net.sent.filter(({ from, to }) => from === peer(3) && to === peer(2));
+    expect(answers.map((s) => net.heard(sid, s.envelope).kind)).toEqual(['spent']);
+    net.run();
+    expectClean(net, pools);
+  });
+
+  it('S5: when two sessions of one driver name it: the second gets no share and blames nobody', () => {
+    const { net, pools } = setUp();
+    const issued = pools.issue(net, peer(1), 1);
+    pools.of(net, peer(1)).pool.prune(() => true);
+    const signers = [1, 2, 3].map(peer);
+    const sids = [1, 2].map((salt) => {
+      const sealed = net.proposal(peer(1), message, { salt, fresh: true });
+      for (const one of PARTIES) net.begin(one, sealed, message);
+      net.runUntil(() => PARTIES.every((one) => net.node(one).sessions.has(sealed.sid)));
+      const seal = net.seal(peer(1), sealed.sid, packageOf(issued, signers, 9));
+      for (const one of [2, 3]) net.inject(peer(1), peer(one), sealed.sid, seal);
+      return sealed.sid;
+    });
+    const [first, second] = sids as [SessionId, SessionId];
+    const shares = (sid: SessionId, one: PeerId) =>
+      net.machine(one, sid).events.filter(({ kind }) => kind === 'share').length;
+    expect([2, 3].map((one) => shares(first, peer(one)))).toEqual([1, 1]);
+    expect([2, 3].map((one) => shares(second, peer(one)))).toEqual([0, 0]);
+    const answers = net.sent
+      .filter(({ from, to, sid }) => from !== peer(1) && to === peer(1) && sid === second)
+      .map(({ envelope }) => net.heard(second, envelope).kind);
+    expect(answers.filter((kind) => kind === 'spent')).toHaveLength(2);
+    net.run();
+    for (const one of PARTIES) expect(net.completion(one, second).culprits).toEqual([]);
+    expectClean(net, pools);
+  });
+
+  it('S5: and a report of earlier versions that it was used twice convicts nobody', () => {
+    const { net, pools, sealed, sid } = setUp();
+    const issued = pools.issue(net, peer(1), 1);
+    const signers = [1, 2, 3].map(peer);
+    net.begin(peer(5), sealed, message);
+    net.runUntil(() => net.node(peer(5)).sessions.has(sid));
+    const [first, second] = [1, 2].map((counter) =>
+      net.seal(peer(1), sid, packageOf(issued, signers, counter)),
+    ) as [Uint8Array, Uint8Array];
+    const evidence = { fault: 'twoUses', first, second } as const;
+    net.inject(peer(4), peer(5), sid, net.seal(peer(4), sid, { kind: 'blame', evidence }));
+    const { ignored, state } = net.machine(peer(5), sid);
+    expect(ignored.map(({ from }) => from)).toEqual([peer(4)]);
+    expect(state.culprits.size).toBe(0);
+  });
+
+  it('when the driver swaps its points: the pair is gone and nothing is signed', () => {
+    const { net, pools, sealed, sid } = setUp();
+    const issued = pools.issue(net, peer(1), 1);
+    net.wire = ({ envelope, message: m, to }) => {
+      if (m.kind !== 'pooled' || to === peer(1)) return [{ envelope, delayMs: 1 }];
+      const pairs = m.pairs.map((pair) => ({ ...pair, hiding: scalarBytes(77n) }));
+      const lie = net.seal(peer(1), sid, { ...m, pairs });
+      return [{ envelope: lie, delayMs: 1 }];
+    };
+    net.beginAll(sealed, message, 0);
+    net.run();
+    for (const one of PARTIES) expect(net.completion(one, sid).attempts).toBeGreaterThan(0);
+    for (const { author, seq } of issued) {
+      const { stock } = pools.of(net, author);
+      const keyEpoch = { keyId: net.dealt.key.keyId, epoch: 0 };
+      const taken = stock.take(keyEpoch, peer(1), seq);
+      const members = net.sent.some(({ to, envelope }) => {
+        const sent = net.heard(sid, envelope);
+        return to === author && sent.kind === 'pooled';
+      });
+      if (members) expect(taken).toBeUndefined();
+      else if (taken !== undefined) net.suite.wipeNonces(taken.nonces);
+    }
+    expectClean(net, pools);
+  });
+});
+
+describe('a bad network with pools', () => {
+  it('N1, S1, S5: with random kills and restarts, all complete and no nonce serves twice', () => {
+    for (let seed = 0; seed < 40; seed++) {
+      const rng = createRng(seed);
+      const { net, pools, sealed, sid } = setUp();
+      const weather = { drop: 0.15, duplicate: 0.3, delay: 30, straggle: 0, straggleMs: 0 };
+      net.wire = badWire(rng, weather);
+      for (const driver of PARTIES) pools.issue(net, driver, 1 + rng.below(3));
+      net.beginAll(sealed, message);
+      const victims = PARTIES.filter(() => rng.chance(0.5));
+      for (const victim of victims) {
+        net.at(rng.between(0, 100), () => net.kill(victim));
+        for (const one of PARTIES) {
+          net.at(rng.between(0, 300), () => net.input(one, sid, { type: 'gone', peer: victim }));
+        }
+        if (rng.chance(0.7) || victims.length > 2) {
+          net.at(rng.between(400, 1_400), () => {
+            net.restart(victim);
+            if (rng.chance(0.5)) pools.issue(net, victim, 1);
+            net.begin(victim, sealed, message);
+          });
+        }
+      }
+      net.run();
+      for (const [id, node] of net.nodes) {
+        if (!node.alive) continue;
+        expect(net.outcomes(id, sid).at(-1)?.state, `seed ${seed}`).toBe('completed');
+      }
+      expect(net.toy.violations, `seed ${seed}`).toEqual([]);
+      expect(net.named(), `seed ${seed}`).toEqual([]);
+    }
+  });
+});

@@ -1,0 +1,205 @@
+/**
+ * A node falls silent in the middle of a signature, and two others are asked for the same: how long
+ * their clients wait, and whether they get the same answer (S3, S6).
+ */
+import { describe, expect, it } from 'vitest';
+import { quantiles } from '../../../../bench/stats.ts';
+import type { PeerId, SessionId } from '../../../../src/base/brands.ts';
+import { toHex, utf8Bytes } from '../../../../src/base/bytes.ts';
+import { withLatency } from '../../../../src/mpc/protocols/sign/machine/latency.ts';
+import { SIGNING_TIMING } from '../../../../src/mpc/protocols/sign/machine/timing.ts';
+import type { SealedProposal, SignProposal } from '../../../../src/mpc/types.ts';
+import { createRng } from '../../../sim/random.ts';
+import { Net, peer } from './net.ts';
+import { Pools } from './pools.ts';
+
+const message = utf8Bytes('asked of three');
+const ASKED = [2, 3].map(peer);
+/** Of a cluster whose attempts take a few ms. */
+const PACED = withLatency(SIGNING_TIMING, [10]);
+
+interface Case {
+  readonly seed: number;
+  /** Which of the five falls silent, and when; in ms. */
+  readonly victim: number;
+  readonly silentAt: number;
+  /** When the others are asked, behind the first request. */
+  readonly askedAt: number;
+}
+
+/** The result that a node has, of whatever session. */
+function resultOf(net: Net, one: PeerId): { readonly result?: Uint8Array } {
+  const all = [...net.node(one).sessions.values()].flatMap(({ outcomes }) => outcomes);
+  const found = all.find((end) => end.state === 'completed');
+  return found?.state === 'completed' ? { result: found.record } : {};
+}
+
+/** Opens a session as the shell does: with the result, if the node has one by then. */
+function open(net: Net, one: PeerId, sealed: SealedProposal<SignProposal>, delayMs = 0): void {
+  net.at(delayMs, () => void net.begin(one, sealed, message, 0, resultOf(net, one)));
+}
+
+/** A net in which everybody has pairs of everybody. */
+function pairedNet(threshold = 3, n = 5): Net {
+  const pools = new Pools();
+  const net = new Net({ threshold, n, nonces: pools.portOf });
+  net.timing = () => PACED;
+  for (const one of net.dealt.shares.keys()) pools.issue(net, one, 16);
+  return net;
+}
+
+/** Proposals travel with the first message to a node, as the shell sends them. */
+function run({ seed, victim, silentAt, askedAt }: Case) {
+  const rng = createRng(seed);
+  const net = pairedNet();
+  const known = new Map<SessionId, SealedProposal<SignProposal>>();
+  const silent = peer(victim);
+  net.wire = ({ from, to, sid, envelope, now }) => {
+    if ((from === silent || to === silent) && now >= silentAt) return [];
+    const delayMs = rng.between(2, 8);
+    const sealed = known.get(sid);
+    if (sealed !== undefined) open(net, to, sealed, delayMs);
+    return [{ envelope, delayMs: delayMs + 0.001 }];
+  };
+  const ask = (n: number): SessionId => {
+    const sealed = net.proposal(peer(n), message, { salt: seed * 10 + n });
+    known.set(sealed.sid, sealed);
+    open(net, peer(n), sealed);
+    return sealed.sid;
+  };
+  const first = ask(1);
+  let sids: readonly SessionId[] = [];
+  net.at(askedAt, () => {
+    sids = [2, 3].map(ask);
+  });
+  const done = (): boolean =>
+    sids.length > 0 && sids.every((sid, i) => net.outcomes(ASKED[i]!, sid).length > 0);
+  net.runUntil(done);
+  const answers = sids.map((sid, i) => toHex(net.completion(ASKED[i]!, sid).result.signature));
+  expect(net.toy.violations).toEqual([]);
+  expect(net.named()).toEqual([]);
+  // A result that only some heard of before the network tore may have a twin; readers agree later.
+  const heard = victim === 1 && net.outcomes(silent, first).length > 0;
+  const torn = new Set(answers).size > 1 && !heard;
+  return { tookMs: net.now - askedAt, torn };
+}
+
+const SEEDS = Array.from({ length: 150 }, (_, seed) => seed);
+
+describe('two nodes that get a request that a third one has as well', () => {
+  it.each([
+    ['nobody falls silent: after a round of messages or two', 0, 50],
+    ['the first falls silent: after one wait for a driver', 1, 2 * PACED.rankMs],
+    ['a signer falls silent: after one wait for a signer', 4, 1.25 * PACED.sharesMs],
+  ] as const)('%s', (what, victim, limitMs) => {
+    const runs = SEEDS.map((seed) => {
+      const rng = createRng(~seed);
+      const silentAt = victim === 0 ? 1e9 : rng.between(0, 25);
+      return run({
+        seed,
+        victim: victim || 1,
+        silentAt,
+        askedAt: rng.between(0, seed % 3 === 0 ? 300 : 10),
+      });
+    });
+    const took = quantiles(runs.map(({ tookMs }) => tookMs));
+    const torn = runs.filter((one) => one.torn).length;
+    console.log(`${what}: ${JSON.stringify(took)}, ${torn} times two answers`);
+    expect(torn).toBe(0);
+    expect(took.max).toBeLessThan(limitMs);
+  });
+});
+
+/** Two requests of the same, where `first` has the lower session. */
+function rivals(first: number, second: number, net = pairedNet()) {
+  for (let salt = 0; ; salt++) {
+    const low = net.proposal(peer(first), message, { salt });
+    const high = net.proposal(peer(second), message, { salt: 100 + salt });
+    if (low.sid < high.sid) return { net, low, high };
+  }
+}
+
+const kindsOf = (net: Net, from: number, sid: SessionId): readonly string[] =>
+  net.sent
+    .filter((one) => one.from === peer(from) && one.sid === sid)
+    .map(({ envelope }) => net.heard(sid, envelope).kind);
+
+describe('a driver whose share went to a session with a lower id', () => {
+  /** 2 and 3 sign for the high session, whose driver 1 has signed for the low one by then. */
+  function held() {
+    const { net, low, high } = rivals(5, 1);
+    net.wire = ({ from, to, sid, envelope }) => {
+      // Nobody but 1 hears of the low session, and its driver hears nothing.
+      if (sid === low.sid) return to === peer(1) ? [{ envelope, delayMs: 1 }] : [];
+      return [{ envelope, delayMs: from === peer(1) ? 1 : 20 }];
+    };
+    for (const i of [1, 2, 3]) net.begin(peer(i), high, message);
+    for (const i of [1, 5]) net.begin(peer(i), low, message, 1);
+    net.run(50);
+    expect(kindsOf(net, 1, low.sid)).toContain('share');
+    const told = net.machine(peer(1), high.sid).events.map(({ kind }) => kind);
+    expect(told).toContain('gathered');
+    expect(net.outcomes(peer(1), high.sid)).toEqual([]);
+    return { net, low, high };
+  }
+
+  it('makes no second signature while that session may still complete (S6)', () => {
+    const { net, high } = held();
+    net.run(PACED.bindsMs - 60);
+    expect(net.outcomes(peer(1), high.sid)).toEqual([]);
+    net.run(20);
+    net.completion(peer(1), high.sid);
+  });
+
+  it('makes one at once when that session ends without a signature', () => {
+    const { net, low, high } = held();
+    net.input(peer(1), low.sid, { type: 'withdraw', code: 'REFUSED_BY_POLICY' });
+    net.completion(peer(1), high.sid);
+  });
+});
+
+describe('a driver whose signers stand back for a session with a lower id', () => {
+  it('asks them again soon, whichever party drives the other session', () => {
+    const { net, low, high } = rivals(1, 2);
+    // The low one is known, and nobody drives it.
+    for (const i of [3, 4, 5]) net.begin(peer(i), low, message);
+    for (const i of [2, 3, 4, 5]) net.begin(peer(i), high, message, 1);
+    net.run(10);
+    const first = kindsOf(net, 2, high.sid).filter((kind) => kind === 'pooled').length;
+    expect(first).toBe(2);
+    net.run(PACED.sharesMs / 2);
+    const then = kindsOf(net, 2, high.sid).filter((kind) => kind === 'pooled').length;
+    expect(then).toBe(4);
+  });
+});
+
+describe('a signer that always stands back', () => {
+  it.each(['0', 'f'])('delays others no longer than a bond lasts, for session %s...', (digit) => {
+    const { net, low: sealed } = rivals(1, 2, pairedNet(9, 10));
+    const by = digit.repeat(64) as SessionId;
+    const lie = net.seal(peer(2), sealed.sid, { kind: 'superseded', by });
+    net.wire = ({ from, to, envelope }) => {
+      if (to === peer(2) && from === peer(1))
+        net.at(2, () => net.inject(to, from, sealed.sid, lie));
+      return from === peer(2) || to === peer(2) ? [] : [{ envelope, delayMs: 1 }];
+    };
+    for (const i of [1, 3, 4, 5, 6, 7, 8, 9, 10]) net.begin(peer(i), sealed, message);
+    net.runUntil(() => net.outcomes(peer(1), sealed.sid).length > 0);
+    net.completion(peer(1), sealed.sid);
+    expect(net.named()).toEqual([]);
+    expect(net.now).toBeLessThan(2 * PACED.bindsMs);
+  });
+});
+
+describe('a holder that takes over', () => {
+  it('signs without the earlier drivers', () => {
+    const { net, low } = rivals(1, 2);
+    net.wire = ({ from, to, envelope }) => {
+      const cut = net.now > 1 && [from, to].includes(peer(1));
+      return cut ? [] : [{ envelope, delayMs: 1 }];
+    };
+    net.beginAll(low, message);
+    net.runUntil(() => [2, 3, 4, 5].some((i) => net.outcomes(peer(i), low.sid).length > 0));
+    expect(net.now).toBeLessThan(1.2 * PACED.rankMs);
+  });
+});

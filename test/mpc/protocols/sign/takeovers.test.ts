@@ -1,0 +1,125 @@
+/**
+ * The host that asked for a signature dies, and clients ask two others for the same. Both may take
+ * over at the same moment, on hosts that stand still now and then: their clients get one signature.
+ */
+import { expect, it } from 'vitest';
+import type { PeerId, SessionId } from '../../../../src/base/brands.ts';
+import { toHex, utf8Bytes } from '../../../../src/base/bytes.ts';
+import { withLatency } from '../../../../src/mpc/protocols/sign/machine/latency.ts';
+import { SIGNING_TIMING } from '../../../../src/mpc/protocols/sign/machine/timing.ts';
+import type { SealedProposal, SignProposal } from '../../../../src/mpc/types.ts';
+import { createRng, type Rng } from '../../../sim/random.ts';
+import { Net, peer } from './net.ts';
+import { Pools } from './pools.ts';
+
+const message = utf8Bytes('asked of three');
+const ASKED = [2, 3].map(peer);
+
+/** When a host stands still, as a process does that gets no processor. */
+class Standstills {
+  readonly #all: readonly { readonly from: number; readonly to: number }[];
+
+  constructor(rng: Rng, longestMs: number) {
+    const all: { from: number; to: number }[] = [];
+    for (let from = rng.between(0, 800); from < 5_000; ) {
+      const to = from + rng.between(0, longestMs);
+      all.push({ from, to });
+      from = to + rng.between(50, 800);
+    }
+    this.#all = all;
+  }
+
+  /** When something that is due at `time` is done. */
+  after = (time: number): number =>
+    this.#all.find(({ from, to }) => time >= from && time < to)?.to ?? time;
+}
+
+interface Case {
+  readonly n: number;
+  readonly threshold: number;
+  /** Whether commitments were exchanged ahead. */
+  readonly pooled: boolean;
+  readonly longestMs: number;
+}
+
+/** @returns what the two clients got. */
+function answersOf(seed: number, { n, threshold, pooled, longestMs }: Case): readonly string[] {
+  const rng = createRng(seed);
+  const pools = new Pools();
+  const net = new Net({ threshold, n, ...(pooled ? { nonces: pools.portOf } : {}) });
+  net.timing = () => withLatency(SIGNING_TIMING, [10]);
+  if (pooled) for (const one of net.dealt.shares.keys()) pools.issue(net, one, 16);
+  const still = new Map(
+    [...net.dealt.shares.keys()].map((p) => [p, new Standstills(rng, longestMs)]),
+  );
+  const doneAt = (one: PeerId, time: number): number => still.get(one)?.after(time) ?? time;
+
+  const known = new Map<SessionId, SealedProposal<SignProposal>>();
+  const begin = (one: PeerId, sealed: SealedProposal<SignProposal>, delayMs = 0): void => {
+    net.at(delayMs, () => {
+      const ends = [...net.node(one).sessions.values()].flatMap(({ outcomes }) => outcomes);
+      const end = ends.find(({ state }) => state === 'completed');
+      net.begin(one, sealed, message, 0, end?.state === 'completed' ? { result: end.record } : {});
+    });
+  };
+  const dead = peer(1);
+  const deadAt = rng.between(0, 25);
+  const lastAt = new Map<string, number>();
+  net.wire = ({ from, to, sid, envelope, now }) => {
+    if ((from === dead || to === dead) && now >= deadAt) return [];
+    const line = `${from} ${to}`;
+    const arrives = doneAt(to, doneAt(from, now) + rng.between(1, 6));
+    const at = Math.max(arrives, (lastAt.get(line) ?? 0) + 0.002);
+    lastAt.set(line, at);
+    const sealed = known.get(sid);
+    if (sealed !== undefined) begin(to, sealed, at - now);
+    return [{ envelope, delayMs: at - now + 0.001 }];
+  };
+  const input = net.input.bind(net);
+  net.input = (one, sid, what) => {
+    const waitMs = doneAt(one, net.now) - net.now;
+    // A process that goes on looks at its timers first.
+    const behindMs = what.type === 'message' ? 0.01 : 0;
+    if (waitMs === 0) input(one, sid, what);
+    else net.at(waitMs + behindMs, () => input(one, sid, what));
+  };
+
+  const ask = (one: PeerId): SessionId => {
+    const sealed = net.proposal(one, message, { salt: seed });
+    known.set(sealed.sid, sealed);
+    begin(one, sealed);
+    return sealed.sid;
+  };
+  const first = ask(dead);
+  let sids: readonly SessionId[] = [];
+  net.at(rng.between(0, 60), () => {
+    // A host that knows of a session of the request waits for its end.
+    sids = ASKED.map((one) => (net.node(one).sessions.has(first) ? first : ask(one)));
+  });
+  const ends = () => sids.map((sid, i) => net.outcomes(ASKED[i] as PeerId, sid)[0]);
+  net.runUntil(() => sids.length > 0 && !ends().includes(undefined));
+  // A signature that the dead host made, and told only one of them, has no such promise.
+  if (net.outcomes(dead, first).length > 0) return ['lost'];
+  return ends().map((end) =>
+    end?.state === 'completed' ? toHex(end.result.signature) : `${end?.state}`,
+  );
+}
+
+const SEEDS = Array.from({ length: 100 }, (_, seed) => seed);
+
+it.each<Case>([
+  { n: 3, threshold: 2, pooled: false, longestMs: 0 },
+  { n: 3, threshold: 2, pooled: false, longestMs: 600 },
+  { n: 3, threshold: 2, pooled: true, longestMs: 600 },
+  { n: 5, threshold: 3, pooled: false, longestMs: 300 },
+])(
+  'S6: two hosts give one answer: $threshold of $n, pairs: $pooled, stops of $longestMs ms',
+  (each) => {
+    const answers = SEEDS.map((seed) => answersOf(seed, each));
+    const torn = SEEDS.filter((seed) => new Set(answers[seed]).size > 1);
+    expect(torn, 'seeds with two answers').toEqual([]);
+    expect(
+      answers.flat().filter((answer) => /^[0-9a-f]{64,}$/.test(answer)).length,
+    ).toBeGreaterThan(20);
+  },
+);

@@ -1,0 +1,89 @@
+/** Equal requests get the same signature even after its result left every store. */
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import type { RequestId, SessionId } from '../../../src/base/brands.ts';
+import { Answers } from '../../../src/mpc/protocols/sign/answers.ts';
+import type { ResultRecord } from '../../../src/mpc/protocols/sign/machine/result.ts';
+import { memoryKeyValue, quietLogger, testSigner } from '../../support/world.ts';
+import { forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
+
+const ask = { key: 'k', message: Buffer.from('m'), fresh: false };
+const sign = (node: TestNode, fresh = false) => node.party.sign({ ...ask, fresh }, forever());
+const isOf = (name: string) => (key: string) => key.startsWith(name);
+
+describe('a request whose result was dropped', () => {
+  let cluster: TestCluster;
+  let given: Awaited<ReturnType<typeof sign>>;
+
+  /**
+   * Three holders and one other host; no store and no memory has the result. The newest signature
+   * is a fresh one, which did not become the answer.
+   */
+  beforeEach(async () => {
+    cluster = await TestCluster.start(4);
+    const requesters = cluster.nodes.map(({ peerId }) => peerId);
+    const wish = { name: 'k', suite: 'ed25519', threshold: 2, parties: 3, requesters };
+    await cluster.node(0).party.createKey(wish, forever());
+    await keyEverywhere(cluster);
+    await sign(cluster.node(0));
+    // Which of two results stands is chance; until then the newest is the answer.
+    let newest: typeof given;
+    do {
+      newest = await sign(cluster.node(0), true);
+      given = await sign(cluster.node(0));
+    } while (given.signature === newest.signature);
+    const { nodes, records } = cluster;
+    await until('nothing is on its way', () =>
+      nodes.every(({ disk }) => ![...disk.keys()].some(isOf('results'))),
+    );
+    for (const node of nodes) await cluster.kill(node);
+    records.byAddress.delete(given.address ?? '');
+  });
+  afterEach(() => cluster.stop());
+
+  const everybodyStarts = async (): Promise<void> => {
+    for (const node of cluster.nodes) await cluster.boot(node);
+  };
+
+  it('gets the same signature from any host, and its result is published again', async () => {
+    await everybodyStarts();
+    const { parties } = cluster.node(0).party.key('k');
+    const holds = ({ peerId }: TestNode) => parties.some((party) => party.peerId === peerId);
+    const other = cluster.nodes.find((node) => !holds(node));
+    const holder = cluster.nodes.filter(holds).at(-1);
+    for (const node of [other!, holder!]) {
+      const again = await sign(node);
+      expect(again).toMatchObject({ cached: true, signature: given.signature });
+      expect(again.sessionId).toBe(given.sessionId);
+      expect(again.signers).toEqual(given.signers);
+    }
+    await until('it stands again', () => cluster.records.byAddress.has(given.address ?? ''));
+  });
+
+  it('is signed again when the holders have forgotten the signature', async () => {
+    for (const { disk } of cluster.nodes) {
+      for (const key of disk.keys()) if (isOf('answers')(key)) disk.delete(key);
+    }
+    await everybodyStarts();
+    const again = await sign(cluster.node(0));
+    expect(again.cached).toBe(false);
+    expect(again.signature).not.toBe(given.signature);
+  });
+});
+
+it('remembers the newest answers, also across restarts', async () => {
+  const signers = [(await testSigner('ada')).peerId, (await testSigner('ben')).peerId];
+  const idOf = (i: number) => `${i}`.repeat(64) as RequestId;
+  const recordOf = (i: number) => {
+    const answer = { signature: new Uint8Array(64).fill(i), sid: 'ab'.repeat(32) as SessionId };
+    return { ...answer, requestId: idOf(i), signers } as unknown as ResultRecord;
+  };
+  const kv = memoryKeyValue();
+  const open = () => new Answers({ kv, logger: quietLogger, limit: 3 });
+  const first = open();
+  for (const i of [1, 2, 3]) await first.add(recordOf(i));
+  expect(await first.get(idOf(1))).toMatchObject({ signers, signature: recordOf(1).signature });
+  const next = open();
+  await next.add(recordOf(4));
+  const found = await Promise.all([1, 2, 3, 4].map((i) => next.get(idOf(i))));
+  expect(found.map((answer) => answer?.signature[0])).toEqual([undefined, 2, 3, 4]);
+});

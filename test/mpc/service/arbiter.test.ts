@@ -1,0 +1,55 @@
+/** The arbiter on a clock: bonds run out, and end when their driver disconnects. */
+import { describe, expect, it } from 'vitest';
+import type { PeerId, RequestId, SessionId } from '../../../src/base/brands.ts';
+import { Arbitration } from '../../../src/mpc/protocols/sign/arbiter.ts';
+import type { SealedProposal, SignProposal } from '../../../src/mpc/types.ts';
+import { testClock } from '../../support/world.ts';
+
+const driver = 'a driver' as PeerId;
+
+/** As much of a proposal as the arbiter looks at. */
+const session = (n: number, request = 1): SealedProposal<SignProposal> =>
+  ({
+    sid: `${n}` as SessionId,
+    proposal: { fresh: false, requestId: `request ${request}` as RequestId },
+  }) as SealedProposal<SignProposal>;
+
+function desk() {
+  const clock = testClock();
+  const standBack = new Map<SessionId, SessionId | undefined>();
+  const arbiter = new Arbitration(clock, ({ sid, standBack: now }) => standBack.set(sid, now?.by));
+  return { arbiter, clock, standBack };
+}
+
+describe('the arbiter of a node', () => {
+  it('frees it when the bond to a driver runs out', () => {
+    const { arbiter, clock, standBack } = desk();
+    arbiter.step({ type: 'opened' }, session(5));
+    arbiter.step({ type: 'released', driver, bindsMs: 300 }, session(5));
+    arbiter.step({ type: 'opened' }, session(3));
+    expect(standBack.get(session(3).sid)).toBe(session(5).sid);
+    clock.advance(299);
+    expect(standBack.get(session(3).sid)).toBe(session(5).sid);
+    clock.advance(2);
+    expect(standBack.get(session(3).sid)).toBeUndefined();
+    expect(standBack.get(session(5).sid)).toBe(session(3).sid);
+    expect(arbiter.timers).toBe(0);
+  });
+
+  it('frees it of a driver that is gone, in all requests', () => {
+    const { arbiter, standBack } = desk();
+    for (const request of [1, 2]) {
+      const [low, high] = [session(request, request), session(request + 5, request)];
+      arbiter.step({ type: 'opened' }, high);
+      arbiter.step({ type: 'released', driver, bindsMs: 300 }, high);
+      arbiter.step({ type: 'opened' }, low);
+      expect(standBack.get(low.sid)).toBe(high.sid);
+    }
+    arbiter.gone('another' as PeerId);
+    expect([1, 2].map((n) => standBack.get(session(n).sid))).not.toContain(undefined);
+    arbiter.gone(driver);
+    expect([1, 2].map((n) => standBack.get(session(n).sid))).toEqual([undefined, undefined]);
+    expect(arbiter.timers).toBe(0);
+    arbiter.close();
+  });
+});

@@ -1,0 +1,40 @@
+/** Which session follows when one ends without a signature. */
+import { describe, expect, it } from 'vitest';
+import { BzzzError, type ErrorCode } from '../../../src/base/errors.ts';
+import { nextStep } from '../../../src/mpc/protocols/sign/ask-again.ts';
+import { sessionMs } from '../../../src/mpc/protocols/sign/plan-signature.ts';
+import type { Party } from '../../../src/mpc/types.ts';
+
+const MINUTE = 60_000;
+const key = { threshold: 2, parties: Array.from({ length: 3 }, () => ({}) as Party) };
+
+it.each([
+  [MINUTE, MINUTE],
+  [10 * MINUTE, 10 * MINUTE],
+  [11 * MINUTE, 5.5 * MINUTE],
+  [24 * 60 * MINUTE, 10 * MINUTE],
+  [0, 1],
+])('of %i ms, the next session gets %i', (leftMs, expected) => {
+  expect(sessionMs(leftMs)).toBe(expected);
+});
+
+describe('after a session that ended with', () => {
+  const no = { code: 'REFUSED_BY_POLICY', rule: 'approval' };
+  const busy = { code: 'BUSY' };
+  it.each<
+    [ErrorCode, Readonly<Record<string, unknown>>, 'now' | 'later' | 'end', 'now' | 'later' | 'end']
+  >([
+    ['SESSION_EXPIRED', {}, 'now', 'now'],
+    ['INTERRUPTED', {}, 'now', 'now'],
+    ['CANCELLED', {}, 'end', 'end'],
+    ['BUSY', {}, 'end', 'later'],
+    ['REFUSED_BY_POLICY', { rule: 'rate' }, 'end', 'later'],
+    ['REFUSED_BY_POLICY', { refused: [no, no] }, 'end', 'end'],
+    ['REFUSED_BY_POLICY', { refused: [no, busy] }, 'end', 'later'],
+    ['REFUSED_BY_POLICY', { refused: [no, no, { code: 'DRAINING' }] }, 'end', 'end'],
+  ])('%s %j: the first %s, a later one %s', (code, details, first, later) => {
+    const error = new BzzzError(code, 'no signature', { details });
+    expect(nextStep(error, key, false)).toBe(first);
+    expect(nextStep(error, key, true)).toBe(later);
+  });
+});

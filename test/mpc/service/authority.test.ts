@@ -1,0 +1,342 @@
+/** Attacks on keys by fewer members than the threshold, with old, forged or received data. */
+import { ed25519 } from '@noble/curves/ed25519.js';
+import { afterEach, expect, it } from 'vitest';
+import { toHex, utf8Bytes } from '../../../src/base/bytes.ts';
+import { encode } from '../../../src/base/codec.ts';
+import { encodeCertificate, verifyCertificate } from '../../../src/mpc/certificate/certificate.ts';
+import { planChangeOf, sealConsent, sealDenial } from '../../../src/mpc/certificate/consents.ts';
+import { sealRetirement } from '../../../src/mpc/certificate/retirement.ts';
+import { CHANGE_TOPIC, decodeChanges, encodeChanges } from '../../../src/mpc/changes/wire.ts';
+import { sealProposal } from '../../../src/mpc/proposal.ts';
+import { pack, sealMessage } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
+import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
+import { termsOf } from '../../../src/mpc/terms.ts';
+import type { KeyInfo, Party, ReshareProposal } from '../../../src/mpc/types.ts';
+import { amendCertificate } from '../../support/certificates.ts';
+import type { SeenFrame } from '../../support/memory-net.ts';
+import {
+  type ClusterOptions,
+  clusterId,
+  forever,
+  keyEverywhere,
+  TestCluster,
+  type TestNode,
+  until,
+} from './cluster.ts';
+
+let cluster: TestCluster;
+afterEach(() => cluster.stop());
+
+const DAY_MS = 86_400_000;
+const idsOf = (nodes: readonly TestNode[]) => nodes.map(({ peerId }) => peerId);
+const soon = (ms: number) => new Promise((done) => setTimeout(done, ms));
+
+/** A key of the first nodes, 2 sign, that everybody knows. */
+async function world(
+  count: number,
+  holders: number,
+  setup: ClusterOptions = { consents: () => false },
+): Promise<TestNode[]> {
+  cluster = await TestCluster.start(count, setup);
+  const participants = idsOf(cluster.nodes.slice(0, holders));
+  const wish = { name: 'release', suite: 'ed25519', threshold: 2, participants };
+  await cluster.node(0).party.createKey(wish, forever());
+  await keyEverywhere(cluster);
+  return cluster.nodes;
+}
+const standing = ({ party }: TestNode): string => {
+  const { status, epoch } = party.key('release');
+  return `${status} ${epoch}`;
+};
+/** Much later, on every host. */
+const later = (ms: number): void => {
+  for (const { clock } of cluster.nodes) clock.wallMs = () => Date.now() + ms;
+};
+
+/** A faulty host stores any certificate that it likes. */
+const adopt = ({ deps }: TestNode, certificate: Uint8Array) =>
+  deps.keyring.trust(verifyCertificate(certificate, clusterId).chain);
+
+const inOrder = (nodes: readonly TestNode[]) =>
+  [...nodes].sort((a, b) => (a.peerId < b.peerId ? -1 : 1));
+const partiesOf = (nodes: readonly TestNode[]): readonly Party[] =>
+  nodes.map(({ peerId }, i) => ({ peerId, index: i + 1, role: 'persistent' }));
+
+/**
+ * Two hosts give a key to themselves. They need the secret of no share: 1 G, 2 G and 3 G lie on a
+ * line.
+ */
+function forgedLink(
+  evil: readonly TestNode[],
+  key: KeyInfo,
+  of: Pick<ReshareProposal, 'keyEpoch' | 'previous' | 'removed'>,
+) {
+  const { signer, peerId: proposer } = evil[0] as TestNode;
+  const group = ed25519.Point.fromBytes(key.groupKey);
+  const outcome = {
+    groupKey: key.groupKey,
+    commitments: [key.groupKey, key.groupKey],
+    verifyingShares: [group.multiply(2n).toBytes(), group.multiply(3n).toBytes()],
+  };
+  const proposal: ReshareProposal = {
+    ...{ v: 1, kind: 'reshare', clusterId, proposer, suite: 'ed25519', ttlMs: 1_000 },
+    ...{ rosterEpoch: cluster.roster().epoch, keyId: key.keyId, ...of },
+    ...{ nonce: new Uint8Array(16).fill(of.keyEpoch + 1), threshold: 2, parties: partiesOf(evil) },
+    ...{ dealers: idsOf(evil), witnesses: [], requesters: idsOf(evil) },
+  };
+  const sealed = sealProposal(proposal, signer);
+  const said = { v: 1, sid: sealed.sid, keyId: key.keyId, ...outcome } as const;
+  const statement = { ...said, transcript: new Uint8Array(32) } as never;
+  const link = encodeCertificate(
+    sealed.envelope,
+    evil.map((node) => sealMessage(clusterId, node.signer, 'statement', statement)),
+  );
+  return { sealed, link };
+}
+
+it('former holders cannot replace epochs that they do not know', async () => {
+  const nodes = await world(5, 3, {});
+  const [x, y, c] = nodes as [TestNode, TestNode, TestNode];
+  const { certificate, hash, key } = x.deps.keyring.get('release');
+  const now = nodes.slice(2);
+  const wish = { key: 'release', threshold: 2, participants: idsOf(now), timeoutMs: 15_000 };
+  await c.party.changeKey(wish, forever());
+  await c.party.changeKey({ key: 'release', timeoutMs: 15_000 }, forever());
+  await until('epoch 2', () => nodes.every(({ party }) => party.key('release').epoch === 2));
+  await until('shares', () => now.every((node) => standing(node) === 'active 2'));
+
+  const evil = inOrder([x, y]);
+  const parties = partiesOf(evil);
+  const link = (keyEpoch: number, previous: Uint8Array, removed: readonly TestNode[]) =>
+    forgedLink(evil, key, { keyEpoch, previous, removed: idsOf(removed) }).link;
+  const change = planChangeOf(key, 0, { ...termsOf(key), parties, requesters: idsOf(evil) });
+  const consents = evil.map(
+    ({ signer }) => sealConsent(change.id, Date.now(), clusterId, signer).envelope,
+  );
+  const forged = encode({
+    ...{ v: 3, links: [certificate, link(0, hash, [c]), link(98, new Uint8Array(32), [])] },
+    changes: [{ body: change.body, consents }],
+  });
+  expect((await adopt(x, forged)).key.epoch).toBe(99);
+  for (const node of now) node.party.peerConnected(x.peerId);
+  const hasReported = ({ events }: TestNode): boolean =>
+    events.some(({ kind }) => kind === 'key.conflict');
+  await until('all report the conflict', () => now.every(hasReported));
+  expect(now.map(standing)).toEqual(now.map(() => 'active 2'));
+});
+
+it('a holder that was left out keeps its share even when it gets the new certificate', async () => {
+  const [x, y, c] = (await world(3, 3)) as [TestNode, TestNode, TestNode];
+  const { certificate, hash, key } = x.deps.keyring.get('release');
+  const left = { keyEpoch: 0, previous: hash, removed: [c.peerId] };
+  const { sealed, link } = forgedLink(inOrder([x, y]), key, left);
+  await adopt(x, encode({ v: 2, links: [certificate, link] }));
+  // Whoever is asked to take part, or hears of the session, knows it from then on.
+  const asked = wire.propose({ proposal: sealed.envelope, token: new Uint8Array(), message: null });
+  await x.deps.direct.request(c.peerId, TOPICS.propose, asked);
+  const sent = wire.message(sealed.sid, pack('certificate', link));
+  await x.deps.direct.send(c.peerId, TOPICS.message, sent);
+  await until('c reports the conflict', () => c.events.some(({ kind }) => kind === 'key.conflict'));
+  expect(standing(c)).toBe('active 0');
+});
+
+it('a consent that is older than a day retires no key', async () => {
+  const [a, b, m] = (await world(3, 3)) as [TestNode, TestNode, TestNode];
+  await a.party.retireKey({ key: 'release' });
+  await until('b is asked', () => b.party.key('release').changes !== undefined);
+  const heard = cluster.net.frames
+    .filter(({ topic, from }) => topic === CHANGE_TOPIC && from === a.peerId)
+    .flatMap(({ body }) => decodeChanges(body).flatMap(({ consents }) => consents));
+  await a.party.startKey('release');
+  later(300 * DAY_MS);
+  const { key, changes, certificate } = m.deps.keyring.get('release');
+  const { id, body } = planChangeOf(key, changes, null);
+  const own = sealConsent(id, Date.now() + 300 * DAY_MS, clusterId, m.signer).envelope;
+  const agreed = { body, consents: [heard[0] as Uint8Array, own] };
+  await adopt(m, amendCertificate(certificate, agreed, clusterId));
+  for (const node of [a, b]) node.party.peerConnected(m.peerId);
+  const seesEnd = ({ party }: TestNode) => party.key('release').conflicts?.[0]?.terms === null;
+  await until('both report the conflict', () => [a, b].every(seesEnd));
+  expect([a, b].map(standing)).toEqual(['active 0', 'active 0']);
+});
+
+it('an expired consent to other holders does not let them take the key', async () => {
+  const [a, b, faulty, outsider] = (await world(4, 3)) as [TestNode, TestNode, TestNode, TestNode];
+  const { certificate, hash, key } = a.deps.keyring.get('release');
+  const evil = inOrder([faulty, outsider]);
+  const { id, body } = planChangeOf(key, 0, {
+    ...termsOf(key),
+    parties: partiesOf(evil),
+    requesters: idsOf(evil),
+  });
+  const consents = [a, faulty].map(
+    ({ signer }) => sealConsent(id, Date.now() - 300 * DAY_MS, clusterId, signer).envelope,
+  );
+  const { link } = forgedLink(evil, key, { keyEpoch: 0, previous: hash, removed: idsOf([a, b]) });
+  const forged = encode({ v: 3, links: [certificate, link], changes: [{ body, consents }] });
+  for (const { deps } of [a, b]) {
+    expect((await deps.keyring.add(forged, { from: faulty.peerId })).added).toBe(false);
+  }
+  expect([a, b].map(standing)).toEqual(['active 0', 'active 0']);
+});
+
+it('an operator who starts a key again withdraws the consent to its end', async () => {
+  const [a, b] = (await world(3, 3)) as [TestNode, TestNode];
+  await a.party.retireKey({ key: 'release' });
+  await until('b is asked', () => b.party.key('release').changes !== undefined);
+  await a.party.startKey('release');
+  const id = b.party.key('release').changes?.[0]?.sessionId ?? '';
+  const said = () => b.party.sessions.get(id).parties.find(({ peerId }) => peerId === a.peerId);
+  await until('b knows that a has taken it back', () => said()?.state === 'denied');
+  await b.party.sessions.approve(id);
+  await soon(200);
+  expect([a, b].map(standing)).toEqual(['active 0', 'active 0']);
+});
+
+it('a change that was denied can be asked for again', async () => {
+  const [a, b, c] = (await world(3, 3)) as [TestNode, TestNode, TestNode];
+  const isAsked = () => [b, c].every(({ party }) => party.key('release').changes !== undefined);
+  const ask = () =>
+    a.party.changeRules({ key: 'release', policy: 'approve', timeoutMs: 20_000 }, forever());
+  const first = expect(ask()).rejects.toThrow(/stays as it is/);
+  await until('asked', isAsked);
+  const id = b.party.key('release').changes?.[0]?.sessionId ?? '';
+  for (const { party } of [b, c]) await party.sessions.deny(id, 'not today');
+  await first;
+  await until('over', () =>
+    [b, c].every(({ party }) => party.key('release').changes === undefined),
+  );
+  const second = ask();
+  await until('asked again', isAsked);
+  await b.party.sessions.approve(id);
+  expect((await second).policy).toBe('approve');
+});
+
+it('changes that are over on arrival are neither stored nor passed on', async () => {
+  const [a, b, m] = (await world(4, 3)) as [TestNode, TestNode, TestNode];
+  const { key } = m.deps.keyring.get('release');
+  const told = (perMinute: number, isOpen: boolean): Uint8Array => {
+    const { id, body } = planChangeOf(key, 0, { ...termsOf(key), limits: { perMinute } });
+    const no = { change: id, timeMs: Date.now(), reason: '' };
+    const denials = (isOpen ? [] : [m, b]).map(
+      ({ signer }) => sealDenial(no, clusterId, signer).envelope,
+    );
+    return encodeChanges([{ body, consents: [], denials }]);
+  };
+  const passedOn = () =>
+    cluster.net.frames.filter(({ from, topic }) => from === a.peerId && topic === CHANGE_TOPIC);
+  for (let n = 1; n <= 20; n++) {
+    await m.deps.direct.request(a.peerId, CHANGE_TOPIC, told(n, false));
+  }
+  await soon(100);
+  expect(passedOn()).toEqual([]);
+  expect([...a.disk.keys()].filter((row) => row.startsWith('changes!'))).toEqual([]);
+  // Of those that stay open there are four, and one that is refused hides no other.
+  for (let n = 30; n <= 40; n++) await m.deps.direct.request(a.peerId, CHANGE_TOPIC, told(n, true));
+  expect(a.party.key('release').changes).toHaveLength(4);
+  const { body, id } = planChangeOf(key, 0, { ...termsOf(key), policy: 'approve' });
+  const yes = sealConsent(id, Date.now(), clusterId, b.signer).envelope;
+  const junk = decodeChanges(told(50, true));
+  const mixed = encodeChanges([...junk, { body, consents: [yes], denials: [] }]);
+  await m.deps.direct.request(a.peerId, CHANGE_TOPIC, mixed);
+  expect(a.party.key('release').changes?.map(({ sessionId }) => sessionId)).toContain(id);
+});
+
+it('a stopped key does not sign any more, even in a running session', async () => {
+  const [a, b] = (await world(2, 2)) as [TestNode, TestNode];
+  const held: SeenFrame[] = [];
+  let isHolding = true;
+  cluster.net.tamper = (frame) => {
+    if (!isHolding || frame.from !== a.peerId || frame.topic !== TOPICS.message) return 'pass';
+    held.push(frame);
+    return 'drop';
+  };
+  const message = utf8Bytes('x');
+  const asked = { key: 'release', message, fresh: false, timeoutMs: 3_000 };
+  const outcome = a.party.sign(asked, forever()).then(
+    () => 'signed',
+    () => 'not signed',
+  );
+  await until('b takes part', () => held.length > 0 && b.party.liveSessions > 0);
+  await b.party.stopKey('release');
+  isHolding = false;
+  for (const frame of held) cluster.net.inject({ ...frame, to: b.peerId });
+  expect(await outcome).toBe('not signed');
+});
+
+it('a stopped key does not sign a request that was admitted before', async () => {
+  const [a, b] = (await world(2, 2)) as [TestNode, TestNode];
+  const disk = Promise.withResolvers<void>();
+  let isLooking = false;
+  cluster.records.slow = (name) => {
+    if (name !== b.name) return Promise.resolve();
+    isLooking = true;
+    return disk.promise;
+  };
+  const asked = { key: 'release', message: utf8Bytes('x'), fresh: false, timeoutMs: 2_000 };
+  const outcome = a.party.sign(asked, forever()).then(
+    () => 'signed',
+    () => 'not signed',
+  );
+  await until('b looks for a result', () => isLooking);
+  await b.party.stopKey('release');
+  disk.resolve();
+  expect(await outcome).toBe('not signed');
+});
+
+it('a repeated command consents once', async () => {
+  const [a] = (await world(3, 3)) as [TestNode];
+  const rules = { key: 'release', policy: 'approve', timeoutMs: 1 } as const;
+  for (let i = 0; i < 5; i++) await a.party.changeRules(rules, forever()).catch(() => {});
+  const said = cluster.net.frames
+    .filter(({ topic, from }) => topic === CHANGE_TOPIC && from === a.peerId)
+    .flatMap(({ body }) => decodeChanges(body).flatMap(({ consents }) => consents));
+  // Each would be later than the one before, and later than now: others leave such words out.
+  expect(new Set(said.map(toHex)).size).toBe(1);
+});
+
+it('the statement of one host that a key is retired asks operators once', async () => {
+  const [a, b, c] = (await world(3, 3)) as [TestNode, TestNode, TestNode];
+  const word = sealRetirement(a.deps.keyring.get('release'), Date.now(), clusterId, a.signer);
+  const asked = () => [b, c].every(({ party }) => party.key('release').changes !== undefined);
+  for (const { peerId } of [b, c]) await a.deps.direct.send(peerId, TOPICS.retire, word);
+  await until('asked', asked);
+  const id = b.party.key('release').changes?.[0]?.sessionId ?? '';
+  for (const { party } of [b, c]) await party.sessions.deny(id, 'it is in use');
+  await until('over', () => b.party.key('release').changes === undefined);
+  await a.deps.direct.send(b.peerId, TOPICS.retire, word);
+  await soon(200);
+  expect(b.party.key('release').changes).toBeUndefined();
+});
+
+it('a change that is older than a day is not asked again, even when a host still sends it', async () => {
+  const [a, , m] = (await world(3, 3)) as [TestNode, TestNode, TestNode];
+  const { key } = m.deps.keyring.get('release');
+  const told = (perMinute: number, timeMs: number): Uint8Array => {
+    const { id, body } = planChangeOf(key, 0, { ...termsOf(key), limits: { perMinute } });
+    const yes = sealConsent(id, timeMs, clusterId, m.signer).envelope;
+    return encodeChanges([{ body, consents: [yes], denials: [] }]);
+  };
+  await m.deps.direct.request(a.peerId, CHANGE_TOPIC, told(1, Date.now() - DAY_MS - 1_000));
+  expect(a.party.key('release').changes).toBeUndefined();
+  await m.deps.direct.request(a.peerId, CHANGE_TOPIC, told(2, Date.now()));
+  expect(a.party.key('release').changes).toHaveLength(1);
+});
+
+it('one host cannot ask more questions by denying its own', async () => {
+  const [a, m] = (await world(2, 2)) as [TestNode, TestNode];
+  const ask = async (perMinute: number): Promise<string> => {
+    const rules = { key: 'release', limits: { perMinute }, timeoutMs: 1 };
+    const code = await m.party.changeRules(rules, forever()).catch(({ code }) => code);
+    // Without its own yes a key of two holders keeps its rules: the change is over.
+    const id = m.party.key('release').changes?.[0]?.sessionId;
+    if (id !== undefined) await m.party.sessions.deny(id, '');
+    return code;
+  };
+  const codes: string[] = [];
+  for (let n = 1; n <= 8; n++) codes.push(await ask(n));
+  expect(codes.slice(4)).toEqual(['BUSY', 'BUSY', 'BUSY', 'BUSY']);
+  await soon(100);
+  const asked = a.events.filter(({ kind, data }) => kind === 'key.change' && data.state === 'open');
+  expect(new Set(asked.map(({ data }) => data.sessionId)).size).toBe(4);
+});

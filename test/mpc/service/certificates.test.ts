@@ -1,0 +1,99 @@
+/** How nodes learn the keys of the cluster from each other. */
+import { afterEach, expect, it } from 'vitest';
+import { BzzzError } from '../../../src/base/errors.ts';
+import { verifyCertificate } from '../../../src/mpc/certificate/certificate.ts';
+import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
+import { manyKeys } from '../../support/many-keys.ts';
+import { testRandom } from '../../support/world.ts';
+import { clusterId, TestCluster, type TestNode, until } from './cluster.ts';
+
+const random = testRandom('certificates');
+let cluster: TestCluster;
+afterEach(() => cluster.stop());
+
+/** A node starts again and knows more keys than before. */
+async function teach(node: TestNode, count: number): Promise<void> {
+  const holders = cluster.nodes.map(({ signer }) => signer);
+  await cluster.kill(node);
+  for (const [row, value] of manyKeys(count, clusterId, holders, random)) {
+    node.disk.set(`keys!${row}`, value);
+  }
+  await cluster.boot(node);
+}
+
+it('an answer has at most 512 KiB, and the rest is requested again', async () => {
+  cluster = await TestCluster.start(3);
+  const [taught, asker] = cluster.nodes as [TestNode, TestNode];
+  await teach(taught, 300);
+  const question = wire.certsRequest([]);
+  const { direct } = asker.deps;
+  const answer = await direct.request(taught.peerId, TOPICS.certificates, question);
+  const { certificates, more } = wire.readCertsAnswer(answer);
+  expect(answer.length).toBeLessThan(512 * 1_024 + 16_384);
+  expect(certificates.length).toBeLessThan(300);
+  expect(more).toBe(true);
+  asker.party.peerConnected(taught.peerId);
+  await until('all are known', () => asker.party.keys().length === 300);
+}, 60_000);
+
+it.each(['keys/3', 'an earlier release'])(
+  'a refused certificate does not prevent others from being learned: %s',
+  async (peer) => {
+    const supports = (_peer: unknown, tag: string) => tag !== 'keys/3' || peer === 'keys/3';
+    cluster = await TestCluster.start(3, { tags: () => ({ supports, allSupport: () => false }) });
+    const [taught, asker] = cluster.nodes as [TestNode, TestNode];
+    await teach(taught, 300);
+    const { keyring } = asker.deps;
+    const add = keyring.add.bind(keyring);
+    // So many have no room here that an answer has nothing else.
+    const unwanted = new Set(
+      taught.deps.keyring
+        .list()
+        .slice(0, 290)
+        .map(({ key }) => key.keyId),
+    );
+    keyring.add = (certificate, ...rest) => {
+      const { keyId, epoch } = verifyCertificate(certificate, clusterId).keyInfo;
+      if (!unwanted.has(keyId)) return add(certificate, ...rest);
+      return Promise.reject(new BzzzError('TOO_LARGE', 'full', { details: { keyId, epoch } }));
+    };
+    asker.party.peerConnected(taught.peerId);
+    await until('the others are known', () => asker.party.keys().length === 10);
+  },
+  60_000,
+);
+
+it('a pull ends at the first malformed certificate, with one line in the log', async () => {
+  const certificates = Array.from({ length: 4_096 }, () => new Uint8Array(1));
+  const junk = wire.certsAnswer({ certificates, retirements: [], more: true });
+  cluster = await TestCluster.start(2);
+  const [asker, faulty] = cluster.nodes as [TestNode, TestNode];
+  await until('the first pulls are over', () => cluster.net.frames.length > 0);
+  asker.deps.direct.request = async () => junk;
+  const warnings = () => asker.log.filter((line) => line.startsWith('warn'));
+  await until('the warning', () => {
+    if (warnings().length === 0) asker.party.peerConnected(faulty.peerId);
+    return warnings().length > 0;
+  });
+  expect(warnings()).toEqual([expect.stringContaining('a member sent an invalid certificate')]);
+});
+
+it('a host pulls again when the announcement of a peer arrives after its stream opened', async () => {
+  let isAnnounced = false;
+  const tags = () => ({ supports: () => isAnnounced, allSupport: () => isAnnounced });
+  cluster = await TestCluster.start(3, { tags });
+  const [asker, taught] = cluster.nodes as [TestNode, TestNode];
+  const ranges = () =>
+    cluster.net.frames
+      .filter(
+        ({ from, to, topic }) =>
+          from === asker.peerId && to === taught.peerId && topic === TOPICS.certificates,
+      )
+      .map(({ body }) => wire.readCertsRequest(body).range);
+  asker.party.peerConnected(taught.peerId);
+  await until('the first pull', () => ranges().length === 1);
+  isAnnounced = true;
+  for (let i = 0; i < 3; i++) asker.party.peerAnnounced(taught.peerId);
+  await until('the second pull', () => ranges().length === 2);
+  expect(ranges()).toEqual([undefined, { after: null, upTo: null }]);
+});

@@ -1,0 +1,364 @@
+/** Only the operators of a key's holders can give it away, change its rules or end it. */
+import { afterEach, describe, expect, it } from 'vitest';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { BzzzError } from '../../../src/base/errors.ts';
+import { planChangeOf } from '../../../src/mpc/certificate/consents.ts';
+import { sealRetirement } from '../../../src/mpc/certificate/retirement.ts';
+import { CHANGE_TOPIC, encodeChanges } from '../../../src/mpc/changes/wire.ts';
+import { sealToken } from '../../../src/mpc/join-token.ts';
+import { seatParties } from '../../../src/mpc/proposal.ts';
+import { planChange } from '../../../src/mpc/protocols/dkg/plan-change.ts';
+import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
+import { termsOf } from '../../../src/mpc/terms.ts';
+import type { SeenFrame } from '../../support/memory-net.ts';
+import { testRandom } from '../../support/world.ts';
+import {
+  type ClusterOptions,
+  clusterId,
+  forever,
+  keyEverywhere,
+  TestCluster,
+  type TestNode,
+  until,
+} from './cluster.ts';
+
+let cluster: TestCluster;
+afterEach(() => cluster.stop());
+
+const idsOf = (nodes: readonly TestNode[]) => nodes.map(({ peerId }) => peerId);
+
+/** A key of the first `holders` nodes that everybody knows. */
+async function world(
+  { count, holders, threshold }: { count: number; holders: number; threshold: number },
+  setup: ClusterOptions = {},
+  more: object = {},
+): Promise<TestNode[]> {
+  cluster = await TestCluster.start(count, setup);
+  const { nodes } = cluster;
+  const participants = idsOf(nodes.slice(0, holders));
+  const wish = { name: 'release', suite: 'ed25519', threshold, participants, ...more };
+  await cluster.node(0).party.createKey(wish, forever());
+  await keyEverywhere(cluster);
+  return nodes;
+}
+
+const says =
+  (...names: readonly string[]) =>
+  (name: string): boolean =>
+    names.includes(name);
+
+const reshare = (node: TestNode, next: readonly TestNode[], threshold = 2, timeoutMs = 1_500) =>
+  node.party.changeKey(
+    { key: 'release', threshold, participants: idsOf(next), timeoutMs },
+    forever(),
+  );
+const sign = (node: TestNode, text: string) =>
+  node.party.sign({ key: 'release', message: utf8Bytes(text), fresh: false }, forever());
+const standing = (node: TestNode): string => {
+  const { status, epoch } = node.party.key('release');
+  return `${status} ${epoch}`;
+};
+const all = (nodes: readonly TestNode[], what: string) =>
+  until(`${what}: ${nodes.map(standing).join(', ')}`, () =>
+    nodes.every((node) => standing(node) === what),
+  );
+const failure = async (work: Promise<unknown>): Promise<BzzzError> => {
+  const error = await work.then(
+    () => undefined,
+    (thrown: unknown) => thrown,
+  );
+  if (error instanceof BzzzError) return error;
+  throw new Error(`no failure: ${error}`);
+};
+
+describe('a takeover', () => {
+  it('fails for two holders of a 3-of-5 key', async () => {
+    const setup = { consents: says('node3', 'node4') };
+    const nodes = await world({ count: 5, holders: 5, threshold: 3 }, setup);
+    const [a, b, c, x, y] = nodes as [TestNode, TestNode, TestNode, TestNode, TestNode];
+    const error = await failure(reshare(x, [x, y]));
+    expect(error).toMatchObject({ code: 'SESSION_EXPIRED' });
+    expect([...(error.details.waitingFor as string[])].sort()).toEqual(idsOf([a, b, c]).sort());
+    expect(nodes.map(standing)).toEqual(nodes.map(() => 'active 0'));
+    await sign(a, 'still ours');
+  });
+
+  it('fails for a requester without a share', async () => {
+    cluster = await TestCluster.start(5, { consents: says('node3', 'node4') });
+    const { nodes } = cluster;
+    const [a, b, c, r, m] = nodes as [TestNode, TestNode, TestNode, TestNode, TestNode];
+    const wish = { name: 'release', suite: 'ed25519', threshold: 2, requesters: [r.peerId] };
+    await a.party.createKey({ ...wish, participants: idsOf([a, b, c]) }, forever());
+    await keyEverywhere(cluster);
+    expect(await failure(reshare(r, [r, m]))).toMatchObject({ code: 'SESSION_EXPIRED' });
+    expect([a, b, c].map(standing)).toEqual(['active 0', 'active 0', 'active 0']);
+    await sign(r, 'all that it may');
+  });
+
+  it('fails for a modified program that skips the consents: each holder refuses', async () => {
+    const nodes = await world({ count: 5, holders: 5, threshold: 3 }, { consents: () => false });
+    const [a, b, c, x, y] = nodes as [TestNode, TestNode, TestNode, TestNode, TestNode];
+    const entry = x.deps.keyring.get('release');
+    const without = { unfit: new Set<never>(), away: new Set<never>() };
+    const request = { key: 'release', threshold: 2, participants: idsOf([x, y]) };
+    const { sealed } = planChange(
+      request,
+      entry,
+      without,
+      { sessionTimeoutMs: 9_000, boot: 1 },
+      x.deps,
+    );
+    const random = testRandom('taker');
+    const token = sealToken(clusterId, sealed.sid, seatParties(sealed.proposal), 9_000, {
+      signer: x.signer,
+      random,
+    });
+    const body = wire.propose({ proposal: sealed.envelope, token, message: null });
+    for (const victim of [a, b, c]) {
+      const answer = wire.readAnswer(
+        await x.deps.direct.request(victim.peerId, TOPICS.propose, body),
+      );
+      expect(answer).toMatchObject({ code: 'REFUSED_BY_POLICY' });
+      expect(JSON.stringify(answer)).toMatch(/consent/);
+    }
+    expect(standing(a)).toBe('active 0');
+  });
+});
+
+describe('a change that its holders want', () => {
+  it('names the missing operators, and the same command on another host finds the consents', async () => {
+    const nodes = await world({ count: 4, holders: 3, threshold: 2 }, { consents: () => false });
+    const [a, b, , d] = nodes as [TestNode, TestNode, TestNode, TestNode];
+    expect((await failure(reshare(a, [b, a, d]))).hint).toContain('bzzz session approve');
+    const [change] = b.party.key('release').changes ?? [];
+    expect(change).toMatchObject({ state: 'open', retires: false });
+    // Typed on b in another order, it is the same wish, and with b's word it is agreed.
+    const { epoch } = await reshare(b, [d, b, a], 2, 20_000);
+    expect(epoch).toBe(1);
+    await all([a, b, d], 'active 1');
+    const entry = d.deps.keyring.get('release');
+    expect([entry.changes, entry.isVersion3]).toEqual([1, true]);
+    await sign(d, 'ours');
+  });
+
+  it('is completed although the asking host is killed after the last consent', async () => {
+    const nodes = await world({ count: 4, holders: 3, threshold: 2 }, { consents: () => false });
+    const [a, b, c, d] = nodes as [TestNode, TestNode, TestNode, TestNode];
+    await failure(reshare(a, [b, c, d], 2, 300));
+    const [change] = b.party.key('release').changes ?? [];
+    await cluster.kill(a);
+    await b.party.sessions.approve(change?.sessionId ?? '');
+    await all([b, c, d], 'active 1');
+    await cluster.boot(a);
+    await until('a has learned it', () => standing(a) === 'public 1');
+    await sign(d, 'ours');
+  });
+
+  it('continues after all hosts were restarted', async () => {
+    const nodes = await world({ count: 4, holders: 3, threshold: 2 }, { consents: () => false });
+    const [a, b, c, d] = nodes as [TestNode, TestNode, TestNode, TestNode];
+    await failure(reshare(a, [a, b, d], 2, 300));
+    for (const node of nodes) await cluster.kill(node);
+    for (const node of nodes) await cluster.boot(node);
+    await until('c has the question', () => c.party.key('release').changes !== undefined);
+    const [change] = c.party.key('release').changes ?? [];
+    await c.party.sessions.approve(change?.sessionId.slice(0, 16) ?? '');
+    await all([a, b, d], 'active 1');
+  });
+
+  it('is valid although a consent was withdrawn while the new shares were made', async () => {
+    const nodes = await world({ count: 5, holders: 3, threshold: 2 }, { consents: () => false });
+    const [a, b, , d] = nodes as [TestNode, TestNode, TestNode, TestNode];
+    const held: SeenFrame[] = [];
+    cluster.net.tamper = (frame) => {
+      if (frame.from !== d.peerId || frame.topic !== TOPICS.message) return 'pass';
+      held.push(frame);
+      return 'drop';
+    };
+    const asked = reshare(a, [a, b, d], 2, 20_000);
+    await until('asked', () => b.party.key('release').changes !== undefined);
+    const id = b.party.key('release').changes?.[0]?.sessionId ?? '';
+    await b.party.sessions.approve(id);
+    await until('the shares are being made', () => held.length > 0);
+    await b.party.sessions.deny(id, 'too late');
+    const said = () => a.party.sessions.get(id).parties.find(({ peerId }) => peerId === b.peerId);
+    await until('a knows', () => said()?.state === 'denied');
+    cluster.net.tamper = () => 'pass';
+    for (const frame of held) cluster.net.inject({ ...frame, to: frame.to ?? a.peerId });
+    expect((await asked).epoch).toBe(1);
+    for (const node of nodes) node.party.peerConnected(a.peerId);
+    await until('all know', () => nodes.every(({ party }) => party.key('release').epoch === 1));
+    expect(nodes.map(({ deps }) => deps.keyring.get('release').changes)).toEqual([1, 1, 1, 1, 1]);
+  });
+
+  it('does not take effect through a refresh while too few have consented', async () => {
+    const nodes = await world({ count: 3, holders: 3, threshold: 2 }, { consents: () => false });
+    const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
+    const rules = { key: 'release', limits: { perMinute: 9 }, timeoutMs: 1 };
+    await failure(a.party.changeRules(rules, forever()));
+    const asked = () => nodes.every(({ party }) => party.key('release').changes !== undefined);
+    await until('asked', asked);
+    const id = b.party.key('release').changes?.[0]?.sessionId ?? '';
+    await a.party.sessions.deny(id, 'too few');
+    const said = () => b.party.sessions.get(id).parties.find(({ peerId }) => peerId === a.peerId);
+    await until('b knows', () => said()?.state === 'denied');
+    await b.party.sessions.approve(id);
+    await c.party.changeKey({ key: 'release' }, forever());
+    await all(nodes, 'active 1');
+    expect(nodes.map(({ party }) => party.key('release').limits)).toEqual([{}, {}, {}]);
+  });
+
+  it('ends with the reason after too many denials', async () => {
+    const nodes = await world({ count: 4, holders: 3, threshold: 2 }, { consents: () => false });
+    const [a, b, c, d] = nodes as [TestNode, TestNode, TestNode, TestNode];
+    const asked = failure(reshare(a, [a, b, d], 2, 20_000));
+    await until('asked', () => [b, c].every(({ party }) => party.key('release').changes));
+    const id = b.party.key('release').changes?.[0]?.sessionId ?? '';
+    await b.party.sessions.deny(id, 'd is in the office');
+    await c.party.sessions.deny(id, '');
+    const error = await asked;
+    expect(error).toMatchObject({ code: 'REFUSED_BY_POLICY', details: { rule: 'consent' } });
+    expect(error.why).toContain('d is in the office');
+    expect(standing(a)).toBe('active 0');
+  });
+
+  it('gives a key other rules without new shares, also while a holder is away', async () => {
+    const nodes = await world({ count: 4, holders: 3, threshold: 2 });
+    const [a, b, c, d] = nodes as [TestNode, TestNode, TestNode, TestNode];
+    expect(await failure(sign(d, 'mine'))).toMatchObject({ code: 'REFUSED_BY_POLICY' });
+    await cluster.kill(c);
+    const rules = { requesters: [d.peerId], limits: { messageBytes: 64 } };
+    const key = await a.party.changeRules({ key: 'release', ...rules }, forever());
+    expect(key).toMatchObject({ ...rules, epoch: 0 });
+    await until('d knows it', () => d.party.key('release').requesters.includes(d.peerId));
+    await sign(d, 'mine');
+    expect(await failure(sign(a, 'ours'))).toMatchObject({ code: 'REFUSED_BY_POLICY' });
+    await cluster.boot(c);
+    await until('c too', () => c.party.key('release').requesters.includes(d.peerId));
+    // A refresh keeps them, and the next change follows the first.
+    await b.party.changeKey({ key: 'release' }, forever());
+    await all([a, b, c], 'active 1');
+    const back = { requesters: null, limits: { messageBytes: null } };
+    const now = await b.party.changeRules({ key: 'release', ...back }, forever());
+    expect([now.requesters, now.limits]).toEqual([idsOf([a, b, c]).sort(), {}]);
+    await sign(a, 'ours');
+  });
+
+  it('is refused when its host has 4 changes of the key open, or 64 in total', async () => {
+    const nodes = await world({ count: 2, holders: 2, threshold: 2 }, { consents: () => false });
+    const [a, b] = nodes as [TestNode, TestNode];
+    const ask = (key: string, perMinute: number) =>
+      failure(a.party.changeRules({ key, limits: { perMinute }, timeoutMs: 1 }, forever()));
+    for (let n = 1; n <= 4; n++) {
+      expect(await ask('release', n)).toMatchObject({ code: 'SESSION_EXPIRED' });
+    }
+    expect(await ask('release', 5)).toMatchObject({ code: 'BUSY' });
+    for (let i = 1; i <= 16; i++) {
+      const wish = { name: `key${i}`, suite: 'ed25519', threshold: 2, participants: idsOf(nodes) };
+      await a.party.createKey(wish, forever());
+    }
+    for (let i = 1; i <= 15; i++) for (let n = 1; n <= 4; n++) await ask(`key${i}`, n);
+    expect(await ask('key16', 1)).toMatchObject({ code: 'BUSY' });
+    // Another host may still ask, also for one of those.
+    const same = { key: 'key1', limits: { perMinute: 1 } };
+    await b.party.changeRules(same, forever());
+    await until('a has it too', () => a.party.key('key1').limits.perMinute === 1);
+  });
+
+  it('counts against the host that asked, not against one that heard of it', async () => {
+    const nodes = await world({ count: 3, holders: 3, threshold: 2 }, { consents: () => false });
+    const [a, b, faulty] = nodes as [TestNode, TestNode, TestNode];
+    const { key, changes } = a.deps.keyring.get('release');
+    const bare = [1, 2, 3, 4].map((perMinute) => {
+      const { body } = planChangeOf(key, changes, { ...termsOf(key), limits: { perMinute } });
+      return { body, consents: [], denials: [] };
+    });
+    await faulty.deps.direct.request(a.peerId, CHANGE_TOPIC, encodeChanges(bare));
+    const [first] = a.party.key('release').changes ?? [];
+    await a.party.sessions.deny(first?.sessionId ?? '', 'unwanted');
+    const real = { key: 'release', limits: { perMinute: 50 }, timeoutMs: 1 };
+    await failure(a.party.changeRules(real, forever()));
+    await until('b is asked', () => (b.party.key('release').changes ?? []).length > 0);
+    await b.party.sessions.approve(b.party.key('release').changes?.[0]?.sessionId ?? '');
+    await until('it is in force', () => a.party.key('release').limits.perMinute !== undefined);
+    expect(a.party.key('release').limits.perMinute).toBe(50);
+  });
+
+  it('is refused for rules that are in force, and for a host without a vote', async () => {
+    const nodes = await world({ count: 4, holders: 3, threshold: 2 });
+    const [a, , , d] = nodes as [TestNode, TestNode, TestNode, TestNode];
+    const same = a.party.changeRules({ key: 'release', policy: 'auto' }, forever());
+    expect(await failure(same)).toMatchObject({ code: 'BAD_REQUEST' });
+    const other = d.party.changeRules({ key: 'release', policy: 'approve' }, forever());
+    expect(await failure(other)).toMatchObject({
+      code: 'REFUSED_BY_POLICY',
+      details: { rule: 'requester' },
+    });
+  });
+});
+
+describe('the end of a key', () => {
+  it("gets no consent from a replay of the host's own statement", async () => {
+    const nodes = await world({ count: 3, holders: 3, threshold: 2 }, { consents: () => false });
+    const [a, faulty] = nodes as [TestNode, TestNode];
+    const own = sealRetirement(a.deps.keyring.get('release'), Date.now(), clusterId, a.signer);
+    await faulty.deps.direct.request(a.peerId, TOPICS.retire, own);
+    expect(a.party.key('release').changes?.[0]?.waitingFor).toContain(a.peerId);
+  });
+
+  it('is not decided by one host, not even with a statement of the first release', async () => {
+    const nodes = await world({ count: 3, holders: 3, threshold: 2 }, { consents: () => false });
+    const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
+    const entry = a.deps.keyring.get('release');
+    const word = sealRetirement(entry, Date.now(), clusterId, a.signer);
+    await a.deps.direct.send(b.peerId, TOPICS.retire, word);
+    await sign(b, 'in use');
+    // The question is put, as if a had asked.
+    await until('asked', () => b.party.key('release').changes?.[0]?.retires === true);
+    const here = await a.party.retireKey({ key: 'release' });
+    expect([here.status, [...(here.waitingFor ?? [])].sort()]).toEqual([
+      'retired',
+      idsOf([b, c]).sort(),
+    ]);
+    expect(await failure(sign(a, 'stopped here'))).toMatchObject({ details: { rule: 'stopped' } });
+    await sign(c, 'in use elsewhere');
+    // Until others agree, `key start` takes it back.
+    expect((await a.party.startKey('release')).status).toBe('active');
+    await sign(a, 'in use here again');
+    await a.party.retireKey({ key: 'release' });
+    const id = b.party.key('release').changes?.[0]?.sessionId ?? '';
+    await b.party.sessions.approve(id);
+    await all(nodes, 'retired 0');
+    expect(await failure(sign(c, 'over'))).toMatchObject({ details: { rule: 'retired' } });
+    expect(await failure(b.party.startKey('release'))).toMatchObject({
+      details: { rule: 'retired' },
+    });
+  });
+});
+
+describe('a key that is stopped on one host', () => {
+  it('neither signs nor deals there, also after a restart, until it is started', async () => {
+    const nodes = await world({ count: 3, holders: 3, threshold: 2 });
+    const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
+    expect((await c.party.stopKey('release')).status).toBe('stopped');
+    expect([...c.disk.keys()].filter((row) => row.startsWith('shares!a/'))).toEqual([]);
+    await cluster.kill(c);
+    await cluster.boot(c);
+    expect(standing(c)).toBe('stopped 0');
+    expect((await sign(a, 'by the others')).signers).not.toContain(c.peerId);
+    await cluster.kill(b);
+    await failure(
+      a.party.sign(
+        { key: 'release', message: utf8Bytes('alone'), fresh: false, timeoutMs: 1_500 },
+        forever(),
+      ),
+    );
+    await cluster.boot(b);
+    // A refresh would leave it without a share; the others can have the key to themselves.
+    const refused = await failure(a.party.changeKey({ key: 'release' }, forever()));
+    expect(refused).toMatchObject({ details: { rule: 'stopped', party: c.peerId } });
+    await cluster.kill(b);
+    expect((await c.party.startKey('release')).status).toBe('active');
+    expect((await sign(a, 'with c')).signers).toContain(c.peerId);
+  });
+});

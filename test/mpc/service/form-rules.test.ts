@@ -1,0 +1,230 @@
+/** Keys that sign certain forms only: every holder checks that by itself. */
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import type { PeerId, SessionId } from '../../../src/base/brands.ts';
+import { fromHex, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
+import type { KeyEntry, Keyring } from '../../../src/mpc/keys/keyring.ts';
+import { sealMessage } from '../../../src/mpc/protocols/sign/machine/messages.ts';
+import type { PartyDeps } from '../../../src/mpc/runtime/ports.ts';
+import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
+import { login, userCertificate } from '../../support/ssh-bytes.ts';
+import { clusterId, forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
+
+const HOUR = 3_600;
+const nowS = (): number => Math.floor(Date.now() / 1_000);
+const create = (cluster: TestCluster, name: string, allow: readonly string[]) =>
+  cluster
+    .node(0)
+    .party.createKey({ name, suite: 'ed25519', threshold: 2, parties: 3, allow }, forever());
+const sign = ({ party }: TestNode, key: string, message: Uint8Array) =>
+  party.sign({ key, message, fresh: false, timeoutMs: 10_000 }, forever());
+
+/** A key ring to which no key has rules about what it signs. */
+function careless(keyring: Keyring): Keyring {
+  const free = (entry: KeyEntry | undefined): KeyEntry | undefined => {
+    if (entry === undefined) return undefined;
+    const { allow: _rules, ...key } = entry.key;
+    return { ...entry, key };
+  };
+  return new Proxy(keyring, {
+    get(target, name) {
+      const value: unknown = Reflect.get(target, name, target);
+      if (typeof value !== 'function') return value;
+      const call = value.bind(target);
+      const isOne = name === 'get' || name === 'byId';
+      return isOne ? (id: string) => free(call(id) as KeyEntry | undefined) : call;
+    },
+  });
+}
+
+describe('a key for certificates of one user, with eight hours at most', () => {
+  let cluster: TestCluster;
+  let ca: Uint8Array;
+  beforeAll(async () => {
+    const doctor = (name: string, deps: PartyDeps): PartyDeps =>
+      name === 'node0' ? { ...deps, keyring: careless(deps.keyring) } : deps;
+    cluster = await TestCluster.start(3, { doctor });
+    const made = await create(cluster, 'ca', ['ssh-cert:principal=deploy,max=8h']);
+    ca = fromHex(made.publicKey) ?? new Uint8Array();
+    await keyEverywhere(cluster);
+  });
+  afterAll(() => cluster.stop());
+
+  const certificate = (wish: Partial<Parameters<typeof userCertificate>[0]> = {}): Uint8Array =>
+    userCertificate({
+      ...{ ca, principals: ['deploy'], from: nowS() - 60, until: nowS() + 8 * HOUR },
+      ...wish,
+    });
+
+  it('signs them for any host that may ask', async () => {
+    for (const [i, node] of cluster.nodes.entries()) {
+      const signed = await sign(node, 'ca', certificate({ until: nowS() + 7 * HOUR + i }));
+      expect(signed).toMatchObject({ cached: false, address: expect.stringContaining('ucxl://') });
+    }
+  });
+
+  const others = (): Readonly<Record<string, Uint8Array>> => ({
+    'a certificate for root': certificate({ principals: ['root'] }),
+    'one for root as well': certificate({ principals: ['deploy', 'root'] }),
+    'one for anybody': certificate({ principals: [] }),
+    'one for a year': certificate({ until: nowS() + 365 * 24 * HOUR }),
+    'one for eight hours of next year': certificate({
+      from: nowS() + 365 * 24 * HOUR,
+      until: nowS() + (365 * 24 + 8) * HOUR,
+    }),
+    'a login': login(ca, 'deploy', new Uint8Array(32).fill(9)),
+    'a plain message': utf8Bytes('hello'),
+  });
+
+  it('is refused anything else by every other holder, though the requester checks nothing', async () => {
+    const [b, c] = [cluster.node(1).peerId, cluster.node(2).peerId];
+    const refused = [b, c].map((peerId: PeerId) =>
+      expect.objectContaining({ peerId, code: 'REFUSED_BY_POLICY', rule: 'form' }),
+    );
+    for (const [what, message] of Object.entries(others())) {
+      const error = await sign(cluster.node(0), 'ca', message).then(
+        () => undefined,
+        (thrown: unknown) => thrown,
+      );
+      expect(error, what).toMatchObject({
+        code: 'REFUSED_BY_POLICY',
+        details: { rule: 'form', refused: expect.arrayContaining(refused) },
+      });
+    }
+  });
+
+  it('is refused without a word of it to members that hold no share', async () => {
+    cluster.net.frames.length = 0;
+    const secret = 'the door opens at nine';
+    await sign(cluster.node(0), 'ca', utf8Bytes(secret)).catch(() => undefined);
+    const gossip = () =>
+      cluster.net.frames
+        .filter(({ to }) => to === undefined)
+        .map(({ body }) => Buffer.from(body).toString('latin1'));
+    await until('both refusals are told', () => {
+      const told = gossip().join('').split('REFUSED_BY_POLICY').length - 1;
+      return told >= 2;
+    });
+    expect(gossip().filter((body) => body.includes(secret))).toEqual([]);
+  });
+
+  it('is refused at once where the requester checks', async () => {
+    for (const [what, message] of Object.entries(others())) {
+      await expect(sign(cluster.node(1), 'ca', message), what).rejects.toMatchObject({
+        code: 'REFUSED_BY_POLICY',
+        details: { rule: 'form' },
+      });
+    }
+  });
+});
+
+describe('logins and tokens', () => {
+  const claims = (name: string): Uint8Array => {
+    const part = (value: object): string =>
+      Buffer.from(JSON.stringify(value)).toString('base64url');
+    const payload = { iss: 'https://lab', aud: name, exp: nowS() + 60, jti: 'a1' };
+    return utf8Bytes(`${part({ alg: 'EdDSA' })}.${part(payload)}`);
+  };
+  let cluster: TestCluster;
+  beforeAll(async () => {
+    cluster = await TestCluster.start(4);
+    const participants = [0, 1, 2].map((i) => cluster.node(i).peerId);
+    for (const name of ['tokens', 'notes']) {
+      const allow = name === 'tokens' ? ['jws'] : ['raw'];
+      const terms = { name, allow, suite: 'ed25519', threshold: 2, participants };
+      await cluster.node(0).party.createKey(terms, forever());
+    }
+    const { nodes } = cluster;
+    await until('both keys everywhere', () => nodes.every(({ party }) => party.keyCount === 2));
+  });
+  afterAll(() => cluster.stop());
+
+  const has =
+    (signature: string) =>
+    (bytes: Uint8Array): boolean =>
+      toHex(bytes).includes(signature);
+  /** Hosts with the signature on their disk, and addresses where it stands. */
+  const kept = (signature: string): readonly string[] => [
+    ...cluster.nodes.flatMap(({ name, disk }) =>
+      [...disk.values()].some(has(signature)) ? [name] : [],
+    ),
+    ...[...cluster.records.byAddress].flatMap(([address, all]) =>
+      [...all.values()].some(has(signature)) ? [address] : [],
+    ),
+  ];
+  /** Peers that a frame brought the signature; undefined for gossip. */
+  const told = (signature: string): ReadonlySet<PeerId | undefined> =>
+    new Set(cluster.net.frames.flatMap((one) => (has(signature)(one.body) ? [one.to] : [])));
+
+  it('are signed anew for each request, stored nowhere, and told to nobody else', async () => {
+    const note = await sign(cluster.node(0), 'notes', utf8Bytes('hello'));
+    await until('other signatures are kept', () => kept(note.signature).length > 3);
+    const holders = [0, 1, 2].map((i) => cluster.node(i).peerId);
+    const signatures = new Set<string>();
+    for (const i of [0, 0, 1, 3]) {
+      const signed = await sign(cluster.node(i), 'tokens', claims('ci')).catch(() => undefined);
+      // Node 3 is neither a holder nor a requester.
+      if (i === 3) expect(signed).toBeUndefined();
+      if (signed === undefined) continue;
+      expect(signed).toMatchObject({ address: null, cached: false });
+      signatures.add(signed.signature);
+    }
+    expect(signatures.size).toBe(3);
+    await new Promise((resolve) => setTimeout(resolve, 500));
+    for (const signature of signatures) {
+      expect(kept(signature)).toEqual([]);
+      for (const peer of told(signature)) expect(holders).toContain(peer);
+    }
+  });
+
+  it('are given to parties that missed the end of a session, and to no other member', async () => {
+    const { signature, sessionId, signers } = await sign(cluster.node(0), 'tokens', claims('late'));
+    const sid = sessionId as SessionId;
+    const to = signers.find((peer) => peer !== cluster.node(0).peerId) as PeerId;
+    const there = cluster.nodes.find(({ peerId }) => peerId === to) as TestNode;
+    // So many bytes later nothing but the result is left of the session.
+    for (let i = 0; i < 9; i++) await sign(there, 'notes', new Uint8Array(1_048_576).fill(i));
+    const ask = (i: number): PeerId => {
+      const { signer, peerId } = cluster.node(i);
+      const request = { kind: 'commitRequest', boot: 1, counter: 1 } as const;
+      const body = wire.message(sid, sealMessage(sid, request, { clusterId, signer }));
+      cluster.net.inject({ from: peerId, to, topic: TOPICS.message, body });
+      return peerId;
+    };
+    cluster.net.frames.length = 0;
+    const [outsider, holder] = [ask(3), ask(0)];
+    await until('both have an answer', () =>
+      [outsider, holder].every((peer) =>
+        cluster.net.frames.some((one) => one.from === to && one.to === peer),
+      ),
+    );
+    expect([...told(signature)]).toEqual([holder]);
+  });
+
+  it('S3: are completed when the requester dies, and made anew when it comes back', async () => {
+    const asker = cluster.node(0);
+    await asker.party.changeRules({ key: 'tokens', policy: 'approve' }, forever());
+    const others = [cluster.node(1), cluster.node(2)];
+    await until('all know', () =>
+      others.every(({ party }) => party.key('tokens').policy === 'approve'),
+    );
+    // Its client never hears of it.
+    void sign(asker, 'tokens', claims('deploy')).catch(() => undefined);
+    await until('both are asked', () => others.every(({ party }) => party.questions === 1));
+    await cluster.kill(asker);
+    const waiting = ({ party }: TestNode) =>
+      party.sessions.list().find(({ approval }) => approval?.state === 'waiting')?.sessionId ?? '';
+    const sid = waiting(cluster.node(1));
+    for (const node of others) await node.party.sessions.approve(sid);
+    await until('it is signed', () =>
+      others.every(({ party }) => party.sessions.get(sid).state === 'completed'),
+    );
+    const before = cluster.records.byAddress.size;
+    await cluster.boot(asker);
+    const again = sign(asker, 'tokens', claims('deploy'));
+    await until('they are asked again', () => others.some(({ party }) => party.questions === 1));
+    const [other] = others.filter(({ party }) => party.questions === 1);
+    if (other !== undefined) await other.party.sessions.approve(waiting(other));
+    expect(await again).toMatchObject({ cached: false, address: null });
+    expect(cluster.records.byAddress.size).toBe(before);
+  });
+});

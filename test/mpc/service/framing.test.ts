@@ -1,0 +1,162 @@
+/** S5: nothing that a holder makes an honest driver do proves a fault of that driver. */
+import { afterEach, expect, it } from 'vitest';
+import type { SessionId } from '../../../src/base/brands.ts';
+import { openEnvelope } from '../../../src/base/envelope.ts';
+import { openProposal, sealProposal } from '../../../src/mpc/proposal.ts';
+import {
+  type Evidence,
+  openAny,
+  type PackageMessage,
+  type Received,
+  sealMessage,
+  unpackResult,
+} from '../../../src/mpc/protocols/sign/machine/messages.ts';
+import { decodeNonceRequest, sealBatch } from '../../../src/mpc/protocols/sign/nonces/batch.ts';
+import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
+import { ed25519Suite } from '../../../src/mpc/suites/ed25519.ts';
+import { testRandom } from '../../support/world.ts';
+import { clusterId, forever, TestCluster, type TestNode, until } from './cluster.ts';
+
+const random = testRandom('framing');
+let cluster: TestCluster;
+afterEach(() => cluster.stop());
+
+async function setUp(threshold: number, names: readonly string[]) {
+  cluster = await TestCluster.start(3);
+  const [driver, other, liar] = cluster.nodes as [TestNode, TestNode, TestNode];
+  for (const name of names) {
+    await driver.party.createKey({ name, suite: 'ed25519', threshold, parties: 3 }, forever());
+  }
+  await until('the keys everywhere', () =>
+    cluster.nodes.every(
+      ({ party }) =>
+        party.keys().filter(({ status }) => status === 'active').length === names.length,
+    ),
+  );
+  return { driver, other, liar };
+}
+
+/** The packages that a node sent, each once. */
+function packagesOf(driver: TestNode): readonly Received<PackageMessage>[] {
+  const found = new Map<string, Received<PackageMessage>>();
+  for (const { from, topic, body } of cluster.net.frames) {
+    if (from !== driver.peerId || (topic !== TOPICS.propose && topic !== TOPICS.message)) continue;
+    const envelope =
+      topic === TOPICS.propose ? wire.readPropose(body).first : wire.readMessage(body).envelope;
+    if (envelope === null || unpackResult(envelope) !== undefined) continue;
+    let received: Received;
+    try {
+      received = openAny(envelope, { clusterId, open: openEnvelope });
+    } catch {
+      // A message of a key generation.
+      continue;
+    }
+    const { message } = received;
+    if (message.kind !== 'package' && message.kind !== 'pooled') continue;
+    found.set(Buffer.from(envelope).toString('hex'), { ...received, message });
+  }
+  return [...found.values()];
+}
+
+/** The liar shows everybody what it has, and they judge it. */
+async function accuse(
+  liar: TestNode,
+  sid: SessionId,
+  evidence: Evidence | { readonly fault: 'twoUses'; first: Uint8Array; second: Uint8Array },
+): Promise<void> {
+  const blame = sealMessage(sid, { kind: 'blame', evidence }, { clusterId, signer: liar.signer });
+  for (const to of cluster.nodes) {
+    if (to === liar) continue;
+    const body = wire.message(sid, blame);
+    cluster.net.inject({ from: liar.peerId, to: to.peerId, topic: TOPICS.message, body });
+  }
+  await new Promise((resolve) => setTimeout(resolve, 200));
+}
+
+const expectHonest = (): void => {
+  for (const { party, events } of cluster.nodes) {
+    expect(party.unready()).toEqual([]);
+    expect(events.filter(({ data }) => data.event === 'culprit')).toEqual([]);
+  }
+};
+
+it('a holder that numbers its nonce pairs anew for each key', async () => {
+  const { driver, liar } = await setUp(3, ['one', 'two']);
+  liar.deps.direct.handle(TOPICS.nonces, async (from, body) => {
+    const { keyId, epoch, count } = decodeNonceRequest(body);
+    const share = { index: 1, signingShare: new Uint8Array(32).fill(3) };
+    const pairs = Array.from({ length: count }, () => {
+      const { hiding, binding } = ed25519Suite.commit(share, random).commitment;
+      return { hiding: new Uint8Array(hiding), binding: new Uint8Array(binding) };
+    });
+    const batch = { keyId, epoch, driver: from, holderBoot: liar.boot, first: 1, pairs };
+    return sealBatch(batch, clusterId, liar.signer);
+  });
+  const sign = (key: string, text: string) =>
+    driver.party.sign({ key, message: Buffer.from(text), fresh: false }, forever());
+  for (const key of ['one', 'two']) {
+    await sign(key, 'first');
+    await until('commitments ahead', () => driver.party.readySignatures(key) > 0);
+    await sign(key, 'second');
+  }
+  const seqOf = ({ message }: Received<PackageMessage>): number | undefined =>
+    message.kind === 'pooled'
+      ? message.pairs.find(({ holder }) => holder === liar.peerId)?.seq
+      : undefined;
+  const pooled = packagesOf(driver).filter((one) => seqOf(one) !== undefined);
+  const [first, second] = pooled.flatMap((a) =>
+    pooled.filter((b) => a.message.sid !== b.message.sid && seqOf(a) === seqOf(b)),
+  );
+  if (first === undefined || second === undefined) throw new Error('no number came twice');
+  for (const { message } of [first, second]) {
+    const claim = { first: first.envelope, second: second.envelope };
+    await accuse(liar, message.sid, { fault: 'twoUses', ...claim });
+    const turned = { first: second.envelope, second: first.envelope };
+    await accuse(liar, message.sid, { fault: 'twoUses', ...turned });
+  }
+  expectHonest();
+}, 60_000);
+
+it('a holder that sends a request again when its proposer has forgotten it', async () => {
+  const { driver, liar } = await setUp(2, ['one']);
+  const sign = (text: string) =>
+    driver.party.sign({ key: 'one', message: Buffer.from(text), fresh: true }, forever());
+  const sid = (await sign('pay once')).sessionId as SessionId;
+  const brought = cluster.net.frames.find(
+    ({ topic, body }) =>
+      topic === TOPICS.propose &&
+      openProposal(wire.readPropose(body).proposal, clusterId).sid === sid,
+  );
+  if (brought === undefined) throw new Error('no proposal was sent');
+  // So many sessions end that this one's machine is put away, and its record makes room for others.
+  for (let i = 0; i < 70; i++) await sign(`later ${i}`);
+  for (let i = 0; i < 12; i++) {
+    const proposals = Array.from({ length: 100 }, () => strangeProposal(liar));
+    await liar.deps.gossip.publish(TOPICS.session, wire.news({ proposals, events: [] }));
+  }
+  await until('it is forgotten', () => driver.deps.sessions.get(sid) === undefined);
+  const { topic, body } = brought;
+  cluster.net.inject({ from: liar.peerId, to: driver.peerId, topic, body });
+  const packagesHere = () => packagesOf(driver).filter(({ message }) => message.sid === sid);
+  await until('it drives again', () => packagesHere().length > 1);
+  const packages = packagesHere();
+  const slots = packages.map(({ message: { boot, counter } }) => `${boot}/${counter}`);
+  expect(new Set(slots).size).toBe(slots.length);
+  const [first, second] = packages.map(({ envelope }) => envelope) as [Uint8Array, Uint8Array];
+  await accuse(liar, sid, { fault: 'twoPackages', first, second });
+  expectHonest();
+}, 120_000);
+
+/** A key generation that the liar tells of and never begins. */
+function strangeProposal(liar: TestNode): Uint8Array {
+  const parties = cluster.nodes.slice(1).map(({ peerId }, i) => ({
+    ...{ peerId, index: i + 1, role: 'persistent' as const },
+  }));
+  const proposal = {
+    ...{ v: 1 as const, kind: 'keygen' as const, clusterId, proposer: liar.peerId },
+    ...{ rosterEpoch: cluster.roster().epoch, ttlMs: 1_000, nonce: random.bytes(16) },
+    ...{ suite: 'ed25519' as const, name: 'never', threshold: 2, parties, purpose: '' },
+    ...{ requesters: [liar.peerId], policy: 'auto' as const },
+  };
+  return sealProposal(proposal, liar.signer).envelope;
+}

@@ -1,0 +1,76 @@
+/** Limits on what a member can make others store and do with inquiries and refreshes. */
+import { afterEach, expect, it } from 'vitest';
+import type { Signer } from '../../../src/base/ports.ts';
+import { sealProposal } from '../../../src/mpc/proposal.ts';
+import { pack, sealMessage } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
+import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
+import { testRandom, testSigner } from '../../support/world.ts';
+import { clusterId, forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
+
+const random = testRandom('inquiries');
+let cluster: TestCluster;
+afterEach(() => cluster.stop());
+
+/** Asks about a key generation that never was. */
+async function inquire(asker: TestNode, victim: TestNode, proposer: Signer): Promise<void> {
+  const parties = [victim, asker].map(({ peerId }, i) => ({
+    ...{ peerId, index: i + 1, role: 'persistent' as const },
+  }));
+  const sealed = sealProposal(
+    {
+      ...{ v: 1, kind: 'keygen', clusterId, proposer: proposer.peerId, suite: 'ed25519' },
+      ...{ rosterEpoch: cluster.roster().epoch, ttlMs: 1_000, nonce: random.bytes(16) },
+      ...{ name: 'never', threshold: 2, parties, purpose: '', requesters: [asker.peerId] },
+      policy: 'auto',
+    },
+    proposer,
+  );
+  const question = { v: 1 as const, sid: sealed.sid, proposal: sealed.envelope };
+  const inquiry = pack('inquiry', sealMessage(clusterId, asker.signer, 'inquiry', question));
+  const body = wire.message(sealed.sid, inquiry);
+  await asker.deps.direct.send(victim.peerId, TOPICS.message, body);
+}
+
+const refusalsOf = ({ disk }: TestNode): number =>
+  [...disk.keys()].filter((row) => /!r\/[0-9a-f]+$/.test(row)).length;
+
+it('inquiries about made-up sessions leave 256 refusals of a proposer, none of a stranger', async () => {
+  cluster = await TestCluster.start(2);
+  const [victim, asker] = cluster.nodes as [TestNode, TestNode];
+  const stranger = await testSigner('stranger');
+  for (let i = 0; i < 20; i++) await inquire(asker, victim, stranger);
+  await new Promise((resolve) => setTimeout(resolve, 200));
+  expect(refusalsOf(victim)).toBe(0);
+  for (let i = 0; i < 400; i++) await inquire(asker, victim, asker.signer);
+  await new Promise((resolve) => setTimeout(resolve, 500));
+  expect(refusalsOf(victim)).toBe(256);
+  // The others' keys are made as ever.
+  await victim.party.createKey(
+    { name: 'own', suite: 'ed25519', threshold: 2, parties: 2 },
+    forever(),
+  );
+}, 60_000);
+
+it('a key is refreshed 24 times in a row, whoever asks; then its holders are BUSY', async () => {
+  cluster = await TestCluster.start(3);
+  const [holder, other, asker] = cluster.nodes as [TestNode, TestNode, TestNode];
+  await holder.party.createKey(
+    { name: 'k', suite: 'ed25519', threshold: 2, parties: 3 },
+    forever(),
+  );
+  await keyEverywhere(cluster);
+  const epochs = () => cluster.nodes.map(({ deps }) => deps.keyring.get('k').key.epoch);
+  for (let i = 1; i <= 24; i++) {
+    const { party } = i % 2 === 0 ? holder : other;
+    await party.changeKey({ key: 'k' }, forever());
+    await until('the epoch everywhere', () => epochs().every((epoch) => epoch === i));
+  }
+  await expect(holder.party.changeKey({ key: 'k' }, forever())).rejects.toThrow('24 times');
+  // It has forgotten them; the others count for themselves.
+  await cluster.kill(asker);
+  await cluster.boot(asker);
+  await expect(asker.party.changeKey({ key: 'k' }, forever())).rejects.toMatchObject({
+    code: 'BUSY',
+  });
+  expect(epochs()).toEqual([24, 24, 24]);
+}, 120_000);

@@ -1,0 +1,334 @@
+/** The key history rule between party services: what fewer than a threshold of holders cannot do. */
+import { afterEach, describe, expect, it } from 'vitest';
+import { encode } from '../../../src/base/codec.ts';
+import { openLink } from '../../../src/mpc/certificate/link.ts';
+import { markKeysRestored } from '../../../src/mpc/keys/key-rows.ts';
+import { pack, sealMessage } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
+import { planChange } from '../../../src/mpc/protocols/dkg/plan-change.ts';
+import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
+import { termsOf, withTerms } from '../../../src/mpc/terms.ts';
+import { manyCertificates } from '../../support/many-keys.ts';
+import { memoryKeyValue, testRandom, testSigner } from '../../support/world.ts';
+import { clusterId, forever, putBack, type TestNode, until } from './cluster.ts';
+import { consented, converged, entryAt, idsOf, key, Scene, send, sign } from './key-scenes.ts';
+
+let scene: Scene;
+afterEach(() => scene.cluster.stop());
+
+const SHORT = { limits: { messageBytes: 8 } };
+const TOO_LONG = 'longer than eight bytes';
+const refused = { code: 'REFUSED_BY_POLICY' };
+const refresh = ({ party }: TestNode, timeoutMs = 20_000) =>
+  party.changeKey({ key, timeoutMs }, forever());
+const pendingAt = ({ deps }: TestNode) => deps.keystore.pendingSessions();
+
+async function tighten(): Promise<void> {
+  await scene.nodes[0].party.changeRules({ key, ...SHORT }, forever());
+  await converged(scene.cluster.nodes.filter(({ up }) => up));
+}
+
+describe('K6: agreed rules stay in force', () => {
+  it('when a holder presents the link of a reshare without any change', async () => {
+    scene = await Scene.start(5);
+    const [a, b, faulty, d, messenger] = scene.nodes;
+    const first = entryAt(a).newest;
+    await tighten();
+    const participants = idsOf([a, b, faulty, d]);
+    const link = await scene.withheldLink(faulty, () =>
+      a.party.changeKey({ key, participants }, forever()),
+    );
+    for (const node of [a, b, d])
+      await send(messenger, node, encode({ v: 2, links: [first, link] }));
+    await scene.restart(a, b, d);
+    for (const node of [a, b, d]) expect(entryAt(node).key).toMatchObject(SHORT);
+    await expect(sign(a, TOO_LONG)).rejects.toMatchObject(refused);
+  });
+
+  it('and the certificate stays small, when a holder presents every refresh and no change', async () => {
+    scene = await Scene.start(4);
+    const [a, b, faulty, messenger] = scene.nodes;
+    const links = [entryAt(a).newest];
+    await tighten();
+    for (let epoch = 1; epoch <= 4; epoch++) {
+      await refresh(faulty);
+      await converged([a, b, faulty], epoch);
+      links.push(entryAt(a).newest);
+    }
+    links.push(await scene.withheldLink(faulty, () => refresh(faulty)));
+    for (const node of [a, b]) await send(messenger, node, encode({ v: 2, links }));
+    for (const node of [a, b]) {
+      expect(entryAt(node).key).toMatchObject({ ...SHORT, epoch: 5 });
+      expect(entryAt(node).state.links).toHaveLength(2);
+    }
+    await sign(a, 'short');
+  });
+
+  it('when a threshold of the first holders signs another history', async () => {
+    scene = await Scene.start(5, SHORT);
+    const [a, x, y, d, e] = scene.nodes;
+    const first = entryAt(a);
+    await a.party.changeKey({ key, threshold: 3, participants: idsOf(scene.nodes) }, forever());
+    await converged(scene.nodes, 1);
+    const { limits: _limits, ...loose } = termsOf(entryAt(a).key);
+    const detour = { ...termsOf(first.key), policy: 'approve' as const };
+    const changes = [
+      consented(first.key, 0, detour, [x, y]),
+      consented(withTerms(first.key, detour), 1, loose, [x, y]),
+    ];
+    const forged = encode({ v: 3, links: [first.newest, entryAt(a).newest], changes });
+    for (const node of [a, d, e]) {
+      await send(x, node, forged);
+      expect(entryAt(node)).toMatchObject({ changes: 1, key: SHORT });
+    }
+  });
+});
+
+describe('a holder that withholds its statement', () => {
+  it('K7: cannot leave the others with shares that do not fit together', async () => {
+    scene = await Scene.start(4);
+    const [a, b, faulty, messenger] = scene.nodes;
+    const links: Uint8Array[] = [];
+    await scene.cluster.kill(faulty);
+    const backup = new Map(faulty.disk);
+    for (let round = 0; round < 2; round++) {
+      await scene.cluster.boot(faulty);
+      links.push(await scene.withheldLink(faulty, () => refresh(faulty)));
+      // Without its memory of the session it refuses, which frees the epoch for another one.
+      putBack(faulty, backup);
+      await scene.cluster.boot(faulty);
+      await until('the session has failed', () =>
+        [a, b].every(({ party }) => party.liveSessions === 0),
+      );
+      await scene.cluster.kill(faulty);
+    }
+    await Promise.all([send(messenger, a, links[0]!), send(messenger, b, links[1]!)]);
+    expect(entryAt(a).key.sid).not.toBe(entryAt(b).key.sid);
+    await converged([a, b], 1);
+    await scene.restart(a, b);
+    await sign(a, 'after');
+
+    // The share of the losing link stays until the next epoch.
+    expect(await Promise.all([a, b].map(pendingAt))).toMatchObject([{ length: 1 }, { length: 1 }]);
+    expect(a.party.keysWithRivalShares()).toMatchObject([{ name: key }]);
+    await a.party.changeKey({ key, participants: idsOf([a, b, messenger]) }, forever());
+    await converged([a, b], 2);
+    await scene.restart(a, b);
+    expect(await Promise.all([a, b].map(pendingAt))).toEqual([[], []]);
+  });
+
+  it('K7: cannot have refreshes overtake the reshare that it holds back', async () => {
+    scene = await Scene.start(5);
+    const [a, b, faulty, d, messenger] = scene.nodes;
+    const first = entryAt(a);
+    await scene.cluster.kill(faulty);
+    const backup = new Map(faulty.disk);
+    await scene.cluster.boot(faulty);
+    const participants = idsOf([a, b, faulty, d]);
+    const link = await scene.withheldLink(faulty, () =>
+      a.party.changeKey({ key, participants }, forever()),
+    );
+    // The new holder goes offline, so the reshare is not retried; the faulty host refuses it.
+    await scene.cluster.kill(d);
+    putBack(faulty, backup);
+    await scene.cluster.boot(faulty);
+    await until('the session has failed', () =>
+      [a, b].every(({ party }) => party.liveSessions === 0),
+    );
+    await refresh(faulty);
+    await converged([a, b, faulty], 1);
+    await scene.restart(a, b);
+    await expect(refresh(faulty)).rejects.toThrow(/unfinished reshare/);
+    await tighten();
+    await expect(refresh(faulty)).rejects.toThrow(/unfinished reshare/);
+
+    const { threshold, parties, requesters } = openLink(link, clusterId).sealed.proposal;
+    const changes = [
+      consented(entryAt(a).key, 1, { ...termsOf(first.key), threshold, parties, requesters }, [
+        a,
+        b,
+      ]),
+    ];
+    await scene.cluster.kill(faulty);
+    await send(messenger, a, encode({ v: 3, links: [first.newest, link], changes }));
+    await converged([a, b], 1);
+    expect(entryAt(b)).toMatchObject({ changes: 2, reshareEpoch: null });
+    await sign(a, 'with the shares of the reshare');
+  });
+
+  it('cannot block its own removal', async () => {
+    scene = await Scene.start(4);
+    const [a, b, faulty, d] = scene.nodes;
+    scene.withhold(faulty);
+    faulty.deps.keyring.addEpoch = () => new Promise(() => {});
+    await expect(refresh(a, 1_500)).rejects.toMatchObject({ code: 'SESSION_EXPIRED' });
+    await a.party.changeKey({ key, participants: idsOf([a, b, d]), timeoutMs: 120_000 }, forever());
+    await converged([a, b, d], 1);
+    const holders = entryAt(a).key.parties.map(({ peerId }) => peerId);
+    expect(new Set(holders)).toEqual(new Set(idsOf([a, b, d])));
+  });
+
+  it('cannot leave more and more shares of keys that never come to exist', async () => {
+    scene = await Scene.start(3);
+    const [a, , faulty] = scene.nodes;
+    scene.withhold(faulty);
+    faulty.deps.keyring.add = () => new Promise(() => {});
+    const create = (i: number) => {
+      const request = {
+        name: `k${i}`,
+        suite: 'ed25519',
+        threshold: 2,
+        participants: idsOf([a, faulty]),
+      };
+      return faulty.party.createKey({ ...request, timeoutMs: 10_000 }, forever());
+    };
+    // These never return, because the faulty host never stores the key.
+    for (let i = 0; i < 64; i++) void create(i);
+    await until('all are attested', () => a.party.keyCount === 65);
+    await until('all have timed out', () => a.party.liveSessions === 0);
+    await expect(create(64)).rejects.toMatchObject({ code: 'BUSY' });
+  });
+
+  it('cannot block its removal by stalling the sessions of an honest proposer', async () => {
+    scene = await Scene.start(3);
+    const [a, b, faulty] = scene.nodes;
+    scene.withhold(faulty);
+    faulty.deps.keyring.add = () => new Promise(() => {});
+    const create = (i: number) => {
+      const participants = idsOf([a, b, faulty]);
+      const request = { name: `k${i}`, suite: 'ed25519', threshold: 2, participants };
+      return a.party.createKey({ ...request, timeoutMs: 20_000 }, forever());
+    };
+    await Promise.allSettled(Array.from({ length: 64 }, (_, i) => create(i)));
+    await expect(create(64)).rejects.toMatchObject({ code: 'BUSY' });
+    await scene.cluster.kill(faulty);
+    await a.party.changeKey({ key, participants: idsOf([a, b]), timeoutMs: 120_000 }, forever());
+    await converged([a, b], 1);
+    // The same proposer, although it may not start other key sessions.
+    expect(openLink(entryAt(a).newest, clusterId).sealed.proposal.proposer).toBe(a.peerId);
+  });
+
+  it('cannot make a host run a session again that it attested and forgot', async () => {
+    scene = await Scene.start(3);
+    const [a, , faulty] = scene.nodes;
+    const { sealed, body } = planChange(
+      { key, timeoutMs: 60_000 },
+      entryAt(faulty),
+      { unfit: new Set(), away: new Set() },
+      { sessionTimeoutMs: 60_000, boot: 1 },
+      faulty.deps,
+    );
+    // All that is left of the first run once its records have been evicted.
+    const share = { index: 1, signingShare: new Uint8Array(32).fill(1) };
+    const attached = encode({ keyId: entryAt(a).key.keyId });
+    await a.deps.keystore.putPending(sealed.sid, { share, epoch: 1, attached }, () => true);
+    const answer = await faulty.deps.direct.request(a.peerId, TOPICS.propose, wire.propose(body));
+    expect(wire.readAnswer(answer)).toMatchObject({ code: 'CONFLICT' });
+    await faulty.deps.direct.request(a.peerId, TOPICS.cancel, wire.cancel(sealed.sid, 'no'));
+    expect(await pendingAt(a)).toEqual([sealed.sid]);
+  });
+
+  it('cannot have an attested share erased by making its host refuse afterwards', async () => {
+    scene = await Scene.start(3);
+    const [a, , faulty] = scene.nodes;
+    const { sealed } = openLink(await scene.withheldLink(faulty, () => refresh(faulty)), clusterId);
+    const payload = { v: 1, sid: sealed.sid, reason: 'cancelled', complaint: null } as const;
+    await a.deps.sessions.refusals.put(
+      sealed,
+      sealMessage(clusterId, a.signer, 'refusal', payload),
+    );
+    await scene.restart(a);
+    await until('the session has ended', () => a.party.liveSessions === 0);
+    await scene.restart(a);
+    expect(await pendingAt(a)).toEqual([sealed.sid]);
+  });
+
+  it('cannot crash a session with the certificate of another suite', async () => {
+    scene = await Scene.start(3);
+    const [a, , faulty] = scene.nodes;
+    const other = { name: 'other', suite: 'secp256k1', threshold: 2, parties: 3 };
+    await faulty.party.createKey(other, forever());
+    const packet = pack('certificate', faulty.deps.keyring.get('other').newest);
+    const { keystore } = faulty.deps;
+    const putPending = keystore.putPending.bind(keystore);
+    keystore.putPending = async (sid, ...rest) => {
+      await faulty.deps.direct.request(a.peerId, TOPICS.message, wire.message(sid, packet));
+      return putPending(sid, ...rest);
+    };
+    expect(await refresh(a)).toMatchObject({ epoch: 1 });
+  });
+
+  it('leaves no pending share behind after `key retire --wipe`', async () => {
+    scene = await Scene.start(3);
+    const [a, b, faulty] = scene.nodes;
+    await scene.withheldLink(faulty, () => refresh(faulty));
+    expect(await pendingAt(a)).toHaveLength(1);
+    for (const { party } of [a, b]) await party.retireKey({ key, wipe: true });
+    await scene.restart(a, b);
+    expect(await Promise.all([a, b].map(pendingAt))).toEqual([[], []]);
+    expect(await a.deps.keystore.activeKeys()).toEqual([]);
+  });
+});
+
+it('a member cannot take the name of a key with an invented one', async () => {
+  scene = await Scene.start(4);
+  const [a, , , faulty] = scene.nodes;
+  const ghosts = await Promise.all(['x', 'y', 'z'].map((name) => testSigner(`ghost ${name}`)));
+  const [made] = manyCertificates(1, clusterId, ghosts, testRandom('ghosts'), {
+    called: () => key,
+  });
+  await expect(send(faulty, a, made!.certificate)).rejects.toMatchObject({ code: 'NOT_A_MEMBER' });
+  expect(a.party.keyCount).toBe(1);
+});
+
+describe('a host that was restored from a backup', () => {
+  async function restored(): Promise<void> {
+    scene = await Scene.start(3);
+    const [, b, c] = scene.nodes;
+    await scene.cluster.kill(c);
+    await tighten();
+    await scene.cluster.kill(b);
+    await markKeysRestored(memoryKeyValue(c.disk).sub('keys'));
+    await scene.cluster.boot(c);
+  }
+
+  it('neither signs nor consents until a threshold of other holders have answered', async () => {
+    await restored();
+    const [a, b, c] = scene.nodes;
+    await converged([a, c]);
+    expect(c.party.key(key)).toMatchObject({ status: 'stopped', restored: true });
+    await expect(sign(c, 'short')).rejects.toMatchObject(refused);
+    await expect(c.party.retireKey({ key })).rejects.toMatchObject(refused);
+    await scene.cluster.boot(b);
+    c.party.peerConnected(b.peerId);
+    await until('it is confirmed', () => c.party.key(key).status === 'active');
+    await scene.cluster.kill(a);
+    await sign(c, 'short');
+  });
+
+  it('is not confirmed by holders that have another configuration', async () => {
+    scene = await Scene.start(3);
+    const [a, b, c] = scene.nodes;
+    await scene.cluster.kill(c);
+    const first = entryAt(c);
+    await tighten();
+    // A longer history, which makes the others look as if they were merely behind.
+    for (const [number, perMinute] of [50, 51].entries()) {
+      const terms = { ...termsOf(first.key), limits: { perMinute } };
+      await c.deps.keyring.addChange(
+        first.key.keyId,
+        consented(entryAt(c).key, number, terms, [a, b]),
+      );
+    }
+    await markKeysRestored(memoryKeyValue(c.disk).sub('keys'));
+    await scene.cluster.boot(c);
+    await until('both have answered', () => c.party.key(key).conflicts?.length === 2);
+    expect(c.party.key(key)).toMatchObject({ status: 'stopped', restored: true });
+  });
+
+  it('signs after `key start`', async () => {
+    await restored();
+    const [, , c] = scene.nodes;
+    expect(await c.party.startKey(key)).toMatchObject({ status: 'active' });
+    await sign(c, 'short');
+  });
+});

@@ -1,0 +1,111 @@
+/** A cluster with one key named `release`, and the moves of a faulty holder. */
+import type { SessionId } from '../../../src/base/brands.ts';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { planChangeOf, sealConsent } from '../../../src/mpc/certificate/consents.ts';
+import type { KeyEntry } from '../../../src/mpc/keys/keyring.ts';
+import { pack, unpack } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
+import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
+import type { KeyInfo, Terms } from '../../../src/mpc/types.ts';
+import {
+  type ClusterOptions,
+  clusterId,
+  forever,
+  keyEverywhere,
+  TestCluster,
+  type TestNode,
+  until,
+} from './cluster.ts';
+
+export const key = 'release';
+export const idsOf = (nodes: readonly TestNode[]) => nodes.map(({ peerId }) => peerId);
+export const entryAt = ({ deps }: TestNode): KeyEntry => deps.keyring.get(key);
+
+type Five = [TestNode, TestNode, TestNode, TestNode, TestNode];
+
+export class Scene {
+  readonly cluster: TestCluster;
+  readonly nodes: Five;
+
+  private constructor(cluster: TestCluster) {
+    this.cluster = cluster;
+    this.nodes = cluster.nodes as Five;
+  }
+
+  /** The first three of `count` hosts hold a 2-of-3 key. */
+  static async start(count: number, rules: object = {}, setup?: ClusterOptions): Promise<Scene> {
+    const cluster = await TestCluster.start(count, setup);
+    const participants = idsOf(cluster.nodes.slice(0, 3));
+    const request = { name: key, suite: 'ed25519', threshold: 2, participants, ...rules };
+    await cluster.node(0).party.createKey(request, forever());
+    await keyEverywhere(cluster);
+    return new Scene(cluster);
+  }
+
+  /** From now on, `faulty` keeps its statements and what it learns from them to itself. */
+  withhold({ peerId }: TestNode): void {
+    this.cluster.net.tamper = ({ from, to, topic, body }) => {
+      if (from !== peerId) return 'pass';
+      if (to === undefined) return 'drop';
+      if (topic !== TOPICS.message) return 'pass';
+      const { kind } = unpack(wire.readMessage(body).envelope);
+      return kind === 'statement' || kind === 'certificate' ? 'drop' : 'pass';
+    };
+  }
+
+  /**
+   * Runs a session whose last statement `faulty` withholds, and stops that host as soon as it has
+   * the complete link, which nobody else has.
+   */
+  async withheldLink(faulty: TestNode, begin: () => Promise<unknown>): Promise<Uint8Array> {
+    this.withhold(faulty);
+    const link = Promise.withResolvers<Uint8Array>();
+    faulty.deps.keyring.addEpoch = (_keyId, bytes) => {
+      link.resolve(bytes);
+      return new Promise(() => {});
+    };
+    // The request cannot succeed; the test looks at what the honest hosts make of it.
+    begin().catch(() => {});
+    const bytes = await link.promise;
+    await this.cluster.kill(faulty);
+    this.cluster.net.tamper = () => 'pass';
+    return bytes;
+  }
+
+  async restart(...nodes: readonly TestNode[]): Promise<void> {
+    for (const node of nodes) {
+      await this.cluster.kill(node);
+      await this.cluster.boot(node);
+    }
+  }
+}
+
+/** Sends a certificate in a session message, and waits until the receiver has handled it. */
+export const send = (from: TestNode, to: TestNode, certificate: Uint8Array): Promise<unknown> =>
+  from.deps.direct.request(
+    to.peerId,
+    TOPICS.message,
+    wire.message('00'.repeat(32) as SessionId, pack('certificate', certificate)),
+  );
+
+/** A change with fresh consents, signed with the identity keys of these hosts. */
+export function consented(
+  before: KeyInfo,
+  number: number,
+  terms: Terms | null,
+  by: readonly TestNode[],
+) {
+  const { id, body } = planChangeOf(before, number, terms);
+  const consents = by.map(({ signer }) => sealConsent(id, Date.now(), clusterId, signer).envelope);
+  return { body, consents };
+}
+
+export const sign = ({ party }: TestNode, text: string) =>
+  party.sign({ key, message: utf8Bytes(text), fresh: true, timeoutMs: 20_000 }, forever());
+
+/** Waits until the hosts have one configuration and one link, of at least this epoch. */
+export const converged = (nodes: readonly TestNode[], epoch = 0): Promise<void> =>
+  until('the hosts agree', () => {
+    const entries = nodes.map(entryAt);
+    const states = new Set(entries.map((entry) => entry.configHash + entry.key.sid));
+    return states.size === 1 && entries.every((entry) => entry.key.epoch >= epoch);
+  });

@@ -1,0 +1,67 @@
+/** The large messages of one host: their hashes, and the limit on concurrent transfers. */
+import { createHash } from 'node:crypto';
+import { expect, it } from 'vitest';
+import { contentPin } from '../../../src/base/codec.ts';
+import { LIMITS } from '../../../src/base/limits.ts';
+import { encodeBlockList } from '../../../src/dht/blocks/list.ts';
+import { LargeMessages } from '../../../src/mpc/protocols/sign/large-messages.ts';
+import { SUITE_TABLE, suiteOf } from '../../../src/mpc/suites/index.ts';
+import { inParts, noise } from '../../dht/blocks-support.ts';
+import { MemorySpools } from '../../support/memory-spool.ts';
+import { steadyClock } from '../../support/steady-clock.ts';
+import { quietLogger } from '../../support/world.ts';
+import { keyInfo, peer } from '../protocols/sign/net.ts';
+
+it('a large message has another challenge for each key, whichever was asked for first', async () => {
+  const bytes = noise('two keys', 2_000_000);
+  const spool = new MemorySpools().join(peer(1));
+  const deps = { spool, clock: steadyClock, logger: quietLogger, suites: SUITE_TABLE };
+  const large = new LargeMessages(deps);
+  const keys = [1, 2].map((fill) => {
+    const parts = { groupKey: new Uint8Array(32).fill(fill), commitments: [], verifyingShares: [] };
+    return keyInfo(2, 3, suiteOf('ed25519'), parts);
+  });
+  const groupCommitment = new Uint8Array(32).fill(9);
+  for (const key of keys) {
+    const message = await large.receive(inParts(bytes), key);
+    expect(message.challenges.size).toBe(0);
+    const hash = createHash('sha512').update(groupCommitment).update(key.groupKey).update(bytes);
+    const digest = new Uint8Array(hash.digest());
+    expect(await large.challenge(message, groupCommitment, key)).toEqual(digest);
+  }
+  large.close();
+});
+
+it('one member cannot start more and more transfers, or hold up those of another', async () => {
+  const spools = new MemorySpools();
+  const started: string[] = [];
+  spools.piece = (_to, from) => new Promise(() => started.push(from));
+  const spool = spools.join(peer(1));
+  const deps = { spool, clock: steadyClock, logger: quietLogger, suites: SUITE_TABLE };
+  const large = new LargeMessages(deps);
+  const parts = { groupKey: new Uint8Array(32), commitments: [], verifyingShares: [] };
+  const key = keyInfo(2, 3, suiteOf('ed25519'), parts);
+  const list = (n: number) => {
+    const chunks = Array<string>(8).fill(contentPin(noise(`piece ${n}`, 8)));
+    return encodeBlockList({ size: 8 * LIMITS.chunkBytes, chunks });
+  };
+  const startedFor = async (n: number) => {
+    await new Promise(setImmediate);
+    return started.filter((from) => from === peer(n)).length;
+  };
+
+  for (let n = 0; n < 100; n++) {
+    expect(large.look(list(n), key, [peer(2)])).toEqual({ have: 0, isHere: false });
+  }
+  expect(await startedFor(2)).toBe(LIMITS.spoolFetchesPerMember);
+  await expect(large.fetch(list(99), key, [peer(2)])).rejects.toMatchObject({ code: 'BUSY' });
+
+  large.look(list(100), key, [peer(3)]);
+  expect(await startedFor(3)).toBe(1);
+
+  // The sender polls, so a waiting message starts as soon as there is room.
+  large.leave(list(0));
+  large.look(list(99), key, [peer(2)]);
+  expect(await startedFor(2)).toBe(LIMITS.spoolFetchesPerMember + 1);
+  large.close();
+});

@@ -1,0 +1,102 @@
+/** Holders that cannot sign at first: they join the request later, or refuse in time. */
+import { afterEach, expect, it } from 'vitest';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { BzzzError } from '../../../src/base/errors.ts';
+import type { KeyValue } from '../../../src/base/ports.ts';
+import { TOPICS } from '../../../src/mpc/runtime/wire.ts';
+import { type ClusterOptions, forever, keyEverywhere, TestCluster, until } from './cluster.ts';
+
+let cluster: TestCluster;
+afterEach(() => cluster.stop());
+
+/** Without commitments ahead: drivers ask the holders before they choose among them. */
+async function start(threshold: number, parties: number, setup: ClusterOptions = {}) {
+  cluster = await TestCluster.start(parties, setup);
+  const key = { name: 'release', suite: 'ed25519', threshold, parties };
+  await cluster.node(0).party.createKey(key, forever());
+  await keyEverywhere(cluster);
+  cluster.net.tamper = ({ topic }) => (topic === TOPICS.nonces ? 'drop' : 'pass');
+}
+
+const sign = () => {
+  const request = { key: 'release', message: utf8Bytes('late'), fresh: false, timeoutMs: 5_000 };
+  return cluster.node(0).party.sign(request, forever());
+};
+
+/** The policy program of one node says no to everything. */
+const refuses = (who: string) => (name: string) => async () =>
+  name === who ? { ok: false as const, reason: 'not today' } : { ok: true as const };
+
+/** The first proposal is lost on its way: the holder asks for it when more comes. */
+function loseProposal(): void {
+  let isLost = false;
+  cluster.net.tamper = ({ topic }) => {
+    if (topic === TOPICS.nonces) return 'drop';
+    const isFirst = topic === TOPICS.propose && !isLost;
+    isLost ||= isFirst;
+    return isFirst ? 'drop' : 'pass';
+  };
+}
+
+it('S3: a disk that was full for a moment costs the request no signer', async () => {
+  let isFull = false;
+  const wrap = (inner: KeyValue): KeyValue => ({
+    ...inner,
+    put: async (key, value, options) => {
+      if (isFull && key.startsWith('s/')) throw new BzzzError('DISK_FAILED', 'no space left');
+      await inner.put(key, value, options);
+    },
+    sub: (name) => wrap(inner.sub(name)),
+  });
+  await start(2, 2, { kv: (name, inner) => (name === 'node1' ? wrap(inner) : inner) });
+  loseProposal();
+  isFull = true;
+  const signing = sign();
+  const { log, peerId } = cluster.node(1);
+  await until('it cannot join', () => log.some((line) => line.includes('not joined: no space')));
+  isFull = false;
+  expect((await signing).signers).toContain(peerId);
+});
+
+it('S4: a driver learns of a refusal although the answer to its proposal was lost', async () => {
+  const judge = refuses('node1');
+  await start(2, 2, { judge });
+  loseProposal();
+  await expect(sign()).rejects.toMatchObject({ message: '1 of 2 holders can sign' });
+});
+
+it('S3: a holder whose share is repaired signs its own earlier request', async () => {
+  const judge = refuses('node2');
+  await start(2, 3, { judge });
+  const [loser, helper] = [cluster.node(0), cluster.node(1)];
+  await cluster.kill(loser);
+  for (const row of [...loser.disk.keys()]) if (row.includes('shares!a/')) loser.disk.delete(row);
+  await cluster.boot(loser);
+  const signing = sign();
+  await until('the helper takes part', () => helper.party.liveSessions === 1);
+  await loser.party.repairKey({ key: 'release', peer: loser.peerId }, forever());
+  expect((await signing).signers).toEqual([loser.peerId, helper.peerId].sort());
+});
+
+it('S3: a requester hears of newer shares from a holder that refused it before', async () => {
+  await start(2, 3);
+  const late = cluster.node(0);
+  const epoch = () => late.party.key('release').epoch;
+  const hasShare = () => [...late.disk.keys()].some((key) => key.startsWith('shares!p/'));
+  // Of the new shares it hears nothing but what it asks for.
+  cluster.net.tamper = ({ to }) => (to === late.peerId && hasShare() ? 'drop' : 'pass');
+  await cluster.node(1).party.changeKey({ key: 'release' }, forever());
+  expect([epoch(), hasShare()]).toEqual([0, true]);
+  const lost = new Set<unknown>();
+  cluster.net.tamper = ({ from, to, topic }) => {
+    if (topic === TOPICS.nonces) return 'drop';
+    if (epoch() === 0 && (to === undefined || (to === late.peerId && topic === TOPICS.message))) {
+      return 'drop';
+    }
+    const isFirst = topic === TOPICS.propose && from === late.peerId && !lost.has(to);
+    if (isFirst) lost.add(to);
+    return isFirst ? 'drop' : 'pass';
+  };
+  expect((await sign()).signers).toHaveLength(2);
+  expect(epoch()).toBe(1);
+});

@@ -1,0 +1,36 @@
+/** A result that existed, and a holder that had to ask for the proposal of a later session. */
+import { afterEach, expect, it } from 'vitest';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { TOPICS } from '../../../src/mpc/runtime/wire.ts';
+import { forever, keyEverywhere, putBack, TestCluster, type TestNode, until } from './cluster.ts';
+
+let cluster: TestCluster;
+afterEach(() => cluster.stop());
+
+it('S1: ends the session of a holder that had to ask for its proposal', async () => {
+  cluster = await TestCluster.start(3);
+  const [asked, late, silent] = cluster.nodes as [TestNode, TestNode, TestNode];
+  const key = { name: 'release', suite: 'ed25519', threshold: 3, parties: 3 };
+  await asked.party.createKey(key, forever());
+  await keyEverywhere(cluster);
+  const request = { key: 'release', message: utf8Bytes('once'), fresh: false };
+  const disks = cluster.nodes.map(({ disk }) => new Map(disk));
+  const { signature, address } = await asked.party.sign(request, forever());
+  await until('it is published', () => cluster.records.byAddress.has(address ?? ''));
+  for (const node of cluster.nodes) await cluster.kill(node);
+  for (const [i, node] of cluster.nodes.entries()) putBack(node, disks[i]!);
+  for (const node of cluster.nodes) await cluster.boot(node);
+
+  // The third holder is needed and says nothing: the result comes from its address.
+  let isLost = false;
+  cluster.net.tamper = ({ from, to, topic }) => {
+    if (topic === TOPICS.nonces || from === silent.peerId) return 'drop';
+    const isFirst = topic === TOPICS.propose && to === late.peerId && !isLost;
+    isLost ||= isFirst;
+    return isFirst ? 'drop' : 'pass';
+  };
+  expect((await asked.party.sign(request, forever())).signature).toBe(signature);
+  const begun = () => late.events.filter(({ data }) => data.event === 'started').length;
+  await until('it takes part', () => begun() === 2, 5_000);
+  await until('its session is over', () => late.party.liveSessions === 0, 5_000);
+});

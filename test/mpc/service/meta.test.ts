@@ -1,0 +1,152 @@
+/** The requester's note on a session: who gets it, who keeps it, and who can write it. */
+import { afterEach, expect, it } from 'vitest';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
+import type { Tag } from '../../../src/base/tags.ts';
+import type { PolicyQuestion } from '../../../src/mpc/policy/policy-program.ts';
+import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
+import { openMeta, SEALED_META_BYTES, sealMeta } from '../../../src/mpc/sessions/meta.ts';
+import { quietLogger } from '../../support/world.ts';
+import {
+  type ClusterOptions,
+  forever,
+  keyEverywhere,
+  TestCluster,
+  type TestNode,
+  until,
+} from './cluster.ts';
+
+let cluster: TestCluster;
+afterEach(() => cluster.stop());
+
+const KEY = { name: 'pay', suite: 'ed25519', threshold: 3, parties: 3 };
+const NOTE = 'ticket 7 from Zoë’s laptop';
+
+async function start(setup: ClusterOptions = {}, key = {}): Promise<void> {
+  cluster = await TestCluster.start(3, setup);
+  await cluster.node(0).party.createKey({ ...KEY, ...key }, forever());
+  await keyEverywhere(cluster);
+}
+
+const sign = (text: string, meta?: string) =>
+  cluster
+    .node(0)
+    .party.sign({ key: 'pay', message: utf8Bytes(text), fresh: false, meta }, forever());
+
+const metaOn = ({ party }: TestNode, sessionId: string): string | undefined =>
+  party.sessions.get(sessionId).meta;
+
+/** The last host lacks the tag. */
+const without =
+  (lacking: Tag): NonNullable<ClusterOptions['tags']> =>
+  () => ({
+    supports: (peer, tag) => tag !== lacking || peer !== cluster.node(2).peerId,
+    allSupport: (tag) => tag !== lacking,
+  });
+
+it('reaches every holder and its policy program, and survives a restart', async () => {
+  const asked: PolicyQuestion[] = [];
+  await start({
+    judge: () => async (question) => {
+      asked.push(question);
+      return { ok: true };
+    },
+  });
+  const { sessionId, requestId } = await sign('a', NOTE);
+  expect(asked.map(({ meta }) => meta)).toEqual([NOTE, NOTE, NOTE]);
+  await cluster.kill(cluster.node(1));
+  await cluster.boot(cluster.node(1));
+  expect(cluster.nodes.map((node) => metaOn(node, sessionId))).toEqual([NOTE, NOTE, NOTE]);
+  // It is no part of the request's identity.
+  expect(await sign('a', 'another')).toMatchObject({ cached: true, requestId });
+
+  for (const none of [undefined, '']) {
+    const plain = await sign(`without: ${none}`, none);
+    expect(cluster.node(2).party.sessions.get(plain.sessionId)).not.toHaveProperty('meta');
+    expect(asked.at(-1)).not.toHaveProperty('meta');
+  }
+});
+
+it('is in the question to operators', async () => {
+  await start({}, { policy: 'approve', threshold: 2 });
+  const signing = sign('a', NOTE);
+  const { sessions } = cluster.node(1).party;
+  await until('the operator is asked', () => sessions.waiting().length > 0);
+  const [question] = sessions.waiting();
+  expect(question).toMatchObject({ meta: NOTE, approval: { meta: NOTE } });
+  await sessions.approve(question?.sessionId ?? '');
+  await signing;
+});
+
+it('is kept by a holder whose policy program refuses because of it', async () => {
+  await start({
+    judge:
+      (name) =>
+      async ({ meta }) =>
+        name === 'node1' && meta === NOTE ? { ok: false, reason: 'closed ticket' } : { ok: true },
+  });
+  await expect(sign('a', NOTE)).rejects.toMatchObject({ code: 'REFUSED_BY_POLICY' });
+  const sessions = cluster.node(1).party.sessions.list();
+  expect(sessions.find(({ kind }) => kind === 'sign')?.meta).toBe(NOTE);
+});
+
+it('is not sent to a holder of an earlier version, which signs all the same', async () => {
+  await start({ tags: without('meta/1') });
+  const sent = new Set<unknown>();
+  cluster.net.tamper = ({ topic, to, body }) => {
+    if (topic === TOPICS.propose && wire.readPropose(body).meta !== undefined) sent.add(to);
+    return 'pass';
+  };
+  const { sessionId } = await sign('a', NOTE);
+  expect([...sent]).toEqual([cluster.node(1).peerId]);
+  expect(cluster.nodes.map((node) => metaOn(node, sessionId))).toEqual([NOTE, NOTE, undefined]);
+});
+
+it('has a limit in bytes, and is one line of visible text', async () => {
+  await start();
+  const longest = 'é'.repeat(128);
+  expect(metaOn(cluster.node(1), (await sign('a', longest)).sessionId)).toBe(longest);
+  for (const bad of [`${longest}x`, 'a\nb', '\u001b[2J', 'a\u202eb', '\ud800']) {
+    const refusal = { code: 'BAD_REQUEST', message: expect.stringMatching(/^meta has /) };
+    await expect(sign('b', bad)).rejects.toMatchObject(refusal);
+    const creating = cluster.node(0).party.createKey({ ...KEY, name: 'k', meta: bad }, forever());
+    await expect(creating).rejects.toMatchObject(refusal);
+  }
+});
+
+it('counts only if the requester signed it for this session', async () => {
+  await start();
+  const [requester, relay] = [cluster.node(0), cluster.node(1)];
+  const sealedOf = async (text: string) =>
+    requester.deps.sessions.find((await sign(text)).sessionId).sealed;
+  const [session, other] = [await sealedOf('a'), await sealedOf('b')];
+  const open = (envelope: Uint8Array) => openMeta(envelope, session, quietLogger);
+  expect(open(sealMeta(NOTE, session, requester.signer))).toBe(NOTE);
+  expect(sealMeta('x'.repeat(256), session, requester.signer).length).toBeLessThan(
+    SEALED_META_BYTES,
+  );
+  const invalid = [
+    sealMeta(NOTE, session, relay.signer),
+    sealMeta(NOTE, other, requester.signer),
+    sealMeta('a\nb', session, requester.signer),
+    sealMeta('x'.repeat(257), session, requester.signer),
+    new Uint8Array(9),
+  ];
+  expect(invalid.map(open)).toEqual(invalid.map(() => undefined));
+});
+
+it('of a key generation is on every party', async () => {
+  await start({}, { meta: NOTE });
+  const { sessionId } = cluster.node(0).party.key('pay');
+  expect(cluster.nodes.map((node) => metaOn(node, sessionId))).toEqual([NOTE, NOTE, NOTE]);
+  await sign('a');
+});
+
+it('of a key generation is refused if a party of the first release could not read it', async () => {
+  cluster = await TestCluster.start(3, { tags: without('keys/2') });
+  await expect(
+    cluster.node(0).party.createKey({ ...KEY, meta: NOTE }, forever()),
+  ).rejects.toMatchObject({
+    code: 'NOT_SUPPORTED',
+    details: { outdated: [cluster.node(2).peerId] },
+  });
+});

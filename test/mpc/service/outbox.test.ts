@@ -1,0 +1,138 @@
+/** Results that are not published yet survive the end of the process (P2). */
+import { afterEach, describe, expect, it } from 'vitest';
+import { encode } from '../../../src/base/codec.ts';
+import { refused } from '../../../src/dht/rules.ts';
+import { Outbox } from '../../../src/mpc/protocols/sign/outbox.ts';
+import { seriesId } from '../../../src/ucxl/address.ts';
+import { memoryKeyValue, quietLogger } from '../../support/world.ts';
+import { forever, TestCluster, type TestNode, until } from './cluster.ts';
+
+const row = (i: number) =>
+  ({ address: `ucxl://${i}`, role: 'author', record: Uint8Array.of(i) }) as const;
+
+describe('the outbox', () => {
+  it('still has after a restart all results that were not dropped', async () => {
+    const disk = new Map<string, Uint8Array>();
+    const deps = { kv: memoryKeyValue(disk), logger: quietLogger };
+    const first = await Outbox.open(deps);
+    for (const i of [1, 2, 3]) first.hold(row(i));
+    first.drop(row(2).address);
+    for (const i of [1, 2, 3]) await first.written(row(i).address);
+    const next = await Outbox.open(deps);
+    expect(next.takeLeft()).toEqual([row(1), row(3)]);
+    expect(next.takeLeft()).toEqual([]);
+  });
+
+  it('finds a result by its address until it is dropped', async () => {
+    const deps = { kv: memoryKeyValue(new Map()), logger: quietLogger };
+    const first = await Outbox.open(deps);
+    for (const i of [1, 2]) first.hold(row(i));
+    const place = (i: number): string => seriesId(row(i).address);
+    expect(first.at(place(1))).toEqual(row(1));
+    first.drop(row(1).address);
+    expect(first.at(place(1))).toBeUndefined();
+    for (const i of [1, 2]) await first.written(row(i).address);
+    expect((await Outbox.open(deps)).at(place(2))).toEqual(row(2));
+  });
+
+  it('drops a damaged row and keeps the others', async () => {
+    const disk = new Map<string, Uint8Array>();
+    const deps = { kv: memoryKeyValue(disk), logger: quietLogger };
+    const first = await Outbox.open(deps);
+    first.hold(row(1));
+    await first.written(row(1).address);
+    await deps.kv.put('ucxl://0', encode({ v: 1 }));
+    await deps.kv.put('ucxl://2', Uint8Array.of(0xff));
+    const next = await Outbox.open(deps);
+    expect(next.takeLeft()).toEqual([row(1)]);
+    expect([...disk.keys()]).toEqual([row(1).address]);
+  });
+
+  it('leaves a row of another version as it is', async () => {
+    const disk = new Map<string, Uint8Array>();
+    const deps = { kv: memoryKeyValue(disk), logger: quietLogger };
+    const other = encode({ v: 2, role: 'author', results: [] });
+    await deps.kv.put('ucxl://0', other);
+    expect((await Outbox.open(deps)).takeLeft()).toEqual([]);
+    expect(disk.get('ucxl://0')).toEqual(other);
+  });
+});
+
+describe('a signature that a client has received', () => {
+  let cluster: TestCluster;
+  afterEach(() => cluster?.stop());
+
+  const sign = (node: TestNode, fresh = false) =>
+    node.party.sign({ key: 'k', message: Buffer.from('m'), fresh }, forever());
+
+  it('P2, S6: survives the end of all processes, even before it was published', async () => {
+    cluster = await TestCluster.start(3);
+    const { nodes, records } = cluster;
+    const wish = { name: 'k', suite: 'ed25519', threshold: 2, parties: 3 };
+    await cluster.node(0).party.createKey(wish, forever());
+    await until('the key is known', () => nodes.every((n) => n.party.keys().length === 1));
+    const before = records.byAddress.size;
+    records.far = () => new Promise(() => {});
+    const given = await sign(cluster.node(0));
+    for (const node of nodes) await cluster.kill(node);
+    expect(records.byAddress.size).toBe(before);
+
+    records.far = () => Promise.resolve();
+    for (const node of nodes) await cluster.boot(node);
+    const again = await sign(cluster.node(0));
+    expect(again).toMatchObject({ cached: true, signature: given.signature });
+    expect(again.sessionId).toBe(given.sessionId);
+    await until('it comes to its address', () => records.byAddress.has(given.address ?? ''));
+    await until('nothing is on its way', () => ![...cluster.node(0).disk.keys()].some(isResult));
+  });
+
+  it('P2, S6: remains the answer when a fresh one was made before it was published', async () => {
+    cluster = await TestCluster.start(3);
+    const node = cluster.node(0);
+    const wish = { name: 'k', suite: 'ed25519', threshold: 2, parties: 3 };
+    await node.party.createKey(wish, forever());
+    cluster.records.far = () => new Promise(() => {});
+    let [answer, fresh] = ['', ''];
+    // Of two signatures either may stand: until it is the older one.
+    while (answer === fresh) {
+      await sign(node);
+      fresh = (await sign(node, true)).signature;
+      answer = (await sign(node)).signature;
+    }
+    await cluster.kill(node);
+    await cluster.boot(node);
+    expect((await sign(node)).signature).toBe(answer);
+  });
+
+  it('is not published any more after a full store refused it', async () => {
+    cluster = await TestCluster.start(3);
+    const { nodes, records } = cluster;
+    const wish = { name: 'k', suite: 'ed25519', threshold: 2, parties: 3 };
+    await cluster.node(0).party.createKey(wish, forever());
+    await until('the key is known', () => nodes.every((n) => n.party.keys().length === 1));
+    const asked = new Set<string>();
+    records.far = async (node) => {
+      asked.add(node);
+      throw refused('quota', 'older than the results that this full store has kept');
+    };
+    await sign(cluster.node(0));
+    await until('all were refused', () => asked.size === nodes.length);
+    await until('nothing is on its way', () =>
+      nodes.every(({ disk }) => ![...disk.keys()].some(isResult)),
+    );
+  });
+
+  it('stays on the disk when this version cannot read it', async () => {
+    cluster = await TestCluster.start(3);
+    const node = cluster.node(0);
+    await cluster.kill(node);
+    const address = 'ucxl://mpc:sign@lab:x/result';
+    const row = encode({ v: 1, role: 'author', record: encode({ v: 2 }) });
+    await memoryKeyValue(node.disk).sub('results').put(address, row);
+    await cluster.boot(node);
+    expect(node.deps.outbox.at(seriesId(address))).toBeUndefined();
+    expect([...node.disk.keys()].filter(isResult)).toHaveLength(1);
+  });
+});
+
+const isResult = (key: string): boolean => key.startsWith('results');

@@ -1,0 +1,109 @@
+/** A holder passes on a real proposal with parts that the proposer did not sign. */
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
+import { sealToken } from '../../../src/mpc/join-token.ts';
+import { sealProposal } from '../../../src/mpc/proposal.ts';
+import { requestIdOf } from '../../../src/mpc/protocols/sign/machine/result.ts';
+import { type ProposeBody, TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
+import type { SignProposal } from '../../../src/mpc/types.ts';
+import { testRandom } from '../../support/world.ts';
+import { clusterId, forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
+
+const random = testRandom('relayed');
+let cluster: TestCluster;
+let requester: TestNode;
+let holder: TestNode;
+let relay: TestNode;
+let outsider: TestNode;
+
+beforeAll(async () => {
+  cluster = await TestCluster.start(4);
+  [requester, holder, relay, outsider] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode];
+  const participants = cluster.nodes.slice(0, 3).map(({ peerId }) => peerId);
+  const limits = { messageBytes: 64 };
+  const wish = { name: 'release', suite: 'ed25519', threshold: 2, participants, limits };
+  await cluster.node(0).party.createKey(wish, forever());
+  await keyEverywhere(cluster);
+});
+afterAll(() => cluster.stop());
+
+function request(change: Partial<SignProposal> = {}) {
+  const { signer, deps } = requester;
+  const { keyId, suite, threshold, purpose, parties } = deps.keyring.get('release').key;
+  const message = random.bytes(32);
+  const fields = {
+    v: 1,
+    kind: 'sign',
+    clusterId,
+    proposer: signer.peerId,
+    rosterEpoch: cluster.roster().epoch,
+    ttlMs: 10_000,
+    nonce: random.bytes(16),
+    keyId,
+    keyEpoch: 0,
+    suite,
+    threshold,
+    purpose,
+    messageHash: sha256(message),
+    fresh: false,
+    ...change,
+  } as const;
+  const { sid, envelope } = sealProposal({ ...fields, requestId: requestIdOf(fields) }, signer);
+  const token = sealToken(clusterId, sid, parties, 10_000, { signer, random });
+  return { sid, body: { proposal: envelope, token, message } };
+}
+
+/** @returns the code of the refusal; `offence` if it reached the dispatcher as BAD_MESSAGE. */
+const send = (from: TestNode, body: Omit<ProposeBody, 'v'>) =>
+  from.deps.direct.request(holder.peerId, TOPICS.propose, wire.propose(body)).then(
+    (answer) => wire.readAnswer(answer)?.code ?? 'accepted',
+    (error: { code: string }) => (error.code === 'BAD_MESSAGE' ? 'offence' : error.code),
+  );
+
+const refusalsOf = (sid: string) =>
+  holder.events.filter(({ kind, data }) => kind === 'session.refused' && data.sessionId === sid);
+
+describe('a relayed proposal', () => {
+  const forgeries = [
+    ['another message', () => relay, { message: utf8Bytes('another') }, 'offence'],
+    ['no message', () => relay, { message: null }, 'offence'],
+    ['a forged token', () => relay, { token: new Uint8Array(40) }, 'offence'],
+    [
+      'a message that is too long',
+      () => relay,
+      { message: new Uint8Array(65) },
+      'REFUSED_BY_POLICY',
+    ],
+    ['a sender that is no party', () => outsider, {}, 'UNAUTHORISED'],
+  ] as const;
+
+  it.each(forgeries)(
+    'with %s does not block or blame the requester',
+    async (_, from, parts, code) => {
+      const { sid, body } = request();
+      expect(await send(from(), { ...body, ...parts })).toBe(code);
+      expect(await send(requester, body)).toBe('accepted');
+      expect(refusalsOf(sid)).toEqual([]);
+    },
+  );
+
+  it('does not pass its refusal to the real one that arrives while it is checked', async () => {
+    const { body } = request();
+    const forged = wire.propose({ ...body, message: utf8Bytes('another') });
+    const to = holder.peerId;
+    const topic = TOPICS.propose;
+    cluster.net.tamper = ({ from }) => {
+      if (from !== requester.peerId) return 'pass';
+      cluster.net.tamper = () => 'pass';
+      cluster.net.inject({ from: relay.peerId, to, topic, body: forged });
+      return 'pass';
+    };
+    expect(await send(requester, body)).toBe('accepted');
+  });
+
+  it('is remembered as refused if a signed field breaks the rules of the key', async () => {
+    const { sid, body } = request({ purpose: 'another purpose' });
+    expect(await send(relay, body)).toBe('REFUSED_BY_POLICY');
+    await until('the refusal is reported', () => refusalsOf(sid).length === 1);
+  });
+});

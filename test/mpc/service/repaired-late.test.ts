@@ -1,0 +1,46 @@
+/** The repair of a share while its key gets new shares. */
+import { afterEach, expect, it } from 'vitest';
+import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
+import type { SeenFrame } from '../../support/memory-net.ts';
+import { forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
+
+let cluster: TestCluster;
+afterEach(() => cluster.stop());
+
+it('a late repair does not replace a newer share', async () => {
+  cluster = await TestCluster.start(3);
+  const { nodes, net } = cluster;
+  const wish = { name: 'release', suite: 'ed25519', threshold: 2 };
+  await cluster.node(0).party.createKey({ ...wish, parties: 3 }, forever());
+  await keyEverywhere(cluster);
+  // The last in line deals no shares, so the key can be refreshed without its own.
+  const inLine = [...nodes].sort((a, b) => (a.peerId < b.peerId ? -1 : 1));
+  const [a, , loser] = inLine as [TestNode, TestNode, TestNode];
+  await cluster.kill(loser);
+  for (const row of [...loser.disk.keys()]) if (row.includes('shares!a/')) loser.disk.delete(row);
+  await cluster.boot(loser);
+  expect(loser.party.key('release').status).toBe('lost');
+
+  const held: SeenFrame[] = [];
+  net.tamper = (frame) => {
+    if (frame.topic !== TOPICS.message || frame.to !== loser.peerId) return 'pass';
+    const { sid } = wire.readMessage(frame.body);
+    if (a.deps.sessions.get(sid)?.sealed.proposal.kind !== 'repair') return 'pass';
+    held.push(frame);
+    return 'drop';
+  };
+  const repair = a.party.repairKey({ key: 'release', peer: loser.peerId }, forever()).then(
+    () => 'repaired',
+    () => 'not repaired',
+  );
+  await until('both helpers have sent their parts', () => held.length === 2);
+  await a.party.changeKey({ key: 'release' }, forever());
+  const standing = () => {
+    const { status, epoch } = loser.party.key('release');
+    return `${status} ${epoch}`;
+  };
+  await until('it has its new share', () => standing() === 'active 1');
+  for (const frame of held) net.inject({ ...frame, to: loser.peerId });
+  expect(await repair).toBe('not repaired');
+  expect(standing()).toBe('active 1');
+});

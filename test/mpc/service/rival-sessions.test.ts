@@ -1,0 +1,95 @@
+/** Two sessions of one request, of which one cannot end with a signature at first. */
+import { afterEach, it } from 'vitest';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { TOPICS } from '../../../src/mpc/runtime/wire.ts';
+import {
+  type ClusterOptions,
+  forever,
+  keyEverywhere,
+  TestCluster,
+  type TestNode,
+  until,
+} from './cluster.ts';
+
+let cluster: TestCluster;
+afterEach(() => cluster.stop());
+
+/** All nodes but the last hold the key; all may ask. Without commitments ahead. */
+async function start(count: number, threshold: number, setup: ClusterOptions): Promise<void> {
+  cluster = await TestCluster.start(count, setup);
+  const requesters = cluster.nodes.map(({ peerId }) => peerId);
+  const participants = requesters.slice(0, -1);
+  const key = { name: 'release', suite: 'ed25519', threshold, participants, requesters };
+  await cluster.node(0).party.createKey(key, forever());
+  await keyEverywhere(cluster);
+  cluster.net.tamper = ({ topic }) => (topic === TOPICS.nonces ? 'drop' : 'pass');
+}
+
+const request = { key: 'release', message: utf8Bytes('once'), fresh: false, timeoutMs: 6_000 };
+const sessionsOf = ({ party }: TestNode) => party.sessions.list().map(({ sessionId }) => sessionId);
+const refusalsOf = ({ events }: TestNode) =>
+  events.filter(({ data }) => data.event === 'refused').length;
+
+/** The session that opens on `node` while `begin` runs. */
+async function opened(node: TestNode, begin: () => void): Promise<string> {
+  const before = new Set(sessionsOf(node));
+  const fresh = () => sessionsOf(node).find((sid) => !before.has(sid));
+  begin();
+  await until('the session', () => fresh() !== undefined, 5_000);
+  return fresh() ?? '';
+}
+
+/** Asks until the new session is above another one: of two that are alike the lower goes on. */
+async function askAbove(lower: string, asking: TestNode, holder: TestNode) {
+  for (;;) {
+    const client = new AbortController();
+    let signing: Promise<unknown> = Promise.resolve();
+    const sid = await opened(holder, () => {
+      signing = asking.party.sign(request, client.signal);
+      signing.catch(() => {});
+    });
+    if (sid > lower) return { signing };
+    client.abort();
+    await signing.catch(() => {});
+  }
+}
+
+it('S3: the holders come together again when one of them was away for a moment', async () => {
+  const judge = (name: string) => async () =>
+    name === 'node1' ? { ok: false as const, reason: 'not today' } : { ok: true as const };
+  await start(4, 2, { judge });
+  const [first, , away, second] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode];
+  const { tamper } = cluster.net;
+  cluster.net.tamper = (frame) => (frame.from === away.peerId ? 'drop' : tamper(frame));
+  let signing: Promise<unknown> | undefined;
+  const lower = await opened(first, () => {
+    signing = first.party.sign(request, forever());
+    signing.catch(() => {});
+  });
+  await until('a holder refuses', () => refusalsOf(first) === 1, 5_000);
+  await until('another one takes part', () => away.party.liveSessions === 1, 5_000);
+  cluster.net.cut(first.peerId, away.peerId);
+  const other = await askAbove(lower, second, first);
+  cluster.net.cut(first.peerId, away.peerId, false);
+  cluster.net.tamper = tamper;
+  await Promise.all([signing, other.signing]);
+});
+
+it('S3: a holder that hears of a refusal later goes over to the other session as well', async () => {
+  const refused = (): string => cluster.node(0).peerId;
+  const judge =
+    (name: string): ReturnType<NonNullable<ClusterOptions['judge']>> =>
+    async ({ requester }) =>
+      name === 'node1' && requester === refused() ? { ok: false, reason: 'no' } : { ok: true };
+  await start(5, 3, { judge });
+  const [first, , , dead, second] = cluster.nodes as TestNode[];
+  await cluster.kill(dead!);
+  let signing: Promise<unknown> | undefined;
+  const lower = await opened(first!, () => {
+    signing = first!.party.sign(request, forever());
+    signing.catch(() => {});
+  });
+  await until('a holder refuses', () => refusalsOf(first!) === 1, 5_000);
+  const other = await askAbove(lower, second!, first!);
+  await Promise.all([signing, other.signing]);
+});

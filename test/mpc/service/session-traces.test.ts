@@ -1,0 +1,85 @@
+/** What is left of a key's session, for a host that was away meanwhile. */
+import { afterEach, expect, it } from 'vitest';
+import { toHex } from '../../../src/base/bytes.ts';
+import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
+import { forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
+
+let cluster: TestCluster;
+afterEach(() => cluster.stop());
+
+const start = async (): Promise<readonly [TestNode, TestNode, TestNode, TestNode]> => {
+  const options = { leavesTraces: true, sessionTimeoutMs: 2_000 };
+  cluster = await TestCluster.start(4, { options });
+  return cluster.nodes as [TestNode, TestNode, TestNode, TestNode];
+};
+const makeKey = ([a, b, c]: readonly TestNode[]) =>
+  a!.party.createKey(
+    {
+      ...{ name: 'release', suite: 'ed25519', threshold: 2, parties: 3 },
+      participants: [a, b, c].map((node) => node!.peerId),
+    },
+    forever(),
+  );
+const left = (part: string): readonly string[] =>
+  [...cluster.records.byAddress.keys()].filter((address) => address.includes(part));
+
+it('tells it why a key was not made, and who was silent, though all parties are off', async () => {
+  const nodes = await start();
+  const [a, b, c, away] = nodes;
+  await cluster.kill(away);
+  // What c says in the session is lost.
+  cluster.net.tamper = ({ from, topic }) =>
+    from === c.peerId && topic === TOPICS.message ? 'drop' : 'pass';
+  await expect(makeKey(nodes)).rejects.toMatchObject({ code: 'SESSION_EXPIRED' });
+  const [session] = a.party.sessions.list();
+  const sid = session!.sessionId;
+  await until('all left a report', () => left('/events/').length === 3);
+  await until('the request is there', () => left('/proposal').length === 1);
+  for (const node of [a, b, c]) await cluster.kill(node);
+  await cluster.boot(away);
+  const { sessions } = away.party;
+  expect(sessions.list()).toEqual([]);
+  const found = await sessions.look(sid);
+  expect(found).toMatchObject({
+    ...{ sessionId: sid, kind: 'keygen', key: 'release', state: 'expired', initiator: a.peerId },
+    error: { code: 'SESSION_EXPIRED', message: expect.stringContaining('did not end in time') },
+  });
+  const ends = found.events.filter(({ kind }) => kind === 'expired');
+  expect(ends.find(({ author }) => author === a.peerId)?.silent).toEqual([c.peerId]);
+  expect(found.addresses?.events).toHaveLength(3);
+  expect([...(found.addresses?.events ?? [])].sort()).toEqual([...left('/events/')].sort());
+  // Reading it stores nothing here.
+  expect(sessions.list()).toEqual([]);
+  await expect(sessions.look('ab'.repeat(32))).rejects.toMatchObject({ code: 'NOT_FOUND' });
+});
+
+it('is neither a share nor a token, and signatures leave nothing', async () => {
+  const nodes = await start();
+  const [a, b, c] = nodes;
+  const tokens = new Set<string>();
+  cluster.net.tamper = ({ topic, body }) => {
+    if (topic === TOPICS.propose) tokens.add(toHex(wire.readPropose(body).token));
+    return 'pass';
+  };
+  const key = await makeKey(nodes);
+  await keyEverywhere(cluster);
+  await until('all left a report', () => left('/events/').length === 3);
+  const sign = { key: 'release', message: new Uint8Array([1]), fresh: false };
+  const { sessionId } = await b.party.sign(sign, forever());
+  expect((await b.party.sessions.look(sessionId)).addresses).toBeUndefined();
+  const records = left('mpc:session').flatMap((address) =>
+    [...(cluster.records.byAddress.get(address)?.values() ?? [])].map(toHex),
+  );
+  expect(records.length).toBeGreaterThanOrEqual(4);
+  for (const node of [a, b, c]) {
+    const [share = 'none'] =
+      /(?<="signing_share": ?")[0-9a-f]{64}/.exec(await node.party.exportShare(key.keyId)) ?? [];
+    expect(share).toHaveLength(64);
+    expect(records.join()).not.toContain(share);
+  }
+  expect(tokens.size).toBeGreaterThan(0);
+  for (const token of tokens) expect(records.join()).not.toContain(token);
+  expect(left('mpc:session').every((address) => !address.includes(sessionId))).toBe(true);
+  await new Promise((resolve) => setTimeout(resolve, 1_200));
+  expect(left('/proposal')).toHaveLength(1);
+});

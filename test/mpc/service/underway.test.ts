@@ -1,0 +1,83 @@
+/** Requests for which another host or client has already opened a session. */
+import { afterEach, expect, it } from 'vitest';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { TOPICS } from '../../../src/mpc/runtime/wire.ts';
+import { forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
+
+let cluster: TestCluster;
+afterEach(() => cluster.stop());
+
+it('S6: is answered with the result of that session, even when that did not arrive here', async () => {
+  cluster = await TestCluster.start(3);
+  const [asked, late] = [cluster.node(0), cluster.node(2)];
+  // Without commitments ahead all holders are asked, and so have the proposal.
+  cluster.net.tamper = ({ topic }) => (topic === TOPICS.nonces ? 'drop' : 'pass');
+  const key = { name: 'release', suite: 'ed25519', threshold: 2, parties: 3 };
+  await asked.party.createKey(key, forever());
+  await keyEverywhere(cluster);
+  let isTold = false;
+  cluster.net.tamper = ({ from, to, topic }) => {
+    if (topic === TOPICS.nonces) return 'drop';
+    if (from !== late.peerId && to !== late.peerId) return 'pass';
+    const first = topic === TOPICS.propose && !isTold;
+    isTold ||= first;
+    return first ? 'pass' : 'drop';
+  };
+  const request = { key: 'release', message: utf8Bytes('once'), fresh: false };
+  const signed = await asked.party.sign(request, forever());
+  await until('the session runs there', () =>
+    late.events.some(({ data }) => data.event === 'started'),
+  );
+  const again = await late.party.sign(request, forever());
+  expect(again.signature).toBe(signed.signature);
+  expect(late.events.map(({ kind }) => kind)).not.toContain('session.expired');
+});
+
+it('ends in its own time, however long the other host may wait', async () => {
+  cluster = await TestCluster.start(3);
+  const [patient, hasty] = [cluster.node(0), cluster.node(1)];
+  const key = { name: 'release', suite: 'ed25519', threshold: 2, parties: 3 };
+  await patient.party.createKey({ ...key, policy: 'approve' }, forever());
+  await keyEverywhere(cluster);
+  const request = { key: 'release', message: utf8Bytes('once'), fresh: false };
+  const asked = patient.party.sign(request, forever());
+  await until('the session runs there', () => hasty.party.liveSessions > 0);
+  const late = hasty.party.sign({ ...request, timeoutMs: 200 }, forever());
+  await expect(late).rejects.toMatchObject({ code: 'SESSION_EXPIRED' });
+  // The other host still waits for its operator.
+  const [session] = hasty.party.sessions.list();
+  await hasty.party.sessions.approve(session?.sessionId ?? '');
+  expect((await asked).attempts).toBeGreaterThan(0);
+});
+
+it('S3: outlives the session of a client that had less time', async () => {
+  cluster = await TestCluster.start(2);
+  const [asked] = cluster.nodes as [TestNode];
+  const key = { name: 'release', suite: 'ed25519', threshold: 2, parties: 2 };
+  await asked.party.createKey(key, forever());
+  await keyEverywhere(cluster);
+  cluster.net.tamper = () => 'drop';
+  const request = { key: 'release', message: utf8Bytes('once'), fresh: false };
+  const hasty = asked.party.sign({ ...request, timeoutMs: 200 }, forever());
+  const patient = asked.party.sign(request, forever());
+  await expect(hasty).rejects.toMatchObject({ code: 'SESSION_EXPIRED' });
+  cluster.net.tamper = () => 'pass';
+  expect((await patient).signers).toHaveLength(2);
+});
+
+it('S3: outlives a client that left before the session began', async () => {
+  cluster = await TestCluster.start(2);
+  const [asked, other] = cluster.nodes as [TestNode, TestNode];
+  const key = { name: 'release', suite: 'ed25519', threshold: 2, parties: 2 };
+  await asked.party.createKey(key, forever());
+  await keyEverywhere(cluster);
+  await cluster.kill(other);
+  const request = { key: 'release', message: utf8Bytes('once'), fresh: false };
+  const client = new AbortController();
+  const gone = asked.party.sign(request, client.signal);
+  const stays = asked.party.sign(request, forever());
+  setTimeout(() => client.abort(), 50);
+  await expect(gone).rejects.toMatchObject({ code: 'INTERRUPTED' });
+  await cluster.boot(other);
+  expect((await stays).signers).toHaveLength(2);
+});

@@ -1,0 +1,293 @@
+/** What the yes and the no of an operator count for, from one session of a request to the next. */
+import { afterEach, expect, it } from 'vitest';
+import type { PeerId, RequestId } from '../../../src/base/brands.ts';
+import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
+import { encode } from '../../../src/base/codec.ts';
+import { BzzzError } from '../../../src/base/errors.ts';
+import type { KeyValue } from '../../../src/base/ports.ts';
+import { sealToken } from '../../../src/mpc/join-token.ts';
+import { proposalDomain, sealProposal } from '../../../src/mpc/proposal.ts';
+import { requestIdOf } from '../../../src/mpc/protocols/sign/machine/result.ts';
+import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
+import { testRandom } from '../../support/world.ts';
+import {
+  type ClusterOptions,
+  clusterId,
+  forever,
+  keyEverywhere,
+  putBack,
+  TestCluster,
+  type TestNode,
+  until,
+} from './cluster.ts';
+
+let cluster: TestCluster;
+afterEach(() => cluster.stop());
+
+type Nodes = readonly [TestNode, TestNode, TestNode];
+
+async function start(threshold: number, setup: ClusterOptions = {}): Promise<Nodes> {
+  cluster = await TestCluster.start(3, setup);
+  const key = { name: 'pay', suite: 'ed25519', threshold, parties: 3 };
+  await cluster.node(0).party.createKey({ ...key, policy: 'approve' }, forever());
+  await keyEverywhere(cluster);
+  return cluster.nodes as unknown as Nodes;
+}
+
+interface Answer {
+  readonly signature?: string;
+  readonly code?: string;
+}
+
+const ask = (node: TestNode, signal = forever(), timeoutMs = 3_000, fresh = false) =>
+  node.party
+    .sign({ key: 'pay', message: utf8Bytes('100 to Ann'), fresh, timeoutMs }, signal)
+    .then(({ signature }): Answer => ({ signature }))
+    .catch(({ code }: BzzzError): Answer => ({ code }));
+
+/** The newest session of a node in this state of the operator's answer. */
+async function inState(node: TestNode, state: string, ...not: readonly string[]): Promise<string> {
+  const found = () =>
+    node.party.sessions
+      .list()
+      .find(({ approval, sessionId }) => approval?.state === state && !not.includes(sessionId));
+  await until(`${node.name}: ${state}`, () => found() !== undefined, 10_000);
+  return found()?.sessionId ?? '';
+}
+
+const quiet = () =>
+  until('all has ended', () => cluster.nodes.every(({ party }) => party.liveSessions === 0));
+
+/** A request that has the yes of `by`, and that its client withdrew. */
+async function withdrawn(asker: TestNode, by: TestNode): Promise<string> {
+  const client = new AbortController();
+  const answer = ask(asker, client.signal);
+  const sid = await inState(by, 'waiting');
+  await by.party.sessions.approve(sid);
+  client.abort();
+  await answer;
+  await quiet();
+  return sid;
+}
+
+it('an id leads to no other message than the one that it shows', async () => {
+  const [a, b] = await start(2);
+  const { key } = a.deps.keyring.get('pay');
+  const of = (text: string) => ({
+    ...{ clusterId, keyId: key.keyId, purpose: key.purpose },
+    messageHash: sha256(utf8Bytes(text)),
+  });
+  const propose = (text: string, requestId: RequestId): Uint8Array => {
+    const proposal = {
+      ...{ v: 1, kind: 'sign', proposer: a.peerId, rosterEpoch: cluster.roster().epoch },
+      ...{ ttlMs: 60_000, nonce: new Uint8Array(16), keyEpoch: 0, suite: key.suite },
+      ...{ threshold: 2, fresh: false, ...of(text), requestId },
+    };
+    return a.signer.seal(proposalDomain(clusterId), encode(proposal));
+  };
+  const own = requestIdOf(of('100 to Ann'));
+  const proposals = [
+    propose('100 to Ann', requestIdOf(of('everything to me'))),
+    propose('100 to Ann', own),
+  ];
+  await a.deps.gossip.publish(TOPICS.session, wire.news({ proposals, events: [] }));
+  const known = () => b.party.sessions.list().filter(({ kind }) => kind === 'sign');
+  await until('the honest one is known', () => known().length > 0);
+  expect(known()).toMatchObject([{ requestId: own }]);
+});
+
+it('a no by the id of the first request counts when it was asked anew', async () => {
+  const [a, b, c] = await start(3);
+  const first = await withdrawn(a, b);
+  await expect(b.party.sessions.cancel(first)).rejects.toMatchObject({
+    ...{ code: 'CONFLICT', hint: expect.stringContaining('bzzz session deny') },
+  });
+  const answer = ask(a);
+  const second = await inState(b, 'approved', first);
+  expect(await b.party.sessions.deny(first, 'a mistake')).toMatchObject({
+    ...{ sessionId: second, approval: { state: 'denied', reason: 'a mistake' } },
+  });
+  await c.party.sessions.approve(await inState(c, 'waiting')).catch(() => {});
+  expect(await answer).toEqual({ code: 'REFUSED_BY_POLICY' });
+});
+
+it('a no counts that comes while the next session is being opened', async () => {
+  const [a, b, c] = await start(3);
+  const first = await withdrawn(a, b);
+  const opening = Promise.withResolvers<void>();
+  const gate = Promise.withResolvers<void>();
+  cluster.records.slow = (node) => {
+    if (node !== b.name) return Promise.resolve();
+    opening.resolve();
+    return gate.promise;
+  };
+  const answer = ask(a);
+  await opening.promise;
+  await b.party.sessions.deny(first, 'a mistake');
+  gate.resolve();
+  await c.party.sessions.approve(await inState(c, 'waiting'));
+  // The request was asked anew, so the operator is.
+  await inState(b, 'waiting');
+  expect(await answer).toEqual({ code: 'SESSION_EXPIRED' });
+});
+
+it('a holder that cancels a session takes its yes back', async () => {
+  const [a, b, c] = await start(3);
+  const answer = ask(a);
+  const sid = await inState(b, 'waiting');
+  await b.party.sessions.approve(sid);
+  expect(await b.party.sessions.cancel(sid)).toMatchObject({
+    ...{ state: 'failed', approval: { state: 'denied', reason: 'cancelled by an operator' } },
+  });
+  expect(await answer).toEqual({ code: 'REFUSED_BY_POLICY' });
+  await quiet();
+  const again = ask(a);
+  await c.party.sessions.approve(await inState(c, 'waiting'));
+  await inState(b, 'waiting');
+  expect(await again).toEqual({ code: 'SESSION_EXPIRED' });
+});
+
+it('an operator learns that a no did not reach the disk, and can say it again', async () => {
+  let isFull = false;
+  const failing = (inner: KeyValue): KeyValue => ({
+    ...inner,
+    batch: async (ops, options) => {
+      if (isFull && ops.some(({ key }) => key.startsWith('a/'))) {
+        throw new BzzzError('DISK_FAILED', 'no space left');
+      }
+      await inner.batch(ops, options);
+    },
+    sub: (name) => failing(inner.sub(name)),
+  });
+  const kv = (name: string, inner: KeyValue) => (name === 'node1' ? failing(inner) : inner);
+  const [a, b, c] = await start(3, { kv });
+  const answer = ask(a);
+  const sid = await inState(b, 'waiting');
+  await b.party.sessions.approve(sid);
+  isFull = true;
+  const denied = b.party.sessions.deny(sid, 'a mistake');
+  await expect(denied).rejects.toMatchObject({ code: 'DISK_FAILED' });
+  // It has withdrawn all the same.
+  expect(await answer).toEqual({ code: 'REFUSED_BY_POLICY' });
+  isFull = false;
+  await b.party.sessions.deny(sid, 'a mistake');
+  await cluster.kill(b);
+  await cluster.boot(b);
+  const again = ask(a);
+  await c.party.sessions.approve(await inState(c, 'waiting'));
+  await inState(b, 'waiting');
+  expect(await again).toEqual({ code: 'SESSION_EXPIRED' });
+});
+
+it('an old request of a host that somebody sends again is no yes of its operator', async () => {
+  const [a, b, c] = await start(2);
+  const backup = new Map([...a.disk].map(([key, value]) => [key, value.slice()]));
+  await cluster.kill(c);
+  const client = new AbortController();
+  const answer = ask(a, client.signal, 8_000);
+  await inState(b, 'waiting');
+  client.abort();
+  await answer;
+  await until('it has ended', () => [a, b].every(({ party }) => party.liveSessions === 0));
+  const sent = cluster.net.frames.findLast(
+    ({ topic, from, to }) => topic === TOPICS.propose && from === a.peerId && to === b.peerId,
+  );
+  const { first: _first, ...body } = wire.readPropose(sent?.body ?? new Uint8Array());
+  // The host remembers no session that is newer than its backup.
+  await cluster.kill(a);
+  putBack(a, backup);
+  await cluster.boot(a);
+  await cluster.boot(c);
+  const said = await b.deps.direct.request(a.peerId, TOPICS.propose, wire.propose(body));
+  expect(wire.readAnswer(said)).toMatchObject({
+    ...{ code: 'REFUSED_BY_POLICY', details: { rule: 'approval' } },
+  });
+});
+
+it('a requester that the rules of the key no longer name gets no signature', async () => {
+  cluster = await TestCluster.start(4);
+  const [a, b, c, d] = cluster.nodes as unknown as readonly [...Nodes, TestNode];
+  const participants = [a, b, c].map(({ peerId }) => peerId);
+  const key = { name: 'pay', suite: 'ed25519', threshold: 3, participants };
+  const requesters = [a.peerId, d.peerId];
+  await a.party.createKey({ ...key, policy: 'approve', requesters }, forever());
+  await keyEverywhere(cluster);
+  const changeTo = async (peers: readonly PeerId[]) => {
+    await a.party.changeRules({ key: 'pay', requesters: [...peers] }, forever());
+    const knows = ({ party }: TestNode) => party.key('pay').requesters.length === peers.length;
+    await until('the new rules', () => cluster.nodes.every(knows));
+  };
+  const answer = ask(d, forever(), 8_000);
+  const sid = await inState(b, 'waiting');
+  await b.party.sessions.approve(sid);
+  await changeTo([a.peerId]);
+  expect(await answer).toEqual({ code: 'REFUSED_BY_POLICY' });
+  // A host that may ask again has to be approved again.
+  await changeTo(requesters);
+  const again = ask(d, forever(), 1_000);
+  await inState(b, 'waiting');
+  await again;
+});
+
+it('a requester that was removed from the roster gets no signature', async () => {
+  const [a, b, c] = await start(2);
+  const answer = ask(a);
+  const sid = await inState(b, 'waiting');
+  const roster = cluster.roster();
+  const standing = (peer: PeerId) => (peer === a.peerId ? 'removed' : roster.standing(peer));
+  cluster.roster = () => ({ ...roster, standing });
+  await expect(b.party.sessions.approve(sid)).rejects.toMatchObject({ code: 'NOT_A_MEMBER' });
+  cluster.net.leave(a.peerId);
+  await until('b withdraws', () => b.party.sessions.get(sid).state === 'failed');
+  expect(c.party.questions).toBe(0);
+  await answer;
+});
+
+it('a yes to --fresh makes one signature', async () => {
+  const [a, b, c] = await start(3);
+  const one = ask(a, forever(), 8_000, true);
+  const first = await inState(b, 'waiting');
+  await b.party.sessions.approve(first);
+  const other = ask(a, forever(), 2_000, true);
+  await inState(b, 'waiting', first);
+  for (const { sessionId, kind } of c.party.sessions.list()) {
+    if (kind === 'sign') await c.party.sessions.approve(sessionId);
+  }
+  expect(await one).toHaveProperty('signature');
+  expect(await other).toEqual({ code: 'SESSION_EXPIRED' });
+});
+
+it('a requester gets no second signature for one yes to --fresh by opening two sessions', async () => {
+  const [a, b, c] = await start(2);
+  const { key } = a.deps.keyring.get('pay');
+  await cluster.kill(a);
+  // The requester's program was replaced.
+  const { direct } = cluster.net.join(a.peerId);
+  const message = utf8Bytes('100 to Ann');
+  const { keyId, purpose } = key;
+  const request = { clusterId, keyId, purpose, messageHash: sha256(message) };
+  const propose = async (session: number): Promise<string> => {
+    const { envelope, sid } = sealProposal(
+      {
+        ...{ v: 1, kind: 'sign', proposer: a.peerId, rosterEpoch: cluster.roster().epoch },
+        ...{ ttlMs: 5_000, nonce: new Uint8Array(16).fill(session, 8), keyEpoch: 0 },
+        ...{ suite: key.suite, threshold: 2, fresh: true },
+        ...{ ...request, requestId: requestIdOf(request) },
+      },
+      a.signer,
+    );
+    const deps = { signer: a.signer, random: testRandom('two sessions') };
+    const token = sealToken(clusterId, sid, key.parties, 5_000, deps);
+    const body = wire.propose({ proposal: envelope, token, message });
+    for (const { peerId } of [b, c]) await direct.request(peerId, TOPICS.propose, body);
+    return sid;
+  };
+  const first = await propose(1);
+  await b.party.sessions.approve(first);
+  const second = await propose(2);
+  expect(b.party.sessions.get(second).approval?.state).toBe('approved');
+  await c.party.sessions.approve(first);
+  const state = (sid: string) => b.party.sessions.get(sid).state;
+  await until('it is signed', () => state(first) === 'completed');
+  expect(state(second)).toBe('failed');
+});

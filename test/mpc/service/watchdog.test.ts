@@ -1,0 +1,58 @@
+/** Sessions that only other hosts run also end here. */
+import { expect, it } from 'vitest';
+import type { ClusterId, Epoch, KeyId } from '../../../src/base/brands.ts';
+import { sealProposal } from '../../../src/mpc/proposal.ts';
+import { requestIdOf } from '../../../src/mpc/protocols/sign/machine/result.ts';
+import type { Live } from '../../../src/mpc/runtime/live.ts';
+import { Watch } from '../../../src/mpc/runtime/watchdog.ts';
+import { SessionStore } from '../../../src/mpc/sessions/store.ts';
+import { memoryKeyValue, quietLogger, testClock, testSigner } from '../../support/world.ts';
+
+type Mutable<T> = { -readonly [K in keyof T]: T[K] };
+
+const clusterId = 'ab'.repeat(32) as ClusterId;
+
+async function watched(live: readonly Live[]) {
+  const clock = testClock();
+  const [proposer, signer] = [await testSigner('a'), await testSigner('b')];
+  const deps = { clock, logger: quietLogger, emit: () => {} };
+  const kv = memoryKeyValue();
+  const sessions = await SessionStore.open({ ...deps, kv, clusterId, signer });
+  const keyId = '01'.repeat(32) as KeyId;
+  const request = { clusterId, keyId, purpose: '', messageHash: new Uint8Array(32) };
+  const sealed = sealProposal(
+    {
+      ...{ v: 1, kind: 'sign', proposer: proposer.peerId, rosterEpoch: 0 as Epoch },
+      ...{ ttlMs: 5_000, nonce: new Uint8Array(16), keyEpoch: 0, suite: 'ed25519', threshold: 2 },
+      ...{ ...request, requestId: requestIdOf(request), fresh: false },
+    },
+    proposer,
+  );
+  const peers = [proposer.peerId, signer.peerId];
+  await sessions.remember(sealed, peers, 2, { taking: false, sync: false });
+  const watch = new Watch({ ...deps, sessions }, 10_000, () => live);
+  return { clock, sealed, sessions, watch, state: () => sessions.get(sealed.sid)?.view.state };
+}
+
+it('S1: ends a session in its time, however often its proposal is repeated', async () => {
+  const { clock, sealed, watch, state } = await watched([]);
+  for (let second = 0; second < 10; second++) {
+    watch.observe(sealed);
+    clock.advance(1_000);
+  }
+  expect(state()).toBe('expired');
+  expect(watch.timers).toBe(0);
+});
+
+it('S1: ends a refused session, even when an inquiry resumed its machine', async () => {
+  const woken = { ended: false, lastProgress: 0 } as Mutable<Live>;
+  const { clock, sealed, sessions, watch, state } = await watched([woken]);
+  woken.sid = sealed.sid;
+  watch.observe(sealed);
+  await sessions.append(sealed.sid, 'refused');
+  clock.advance(1_000);
+  woken.ended = true;
+  expect(await sessions.append(sealed.sid, 'failed')).toBeUndefined();
+  clock.advance(7_000);
+  expect(state()).toBe('expired');
+});
