@@ -42,8 +42,12 @@ async function actMs(acts = 50_000): Promise<number> {
   const log = await AuditLog.open(
     {},
     {
-      ...{ kv: store.root.sub('audit'), node: store.root.sub('node'), signer },
-      ...{ clusterId: 'ab'.repeat(32) as ClusterId, clock: systemClock, log: quietLogger },
+      kv: store.root.sub('audit'),
+      node: store.root.sub('node'),
+      signer,
+      clusterId: 'ab'.repeat(32) as ClusterId,
+      clock: systemClock,
+      log: quietLogger,
       sealed: () => {},
     },
   );
@@ -96,7 +100,8 @@ try {
   const of = (rounds: readonly Round[], what: keyof Round): number =>
     quantiles(rounds.map((one) => one[what])).p50;
   report('audit', {
-    ...{ rounds: on.length, in_flight: inFlight },
+    rounds: on.length,
+    in_flight: inFlight,
     cpu_ms: of(on, 'cpu'),
     cpu_ms_without: of(off, 'cpu'),
     cpu_ratio: round(of(on, 'cpu') / of(off, 'cpu'), 3),

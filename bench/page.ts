@@ -69,7 +69,9 @@ try {
   const beside = await during();
   for (const { context } of pages) await context.close();
   report('page-cost', {
-    ...{ pages: PAGES, core_part_alone: round(alone, 3), core_part_beside: round(beside, 3) },
+    pages: PAGES,
+    core_part_alone: round(alone, 3),
+    core_part_beside: round(beside, 3),
   });
 
   await holdKeys(cluster, KEYS);
@@ -91,7 +93,10 @@ try {
   });
   const { usedSize } = await devtools.send('Runtime.getHeapUsage');
   report('page-many', {
-    ...{ keys: KEYS, search_ms: round(search_ms), answer_bytes: bytes, look_cpu_ms },
+    keys: KEYS,
+    search_ms: round(search_ms),
+    answer_bytes: bytes,
+    look_cpu_ms,
     page_heap_mb: round(usedSize / 1_048_576),
   });
 } finally {

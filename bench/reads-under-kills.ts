@@ -104,8 +104,13 @@ function tell(kind: string, outcomes: readonly Outcome[], kills: number): boolea
   const errors = new Set(outcomes.flatMap((one) => ('error' in one ? [one.error] : [])));
   const ms = quantiles(times);
   report('reads-under-kills', {
-    ...{ kind, kills, asked: outcomes.length, answered: round(times.length / outcomes.length, 4) },
-    ...{ ms, goal_p95_ms: GOAL_MS, errors: [...errors].slice(0, 5) },
+    kind,
+    kills,
+    asked: outcomes.length,
+    answered: round(times.length / outcomes.length, 4),
+    ms,
+    goal_p95_ms: GOAL_MS,
+    errors: [...errors].slice(0, 5),
   });
   return ms.p95 < GOAL_MS;
 }

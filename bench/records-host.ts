@@ -48,8 +48,11 @@ export type Reply =
 
 /** As the daemon has them. */
 const SETTINGS = {
-  ...{ timeoutMs: 3_000, requestMs: 1_000, graceMs: 200 },
-  ...{ republishSoonMs: 3_600_000, repairAfterMs: 3_600_000 },
+  timeoutMs: 3_000,
+  requestMs: 1_000,
+  graceMs: 200,
+  republishSoonMs: 3_600_000,
+  repairAfterMs: 3_600_000,
 };
 /** Of a read of either; what the library needs with unplugged peers would take minutes. */
 const PATIENCE_MS = 6_000;

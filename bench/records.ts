@@ -39,9 +39,12 @@ async function compare(figure: string, pair: readonly Subject[], count: number, 
   }
   const [ours, theirs] = times.map((list) => quantiles(list));
   report(`record-${figure}`, {
-    ...{ nodes: pair[0]!.size, asked: count },
-    ...{ ms: ours, kad_dht_ms: theirs },
-    ...{ ratio: round(ours!.p50 / theirs!.p50), ratio_p95: round(ours!.p95 / theirs!.p95) },
+    nodes: pair[0]!.size,
+    asked: count,
+    ms: ours,
+    kad_dht_ms: theirs,
+    ratio: round(ours!.p50 / theirs!.p50),
+    ratio_p95: round(ours!.p95 / theirs!.p95),
   });
 }
 

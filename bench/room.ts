@@ -42,7 +42,11 @@ async function open(store: Store) {
   const { guard, rules, counters } = guardOver(store, kinds, systemClock, {});
   const { root } = store;
   const journal = new Journal({
-    ...{ disk: root.sub('records'), rules, counters, random: systemRandom, log: quietLogger },
+    disk: root.sub('records'),
+    rules,
+    counters,
+    random: systemRandom,
+    log: quietLogger,
     results: { order: root.sub('records-order'), limit: LIMITS.recordStoreRecords },
     hasRoom: () => guard.space.hasRoom,
   });
@@ -104,8 +108,13 @@ try {
     });
     const status = await measure(RUNS, async () => roomWarnings(guard.space));
     report('room', {
-      ...{ signatures, stored: await guard.records(), evicted: counters.get('evicted') },
-      ...{ restart_ms: restart, sign_ms: sign, look_up_ms: lookUp, status_ms: status },
+      signatures,
+      stored: await guard.records(),
+      evicted: counters.get('evicted'),
+      restart_ms: restart,
+      sign_ms: sign,
+      look_up_ms: lookUp,
+      status_ms: status,
       used: round(guard.space.fullness.part, 3),
       resident_mb: round(process.memoryUsage.rss() / 1_048_576, 1),
     });

@@ -49,8 +49,13 @@ async function history(chain: Chain, voter: Signer, count: number): Promise<read
       : { kind: 'remove', peer: guest, reason: 'left' };
     const invitation = isNew ? { invitationId: crypto.getRandomValues(new Uint8Array(16)) } : {};
     const body = {
-      ...{ v: 1 as const, epoch: (epoch + i + 1) as Epoch, term, change, time: Date.now() },
-      ...{ prev: entries.at(-1)?.hash ?? head, ...invitation },
+      v: 1 as const,
+      epoch: (epoch + i + 1) as Epoch,
+      term,
+      change,
+      time: Date.now(),
+      prev: entries.at(-1)?.hash ?? head,
+      ...invitation,
     };
     entries.push(assembleEntry(clusterId, body, term, [signBody(clusterId, voter, body, term)]));
   }

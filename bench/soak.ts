@@ -102,7 +102,10 @@ async function soak(cluster: Cluster) {
   const tally = new Tally();
   const gauges = new Gauges();
   const troubles = new Troubles({
-    ...{ nodes: cluster.nodes, spared, atOnce, everyMs: troubleSeconds * 1_000 },
+    nodes: cluster.nodes,
+    spared,
+    atOnce,
+    everyMs: troubleSeconds * 1_000,
     rng: createRng(seed),
     log: (text) => void (values.verbose && tell(text)),
   });
@@ -137,12 +140,21 @@ async function soak(cluster: Cluster) {
   const ended = performance.now();
   await look(true);
   return {
-    ...{ seed, rate, atOnce, minutes: round((ended - began) / MINUTE, 1) },
+    seed,
+    rate,
+    atOnce,
+    minutes: round((ended - began) / MINUTE, 1),
     /** Per cent of the time in which processes of the machine waited for a processor. */
     overloaded: total() ?? null,
-    ...{ asked: tally.asked, answered: tally.answeredCount, ratio: round(tally.ratio, 6) },
-    ...{ kinds: tally.report(), troubles: troubles.counts, complaints: troubles.complaints },
-    ...{ spared: spared.name, processes: gauges.report(), failures: tally.failures },
+    asked: tally.asked,
+    answered: tally.answeredCount,
+    ratio: round(tally.ratio, 6),
+    kinds: tally.report(),
+    troubles: troubles.counts,
+    complaints: troubles.complaints,
+    spared: spared.name,
+    processes: gauges.report(),
+    failures: tally.failures,
   };
 }
 

@@ -101,7 +101,9 @@ if (!isMainThread) {
     }
     const [a, b] = [quantiles(alone), quantiles(beside)];
     report('strangers', {
-      ...{ alone_ms: a, beside_ms: b, p95_ratio: round(b.p95 / a.p95) },
+      alone_ms: a,
+      beside_ms: b,
+      p95_ratio: round(b.p95 / a.p95),
       answers: Object.fromEntries(answers),
     });
   } finally {

@@ -25,7 +25,8 @@ const DIFFERENCES = [0, 1, 10, 500];
 const HISTORY = 10;
 /** The bytes that it names are on no host here, and so large that nobody asks for them. */
 const CONTENT = {
-  ...{ pin: 'bafkreihdwdcefgh4dqkjv67uzcmw7ojee6xedzdetojuzjevtenxquvyku', type: 'text/plain' },
+  pin: 'bafkreihdwdcefgh4dqkjv67uzcmw7ojee6xedzdetojuzjevtenxquvyku',
+  type: 'text/plain',
   size: LIMITS.contentBytes + 1,
 };
 
@@ -36,7 +37,9 @@ function* written({ signer }: TestHost, count: number, folder: string): Generato
     if (i % HISTORY === 0) before = undefined;
     before = sealVersion(signer, CLUSTER, {
       at: `ucxl://shared:notes@lab:${folder}/page-${Math.floor(i / HISTORY)}.md`,
-      ...{ ...CONTENT, seq: 1 + (before?.seq ?? 0), timeMs: Date.UTC(2026, 0, 1) + i },
+      ...CONTENT,
+      seq: 1 + (before?.seq ?? 0),
+      timeMs: Date.UTC(2026, 0, 1) + i,
       parents: before === undefined ? [] : [before.id],
       request: toHex(crypto.getRandomValues(new Uint8Array(16))),
     });
@@ -61,7 +64,11 @@ async function measure(folder: string, count: number): Promise<void> {
     const found = [...lan.bytes.values()].reduce((sum, bytes) => sum + bytes, -fetched);
     if (toHex(host.store.hash) !== toHex(one.host.store.hash)) throw new Error('they differ');
     report('versions', {
-      ...{ versions: count, differences, way, find_bytes: found, fetch_bytes: fetched },
+      versions: count,
+      differences,
+      way,
+      find_bytes: found,
+      fetch_bytes: fetched,
       ms: round(ms),
     });
   };

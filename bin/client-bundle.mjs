@@ -27,19 +27,25 @@ export async function clientBundle(platform) {
 
 /** How it is written. */
 export const clientOutput = (platform) => ({
-  ...{ format: 'esm', minify: platform === 'browser' },
-  ...{ entryFileNames: '[name].js', chunkFileNames: `${platform}-[name].js` },
+  format: 'esm',
+  minify: platform === 'browser',
+  entryFileNames: '[name].js',
+  chunkFileNames: `${platform}-[name].js`,
 });
 
 /** The page that a host serves. */
 export async function pageBundle() {
   const { rolldown } = await import('rolldown');
   return rolldown({
-    ...{ input: { page: path('src/page/main.tsx') }, platform: 'browser' },
+    input: { page: path('src/page/main.tsx') },
+    platform: 'browser',
     plugins: [plainErrors],
   });
 }
 
 export const pageOutput = {
-  ...{ format: 'esm', minify: true, entryFileNames: '[name].js', chunkFileNames: 'part-[name].js' },
+  format: 'esm',
+  minify: true,
+  entryFileNames: '[name].js',
+  chunkFileNames: 'part-[name].js',
 };

@@ -52,7 +52,8 @@ export class Bzzz implements Subject {
     const { backend, hasVersions } = this.#options;
     const { nodes } = this.#cluster;
     const json = {
-      ...{ address: `ucxl://self:files@lab:bench/${name}`, bytes: content.toString('hex') },
+      address: `ucxl://self:files@lab:bench/${name}`,
+      bytes: content.toString('hex'),
       ...(backend === 'local' ? {} : { ack: 'quorum' }),
     };
     const started = performance.now();

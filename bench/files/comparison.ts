@@ -121,7 +121,8 @@ export class Comparison {
     const reference = found.find(([name]) => name === 'etcd')?.[1].p50;
     const ratios = found.map(([name, { p50 }]) => [name, round(p50 / (reference ?? Number.NaN))]);
     report(figure, {
-      ...{ hosts: this.#hosts, [unit]: Object.fromEntries(found) },
+      hosts: this.#hosts,
+      [unit]: Object.fromEntries(found),
       ...(reference === undefined ? {} : { to_etcd: Object.fromEntries(ratios) }),
     });
   }

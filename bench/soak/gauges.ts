@@ -84,7 +84,9 @@ export class Gauges {
         const [first, last] = [samples.files[0], samples.files.at(-1)];
         const trends = GAUGES.map((gauge) => [gauge, trendOf(samples[gauge])] as const);
         return {
-          ...{ node, minutes: round((last?.minute ?? 0) - (first?.minute ?? 0), 1), cpuSeconds },
+          node,
+          minutes: round((last?.minute ?? 0) - (first?.minute ?? 0), 1),
+          cpuSeconds,
           ...Object.fromEntries(trends.filter(([, trend]) => trend !== undefined)),
         };
       })
@@ -94,6 +96,8 @@ export class Gauges {
 }
 
 const newLife = (node: string, pid: number): Life => ({
-  ...{ node, pid, cpuSeconds: 0 },
+  node,
+  pid,
+  cpuSeconds: 0,
   samples: { residentMib: [], heapMib: [], buffersMib: [], files: [], diskMib: [] },
 });

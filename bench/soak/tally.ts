@@ -83,8 +83,11 @@ export class Tally {
     const known = this.#kinds.get(kind);
     if (known !== undefined) return known;
     const counts = {
-      ...{ asked: 0, answered: 0, elsewhere: 0 },
-      ...{ latencies: new Latencies(), causes: new Map<string, number>() },
+      asked: 0,
+      answered: 0,
+      elsewhere: 0,
+      latencies: new Latencies(),
+      causes: new Map<string, number>(),
     };
     this.#kinds.set(kind, counts);
     return counts;

@@ -35,8 +35,10 @@ export function trendOf(samples: readonly Sample[]): Trend | undefined {
   const noise = 2 * Math.sqrt(mean((s) => (s.value - y - slope * (s.minute - x)) ** 2));
   const rise = slope * (last.minute - from);
   return {
-    ...{ first: round(first.value), last: round(last.value) },
-    ...{ perHour: round(60 * slope), noise: round(noise) },
+    first: round(first.value),
+    last: round(last.value),
+    perHour: round(60 * slope),
+    noise: round(noise),
     ...(warm.length < 4 ? {} : { flat: rise <= noise }),
   };
 }

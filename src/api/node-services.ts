@@ -54,7 +54,8 @@ export function nodeServices(
   return {
     events: deps.events,
     tokens: tokenServices({
-      ...{ book: node.tokens, accessPoint: () => accessPointOf(deps.access) },
+      book: node.tokens,
+      accessPoint: () => accessPointOf(deps.access),
       keyCalled: (name) => party.key(name).keyId as KeyId,
       patternOf: (text) => series(records.resolver.expand(parseWanted(text))),
     }),
@@ -219,7 +220,8 @@ const iso = (wallMs: number): string => new Date(wallMs).toISOString();
 
 /** Only the winner of an election knows why it was held. It is empty until that host has told. */
 const termOf = (record: TermRecord, self: PeerId): ReturnType<NodeServices['terms']>[number] => ({
-  ...{ term: record.term, leader: record.leader },
+  term: record.term,
+  leader: record.leader,
   trigger: record.leader === self ? record.trigger : (record.told ?? ''),
   since: iso(record.since),
   until: record.until === null ? null : iso(record.until),

@@ -49,7 +49,8 @@ function baseOf(text: string): BaseVersion {
     return parseBase(`${/^\d/.test(text) ? '*~' : '*='}${text}`, 0);
   } catch (cause) {
     throw new BzzzError('BAD_REQUEST', `base ${text} names no version`, {
-      ...{ why: 'a version is a number from 1, or a pin', cause },
+      why: 'a version is a number from 1, or a pin',
+      cause,
     });
   }
 }

@@ -52,7 +52,10 @@ function freeName(book: TokenBook, { may }: TokenRequest): string {
 const iso = (ms: number): string => new Date(ms).toISOString();
 
 const documentOf = (facts: TokenFacts): TokenDocument => ({
-  ...{ id: facts.id, name: facts.name, may: facts.may.map(permissionText) },
-  ...{ createdAt: iso(facts.createdMs), expiresAt: iso(facts.expiresMs) },
+  id: facts.id,
+  name: facts.name,
+  may: facts.may.map(permissionText),
+  createdAt: iso(facts.createdMs),
+  expiresAt: iso(facts.expiresMs),
   usedAt: facts.usedMs === null ? null : iso(facts.usedMs),
 });

@@ -75,9 +75,11 @@ const KEY_BYTES = 24;
 const HEAD = 'audit';
 const stateSchema = z.object({
   v: z.literal(1),
-  ...{ seq: field.uint, hash },
+  seq: field.uint,
+  hash,
   /** Size of the rows after `floor`, up to this one. */
-  ...{ bytes: field.uint, floor: field.uint },
+  bytes: field.uint,
+  floor: field.uint,
 });
 
 const isSignature = ({ action }: Act): boolean => action === 'key.sign' || action === 'key.signed';

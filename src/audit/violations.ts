@@ -26,7 +26,12 @@ export type ViolationCounts = DocumentOf<typeof violations>;
 export type ViolationKind = keyof ViolationCounts;
 
 const NONE: ViolationCounts = {
-  ...{ messages: 0, streams: 0, records: 0, shares: 0, requests: 0, votes: 0 },
+  messages: 0,
+  streams: 0,
+  records: 0,
+  shares: 0,
+  requests: 0,
+  votes: 0,
 };
 
 /** Pause between two rows about one kind of violation by one member. */

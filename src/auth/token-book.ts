@@ -63,8 +63,13 @@ const permission = z.discriminatedUnion('scope', [
   z.strictObject({ scope: z.literal('write'), address: z.string().nullable() }),
 ]);
 const row = z.strictObject({
-  ...{ v: z.literal(1), hash: field.bytes(32), name: z.string(), may: z.array(permission) },
-  ...{ createdMs: field.uint, expiresMs: field.uint, usedMs: field.uint.nullable() },
+  v: z.literal(1),
+  hash: field.bytes(32),
+  name: z.string(),
+  may: z.array(permission),
+  createdMs: field.uint,
+  expiresMs: field.uint,
+  usedMs: field.uint.nullable(),
 });
 
 const ROW_BYTES = 65_536;
@@ -119,7 +124,9 @@ export class TokenBook {
     const expiresMs = Math.floor(createdMs + ttlMs);
     const made: Kept = {
       facts: { id, name, may, createdMs, expiresMs, usedMs: null },
-      ...{ hash: sha256(utf8Bytes(secret)), end: new AbortController(), isUsed: false },
+      hash: sha256(utf8Bytes(secret)),
+      end: new AbortController(),
+      isUsed: false,
     };
     // First, so that two requests at a time cannot take one name.
     this.#kept.set(id, made);

@@ -23,7 +23,10 @@ interface ErrorKind {
 
 type Texts = readonly [means: string, hint: string];
 const kind = (exit: number, http: number, [means, hint]: Texts): ErrorKind => ({
-  ...{ exit, http, means, hint },
+  exit,
+  http,
+  means,
+  hint,
 });
 
 /** The groups are the exit codes of docs/cli.md. */

@@ -265,7 +265,10 @@ export class Calls {
   async #send<T>(call: Call<T>, host: Host, abort: AbortController): Promise<T> {
     const { method, path, body, headers, kind, isLong, read } = call;
     const answer = await host.send({
-      ...{ method, path, signal: abort.signal, isRepeatable: kind !== 'other' },
+      method,
+      path,
+      signal: abort.signal,
+      isRepeatable: kind !== 'other',
       ...(isLong === undefined ? {} : { isLong }),
       ...(headers === undefined ? {} : { headers: headers(host) }),
       ...(body === undefined ? {} : { body }),

@@ -80,7 +80,8 @@ export class PlatformConnector implements Connector {
     const reach = new Map(hosts.map(({ id, tokens }) => [id, tokens?.length ? tokens : [id]]));
     this.#daemons = new Set([...reach.values()].flat()).size;
     this.#standing = new Standing(backend, {
-      ...{ clock: idleClock, probe: () => this.#probe() },
+      clock: idleClock,
+      probe: () => this.#probe(),
       onBack: () => this.#records.outbox.hurry(),
     });
     const chance = (): number => (random(1)[0] ?? 0) / 256;
@@ -93,7 +94,14 @@ export class PlatformConnector implements Connector {
     const isHybrid = backend === 'hybrid';
     this.#signatures = new Signatures(ask, isHybrid);
     this.#records = new Records({
-      ...{ ask, calls: this.#calls, clock, idleClock, random, store, timeoutMs, isHybrid },
+      ask,
+      calls: this.#calls,
+      clock,
+      idleClock,
+      random,
+      store,
+      timeoutMs,
+      isHybrid,
       isFallenBack: () => this.#standing.isFallenBack,
       patienceMs: isHybrid ? Number.POSITIVE_INFINITY : PATIENCE_MS,
     });
@@ -129,8 +137,12 @@ export class PlatformConnector implements Connector {
     const query = { kind, session, state, role, follow: follow ? 1 : 0 };
     const stream = new Stream(
       {
-        ...{ path: `/v1/events${queryText(query)}`, after, signal, isPortable: false },
-        ...{ isEndless: follow, patienceMs: patienceMs ?? PATIENCE_MS },
+        path: `/v1/events${queryText(query)}`,
+        after,
+        signal,
+        isPortable: false,
+        isEndless: follow,
+        patienceMs: patienceMs ?? PATIENCE_MS,
       },
       this.#calls,
       this.#platform.clock,
@@ -156,7 +168,10 @@ export class PlatformConnector implements Connector {
     } = given;
     checkRecipient(body, this.#daemons);
     return this.#ask({
-      ...{ kind, method: method as Call<unknown>['method'], signal, timeoutMs },
+      kind,
+      method: method as Call<unknown>['method'],
+      signal,
+      timeoutMs,
       path: path + queryText((given.query ?? {}) as QueryValues),
       ...(body === undefined
         ? {}
@@ -225,7 +240,10 @@ export class PlatformConnector implements Connector {
   async #probe(): Promise<boolean> {
     const asked = this.#platform.hosts.map((_, place) =>
       this.#calls.ask(place, {
-        ...{ kind: 'read', method: 'GET', path: '/livez', timeoutMs: PROBE_MS },
+        kind: 'read',
+        method: 'GET',
+        path: '/livez',
+        timeoutMs: PROBE_MS,
         read: readDocument,
       }),
     );

@@ -106,8 +106,12 @@ export class Delivery {
       await this.begin();
       this.#checkRoom(content.length);
       const queued: QueuedWrite = {
-        ...{ ...write, id: this.#newId(), time: new Date(clock.wallMs()).toISOString() },
-        ...{ hosts, size: content.length, refused: null },
+        ...write,
+        id: this.#newId(),
+        time: new Date(clock.wallMs()).toISOString(),
+        hosts,
+        size: content.length,
+        refused: null,
         ...(tokens.length === 0 ? {} : { tokens }),
       };
       await store.add(queued, content);

@@ -115,10 +115,16 @@ export class MockHost implements Host {
     const signature = await crypto.subtle.sign('Ed25519', privateKey, new Uint8Array(message));
     const messageHash = toHex(await sha256(message));
     return {
-      ...{ signature: toHex(signature), suite: 'ed25519', messageHash, signers: [PEER] },
+      signature: toHex(signature),
+      suite: 'ed25519',
+      messageHash,
+      signers: [PEER],
       publicKey: toHex(await crypto.subtle.exportKey('raw', publicKey)),
-      ...{ sessionId: messageHash, requestId: messageHash, attempts: 1, cached: false },
-      ...{ address: `ucxl://mpc:sign@mock:${messageHash.slice(0, 52)}/result` },
+      sessionId: messageHash,
+      requestId: messageHash,
+      attempts: 1,
+      cached: false,
+      address: `ucxl://mpc:sign@mock:${messageHash.slice(0, 52)}/result`,
       elapsedMs: this.#clock.now() - since,
     };
   }
@@ -148,7 +154,11 @@ export class MockHost implements Host {
     const version =
       before ??
       this.#add({
-        ...{ address, version: newest + 1, pin, request, kind: pin === null ? 'rm' : 'put' },
+        address,
+        version: newest + 1,
+        pin,
+        request,
+        kind: pin === null ? 'rm' : 'put',
         bytes: content ?? new Uint8Array(),
       });
     const document = { version: version.version, ack: 'local', pending: 0 } as const;
@@ -173,8 +183,17 @@ export class MockHost implements Host {
     if (pin === null)
       throw new BzzzError('GONE', `${address} was removed`, { details: { version } });
     return {
-      ...{ address: found.address, version, pin, bytes, time, size: bytes.length, writer: PEER },
-      ...{ type: 'application/octet-stream', source: 'local', stale: false, holders: [PEER] },
+      address: found.address,
+      version,
+      pin,
+      bytes,
+      time,
+      size: bytes.length,
+      writer: PEER,
+      type: 'application/octet-stream',
+      source: 'local',
+      stale: false,
+      holders: [PEER],
     };
   }
 

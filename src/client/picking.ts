@@ -22,7 +22,11 @@ export interface HostLoad {
 }
 
 export const UNKNOWN_LOAD: HostLoad = {
-  ...{ running: 0, latencyMs: 0, measuredAt: 0, failures: 0, restsUntil: 0 },
+  running: 0,
+  latencyMs: 0,
+  measuredAt: 0,
+  failures: 0,
+  restsUntil: 0,
 };
 
 const FAILURES = 3;

@@ -81,7 +81,10 @@ export class Records {
     const tokens = [...new Set(deps.calls.hosts.flatMap((host) => host.tokens ?? []))];
     this.outbox = new Delivery({
       tokens,
-      ...{ store, clock, idleClock, hosts: deps.calls.hosts.map(({ id }) => id) },
+      store,
+      clock,
+      idleClock,
+      hosts: deps.calls.hosts.map(({ id }) => id),
       send: async (write, content, signal) => {
         const call = this.#writing(write, content, { ack: 'one', signal });
         // The daemon then also applies the limits of the token that queued the write.
@@ -193,7 +196,9 @@ export class Records {
     const fast = { method: 'GET', kind: 'read', signal } as const;
     const limit = timeoutMs ?? this.#deps.timeoutMs;
     return {
-      ...{ ...fast, path: `/v1/records/get${queryText({ address })}`, timeoutMs: limit },
+      ...fast,
+      path: `/v1/records/get${queryText({ address })}`,
+      timeoutMs: limit,
       read: async (answer, host) => {
         const found = await this.#found<Found>(answer, host, address);
         return contentOf({ ...found, queued: false }, fromHex(found.bytes));
@@ -238,11 +243,14 @@ export class Records {
     const { signal, timeoutMs = this.#deps.timeoutMs } = options;
     const get = { kind: 'read', method: 'GET', signal } as const;
     const found = await this.#deps.ask({
-      ...{ ...get, path: `/v1/records/resolve${queryText({ address })}`, timeoutMs },
+      ...get,
+      path: `/v1/records/resolve${queryText({ address })}`,
+      timeoutMs,
       read: (answer, host) => this.#found<Omit<Found, 'bytes'>>(answer, host, address),
     });
     const bytes = await this.#deps.ask({
-      ...{ ...get, path: `/v1/records/content${queryText({ address: found.pin ?? address })}` },
+      ...get,
+      path: `/v1/records/content${queryText({ address: found.pin ?? address })}`,
       timeoutMs: timeoutMs + found.size / BYTES_PER_MS,
       read: async (answer) => {
         await checkStatus(answer);
@@ -262,7 +270,9 @@ export class Records {
     const writer = writerOf(address);
     const isPut = action === 'put';
     return {
-      ...{ kind: 'write', method: isPut ? 'POST' : 'DELETE', signal },
+      kind: 'write',
+      method: isPut ? 'POST' : 'DELETE',
+      signal,
       path: `/v1/records${isPut ? '/put' : ''}${queryText(query)}`,
       ...(isPut ? { body: content, headers: () => OCTETS } : {}),
       timeoutMs: timeoutMs + content.length / BYTES_PER_MS,
@@ -305,7 +315,10 @@ export class Records {
     const [known] = this.#agents.values();
     if (known !== undefined) return ownedBy(known, address);
     const asked = await this.#deps.calls.run({
-      ...{ kind: 'read', method: 'GET', path: '/v1/status', signal },
+      kind: 'read',
+      method: 'GET',
+      path: '/v1/status',
+      signal,
       timeoutMs: timeoutMs ?? this.#deps.timeoutMs,
       read: async (answer, host) => {
         const { peerId } = (await readDocument(answer)) as Routes['GET /v1/status']['result'];
@@ -361,7 +374,12 @@ const contentOf = (
   { address, version, pin, stale, queued }: Omit<Content, 'bytes' | 'text'>,
   bytes: Uint8Array,
 ): Content => ({
-  ...{ address, version, pin, stale, queued, bytes },
+  address,
+  version,
+  pin,
+  stale,
+  queued,
+  bytes,
   text: () => new TextDecoder().decode(bytes),
 });
 

@@ -57,7 +57,10 @@ function signing(key: string, message: Uint8Array, options: SignOptions): Call<S
   const type = `application/${isLent ? 'json' : 'octet-stream'}`;
   return {
     // Two requests for a fresh signature are two signatures.
-    ...{ kind: fresh ? 'other' : 'sign', method: 'POST', isLong: true, signal },
+    kind: fresh ? 'other' : 'sign',
+    method: 'POST',
+    isLong: true,
+    signal,
     path: `/v1/sign${queryText({ ...query, meta })}`,
     headers: () => ({ 'content-type': type }),
     body: isLent ? new TextEncoder().encode(JSON.stringify(json)) : message,

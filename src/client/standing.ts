@@ -92,7 +92,8 @@ export class Standing {
       ? (busy ?? 'no daemon answers')
       : `${away} of ${loads.length} hosts do not answer`;
     return {
-      ...{ component: 'connector', backend: this.#backend },
+      component: 'connector',
+      backend: this.#backend,
       status: isGone || away > 0 ? status : 'healthy',
       last_check: new Date(this.#lastWallMs).toISOString(),
       error_count: this.#errors,

@@ -107,7 +107,12 @@ export class Stream {
   #call(): Call<Opened> {
     const { path, signal } = this.#options;
     return {
-      ...{ kind: 'read', method: 'GET', path, timeoutMs: OPEN_MS, isLong: true, signal },
+      kind: 'read',
+      method: 'GET',
+      path,
+      timeoutMs: OPEN_MS,
+      isLong: true,
+      signal,
       headers: (host) => {
         const id = this.#idFor(host);
         return id === undefined ? {} : { 'last-event-id': id };

@@ -40,7 +40,9 @@ export async function fromSettings(settings?: Settings): Promise<ConnectOptions>
     });
   }
   return {
-    ...{ backend, endpoints: config.connectorEndpoints, timeoutMs: config.connectorTimeout },
+    backend,
+    endpoints: config.connectorEndpoints,
+    timeoutMs: config.connectorTimeout,
     retryAttempts: config.connectorRetryAttempts,
     tokens: await readTokens(config.connectorTokenFile),
   };

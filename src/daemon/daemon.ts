@@ -87,14 +87,19 @@ async function run(
   const host =
     found ??
     waitingHost({
-      ...{ effective, version, clock, events, shutdown: end.now },
+      effective,
+      version,
+      clock,
+      events,
+      shutdown: end.now,
       diagnose: () => diagnosisOf(config, log),
     });
   let running = Promise.withResolvers<NodeServices>();
   const services = (): Promise<NodeServices> =>
     host instanceof WaitingHost ? host.services(running.promise) : running.promise;
   const access = await openNetworkAccess(config, {
-    ...{ clock, log: log.child({ component: 'control' }) },
+    clock,
+    log: log.child({ component: 'control' }),
     check: async (bearer, queuedBy) => (await services()).tokens.check(bearer, queuedBy),
   });
   const control = createControlServer(
@@ -104,13 +109,18 @@ async function run(
       version,
     },
     {
-      ...{ services, clock, log: log.child({ component: 'control' }), network: access },
+      services,
+      clock,
+      log: log.child({ component: 'control' }),
+      network: access,
       record: (act) => recorder.record(act),
       auditsReads: () => (node?.liveSettings.current ?? config).auditReads,
     },
   );
   const agent = createAgent(config.agentEnabled ? controlPlaces(config) : [], {
-    ...{ services, clock, log: log.child({ component: 'agent' }) },
+    services,
+    clock,
+    log: log.child({ component: 'agent' }),
     record: (act) => recorder.record(act),
   });
   let opening: Promise<void> | undefined;
@@ -121,7 +131,8 @@ async function run(
     // Never for a host that was removed: it must not come back by itself.
     isWanted: () => isWaiting || node?.joinRefusal !== undefined,
     join: async (invitation) => (await services()).setup.join(invitation),
-    ...{ log, signal: end.signal },
+    log,
+    signal: end.signal,
   });
   try {
     if (host instanceof WaitingHost) {
@@ -133,17 +144,15 @@ async function run(
     let files = host instanceof WaitingHost ? await loadFiles(effective) : host;
     for (;;) {
       node = await Node.open(files, {
-        ...{
-          effective,
-          version,
-          clock,
-          random: systemRandom,
-          log,
-          events,
-          recorder,
-          party,
-          access,
-        },
+        effective,
+        version,
+        clock,
+        random: systemRandom,
+        log,
+        events,
+        recorder,
+        party,
+        access,
       });
       const reloader = new ConfigReloader(effective, { load: reload, node, setLogLevel: setLevel });
       hangup.handle(() => void reloader.reload());

@@ -35,7 +35,9 @@ export interface HealthCheck {
 export function toHealthStatus(check: HealthCheck): HealthStatus {
   const { component, backend, status, reason, wallMs, ms = 0, errors = 0 } = check;
   return {
-    ...{ component, backend, status },
+    component,
+    backend,
+    status,
     last_check: new Date(wallMs).toISOString(),
     error_count: errors,
     latency_ms: Math.round(ms * 10) / 10,

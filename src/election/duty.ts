@@ -350,7 +350,9 @@ export class DutyRunner {
     this.#errors++;
     this.#deps.logger.warn(
       {
-        ...{ duty: this.#duty.name, term, fault },
+        duty: this.#duty.name,
+        term,
+        fault,
         hint: 'nothing to do once; if it comes again, restart this daemon and report this line',
       },
       'a task of the leader does not run as it should',

@@ -175,7 +175,10 @@ export class ElectionService {
   static async open(deps: ElectionDeps): Promise<ElectionService> {
     const { store, clock, logger, roster, signer } = deps;
     const history = await TermHistory.open({
-      ...{ store: store.sub('history'), told: store.sub('triggers'), clock, logger },
+      store: store.sub('history'),
+      told: store.sub('triggers'),
+      clock,
+      logger,
     });
     const stored = await loadHardState(store);
     const hard = withoutImpossibleTerm(stored, {
@@ -373,7 +376,9 @@ export class ElectionService {
       return undefined;
     });
     serveLeaderRequests({
-      ...{ direct, roster, tags },
+      direct,
+      roster,
+      tags,
       leader: () => (this.#phase === 'running' ? this.#leaderWatch.current : undefined),
       certificate: (term) => this.#reporter.proofOf(term)?.bytes,
       history: this.#parts.history,

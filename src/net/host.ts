@@ -214,7 +214,9 @@ function mdns(service: string, components: Components, deps: HostDeps): MdnsServ
   const found = new MdnsService(
     { self: idOf(peerId), service },
     {
-      ...{ clock: systemClock, log: deps.log, members: deps.whereabouts },
+      clock: systemClock,
+      log: deps.log,
+      members: deps.whereabouts,
       chance: chanceOf(systemRandom),
       addrs: () => addressManager.getAddresses().flatMap((addr) => normalise(String(addr)) ?? []),
       seen: (peer, addrs) => deps.sighted('mdns', peer, addrs),

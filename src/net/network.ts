@@ -107,7 +107,12 @@ export class Network implements Service {
         ...options.timing,
       },
       {
-        ...{ host, gate, clock, log, isMember, offences: this.offences },
+        host,
+        gate,
+        clock,
+        log,
+        isMember,
+        offences: this.offences,
         dispatcher,
         anomaly: (peer) => this.copies.seen(peer),
       },
@@ -115,10 +120,17 @@ export class Network implements Service {
     this.presence = new Presence(this.direct, clock);
     this.clocks = new Clocks({ direct: this.direct, clock });
     this.names = new MemberNames({
-      ...{ self, ownName: options.name, roster: () => roster.view, store: deps.store, clock, log },
+      self,
+      ownName: options.name,
+      roster: () => roster.view,
+      store: deps.store,
+      clock,
+      log,
     });
     this.#pulse = new Pulse(PULSE, {
-      ...{ direct: this.direct, clock, log },
+      direct: this.direct,
+      clock,
+      log,
       linked: () => this.#linked(),
       cut: (peer, reason) => {
         for (const connection of host.getConnections(peerIdFromString(peer))) {
@@ -171,13 +183,19 @@ export class Network implements Service {
       refused: (peer, reason) => this.offences.refused(peer, reason),
     });
     this.#unread = new UnreadStreams({
-      ...{ host, names, clock, log, pubsub: host.services.pubsub },
+      host,
+      names,
+      clock,
+      log,
+      pubsub: host.services.pubsub,
       lastFrame: (peer) => this.gossip.lastFrame(peer),
     });
     this.discovery = new Discovery(
       {
-        ...{ self, refreshMs: options.discoveryRefreshMs },
-        ...{ backend: options.discoveryBackend, thresholdErrors: options.fallbackThreshold },
+        self,
+        refreshMs: options.discoveryRefreshMs,
+        backend: options.discoveryBackend,
+        thresholdErrors: options.fallbackThreshold,
       },
       {
         clock,
@@ -207,7 +225,9 @@ export class Network implements Service {
       },
     );
     this.#services = new Services(options.services ?? [], {
-      ...{ clock, log, resolve: deps.resolveSrv },
+      clock,
+      log,
+      resolve: deps.resolveSrv,
       isNeeded: () => this.peering.isIncomplete(),
       found: (entrances) => this.peering.useEntrances(entrances),
     });
@@ -242,7 +262,13 @@ export class Network implements Service {
     });
     const { announcer, direct, tags } = this;
     this.lastWords = new LastWords({
-      ...{ announcer, direct, tags, self, clock, log, roster: () => roster.view },
+      announcer,
+      direct,
+      tags,
+      self,
+      clock,
+      log,
+      roster: () => roster.view,
     });
   }
 

@@ -95,18 +95,30 @@ export async function assemble<N extends Assembled>(
   const boot = await beginRun(store.root, formatFile(files.paths.db));
   const roster = await openRoster(store, files, deps);
   const silence = await silenceOf({
-    ...{ store: store.root.sub('node'), roster, logger: logOf('roster') },
+    store: store.root.sub('node'),
+    roster,
+    logger: logOf('roster'),
   });
   const { config } = deps.effective;
   const isElecting = config.electionEnabled && silence === undefined;
   const invitations = new InvitationBook({
-    ...{ store: store.root.sub('invitations'), roster, signer, random, clock },
+    store: store.root.sub('invitations'),
+    roster,
+    signer,
+    random,
+    clock,
   });
   const emit: EventLog['emit'] = (kind, data) => events.emit(kind, data);
   const liveSettings: LiveSettings = { current: config };
   const outbox = await Outbox.open({ kv: store.root.sub('results'), logger: logOf('mpc') });
   const plan = planRecords(recordsOptions(config), {
-    ...{ store, roster, signer, clock, random, log: logOf('dht'), emit },
+    store,
+    roster,
+    signer,
+    clock,
+    random,
+    log: logOf('dht'),
+    emit,
     journal: store.root.sub('records'),
     versions: await openVersionRows(store.root.sub('versions'), roster, random),
     keepVersions: () => keepRule(liveSettings.current),
@@ -135,8 +147,15 @@ export async function assemble<N extends Assembled>(
       },
     },
     {
-      ...{ roster, invitations, signer, clock, random, log: logOf('network') },
-      ...{ store: networkStore, kad: plan.kad, datastore: plan.guard },
+      roster,
+      invitations,
+      signer,
+      clock,
+      random,
+      log: logOf('network'),
+      store: networkStore,
+      kad: plan.kad,
+      datastore: plan.guard,
       visitors: deps.access?.visitors,
       emit,
       joinRefused: (reason) => {
@@ -164,16 +183,28 @@ export async function assemble<N extends Assembled>(
     logger: logOf('keys'),
   });
   const sessions = await SessionStore.open({
-    ...{ kv: store.root.sub('sessions'), clusterId, signer, clock, logger: logOf('sessions') },
+    kv: store.root.sub('sessions'),
+    clusterId,
+    signer,
+    clock,
+    logger: logOf('sessions'),
   });
   const tokens = await TokenBook.open({
-    ...{ kv: store.root.sub('tokens'), clock, random, log: logOf('control') },
+    kv: store.root.sub('tokens'),
+    clock,
+    random,
+    log: logOf('control'),
   });
   const auditedKeys = keyDirectory(keyring, (id) => party.sessions.get(id));
   const audit = await openAudit({
     keys: auditedKeys,
-    ...{ store: store.root, clusterId, signer, clock, log: logOf('audit') },
-    ...{ direct: network.direct, tags: network.tags },
+    store: store.root,
+    clusterId,
+    signer,
+    clock,
+    log: logOf('audit'),
+    direct: network.direct,
+    tags: network.tags,
   });
   const facts = sessionFacts({ sessions, keyring, self });
   recorder.attach({ log: audit.log, facts, keys: auditedKeys });
@@ -181,15 +212,26 @@ export async function assemble<N extends Assembled>(
   roster.onChange((_view, added) => recorder.rosterGrew(added));
   const party = new Party(
     partyOptions(liveSettings, {
-      ...{ boot, delegateMs: config.delegateTtl, leavesTraces: true },
+      boot,
+      delegateMs: config.delegateTtl,
+      leavesTraces: true,
       ...deps.party,
     }),
     {
-      ...{ direct: network.direct, gossip: network.gossip, clock, random, signer },
+      direct: network.direct,
+      gossip: network.gossip,
+      clock,
+      random,
+      signer,
       stops: await StoppedKeys.open(store.root.sub('stopped'), keystore),
       changes: store.root.sub('changes'),
       imports: store.root.sub('imports'),
-      ...{ keystore, keyring, sessions, outbox, suites: SUITE_TABLE, nextTurn },
+      keystore,
+      keyring,
+      sessions,
+      outbox,
+      suites: SUITE_TABLE,
+      nextTurn,
       answers: store.root.sub('answers'),
       spool: records.content.spool,
       roster: () => roster.view,
@@ -206,12 +248,29 @@ export async function assemble<N extends Assembled>(
     },
   );
   const leadership = await Leadership.open({
-    ...{ config, roster, network, records, signer, clock, random, logOf },
+    config,
+    roster,
+    network,
+    records,
+    signer,
+    clock,
+    random,
+    logOf,
     settings: () => liveSettings.current,
-    ...{ store: store.root, party: () => party, emit, silence },
+    store: store.root,
+    party: () => party,
+    emit,
+    silence,
   });
   const backups = await BackupMaker.open({
-    ...{ store: store.root, keystore, roster, files, boot, clock, random, logger: log },
+    store: store.root,
+    keystore,
+    roster,
+    files,
+    boot,
+    clock,
+    random,
+    logger: log,
     made: ({ peerId, shares }) => {
       log.info({ peerId, shares }, 'a backup was made');
       emit('node.backup', { shares });
@@ -220,8 +279,19 @@ export async function assemble<N extends Assembled>(
   const components = [records.backends, network.discovery, ...records.switched];
   const backends = new Backends({ components, emit, log: logOf('backends') });
   node = make({
-    ...{ store, roster, invitations, records, party, network, leadership, backends, liveSettings },
-    ...{ backups, audit, tokens, silence },
+    store,
+    roster,
+    invitations,
+    records,
+    party,
+    network,
+    leadership,
+    backends,
+    liveSettings,
+    backups,
+    audit,
+    tokens,
+    silence,
   });
   forgetInvitationOnceAdmitted(roster, files, log);
   return node;

@@ -125,9 +125,12 @@ export class ConfigReloader {
       const earlier = changesBetween(this.#effective, before).needRestart;
       const { needRestart } = this.#take(after, without(earlier, yaml));
       return {
-        ...{ key: yaml, value: after.config[key] ?? null, file: temporary ? null : file },
+        key: yaml,
+        value: after.config[key] ?? null,
+        file: temporary ? null : file,
         needsRestart: needRestart.includes(yaml),
-        ...{ was: settingText(key, before.config[key]), wasDefault },
+        was: settingText(key, before.config[key]),
+        wasDefault,
         // A key without a value says nothing.
         wasInFile: wasInFile && !wasDefault,
         now: settingText(key, after.config[key]) || defaultText,

@@ -23,7 +23,8 @@ export function recordsOptions(config: Config) {
     hybrid: hybridOptions(config),
     choice: { backend: config.dhtBackend, percent: config.rolloutPercent },
     resolver: cacheOptions(config),
-    ...{ resolverBackend: config.resolverBackend, syncBackend: config.syncBackend },
+    resolverBackend: config.resolverBackend,
+    syncBackend: config.syncBackend,
   };
 }
 
@@ -62,7 +63,11 @@ export async function networkOptions({ key, invitation }: NodeFiles, deps: Optio
     { log: log.child({ component: 'bootstrap' }) },
   );
   return {
-    ...{ key, version, invitation, entrances, services },
+    key,
+    version,
+    invitation,
+    entrances,
+    services,
     listen: config.listen,
     announce: config.announceAddrs,
     maxConnections: config.maxConnections,

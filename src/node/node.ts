@@ -94,7 +94,10 @@ export class Node {
     this.silence = parts.silence;
     this.dialBack = new DialBack({ ...parts, ...deps });
     this.fitness = new Fitness({
-      ...{ store: parts.store, network: parts.network, roster: parts.roster, clock: deps.clock },
+      store: parts.store,
+      network: parts.network,
+      roster: parts.roster,
+      clock: deps.clock,
       log: deps.log.child({ component: 'fitness' }),
       changed: () => this.#announce(),
     });

@@ -41,7 +41,12 @@ export function App({ connector, refused }: Props): JSX.Element {
         {said}
       </div>
       {overview !== undefined && (
-        <Sections {...{ overview, connector, say }} find={(text) => live.find(text)} />
+        <Sections
+          overview={overview}
+          connector={connector}
+          say={say}
+          find={(text) => live.find(text)}
+        />
       )}
     </>
   );
@@ -116,19 +121,21 @@ function Sections({
         <Questions
           questions={overview.questions}
           now={overview.at}
-          {...{ called, connector, say }}
+          called={called}
+          connector={connector}
+          say={say}
         />
         <Warnings warnings={overview.warnings} />
       </div>
       <div>
-        <Keys keys={overview.keys} {...{ called, off, find }} />
-        <Signatures {...{ overview, called }} />
+        <Keys keys={overview.keys} called={called} off={off} find={find} />
+        <Signatures overview={overview} called={called} />
       </div>
       <div>
-        <Hosts {...{ overview, called, off, toggle }} />
+        <Hosts overview={overview} called={called} off={off} toggle={toggle} />
       </div>
       <div class="wide">
-        <ThisHost {...{ overview, called }} />
+        <ThisHost overview={overview} called={called} />
       </div>
     </main>
   );

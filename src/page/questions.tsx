@@ -56,7 +56,7 @@ export function Questions({ questions, ...props }: Props): JSX.Element | null {
           const { sessionId } = seen;
           const question = newest.get(sessionId) ?? seen;
           const isOver = !waiting.includes(sessionId);
-          return <Row key={sessionId} {...{ question, isOver }} {...props} />;
+          return <Row key={sessionId} question={question} isOver={isOver} {...props} />;
         })}
       </ul>
     </section>

@@ -26,8 +26,11 @@ export async function diagnosisOf(
 }
 
 const wayOf = (member: MemberFacts): DiagnosisDocument['ways'][number] => ({
-  ...{ peerId: member.peerId, name: member.name, connected: member.isConnected },
-  ...{ detour: member.isDetour, rttMs: member.rttMs },
+  peerId: member.peerId,
+  name: member.name,
+  connected: member.isConnected,
+  detour: member.isDetour,
+  rttMs: member.rttMs,
   there: member.there?.reach ?? null,
   back: member.back?.reach ?? null,
 });

@@ -25,7 +25,10 @@ export interface Figure {
 }
 
 const gauge = (name: string, help: string, read: Figure['read'], label?: string): Figure => ({
-  ...{ type: 'gauge', name: `bzzz_${name}`, help, read },
+  type: 'gauge',
+  name: `bzzz_${name}`,
+  help,
+  read,
   ...(label === undefined ? {} : { label }),
 });
 const counter = (name: string, help: string, read: Figure['read'], label?: string): Figure => ({
@@ -33,7 +36,10 @@ const counter = (name: string, help: string, read: Figure['read'], label?: strin
   type: 'counter',
 });
 const ofProcess = (name: string, help: string, read: () => number): Figure => ({
-  ...{ type: 'gauge', name, help, read },
+  type: 'gauge',
+  name,
+  help,
+  read,
 });
 
 const counts = (all: object): Samples => new Map(Object.entries(all));

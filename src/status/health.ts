@@ -61,7 +61,9 @@ function discovery({ network }: Node, now: number): HealthStatus {
         ? HEALTHY
         : degraded(away);
   return toHealthStatus({
-    ...{ component: 'discovery', backend, ...found },
+    component: 'discovery',
+    backend,
+    ...found,
     wallMs: last?.wallMs ?? now,
     ms: last?.ms,
     errors: live.errors,
@@ -89,7 +91,9 @@ function announceHealth(network: AnnounceView, now: number): HealthStatus {
         ? degraded(`${quiet} of ${connected.length} connected members do not announce themselves`)
         : HEALTHY;
   return toHealthStatus({
-    ...{ component: 'announce', backend: 'real', ...finding },
+    component: 'announce',
+    backend: 'real',
+    ...finding,
     wallMs: answeredAt ?? now,
     ms: roundTripMs,
     errors: announcer.counters.forged + gossip.counters.rejected + missed,

@@ -82,7 +82,9 @@ export function rosterOf({ roster: { view }, network }: Node): RosterDocument {
     head: toHex(view.head),
     members: [...view.members.values()].map(({ peerId, role, voter, since }) => ({
       ...network.names.of(peerId),
-      ...{ role, voter, since },
+      role,
+      voter,
+      since,
     })),
   };
 }

@@ -26,7 +26,10 @@ export async function nodeFacts(node: Node): Promise<NodeFacts> {
   const peers = network.peers().filter(({ peerId }) => view.members.has(peerId));
   const givenName = network.names.of(self).name;
   return {
-    ...{ peerId: self, version: deps.version, standing: roster.standing, missingAddresses },
+    peerId: self,
+    version: deps.version,
+    standing: roster.standing,
+    missingAddresses,
     ...(givenName === undefined ? {} : { givenName }),
     isVoter: view.voters.includes(self),
     ...(joinRefusal === undefined ? {} : { refusal: joinRefusal.toShape() }),
@@ -48,7 +51,11 @@ async function memberFacts(node: Node, peer: PeerStatus): Promise<MemberFacts> {
     connected ? dialBack.ask(peerId) : null,
   ]);
   return {
-    ...{ peerId, name: shortNameOf(network.names.list(), peerId), rttMs, there, back },
+    peerId,
+    name: shortNameOf(network.names.list(), peerId),
+    rttMs,
+    there,
+    back,
     ...(name === undefined ? {} : { givenName: name }),
     isVoter: roster.view.voters.includes(peerId),
     isConnected: connected,

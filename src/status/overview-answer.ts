@@ -39,16 +39,24 @@ export function overviewOn(node: Node, config: () => Config): NodeServices['over
     const overdue = party.keyAges().filter(({ ageMs }) => isOverdue(ageMs, keyMaxAge));
     const input: OverviewInput = {
       working: new Set(node.takesWork() ? [roster.self, ...working] : working),
-      ...{ self: roster.self, version: deps.version, wallMs: deps.clock.wallMs(), find },
+      self: roster.self,
+      version: deps.version,
+      wallMs: deps.clock.wallMs(),
+      find,
       uptimeMs: deps.clock.now() - node.startedAt,
-      ...{ unready: node.unready(), roster: rosterOf(node), peers: peersOf(node) },
+      unready: node.unready(),
+      roster: rosterOf(node),
+      peers: peersOf(node),
       leader: leaderIfAny(node),
       overdue: new Set(overdue.map(({ keyId }) => keyId)),
       silentMs: (peerId) =>
         silent.get(peerId as PeerId) ?? network.presence.goneMs(peerId as PeerId),
-      ...{ keys: party.glances(), sessions },
-      ...{ warnings, acts: await acts.newest() },
-      ...{ health: healthOf(node), metrics: backends.metrics() },
+      keys: party.glances(),
+      sessions,
+      warnings,
+      acts: await acts.newest(),
+      health: healthOf(node),
+      metrics: backends.metrics(),
     };
     return overviewOf(input, weigh);
   };

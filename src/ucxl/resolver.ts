@@ -366,7 +366,11 @@ export class Resolver {
       throw code === 'GONE' || (isNowhere && isAsked) ? contentGone(target, version) : thrown;
     });
     const meta: ResolvedMeta = {
-      ...{ ...found.meta, type, version: seq, writer: author, stale: versions.isStale },
+      ...found.meta,
+      type,
+      version: seq,
+      writer: author,
+      stale: versions.isStale,
       address: format({ ...target, fragment: '' }),
       time: new Date(timeMs).toISOString(),
       ...(target.query.siblings === true ? { siblings } : {}),

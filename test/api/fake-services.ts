@@ -132,8 +132,13 @@ export const JOB: JobDocument = {
 };
 
 const ROW: AuditRow = {
-  ...{ seq: 1, prev: HASH, time: TIME, actor: 'owner', action: 'key.create' },
-  ...{ key: 'release', outcome: 'ok' },
+  seq: 1,
+  prev: HASH,
+  time: TIME,
+  actor: 'owner',
+  action: 'key.create',
+  key: 'release',
+  outcome: 'ok',
 };
 
 const META = {
@@ -150,14 +155,24 @@ const META = {
 } as const;
 
 export const VERSION: VersionDocument = {
-  ...{ version: 2, pin: META.pin, time: TIME, author: PEER_A, size: 3 },
-  ...{ type: 'text/plain', deleted: false },
+  version: 2,
+  pin: META.pin,
+  time: TIME,
+  author: PEER_A,
+  size: 3,
+  type: 'text/plain',
+  deleted: false,
 };
 
 const LINK: LinkedDocument['found'][number] = {
-  ...{ address: 'ucxl://a:b@c:d/y', depth: 1, type: 'depends-on' },
-  ...{ from: META.address, to: 'ucxl://a:b@c:d/*~1/y' },
-  ...{ id: 'language', kind: 'architecture', status: 'accepted' },
+  address: 'ucxl://a:b@c:d/y',
+  depth: 1,
+  type: 'depends-on',
+  from: META.address,
+  to: 'ucxl://a:b@c:d/*~1/y',
+  id: 'language',
+  kind: 'architecture',
+  status: 'accepted',
 };
 
 const PEER: PeerDocument = {
@@ -210,16 +225,29 @@ export const METRICS: BackendMetrics = {
 };
 
 const TOKEN = {
-  ...{ id: '0123456789abcdef', name: 'ci', may: ['read'], createdAt: TIME, expiresAt: TIME },
+  id: '0123456789abcdef',
+  name: 'ci',
+  may: ['read'],
+  createdAt: TIME,
+  expiresAt: TIME,
   usedAt: null,
 };
 
 const OVERVIEW: OverviewDocument = {
-  ...{ at: TIME, cluster: 'lab', self: PEER_A, version: '0.2.0', ready: true },
+  at: TIME,
+  cluster: 'lab',
+  self: PEER_A,
+  version: '0.2.0',
+  ready: true,
   startedAt: '2026-01-01T00:00:00.000Z',
   keys: { total: 0, cannot: 0, found: 0, rows: [] },
-  ...{ questions: [], hosts: [], leader: null, warnings: [], signatures: [] },
-  ...{ components: [], changes: [] },
+  questions: [],
+  hosts: [],
+  leader: null,
+  warnings: [],
+  signatures: [],
+  components: [],
+  changes: [],
 };
 
 type PartyServices = NodeServices['party'] & ReturnType<NodeServices['asMember']>;
@@ -263,12 +291,21 @@ export function fakeNode(): FakeNode {
     audit: {
       page: async (query) => note('auditPage', [query], { rows: [ROW], next: 1 }),
       verify: async () => ({
-        ...{ valid: true, peerId: PEER_A, rows: 1, first: 1, last: 1, faults: [] },
+        valid: true,
+        peerId: PEER_A,
+        rows: 1,
+        first: 1,
+        last: 1,
+        faults: [],
         witnesses: [PEER_B],
       }),
       part: async () => ({
-        ...{ peerId: PEER_A, clusterId: HASH, seal: 'AA==', sealedAt: TIME },
-        ...{ begin: { seq: 0, hash: HASH }, end: { seq: 1, hash: HASH } },
+        peerId: PEER_A,
+        clusterId: HASH,
+        seal: 'AA==',
+        sealedAt: TIME,
+        begin: { seq: 0, hash: HASH },
+        end: { seq: 1, hash: HASH },
       }),
       archived: async (through) => note('auditArchived', [through], 1),
       score: async () => ({ score: 100, findings: [] }),
@@ -276,13 +313,21 @@ export function fakeNode(): FakeNode {
     setup: {
       init: async (request) =>
         note('init', [request], {
-          ...{ peerId: PEER_A, cluster: 'lab', clusterId: HASH },
-          ...{ dataDir: '/var/lib/bzzz', created: true },
+          peerId: PEER_A,
+          cluster: 'lab',
+          clusterId: HASH,
+          dataDir: '/var/lib/bzzz',
+          created: true,
         }),
       join: async (invitation) =>
         note('join', [invitation], {
-          ...{ peerId: PEER_A, cluster: 'lab', clusterId: HASH, role: 'persistent' },
-          ...{ expiresAt: TIME, dataDir: '/var/lib/bzzz', running: null },
+          peerId: PEER_A,
+          cluster: 'lab',
+          clusterId: HASH,
+          role: 'persistent',
+          expiresAt: TIME,
+          dataDir: '/var/lib/bzzz',
+          running: null,
         }),
     },
     status: async () => ({
@@ -393,8 +438,11 @@ export function fakeNode(): FakeNode {
       note('importKey', [request], { state: 'waiting', waitingFor: [], key: null }),
     backup: async (passphrase) =>
       note('backup', [Buffer.from(passphrase).toString()], {
-        ...{ peerId: 'ann', cluster: 'lab', createdAt: '2026-01-01T00:00:00.000Z' },
-        ...{ shares: 1, backup: 'AA==' },
+        peerId: 'ann',
+        cluster: 'lab',
+        createdAt: '2026-01-01T00:00:00.000Z',
+        shares: 1,
+        backup: 'AA==',
       }),
     backupFile: async (passphrase) =>
       note('backupFile', [Buffer.from(passphrase).toString()], streamOf(Uint8Array.of(0xa4))),
@@ -414,13 +462,19 @@ export function fakeNode(): FakeNode {
       note('unseal', [address, preamble], Uint8Array.of(1, 2, 3)),
     removeVersion: async (address, options) =>
       note('removeVersion', [address, options], {
-        ...{ address, version: 3, ack: 'quorum', holders: [PEER_A], pending: 0 },
+        address,
+        version: 3,
+        ack: 'quorum',
+        holders: [PEER_A],
+        pending: 0,
       }),
     history: async (address, page) => note('history', [address, page], []),
     discover: async (pattern, page) =>
       note('discover', [pattern, page], {
         found: [{ address: META.address, version: 3, pin: META.pin, time: TIME, writer: PEER_A }],
-        ...{ partial: false, unasked: [PEER_B], next: null },
+        partial: false,
+        unasked: [PEER_B],
+        next: null,
       }),
     put: async (address, source, options) =>
       note('put', [address, await whole(source), options.require], {
@@ -442,19 +496,27 @@ export function fakeNode(): FakeNode {
     },
     navigate: async (from, steps) =>
       note('navigate', [from, steps], {
-        ...{ address: 'ucxl://a:b@c:d/*~2/x', version: 2, pin: META.pin },
-        ...{ atStart: false, atEnd: false, path: [VERSION] },
+        address: 'ucxl://a:b@c:d/*~2/x',
+        version: 2,
+        pin: META.pin,
+        atStart: false,
+        atEnd: false,
+        path: [VERSION],
       }),
     announce: async (address) =>
       note('announce', [address], {
-        ...{ address: 'ucxl://a:b@c:d/*=bafkreia', pin: META.pin },
-        ...{ ack: 'quorum', holders: [PEER_A, PEER_B], pending: 0 },
+        address: 'ucxl://a:b@c:d/*=bafkreia',
+        pin: META.pin,
+        ack: 'quorum',
+        holders: [PEER_A, PEER_B],
+        pending: 0,
       }),
     announcers: async (address) => ({ address, pin: META.pin, holders: [PEER_B] }),
     query: async (address, query) =>
       note('query', [address, query], {
         found: [LINK],
-        ...{ partial: false, next: null },
+        partial: false,
+        next: null,
       }),
     contents: () => {
       const content = { pin: 'bafkreia', size: 70_000, holders: [PEER_A, PEER_B] };
@@ -486,14 +548,20 @@ export function fakeNode(): FakeNode {
     config: () => [{ key: 'log.level', value: 'info', origin: 'default' }],
     changeSetting: async (change) =>
       note('changeSetting', [change], {
-        ...{ key: change.key, value: change.value, needsRestart: change.afterRestart },
-        ...{ was: 'info', wasDefault: true, wasInFile: false, now: change.value ?? 'info' },
+        key: change.key,
+        value: change.value,
+        needsRestart: change.afterRestart,
+        was: 'info',
+        wasDefault: true,
+        wasInFile: false,
+        now: change.value ?? 'info',
         file: change.temporary ? null : '/var/lib/bzzz/config.yaml',
       }),
     settingsEverywhere: () => ({
       settings: [
         {
-          ...{ key: 'election.timeout', same: false },
+          key: 'election.timeout',
+          same: false,
           values: [
             { value: '1s', hosts: [PEER_A] },
             { value: '5s', hosts: [PEER_B] },

@@ -52,7 +52,9 @@ export class Harness {
     return createControlServer(
       { socketPath: this.path, version: '0.1.0', graceMs: 200, ...this.#options, ...options },
       {
-        ...{ services: async () => this.node, clock: systemClock, log: this.#log },
+        services: async () => this.node,
+        clock: systemClock,
+        log: this.#log,
         record: (act) => void this.acts.push(act),
       },
     );

@@ -22,7 +22,9 @@ const listed = async (...args: string[]) => {
 
 it('key ls: all keys, each with 16 parties and 64 requesters', async () => {
   const parties = Array.from({ length: LIMITS.parties }, (_, i) => ({
-    ...{ peerId: PEER_A as PeerId, index: i + 1, role: 'persistent' as const },
+    peerId: PEER_A as PeerId,
+    index: i + 1,
+    role: 'persistent' as const,
   }));
   const requesters = Array.from({ length: LIMITS.requesters }, () => PEER_A as PeerId);
   h.node.set('keys', () =>

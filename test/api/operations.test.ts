@@ -29,12 +29,24 @@ const ok = (data: unknown, code = 'UCXL-200-OK', message = 'ok') => ({
 const created = (data: unknown) => ok(data, 'UCXL-201-CREATED', 'created');
 
 const META = {
-  ...{ address: AT, version: null, pin: 'bafkreia', type: 'application/octet-stream', size: 3 },
-  ...{ writer: PEER_A, time: TIME, source: 'local', stale: false, holders: [PEER_A] },
+  address: AT,
+  version: null,
+  pin: 'bafkreia',
+  type: 'application/octet-stream',
+  size: 3,
+  writer: PEER_A,
+  time: TIME,
+  source: 'local',
+  stale: false,
+  holders: [PEER_A],
 };
 const PUT = {
-  ...{ address: AT, version: null, pin: 'bafkreia' },
-  ...{ ack: 'quorum', holders: [PEER_A], pending: 0 },
+  address: AT,
+  version: null,
+  pin: 'bafkreia',
+  ack: 'quorum',
+  holders: [PEER_A],
+  pending: 0,
 };
 const FOUND = { address: AT, version: 3, pin: 'bafkreia', time: TIME, writer: PEER_A };
 
@@ -44,18 +56,30 @@ describe('an operation answers', () => {
   const body = { address: AT, bytes: '00' };
   const walk = { base: 3, direction: 'back', steps: 1 };
   const link = {
-    ...{ address: 'ucxl://a:b@c:d/y', depth: 1, type: 'depends-on' },
-    ...{ from: AT, to: 'ucxl://a:b@c:d/*~1/y' },
-    ...{ id: 'language', kind: 'architecture', status: 'accepted' },
+    address: 'ucxl://a:b@c:d/y',
+    depth: 1,
+    type: 'depends-on',
+    from: AT,
+    to: 'ucxl://a:b@c:d/*~1/y',
+    id: 'language',
+    kind: 'architecture',
+    status: 'accepted',
   };
   const removed = { address: AT, version: 3, ack: 'quorum', holders: [PEER_A], pending: 0 };
   const announced = {
-    ...{ address: 'ucxl://a:b@c:d/*=bafkreia', pin: 'bafkreia' },
-    ...{ ack: 'quorum', holders: [PEER_A, PEER_B], pending: 0 },
+    address: 'ucxl://a:b@c:d/*=bafkreia',
+    pin: 'bafkreia',
+    ack: 'quorum',
+    holders: [PEER_A, PEER_B],
+    pending: 0,
   };
   const navigated = {
-    ...{ address: 'ucxl://a:b@c:d/*~2/x', version: 2, pin: 'bafkreia' },
-    ...{ atStart: false, atEnd: false, path: [VERSION] },
+    address: 'ucxl://a:b@c:d/*~2/x',
+    version: 2,
+    pin: 'bafkreia',
+    atStart: false,
+    atEnd: false,
+    path: [VERSION],
   };
   const page = { partial: false, next: null };
   const cases: readonly [string, readonly [string, string, object?], object][] = [
@@ -92,10 +116,14 @@ describe('an operation answers', () => {
 
 describe('an error', () => {
   const range = new BzzzError('TEMPORAL_OUT_OF_RANGE', 'no version ~~9', {
-    ...{ why: 'there are versions 1 to 3', hint: 'look', details: { first: 1, last: 3 } },
+    why: 'there are versions 1 to 3',
+    hint: 'look',
+    details: { first: 1, last: 3 },
   });
   const conflict = new BzzzError('CONFLICT', 'something stands there', {
-    ...{ why: 'version 3 does', hint: 'use put', cause: new Error('the disk') },
+    why: 'version 3 does',
+    hint: 'use put',
+    cause: new Error('the disk'),
   });
 
   it.each([
@@ -117,11 +145,16 @@ describe('an error', () => {
     h.node.set(name, original);
     expect(exactly(answer)).toEqual({
       error: {
-        ...{ code: `UCXL-${error.http}-${error.code}`, message: error.message },
+        code: `UCXL-${error.http}-${error.code}`,
+        message: error.message,
         ...(details === undefined ? {} : { details }),
-        ...{ source: 'ucxl', path: path.split('?')[0], request_id: 'r-1', timestamp: 'now' },
+        source: 'ucxl',
+        path: path.split('?')[0],
+        request_id: 'r-1',
+        timestamp: 'now',
         ...(details === undefined ? { cause: 'the disk' } : {}),
-        ...{ why: error.why, try: error.hint },
+        why: error.why,
+        try: error.hint,
       },
     });
   });
@@ -147,7 +180,8 @@ describe('an error', () => {
   it('POST is for first versions, PUT for all', async () => {
     const body = { address: AT, bytes: '00', ifVersion: 2 };
     expect((await call('POST', '/v1/records/post', body)).json.error).toMatchObject({
-      ...{ code: 'UCXL-400-BAD_REQUEST', message: 'ifVersion 2 is for /v1/records/put' },
+      code: 'UCXL-400-BAD_REQUEST',
+      message: 'ifVersion 2 is for /v1/records/put',
     });
     let ifVersion: number | undefined;
     const { put } = h.node;

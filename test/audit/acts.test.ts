@@ -19,7 +19,10 @@ const BOB = '12D3KooWLr1gYejUTeriAsSu6roR2aQ423G3Q4fFTqzqSwTsMz9n' as PeerId;
 const root = resolve(import.meta.dirname, '../..');
 
 const SIGNING: SessionFacts = {
-  ...{ kind: 'sign', requester: BOB, key: 'release', purpose: 'any' },
+  kind: 'sign',
+  requester: BOB,
+  key: 'release',
+  purpose: 'any',
   messageHash: 'ab'.repeat(32),
 };
 
@@ -38,14 +41,21 @@ describe('events', () => {
     const facts = (id: string) => (id === 'aa' ? SIGNING : undefined);
     const what = { form: 'raw', text: '5 bytes', fields: {} };
     expect(actOfEvent('session.completed', { sessionId: 'aa', what }, facts)).toEqual({
-      ...{ actor: BOB, action: 'key.signed', key: 'release', outcome: 'ok' },
+      actor: BOB,
+      action: 'key.signed',
+      key: 'release',
+      outcome: 'ok',
       details: {
-        ...{ purpose: 'any', messageHash: 'ab'.repeat(32), sessionId: 'aa' },
+        purpose: 'any',
+        messageHash: 'ab'.repeat(32),
+        sessionId: 'aa',
         what: '5 bytes',
       },
     });
     expect(actOfEvent('session.refused', { sessionId: 'aa', code: 'BUSY' }, facts)).toMatchObject({
-      ...{ action: 'key.signed', outcome: 'refused', details: { code: 'BUSY' } },
+      action: 'key.signed',
+      outcome: 'refused',
+      details: { code: 'BUSY' },
     });
     const told = { sessionId: 'aa', author: BOB };
     expect(actOfEvent('session.completed', told, facts)).toBeUndefined();

@@ -22,7 +22,9 @@ function chainOf(length: number, begin = BEGIN, name = 'key.sign'): Line[] {
 }
 
 const proofOf = ([seq, bytes]: Line, witness?: string): Proof => ({
-  ...{ seq, hash: hashOf(bytes), timeMs: TIME },
+  seq,
+  hash: hashOf(bytes),
+  timeMs: TIME,
   ...(witness === undefined ? {} : { witness }),
 });
 

@@ -14,7 +14,10 @@ import { memoryKeyValue, quietLogger, type TestClock, testClock } from '../suppo
 export const CLUSTER = 'ab'.repeat(32) as ClusterId;
 
 export const act = (action: string, more: Partial<Act> = {}): Act => ({
-  ...{ actor: 'owner', action, outcome: 'ok', key: 'release' },
+  actor: 'owner',
+  action,
+  outcome: 'ok',
+  key: 'release',
   ...more,
 });
 
@@ -43,19 +46,25 @@ export class AuditHost {
     this.signer = signer;
     this.clock = clock;
     this.witness = new Witness({
-      ...{ kv: this.#kv('audit'), clusterId: CLUSTER, self: signer.peerId, clock },
-      ...{
-        log: quietLogger,
-        direct: net.join(signer.peerId).direct,
-        tags: { supports: () => true },
-      },
+      kv: this.#kv('audit'),
+      clusterId: CLUSTER,
+      self: signer.peerId,
+      clock,
+
+      log: quietLogger,
+      direct: net.join(signer.peerId).direct,
+      tags: { supports: () => true },
     });
   }
 
   open(options: AuditLogOptions = {}): Promise<AuditLog> {
     return AuditLog.open(options, {
-      ...{ kv: this.#kv('audit'), node: this.#kv('node'), clusterId: CLUSTER },
-      ...{ signer: this.signer, clock: this.clock, log: quietLogger },
+      kv: this.#kv('audit'),
+      node: this.#kv('node'),
+      clusterId: CLUSTER,
+      signer: this.signer,
+      clock: this.clock,
+      log: quietLogger,
       sealed: (seal) => void this.seals.push(seal),
     });
   }

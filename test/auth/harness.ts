@@ -18,7 +18,11 @@ import { memoryKeyValue, quietLogger } from '../support/world.ts';
 
 /** So that the tests of one process are no flood. */
 const MANY: StrangerLimits = {
-  ...{ burst: 1e6, perSecond: 1e6, allBurst: 1e6, allPerSecond: 1e6, knownMs: 60_000 },
+  burst: 1e6,
+  perSecond: 1e6,
+  allBurst: 1e6,
+  allPerSecond: 1e6,
+  knownMs: 60_000,
 };
 
 export interface Reply {
@@ -55,7 +59,10 @@ export class NetworkHarness {
     this.#server = createControlServer(
       { socketPath: join(dir, 'control.sock'), version: '0.2.0', graceMs: 200, ...options },
       {
-        ...{ services: async () => this.node, clock: systemClock, log, network: access },
+        services: async () => this.node,
+        clock: systemClock,
+        log,
+        network: access,
         record: (act) => void this.acts.push(act),
         auditsReads: () => this.auditsReads,
       },
@@ -71,12 +78,19 @@ export class NetworkHarness {
     const warn: Logger['warn'] = (_fields, message) => void warnings.push(message);
     const log: Logger = { ...quietLogger, warn, child: () => log };
     const book = await TokenBook.open({
-      ...{ kv: memoryKeyValue(), clock: systemClock, random: systemRandom, log },
+      kv: memoryKeyValue(),
+      clock: systemClock,
+      random: systemRandom,
+      log,
     });
     const access = await openNetworkAccess(
       {
-        ...{ dataDir: dir, httpListen: '127.0.0.1:0', httpNames: ['attic.home.arpa'], listen: [] },
-        ...{ httpCertificate: undefined, httpKey: undefined },
+        dataDir: dir,
+        httpListen: '127.0.0.1:0',
+        httpNames: ['attic.home.arpa'],
+        listen: [],
+        httpCertificate: undefined,
+        httpKey: undefined,
       },
       { clock: systemClock, log, limits, setupMs, check: async (...asked) => book.check(...asked) },
     );
@@ -115,8 +129,13 @@ export class NetworkHarness {
     const { headers = {}, body, tls = true, from } = more;
     const json = body === undefined ? undefined : JSON.stringify(body);
     const options: RequestOptions & { rejectUnauthorized: boolean } = {
-      ...{ host: '127.0.0.1', port: this.port, method, path, agent: false },
-      ...{ rejectUnauthorized: false, ...(from === undefined ? {} : { localAddress: from }) },
+      host: '127.0.0.1',
+      port: this.port,
+      method,
+      path,
+      agent: false,
+      rejectUnauthorized: false,
+      ...(from === undefined ? {} : { localAddress: from }),
       headers: {
         ...(bearer === undefined ? {} : { authorization: `Bearer ${bearer}` }),
         ...(json === undefined ? {} : { 'content-type': 'application/json' }),

@@ -32,8 +32,14 @@ const bzzz = (...args: readonly string[]): Promise<Ran> =>
 
 it('shows one act a line, with control characters made visible', async () => {
   const row: AuditRow = {
-    ...{ seq: 7, prev: HASH, time: '2026-01-01T00:00:00.000Z', actor: PEER_B },
-    ...{ action: 'key.signed', key: 'a\u001b[2Jb', outcome: 'ok', details: { purpose: 'x' } },
+    seq: 7,
+    prev: HASH,
+    time: '2026-01-01T00:00:00.000Z',
+    actor: PEER_B,
+    action: 'key.signed',
+    key: 'a\u001b[2Jb',
+    outcome: 'ok',
+    details: { purpose: 'x' },
   };
   h.node.set('audit', { ...audit, page: async () => ({ rows: [row], next: 7 }) });
   const { stdout } = await bzzz('audit');
@@ -70,8 +76,13 @@ it('asks for what the options say, and finds members by name', async () => {
     [
       'auditPage',
       {
-        ...{ since: '2026-01-01T00:00:00.000Z', until: '2026-01-02T08:00:00.000Z' },
-        ...{ peer: PEER_B, action: 'key.', outcome: 'ok', limit: 5, actor: undefined },
+        since: '2026-01-01T00:00:00.000Z',
+        until: '2026-01-02T08:00:00.000Z',
+        peer: PEER_B,
+        action: 'key.',
+        outcome: 'ok',
+        limit: 5,
+        actor: undefined,
       },
     ],
   ]);
@@ -86,7 +97,12 @@ it('names each fault, and ends with exit code 1 then', async () => {
   const verify: AuditServices['verify'] = async (from) => {
     since.push(from);
     return {
-      ...{ valid: false, peerId: PEER_A, rows: 9, first: 1, last: 9, witnesses: [PEER_B] },
+      valid: false,
+      peerId: PEER_A,
+      rows: 9,
+      first: 1,
+      last: 9,
+      witnesses: [PEER_B],
       faults: [
         { line: 3, what: 'changed' },
         { line: 5, to: 8, what: 'rewritten', sealedAt, witness: PEER_B },
@@ -125,7 +141,13 @@ it('says what would raise the score', async () => {
 
 it('says what it left out, and which word fits nothing', async () => {
   const line = (seq: number, time: string): AuditRow => ({
-    ...{ seq, prev: HASH, time, actor: 'owner', action: 'key.signed', key: 'prod', outcome: 'ok' },
+    seq,
+    prev: HASH,
+    time,
+    actor: 'owner',
+    action: 'key.signed',
+    key: 'prod',
+    outcome: 'ok',
   });
   const rows = [line(1, '2026-01-01T00:00:00.000Z'), line(2, '2026-01-02T00:00:00.000Z')];
   const page: AuditServices['page'] = async ({ key, action, until, limit = 50 }) => {

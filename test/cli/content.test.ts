@@ -15,7 +15,8 @@ beforeEach(() => {
 
 const run = (args: readonly string[], input?: Uint8Array): Promise<Ran> =>
   inProcess(args, {
-    ...{ home: h.dir, env: { BZZZ_CONTROL_SOCKET: h.path } },
+    home: h.dir,
+    env: { BZZZ_CONTROL_SOCKET: h.path },
     ...(input === undefined ? {} : { input }),
   });
 

@@ -60,7 +60,8 @@ const versionOf = ({ type, bytes }: Stored) => ({
 
 const run = (...args: string[]): Promise<Ran> =>
   inProcess(args, {
-    ...{ home: h.dir, terminal: true },
+    home: h.dir,
+    terminal: true,
     env: { BZZZ_CONTROL_SOCKET: h.path, EDITOR: join(h.dir, 'editor') },
   });
 const editor = async (script: string): Promise<void> => {
@@ -89,7 +90,12 @@ beforeAll(async () => {
   h.node.set('resolve', async (address) => {
     const { author, deleted: _, ...found } = versionOf(newest());
     return {
-      ...{ ...found, address, writer: author, source: 'local', stale: false, holders: [self] },
+      ...found,
+      address,
+      writer: author,
+      source: 'local',
+      stale: false,
+      holders: [self],
       siblings: open.slice(1).map(versionOf),
     };
   });

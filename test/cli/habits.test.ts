@@ -64,17 +64,28 @@ describe('a command that cannot be undone', () => {
     const { threshold, parties, requesters, policy } = KEY;
     const before = { threshold, parties, requesters, policy };
     const asked = (after: typeof before | null, needs = 1): SessionDocument => ({
-      ...{ ...SESSION, kind: 'reshare', state: 'proposed', keyId: KEY.keyId, key: 'release' },
+      ...SESSION,
+      kind: 'reshare',
+      state: 'proposed',
+      keyId: KEY.keyId,
+      key: 'release',
       waitingFor: [PEER_A],
       change: {
-        ...{ state: 'open', key: 'release', answer: 'waiting', waitingFor: [PEER_A] },
-        ...{ needs, before, after },
+        state: 'open',
+        key: 'release',
+        answer: 'waiting',
+        waitingFor: [PEER_A],
+        needs,
+        before,
+        after,
       },
     });
     const serve = (session: SessionDocument): void => {
       const { sessions } = h.node;
       const agreed: SessionDocument = {
-        ...{ ...session, state: 'ready', waitingFor: [] },
+        ...session,
+        state: 'ready',
+        waitingFor: [],
         ...(session.change && { change: { ...session.change, state: 'agreed', needs: 0 } }),
       };
       const approve = async (): Promise<SessionDocument> => {

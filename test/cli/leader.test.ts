@@ -181,7 +181,10 @@ describe('roster recover', () => {
     expect(done.stdout).toContain('Every other survivor');
     expect(done.stdout).toContain(command);
     h.node.set('recoverRoster', async (list) => ({
-      ...{ state: 'waiting', epoch: 3, voters: list, waitingFor: [PEER_B] },
+      state: 'waiting',
+      epoch: 3,
+      voters: list,
+      waitingFor: [PEER_B],
     }));
     const waiting = await run([...args, '--yes', 'lab']);
     expect(waiting).toMatchObject({ code: 0, stderr: '' });
@@ -224,7 +227,9 @@ describe('jobs', () => {
   it('a job that ended says with what', async () => {
     h.node.set('submitJob', async () => ({
       ...JOB,
-      ...{ state: 'done', endedAt: TIME, result: 'refreshed' },
+      state: 'done',
+      endedAt: TIME,
+      result: 'refreshed',
     }));
     const { stdout } = await run(['job', 'submit', 'refresh', 'release']);
     expect(stdout).toMatch(/^result +refreshed$/m);

@@ -72,7 +72,8 @@ async function answerTo(line: string): Promise<string> {
   const command = words.findIndex((word) => !/^[A-Z_]+=/.test(word));
   const env = Object.fromEntries(words.slice(0, command).map((word) => word.split('=')));
   const { code, stderr } = await inProcess(words.slice(command), {
-    ...{ home, env: { BZZZ_NODE_NAME: 'cellar', ...env } },
+    home,
+    env: { BZZZ_NODE_NAME: 'cellar', ...env },
   });
   const text = stderr.replaceAll(home, '~').replaceAll(/\b[0-9a-f]{64}\b/g, 'HEX');
   // Usage that precedes an error is no part of it.

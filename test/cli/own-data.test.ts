@@ -14,11 +14,14 @@ afterAll(() => rm(home, { recursive: true }));
 
 const shown = async (options: SharedOptions, isInstalled: boolean) => {
   const context = new Context(options, new Map(), new AbortController().signal, {
-    ...{ out: process.stdout, err: process.stderr, stdin: process.stdin },
+    out: process.stdout,
+    err: process.stderr,
+    stdin: process.stdin,
     env: { HOME: home, BZZZ_LOG_LEVEL: 'error' },
   });
   const service = {
-    ...{ dataDir: join(home, 'service'), config: join(home, 'service.yaml') },
+    dataDir: join(home, 'service'),
+    config: join(home, 'service.yaml'),
     groupSocket: join(home, 'group.sock'),
   };
   const found = await settingsToShow(context, async () => isInstalled, service);

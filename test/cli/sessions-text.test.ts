@@ -18,9 +18,15 @@ const context = { full: false, tableWidth: 100 } as Context;
 /** Ten minutes of a request. */
 const signing = (id: string, minute: number, state: string): SessionDocument => ({
   ...SESSION,
-  ...{ sessionId: id.repeat(32), state, key: 'release', purpose: 'release signing' },
-  ...{ requester: PEER_A, askId: 'aa'.repeat(8), messageHash: '9f86d081'.repeat(8) },
-  ...{ createdAt: at(minute), expiresAt: at(minute + 10) },
+  sessionId: id.repeat(32),
+  state,
+  key: 'release',
+  purpose: 'release signing',
+  requester: PEER_A,
+  askId: 'aa'.repeat(8),
+  messageHash: '9f86d081'.repeat(8),
+  createdAt: at(minute),
+  expiresAt: at(minute + 10),
 });
 
 it('a request is one line, as old as its first session', () => {

@@ -43,7 +43,8 @@ beforeEach(() => {
 
 const run = (args: readonly string[], input?: string): Promise<Ran> =>
   inProcess(args, {
-    ...{ home: h.dir, env: { BZZZ_CONTROL_SOCKET: h.path } },
+    home: h.dir,
+    env: { BZZZ_CONTROL_SOCKET: h.path },
     ...(input === undefined ? {} : { input }),
   });
 
@@ -101,7 +102,8 @@ describe('sign --format', () => {
     const git = [...verified, '--signature-file', path('real'), '--namespace', 'git'];
     expect((await run(git)).code).toBe(0);
     expect(await verifyApp(path('real'))).toMatchObject({
-      ...{ code: 1, stdout: 'NOT valid: it was made for "git", not "file"\n' },
+      code: 1,
+      stdout: 'NOT valid: it was made for "git", not "file"\n',
     });
   });
 
@@ -251,7 +253,8 @@ it('verify --key needs no daemon, and takes no name beside it', async () => {
   const both = await run([...args, 'release', '--file', path('app')]);
   expect(both).toMatchObject({ code: 2, stderr: expect.stringContaining('not both') });
   expect(await run(['verify', '--message', 'x', '--signature', '00'])).toMatchObject({
-    ...{ code: 2, stderr: expect.stringContaining("missing required argument 'key'") },
+    code: 2,
+    stderr: expect.stringContaining("missing required argument 'key'"),
   });
   rmSync(path('app.minisig'));
   expect((await run([...args, '--file', path('app')])).code).toBe(4);

@@ -165,7 +165,8 @@ function follow(bzzz: ReturnType<typeof bench>['bzzz'], pattern = LAB) {
     if (error.code !== 'INTERRUPTED') throw error;
   });
   return {
-    ...{ told, over: running },
+    told,
+    over: running,
     async end() {
       ended.abort();
       await running;

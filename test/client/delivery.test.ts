@@ -14,7 +14,10 @@ it('two programs deliver what both wrote in its order, and each write once', asy
   let isDown = true;
   const program = (): Delivery =>
     new Delivery({
-      ...{ store: new WriteDatabase(browser), clock, idleClock: clock, hosts: ['h1'] },
+      store: new WriteDatabase(browser),
+      clock,
+      idleClock: clock,
+      hosts: ['h1'],
       tokens: [],
       send: async ({ address }) => {
         if (isDown) throw new BzzzError('DAEMON_UNREACHABLE', 'h1 is gone');

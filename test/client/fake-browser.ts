@@ -28,7 +28,9 @@ export function fakeBrowser(): World {
     createObjectStore: (name: string) => stores.set(name, new Map()),
     transaction: () => {
       const transaction = {
-        ...{ error: null, onabort: null, oncomplete: null as (() => void) | null },
+        error: null,
+        onabort: null,
+        oncomplete: null as (() => void) | null,
         objectStore: (name: string) => storeOf(stores.get(name) ?? new Map()),
       };
       setImmediate(() => transaction.oncomplete?.());

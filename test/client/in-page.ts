@@ -188,7 +188,8 @@ export class PageConnector implements Connector {
       return await ask<T>(this.#inPage, method, ...args);
     } finally {
       this.#figures = await this.#inPage.evaluate((bzzz) => ({
-        ...{ health: bzzz.health(), metrics: bzzz.metrics() },
+        health: bzzz.health(),
+        metrics: bzzz.metrics(),
       }));
     }
   }

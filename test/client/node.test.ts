@@ -51,7 +51,8 @@ describe('a daemon is reached', () => {
     for (let i = 0; i < 3; i++) expect(await bzzz.sign('release', 'hello')).toEqual(SIGNED);
     const missing = reach({ endpoints: [`unix:${daemon.dir}/missing.sock`] });
     await expect(missing.call('GET /v1/status')).rejects.toMatchObject({
-      ...{ code: 'DAEMON_UNREACHABLE', details: { sent: false } },
+      code: 'DAEMON_UNREACHABLE',
+      details: { sent: false },
       message: expect.stringContaining('missing.sock'),
     });
   });
@@ -80,7 +81,9 @@ describe('a daemon is reached', () => {
 
   it('in TLS at an http endpoint, whose key says which token is for it', async () => {
     const other = formatToken({
-      ...{ id: '0'.repeat(16), secret: 'a'.repeat(43), endpoints: ['127.0.0.1:1'] },
+      id: '0'.repeat(16),
+      secret: 'a'.repeat(43),
+      endpoints: ['127.0.0.1:1'],
       pin: createHash('sha256').update('another key').digest('base64'),
     });
     const tokens = [other, await tokenFor('http', daemon.port)];
@@ -104,7 +107,9 @@ describe('an impostor', () => {
   beforeAll(async () => {
     const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
     const cert = hostCertificate({
-      ...{ key: privateKey, names: ['127.0.0.1', 'localhost'], nowMs: Date.now() },
+      key: privateKey,
+      names: ['127.0.0.1', 'localhost'],
+      nowMs: Date.now(),
       serial: randomBytes(16),
     });
     expect(new X509Certificate(cert).publicKey.asymmetricKeyType).toBe('ec');
@@ -127,7 +132,8 @@ describe('an impostor', () => {
     ];
     for (const way of ways) {
       await expect(reach(way).sign('release', 'secret')).rejects.toMatchObject({
-        ...{ code: 'DAEMON_UNREACHABLE', details: { sent: false } },
+        code: 'DAEMON_UNREACHABLE',
+        details: { sent: false },
         message: expect.stringContaining('is not the host that the token is from'),
       });
     }

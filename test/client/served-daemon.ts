@@ -48,7 +48,10 @@ export class ServedDaemon {
     const ended = new AbortController();
     response.once('close', () => ended.abort());
     const answer = await this.#daemon.send({
-      ...{ method: method as HostRequest['method'], path, body, signal: ended.signal },
+      method: method as HostRequest['method'],
+      path,
+      body,
+      signal: ended.signal,
       headers: headers as Readonly<Record<string, string>>,
       isRepeatable: false,
     });

@@ -31,10 +31,15 @@ it('endpoints, times and tokens are as documented', async () => {
   writeFileSync(file, `# ci\n${token}\n\n`, { mode: 0o600 });
   const found = await options({
     RUSTLE_BZZZ_ENDPOINTS: 'http://192.168.1.100:8080,http://192.168.1.101:8080',
-    ...{ RUSTLE_TIMEOUT_MS: '700', RUSTLE_RETRY_ATTEMPTS: '7', RUSTLE_TOKEN_FILE: file },
+    RUSTLE_TIMEOUT_MS: '700',
+    RUSTLE_RETRY_ATTEMPTS: '7',
+    RUSTLE_TOKEN_FILE: file,
   });
   expect(found).toEqual({
-    ...{ backend: 'hybrid', timeoutMs: 700, retryAttempts: 7, tokens: [token] },
+    backend: 'hybrid',
+    timeoutMs: 700,
+    retryAttempts: 7,
+    tokens: [token],
     endpoints: ['http://192.168.1.100:8080', 'http://192.168.1.101:8080'],
   });
   await connect(found).close();

@@ -3,6 +3,8 @@ import { connect } from '../../src/client/node/connect.ts';
 import { connectorSuite } from './suite.ts';
 
 connectorSuite('on the backend mock', async () => ({
-  ...{ bzzz: connect({ backend: 'mock' }), key: 'release', task: 'mock' },
+  bzzz: connect({ backend: 'mock' }),
+  key: 'release',
+  task: 'mock',
   end: async () => undefined,
 }));

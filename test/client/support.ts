@@ -68,7 +68,8 @@ export class TestHost implements Host {
 }
 
 const answerOf = (error: BzzzError): HostAnswer => ({
-  ...{ status: error.http, type: 'application/json' },
+  status: error.http,
+  type: 'application/json',
   parts: (async function* () {
     yield new TextEncoder().encode(JSON.stringify({ error: error.toShape() }));
   })(),
@@ -105,7 +106,10 @@ export function bench(n: number, options: ConnectorOptions = {}, store = memoryW
   const hosts = Array.from({ length: n }, (_, i) => new TestHost(`h${i + 1}`, daemon));
   const random = testRandom('client');
   const bzzz = new PlatformConnector(options, {
-    ...{ hosts, clock, idleClock: clock, store },
+    hosts,
+    clock,
+    idleClock: clock,
+    store,
     random: (length) => random.bytes(length),
   });
   const turn = async (): Promise<void> => {
@@ -122,7 +126,11 @@ export function bench(n: number, options: ConnectorOptions = {}, store = memoryW
     await turn();
   };
   return {
-    ...{ bzzz, hosts, clock, store, pass },
+    bzzz,
+    hosts,
+    clock,
+    store,
+    pass,
     async during(work, mostMs = 120_000) {
       let isOver = false;
       const end = (): void => {

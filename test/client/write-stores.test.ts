@@ -16,9 +16,14 @@ beforeAll(() => {
 afterAll(() => rmSync(home, { recursive: true, force: true }));
 
 const write = (n: number): QueuedWrite => ({
-  ...{ id: `00${n}-000000-abc`, action: 'put', address: `ucxl://shared:a@b:c/${n}` },
-  ...{ request: 'ab'.repeat(16), size: 3, time: '2026-01-01T00:00:00.000Z' },
-  ...{ hosts: ['h1'], refused: null },
+  id: `00${n}-000000-abc`,
+  action: 'put',
+  address: `ucxl://shared:a@b:c/${n}`,
+  request: 'ab'.repeat(16),
+  size: 3,
+  time: '2026-01-01T00:00:00.000Z',
+  hosts: ['h1'],
+  refused: null,
 });
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const REFUSED = { code: 'CONFLICT', message: 'version 2 is the newest' } as const;

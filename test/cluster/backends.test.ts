@@ -159,8 +159,10 @@ describe('by setting', () => {
   it('a node starts on the backends that its settings name', async () => {
     await node.kill('SIGTERM');
     await node.start({
-      ...{ BZZZ_USE_REAL_DHT: 'false', BZZZ_DISCOVERY_BACKEND: 'local' },
-      ...{ BZZZ_USE_DISTRIBUTED_RESOLVER: 'false', BZZZ_SYNC_BACKEND: 'dht' },
+      BZZZ_USE_REAL_DHT: 'false',
+      BZZZ_DISCOVERY_BACKEND: 'local',
+      BZZZ_USE_DISTRIBUTED_RESOLVER: 'false',
+      BZZZ_SYNC_BACKEND: 'dht',
       NODE_ENV: 'production',
     });
     const chosen = await node.get<BackendDocument[]>('/v1/backends');
@@ -207,7 +209,9 @@ describe('figures', () => {
   it('health rows are live: a check has a time, and takes some', async () => {
     const rows = await node.json<{ component: string }[]>(['health']);
     expect(rows.find(({ component }) => component === 'dht')).toMatchObject({
-      ...{ status: 'healthy', error_count: 0, latency_ms: expect.any(Number) },
+      status: 'healthy',
+      error_count: 0,
+      latency_ms: expect.any(Number),
     });
     const { last_check, latency_ms } = await healthOf(node, 'dht');
     expect(latency_ms).toBeGreaterThan(0);

@@ -75,7 +75,8 @@ describe('a takeover on the command line', () => {
     expect((await r.cli(['key', 'reshare', 'asked', ...wish])).code).toBe(6);
     for (const node of [a, b, c]) {
       expect(await node.json<Key>(['key', 'show', 'asked'])).toMatchObject({
-        ...{ status: 'active', epoch: 0 },
+        status: 'active',
+        epoch: 0,
       });
     }
     expect((await sign(r, 'asked', 'what it may')).code).toBe(0);

@@ -32,8 +32,13 @@ interface Key {
 
 const askFrom = (nodes: readonly TestNode[], publicKey: string, signatures: number, seed: number) =>
   askAll({
-    ...{ nodes, publicKey, signatures, key: 'main', inFlight: IN_FLIGHT },
-    ...{ pauseMs: (RUN_MS * IN_FLIGHT) / SIGNATURES, deadlineMs: DEADLINE_MS },
+    nodes,
+    publicKey,
+    signatures,
+    key: 'main',
+    inFlight: IN_FLIGHT,
+    pauseMs: (RUN_MS * IN_FLIGHT) / SIGNATURES,
+    deadlineMs: DEADLINE_MS,
     rng: createRng(seed),
   });
 
@@ -53,7 +58,10 @@ async function underFire(shape: readonly [number, number], spared: TestNode | un
   const killer = new Killer({
     nodes,
     victims: nodes.filter((node) => node !== spared),
-    ...{ atOnce: parties - threshold, rng: createRng(SEED), everyMs: KILL_EVERY_MS, awayMs: 500 },
+    atOnce: parties - threshold,
+    rng: createRng(SEED),
+    everyMs: KILL_EVERY_MS,
+    awayMs: 500,
   });
   await look();
   const first = await askFrom(nodes, publicKey, SIGNATURES >> 1, SEED + 1);
@@ -71,7 +79,11 @@ async function underFire(shape: readonly [number, number], spared: TestNode | un
   await Promise.all(nodes.map((node) => node.kill('SIGKILL')));
   return {
     ...after,
-    ...{ answered, changed, gauges, disks, kills: killer.kills },
+    answered,
+    changed,
+    gauges,
+    disks,
+    kills: killer.kills,
     wrong: [...first.wrong, ...second.wrong],
     failed: [...first.failed, ...second.failed],
     ms: first.ms + second.ms,
@@ -88,14 +100,27 @@ function report(shape: readonly number[], fire: Fire): void {
   const again = answered.filter(({ askedAgain }) => askedAgain).length;
   console.log(
     JSON.stringify({
-      ...{ test: 'load', shape: shape.join('-of-'), seed: SEED, asked: SIGNATURES },
-      ...{ signed: answered.length, asked_again: again, failed: failed.length },
-      ...{ wrong: wrong.length, lost: lost.length, replaced, split: split.length },
-      ...{ changed: changed.length, kills, read_ms: round(readMs), agreed_ms: round(agreedMs) },
+      test: 'load',
+      shape: shape.join('-of-'),
+      seed: SEED,
+      asked: SIGNATURES,
+      signed: answered.length,
+      asked_again: again,
+      failed: failed.length,
+      wrong: wrong.length,
+      lost: lost.length,
+      replaced,
+      split: split.length,
+      changed: changed.length,
+      kills,
+      read_ms: round(readMs),
+      agreed_ms: round(agreedMs),
       latency_ms: quantiles(answered.map(({ ms: one }) => one)),
       per_second: round((answered.length * 1_000) / ms, 1),
-      ...{ memory_mib: fire.gauges, memory_last_mib: fire.memory_last },
-      ...{ disk_mib: fire.disks, rows: fire.rows },
+      memory_mib: fire.gauges,
+      memory_last_mib: fire.memory_last,
+      disk_mib: fire.disks,
+      rows: fire.rows,
     }),
   );
   const bad = [...failed, ...lost, ...split, ...changed];

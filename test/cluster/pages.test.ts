@@ -77,7 +77,8 @@ describe('a whole cluster', () => {
       /^release +signs, 1 host to spare/m,
     );
     const exporter = steps('monitoring:exporter', 'docs/monitoring.md', {
-      ...{ '/run/bzzz/control.sock': socketPath, '/var/lib/prometheus/node-exporter': home },
+      '/run/bzzz/control.sock': socketPath,
+      '/var/lib/prometheus/node-exporter': home,
     });
     await type('cellar', exporter);
     const written = readFileSync(join(home, 'bzzz.prom'), 'utf8');

@@ -48,7 +48,9 @@ describe('most hosts are off', () => {
     expect(shown).toMatch(/^state +expired/m);
     expect(shown).toMatch(new RegExp(`did not end in time; silent: ${c.name}$`, 'm'));
     expect(await away.json<ResolveDocument>(['resolve', report])).toMatchObject({
-      ...{ writer: b.peerId, type: 'application/vnd.bzzz.session-events+cbor', version: null },
+      writer: b.peerId,
+      type: 'application/vnd.bzzz.session-events+cbor',
+      version: null,
     });
 
     // It heard nothing of them itself since its start, but has it from the one that did.

@@ -17,7 +17,9 @@ it('R: four of nine are killed at once: every record reads, and five copies of e
   await haveVoters(cluster.nodes, 5);
   await addObservers(cluster, 4);
   const { after, copies } = await loseFour(cluster, {
-    ...{ name: 'records-killed', records: RECORDS, library: 'die' },
+    name: 'records-killed',
+    records: RECORDS,
+    library: 'die',
     lose: (nodes) => Promise.all(nodes.map((node) => node.kill('SIGKILL'))),
   });
   expect(after).toHaveLength(5 * RECORDS);

@@ -147,7 +147,8 @@ describe('versions and their resolution', () => {
     await write(cluster.node(1), at('there'));
     expect(await resolves(cluster.node(1), at('here'))).toBe(false);
     await expect(resolve(one, at('there'))).rejects.toMatchObject({
-      ...{ code: 'NOT_FOUND', why: expect.stringContaining('BZZZ_SYNC_BACKEND') },
+      code: 'NOT_FOUND',
+      why: expect.stringContaining('BZZZ_SYNC_BACKEND'),
     });
     const started = steadyClock.now();
     await one.post('/v1/backends/rollback', { component: 'sync' });
@@ -166,7 +167,8 @@ describe('versions and their resolution', () => {
     const { address } = await put(cluster.node(1));
     const other = address.replace(/(?<=bafkrei).{8}/, 'aaaaaaaa');
     await expect(resolve(one, other)).rejects.toMatchObject({
-      ...{ code: 'NOT_FOUND', why: expect.stringContaining('BZZZ_RESOLVER_BACKEND') },
+      code: 'NOT_FOUND',
+      why: expect.stringContaining('BZZZ_RESOLVER_BACKEND'),
     });
     await setBackend(one, 'resolver', 'hybrid');
   });
@@ -293,7 +295,9 @@ describe('failure: local, cut off from all others', () => {
   it('discovery: says who is missing, and has them back as soon as they are', async () => {
     await alone();
     expect(await healthOf(one, 'discovery')).toMatchObject({
-      ...{ backend: 'mock', status: 'degraded', error_count: errors },
+      backend: 'mock',
+      status: 'degraded',
+      error_count: errors,
       reason: '2 of 2 other members not connected',
     });
     await setBackend(one, 'sync', 'hybrid');

@@ -41,7 +41,9 @@ it('A3: after a week off everything that proves itself resolves, and no old head
     ...['sign', 'old', ...message],
   ]);
   const content = await n3.post<{ address: string }>('/v1/records/put', {
-    ...{ address: 'ucxl://self:test@lab:week/note', bytes: 'c0ffee', encoding: 'hex' },
+    address: 'ucxl://self:test@lab:week/note',
+    bytes: 'c0ffee',
+    encoding: 'hex',
     ack: 'quorum',
   });
   const lasting = [certificate, result, content.address];

@@ -109,7 +109,8 @@ describe('the change of a setting', () => {
     writeFileSync(file, text, { mode: 0o600 });
     const change = { key: 'election.timeout', value: null, afterRestart: true };
     await expect(plan(change)).rejects.toMatchObject({
-      ...{ code: 'BAD_CONFIG', message: expect.stringMatching(/contradicts/) },
+      code: 'BAD_CONFIG',
+      message: expect.stringMatching(/contradicts/),
     });
   });
 });

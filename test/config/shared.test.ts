@@ -15,7 +15,9 @@ describe('settings that should be the same everywhere', () => {
   it('are announced only where they are not as by default, in a few bytes', async () => {
     expect((await host('a')).settings).toEqual([]);
     const changed = await host('a', {
-      ...{ BZZZ_ELECTION_TIMEOUT: '5000', BZZZ_KEY_REFRESH: '720h', BZZZ_DHT_BACKEND: 'local' },
+      BZZZ_ELECTION_TIMEOUT: '5000',
+      BZZZ_KEY_REFRESH: '720h',
+      BZZZ_DHT_BACKEND: 'local',
       BZZZ_ELECTION_WEIGHTS: 'uptime=1,capabilities=0,resources=0,network=0,experience=0',
     });
     expect(changed.settings).toEqual([
@@ -36,7 +38,8 @@ describe('settings that should be the same everywhere', () => {
     ];
     expect(differing(hosts)).toEqual([
       {
-        ...{ key: 'election.timeout', same: false },
+        key: 'election.timeout',
+        same: false,
         values: [
           { value: '1s', hosts: ['a', 'c'] },
           { value: '5s', hosts: ['b'] },

@@ -28,7 +28,10 @@ it('joins once with each text, as soon as it is there, and tells a bad one', asy
   const end = new AbortController();
   let isWanted = true;
   const ended = joinFromFile(path, {
-    ...{ isWanted: () => isWanted, join: take, log, signal: end.signal },
+    isWanted: () => isWanted,
+    join: take,
+    log,
+    signal: end.signal,
   });
   // As Kubernetes shows a secret.
   await symlink('..data', path);

@@ -53,8 +53,11 @@ describe.skipIf(lacksSsh())('the agent, with the programs that people have', () 
     home = mkdtempSync(join(cluster.home, 'agent-'));
     mkdirSync(file('.ssh'));
     env = {
-      ...{ ...cluster.founder.env, HOME: home, SHELL: '/bin/sh' },
-      ...{ PATH: `${dirname(bzzzPath)}:${process.env.PATH}`, GIT_EDITOR: 'echo Fix the lock >' },
+      ...cluster.founder.env,
+      HOME: home,
+      SHELL: '/bin/sh',
+      PATH: `${dirname(bzzzPath)}:${process.env.PATH}`,
+      GIT_EDITOR: 'echo Fix the lock >',
     };
     expect(await type(steps('ssh:begin', 'docs/ssh.md'))).toMatch(
       /^256 SHA256:\S+ desk \(ED25519\)$/m,

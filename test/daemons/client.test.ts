@@ -32,7 +32,9 @@ async function subject(
   const outbox = mkdtempSync(join(tmpdir(), 'bzzz-outbox-'));
   return {
     // The machine may be busy with other tests.
-    ...{ key: KEY, task, bzzz: connect({ outbox, timeoutMs: 60_000, ...options }) },
+    key: KEY,
+    task,
+    bzzz: connect({ outbox, timeoutMs: 60_000, ...options }),
     async end() {
       await end();
       rmSync(outbox, { recursive: true, force: true });
@@ -74,7 +76,8 @@ async function bothRun(): Promise<void> {
 it('of 1,000 signatures none fails when one of two endpoints is killed', async () => {
   await bothRun();
   const { bzzz, end } = await subject('kill', {
-    ...{ backend: 'real', endpoints: [first.socketPath, second.socketPath] },
+    backend: 'real',
+    endpoints: [first.socketPath, second.socketPath],
   });
   let done = 0;
   let killed: Promise<unknown> | undefined;

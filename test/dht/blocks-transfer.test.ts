@@ -27,7 +27,9 @@ it('goes on with one of several equal blocks when a provider breaks off in it', 
     { size: 3 * LIMITS.chunkBytes, chunks: ['same', 'same', 'same'] },
     providers(),
     {
-      ...{ client: { fetchBlocks } as BlockClient, clock: steadyClock, random: systemRandom },
+      client: { fetchBlocks } as BlockClient,
+      clock: steadyClock,
+      random: systemRandom,
     },
   );
   const came: Uint8Array[] = [];

@@ -13,21 +13,34 @@ afterAll(stopAll);
 const shared = { rules: RULES, clock: steadyClock, random: systemRandom, log: quietLogger };
 const localOf = ({ id: self, journal, guard, counters }: Node, all: readonly Node[]) =>
   new LocalRecords({
-    ...{ ...shared, self, journal, guard, counters },
+    ...shared,
+    self,
+    journal,
+    guard,
+    counters,
     members: () => all.map(({ id }) => id),
   });
 
 const BACKENDS: Record<string, (node: Node, all: readonly Node[]) => Omit<Bench, 'stop'>> = {
   local: (node, all) => ({
-    ...{ store: localOf(node, all), self: node.id, backend: 'mock' },
-    ...{ ack: all.length === 1 ? 'quorum' : 'local', holders: [node.id] },
+    store: localOf(node, all),
+    self: node.id,
+    backend: 'mock',
+    ack: all.length === 1 ? 'quorum' : 'local',
+    holders: [node.id],
   }),
   dht: (node, all) => ({
-    ...{ store: node.store, self: node.id, backend: 'real' },
-    ...{ ack: 'quorum', holders: all.map(({ id }) => id) },
+    store: node.store,
+    self: node.id,
+    backend: 'real',
+    ack: 'quorum',
+    holders: all.map(({ id }) => id),
   }),
   hybrid: (node, all) => ({
-    ...{ self: node.id, backend: 'hybrid', ack: 'quorum', holders: all.map(({ id }) => id) },
+    self: node.id,
+    backend: 'hybrid',
+    ack: 'quorum',
+    holders: all.map(({ id }) => id),
     store: new HybridStore(
       { probeMs: 20_000 },
       { ...shared, local: localOf(node, all), dht: node.store },

@@ -54,7 +54,10 @@ export function contract(title: string, open: () => Promise<Bench>): void {
     it('probes itself, in the documented words, and leaves nothing behind', async () => {
       const health = await store.probe();
       expect(health).toMatchObject({
-        ...{ component: 'dht', backend: bench.backend, status: 'healthy', error_count: 0 },
+        component: 'dht',
+        backend: bench.backend,
+        status: 'healthy',
+        error_count: 0,
         last_check: expect.stringMatching(/^\d{4}-\d\d-\d\dT[\d:.]+Z$/),
         latency_ms: expect.any(Number),
       });
@@ -83,7 +86,8 @@ function values(of: () => Bench): void {
     const { suffix, value } = content('kept');
     const outcome = await store.put('c', suffix, value);
     expect({ ...outcome, holders: [...outcome.holders].sort() }).toEqual({
-      ...{ ack, pending: 0 },
+      ack,
+      pending: 0,
       holders: [...holders].sort(),
     });
     const found = await store.get('c', suffix);

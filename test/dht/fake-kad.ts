@@ -75,7 +75,10 @@ export class FakeNetwork {
     };
     const sendRequest = this.#request.bind(this);
     return {
-      ...{ routingTable, providers, components, get: async function* () {} },
+      routingTable,
+      providers,
+      components,
+      get: async function* () {},
       network: { sendRequest, sendMessage: sendRequest },
       rpc: { handlers: { [MessageType.PUT_VALUE]: { handle: async () => undefined } } },
     } as unknown as KadDHT;

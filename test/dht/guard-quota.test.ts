@@ -97,7 +97,10 @@ describe('the guard', () => {
   const B = 'peer b' as PeerId;
   /** 50 bytes; the first one says who wrote it. */
   const signed: Namespace = {
-    ...{ name: 's', maxBytes: 50, validate: () => {}, merge: (_suffix, a) => a },
+    name: 's',
+    maxBytes: 50,
+    validate: () => {},
+    merge: (_suffix, a) => a,
     writers: (_suffix, value) => [value[0] === 1 ? A : B],
   };
   const plain: Namespace = { ...signed, name: 'p', writers: () => [] };

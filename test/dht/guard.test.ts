@@ -25,7 +25,10 @@ const reopen = (
 ): void => {
   counters = new Counters();
   const deps = {
-    ...{ rules: RULES, clock, log: quietLogger, counters },
+    rules: RULES,
+    clock,
+    log: quietLogger,
+    counters,
     ...more,
   };
   guard = new RecordGuard(disk.store.db, options, deps);

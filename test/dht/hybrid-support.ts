@@ -51,8 +51,14 @@ export async function lab(
   const map = new Map(before?.map);
   const held = new Map(before?.held);
   const shared = {
-    ...{ rules: RULES, clock, log: quietLogger, counters: new Counters(), self: SELF },
-    ...{ random: testRandom('hybrid'), guard: memoryGuard(RULES, held), members: () => MEMBERS },
+    rules: RULES,
+    clock,
+    log: quietLogger,
+    counters: new Counters(),
+    self: SELF,
+    random: testRandom('hybrid'),
+    guard: memoryGuard(RULES, held),
+    members: () => MEMBERS,
   };
   const journal = new Journal({ ...shared, disk: wrap(memoryKeyValue(map)).sub('journal') });
   const dht = new DhtStore(
@@ -66,7 +72,13 @@ export async function lab(
   await dht.start();
   await store.start();
   return {
-    ...{ clock, network, dht, store, events, map, held },
+    clock,
+    network,
+    dht,
+    store,
+    events,
+    map,
+    held,
     async turn(ms, step = 100) {
       await settle();
       for (let at = 0; at < ms; at += step) {

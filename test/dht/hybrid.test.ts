@@ -256,8 +256,11 @@ describe('a record that the others will not have', () => {
       {
         type: 'dead_letter',
         letter: {
-          ...{ id: `put ${nameOf('lost')}`, kind: 'put', name: nameOf('lost') },
-          ...{ code: 'NO_QUORUM', attempts: REFUSED_AFTER },
+          id: `put ${nameOf('lost')}`,
+          kind: 'put',
+          name: nameOf('lost'),
+          code: 'NO_QUORUM',
+          attempts: REFUSED_AFTER,
           reason: 'the members answer, and do not keep it',
           wallMs: expect.any(Number),
         },

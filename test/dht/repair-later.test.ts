@@ -18,7 +18,10 @@ it('what came after the change is not looked at, in any rank', async () => {
   const repairer = new Repairer(
     { patienceMs: 100, orderMs: 1_000, rankMs: 1_000, ranks: 3, tickMs: 10, pauseMs: 0 },
     {
-      ...{ self, clock, log: quietLogger, counters: new Counters() },
+      self,
+      clock,
+      log: quietLogger,
+      counters: new Counters(),
       members: () => [self, other, gone],
       present: () => present,
       copies: () => 3,

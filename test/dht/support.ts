@@ -76,7 +76,10 @@ export const UNION: Namespace = {
 
 /** Anything by one writer; the oldest make room when a store is full. */
 export const AGEING: Namespace = {
-  ...{ name: 'a', maxBytes: 100, validate: () => {}, merge: (_suffix, a) => a },
+  name: 'a',
+  maxBytes: 100,
+  validate: () => {},
+  merge: (_suffix, a) => a,
   writers: () => ['12D3KooWGRUVhyVkWDDVn2SvXWWJLSvMVU6LWpyTWdkF1GdxWxSR' as PeerId],
   isEvictable: true,
 };
@@ -89,7 +92,10 @@ export const NOTHING_HELD: Pick<RecordGuard, 'load' | 'onStored'> = {
 
 /** What hosts of the first release cannot read. */
 export const NEWER: Namespace = {
-  ...{ name: 'w', maxBytes: 100, validate: () => {}, merge: (_suffix, a) => a },
+  name: 'w',
+  maxBytes: 100,
+  validate: () => {},
+  merge: (_suffix, a) => a,
   needs: () => 'keys/2',
 };
 

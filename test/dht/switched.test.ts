@@ -101,7 +101,10 @@ function world(backend: Backend = 'hybrid', percent = 100) {
   const clock = testClock();
   const told: boolean[] = [];
   const store = new SwitchedStore({
-    ...{ backends, choice, meter, clock },
+    backends,
+    choice,
+    meter,
+    clock,
     network: (inUse) => void told.push(inUse),
   });
   const set = (to: Backend, share = 100) =>

@@ -65,8 +65,13 @@ it('a repair looks at them in slices, with a pause behind each', async () => {
   const repairer = new Repairer(
     { patienceMs: 10, orderMs: 1_000, rankMs: 1e6, ranks: 1, tickMs: 10, pauseMs: 100 },
     {
-      ...{ ...base, self, members: () => [self, gone], present: () => [], copies: () => 2 },
-      ...{ arrivedAt: () => undefined, ensure: async () => 1 },
+      ...base,
+      self,
+      members: () => [self, gone],
+      present: () => [],
+      copies: () => 2,
+      arrivedAt: () => undefined,
+      ensure: async () => 1,
       page: (after) => upkeep.page(after),
       journalled: () => upkeep.journalled(),
     },

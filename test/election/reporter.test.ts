@@ -71,7 +71,10 @@ beforeEach(async () => {
   });
   const store = memoryKeyValue(disk);
   history = await TermHistory.open({
-    ...{ store: store.sub('history'), told: store.sub('triggers'), clock, logger: quietLogger },
+    store: store.sub('history'),
+    told: store.sub('triggers'),
+    clock,
+    logger: quietLogger,
   });
   news = new ElectionReporter({
     self: ben.peerId,

@@ -198,7 +198,10 @@ describe('the history of terms', () => {
     told: Map<string, Uint8Array> = new Map(),
   ) =>
     TermHistory.open({
-      ...{ store: memoryKeyValue(map), told: memoryKeyValue(told), clock, logger: quietLogger },
+      store: memoryKeyValue(map),
+      told: memoryKeyValue(told),
+      clock,
+      logger: quietLogger,
     });
 
   it('keeps what leaders told of their elections apart, for earlier versions', async () => {
@@ -278,7 +281,10 @@ describe('the history of terms', () => {
       warn: (_fields: object, message: string) => void warned.push(message),
     };
     const history = await TermHistory.open({
-      ...{ store: failing, told: memoryKeyValue(), clock: testClock(), logger },
+      store: failing,
+      told: memoryKeyValue(),
+      clock: testClock(),
+      logger,
     });
     history.begin({ leader: ada, term: term(1) }, 'start');
     await history.flush();

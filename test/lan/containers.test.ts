@@ -51,7 +51,9 @@ describe.skipIf(missing !== undefined)('the services of the compose file', () =>
     const begun = performance.now();
     await containers.up();
     expect(await joined()).toEqual({
-      ...{ 'party-2': 'persistent', 'party-3': 'persistent', bootstrap: 'observer' },
+      'party-2': 'persistent',
+      'party-3': 'persistent',
+      bootstrap: 'observer',
     });
     expect(await type(steps('compose:use', 'docs/containers.md'))).toMatch(
       /^signature +[0-9a-f]{128}$/m,

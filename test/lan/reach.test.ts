@@ -50,7 +50,8 @@ describe.skipIf(missing !== undefined)('four hosts, two of which nobody can dial
       expect((await sign(node, `by ${node.name}`)).signature).toBeDefined();
     }
     const body = {
-      ...{ address: 'ucxl://self:test@lab:reach/note', encoding: 'utf8' },
+      address: 'ucxl://self:test@lab:reach/note',
+      encoding: 'utf8',
       bytes: 'from a hidden host',
     };
     const { address } = await hidden.post<{ address: string }>('/v1/records/put', body);

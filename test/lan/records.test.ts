@@ -26,7 +26,9 @@ describe.skipIf(missing !== undefined)('nine hosts on a LAN', () => {
     await addObservers(cluster, 4);
     const { nodes } = cluster;
     const { after, copies } = await loseFour(cluster, {
-      ...{ name: 'records-unplugged', records: RECORDS, library: 'unplug' },
+      name: 'records-unplugged',
+      records: RECORDS,
+      library: 'unplug',
       async lose(away) {
         for (const node of away) net.cut(nodes.indexOf(node));
       },

@@ -26,12 +26,19 @@ function announcerWith(deps: Partial<AnnouncerDeps>) {
       version: '0.0.0',
       name: undefined,
       state: {
-        ...{ partyReady: true, draining: false, suites: [], protocols: [] },
-        ...{ load: 0, configHash: '' },
+        partyReady: true,
+        draining: false,
+        suites: [],
+        protocols: [],
+        load: 0,
+        configHash: '',
       },
     },
     {
-      ...{ signer: ada, clock: testClock(), log: quietLogger, roster: () => view },
+      signer: ada,
+      clock: testClock(),
+      log: quietLogger,
+      roster: () => view,
       direct: {
         send: async (_peer, _topic, body) => void sent.push(body),
         request: async () => new Uint8Array(),
@@ -54,11 +61,17 @@ function announcerWith(deps: Partial<AnnouncerDeps>) {
           };
         },
       },
-      ...{ addrs: () => [], heard: () => {}, copied: () => {}, newFields: () => true, ...deps },
+      addrs: () => [],
+      heard: () => {},
+      copied: () => {},
+      newFields: () => true,
+      ...deps,
     },
   );
   return {
-    ...{ announcer, published, sent },
+    announcer,
+    published,
+    sent,
     hear: (from: PeerId, body: Uint8Array) => gossip(from, body),
     meet: (peer: PeerId) => connect(peer),
   };

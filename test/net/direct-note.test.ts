@@ -54,7 +54,10 @@ async function rogue(): Promise<Libp2p> {
 const directOf = (node: Node): string => protocolNames(node.roster.view.tag).direct;
 const frame = (value: Frame): Uint8Array => encodeFrame(encodeDirectFrame(value));
 const hello = frame({
-  ...{ kind: 'hello', v: 1, boot: 1, got: null },
+  kind: 'hello',
+  v: 1,
+  boot: 1,
+  got: null,
   instance: new Uint8Array(16).fill(7),
 });
 const note = (body: Uint8Array): Uint8Array => frame({ kind: 'note', topic: NOTE, body });

@@ -40,7 +40,12 @@ function host(chance: () => number = () => 0.5) {
   const misses = (...peers: string[]) => step({ type: 'missing', peers });
   const asked = (more: Partial<Extract<MdnsEvent, { type: 'asked' }>> = {}) =>
     step({
-      ...{ type: 'asked', link: 'a', from: 'ben', knowsMe: false, same: false, truncated: false },
+      type: 'asked',
+      link: 'a',
+      from: 'ben',
+      knowsMe: false,
+      same: false,
+      truncated: false,
       ...more,
     });
   const times = (type: 'ask' | 'answer', link = 'a') =>

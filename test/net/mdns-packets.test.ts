@@ -53,7 +53,10 @@ describe('a question', () => {
 
   it('does not count what the asker will soon forget', () => {
     const answers = [59, 60].map((ttl, i) => ({
-      ...{ name: SERVICE, type: 'PTR' as const, ttl, data: `host${i}.${SERVICE}` },
+      name: SERVICE,
+      type: 'PTR' as const,
+      ttl,
+      data: `host${i}.${SERVICE}`,
     }));
     const questions = [{ name: SERVICE.toUpperCase(), type: 'PTR' as const }];
     const packet = encode({ type: 'query', questions, answers });

@@ -16,7 +16,7 @@ const SERVICE = '_bzzz-loopbackloopbackloopback._udp.local';
 const info = (address: string, internal = false) => {
   const family = address.includes(':') ? 'IPv6' : 'IPv4';
   const cidr = `${address}/${family === 'IPv6' ? 64 : 24}`;
-  const common = { ...{ address, internal, cidr, netmask: '', mac: '' } };
+  const common = { address, internal, cidr, netmask: '', mac: '' };
   return family === 'IPv6' ? { ...common, family, scopeid: 0 } : { ...common, family };
 };
 
@@ -61,7 +61,10 @@ describe('services on one link', () => {
     const service = new MdnsService(
       { self, service: SERVICE, port: PORT },
       {
-        ...{ clock: steadyClock, log: quietLogger, chance: Math.random, members },
+        clock: steadyClock,
+        log: quietLogger,
+        chance: Math.random,
+        members,
         addrs: () => [`/ip4/127.0.0.1/tcp/${1_000 + name.length}`],
         seen: (peer, addrs) => void seen.set(peer, addrs),
         interfaces: interfaces ?? lo,

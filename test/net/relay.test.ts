@@ -44,7 +44,8 @@ describe('two members that nobody can dial', () => {
   it('talk by way of a third, and of another when that one is gone', async () => {
     const ada = await lab.start('ada', chain, { protocols: TAGS });
     const dov = await lab.start('dov', chain, {
-      ...{ protocols: TAGS, entrances: [entranceOf(ada)] },
+      protocols: TAGS,
+      entrances: [entranceOf(ada)],
     });
     const hidden = {
       dialOnly: true,
@@ -113,7 +114,9 @@ it('a member holds little for an end that is slow, and lets the other one leave'
   const { port } = line.address() as AddressInfo;
   const ben = await lab.start('ben', chain, { protocols: TAGS, entrances: [entranceOf(ada)] });
   const cyd = await lab.start('cyd', chain, {
-    ...{ dialOnly: true, protocols: TAGS, entrances: [{ addr: `/ip4/127.0.0.1/tcp/${port}` }] },
+    dialOnly: true,
+    protocols: TAGS,
+    entrances: [{ addr: `/ip4/127.0.0.1/tcp/${port}` }],
   });
   await until('cyd is there', () => meshed([ada, cyd]) && meshed([ada, ben]));
   const protocol = protocolOf(ada);

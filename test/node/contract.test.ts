@@ -88,7 +88,10 @@ function routeNames({ paths, components }: OpenApi): string[] {
 }
 
 const program = buildProgram(() => async () => undefined, {
-  ...{ out: process.stdout, err: process.stderr, stdin: process.stdin, env: {} },
+  out: process.stdout,
+  err: process.stderr,
+  stdin: process.stdin,
+  env: {},
 });
 
 /** A command takes the options of those above it too. */

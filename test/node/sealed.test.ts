@@ -26,7 +26,9 @@ const daemonOf = (opener: Opener, stored: readonly (readonly [string, string, st
   const withContent = async (at: string, pin: string) =>
     versions.find((one) => one.at === at && one.pin === pin) as Version | undefined;
   return new Sealed({
-    ...{ clusterId: CLUSTER, opener, resolver: { expand: (address) => address } },
+    clusterId: CLUSTER,
+    opener,
+    resolver: { expand: (address) => address },
     versions: {
       withContent,
       find: async () => ({ version: versions[0] as Version, siblings: [] }),
@@ -50,7 +52,8 @@ describe('A4: the key of a content', () => {
     const { preamble } = sealingFor(CLUSTER, PAGE, [ann.self]);
     const daemon = daemonOf(ben, [[PAGE, contentPin(preamble), SEALED_TYPE]]);
     await expect(daemon.unseal(PAGE, preamble)).rejects.toMatchObject({
-      ...{ code: 'NOT_A_READER', why: `it is for ${ann.self} only; ${eve.self} wrote it` },
+      code: 'NOT_A_READER',
+      why: `it is for ${ann.self} only; ${eve.self} wrote it`,
       details: { readers: [ann.self], author: eve.self },
     });
   });

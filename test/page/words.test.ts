@@ -10,7 +10,11 @@ import {
 } from '../../src/page/words.ts';
 
 const key: KeyRow = {
-  ...{ name: 'release', keyId: 'ab', threshold: 2, spare: 1, own: null },
+  name: 'release',
+  keyId: 'ab',
+  threshold: 2,
+  spare: 1,
+  own: null,
   holders: ['attic', 'cellar', 'shed'].map((peerId) => ({ peerId, state: 'signs' })),
 };
 const without = (...off: string[]) => outlook(key, new Set(off));
@@ -20,7 +24,8 @@ describe('the words of the page', () => {
     expect(without()).toEqual({ tone: 'good', text: 'can sign, 1 host to spare' });
     expect(without('attic')).toEqual({ tone: 'warn', text: 'can sign, no host to spare' });
     expect(without('attic', 'shed')).toEqual({
-      ...{ tone: 'bad', text: 'cannot sign: 1 host missing' },
+      tone: 'bad',
+      text: 'cannot sign: 1 host missing',
     });
     expect(without('somebody else').tone).toBe('good');
   });
@@ -35,7 +40,8 @@ describe('the words of the page', () => {
   it('say who has to come back, if that is enough', () => {
     const called = (id: string) => id;
     const states = (...all: KeyRow['holders'][number]['state'][]): KeyRow => ({
-      ...{ ...key, spare: all.filter((state) => state === 'signs').length - 2 },
+      ...key,
+      spare: all.filter((state) => state === 'signs').length - 2,
       holders: key.holders.map(({ peerId }, i) => ({ peerId, state: all[i] ?? 'signs' })),
     });
     const away = states('away', 'signs', 'away');

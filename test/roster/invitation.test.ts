@@ -47,7 +47,9 @@ describe('an invitation string', () => {
     expect(text).toMatch(/^bzzz1[a-z2-7]+$/);
     expect(parseInvitation(text)).toEqual({
       ...parts,
-      ...{ token, issuer: ada.peerId, further: [] },
+      token,
+      issuer: ada.peerId,
+      further: [],
     });
     expect(text.length).toBeLessThan(2_000);
   });

@@ -13,7 +13,9 @@ it('is read back however long it is, and without invitations', async () => {
     const error = new BzzzError('BAD_CONFIG', settings, { why: `bzzz1${'x'.repeat(40)} is there` });
     await noteFailure(dir, error, new Date(0));
     expect(await lastFailure(dir)).toMatchObject({
-      ...{ at: '1970-01-01T00:00:00.000Z', code: 'BAD_CONFIG', why: '[invitation] is there' },
+      at: '1970-01-01T00:00:00.000Z',
+      code: 'BAD_CONFIG',
+      why: '[invitation] is there',
       message: expect.stringMatching(/^setting 0 is bad; setting 1/),
     });
   } finally {

@@ -24,7 +24,8 @@ const sid = '11'.repeat(32) as SessionId;
 const secret = new Uint8Array(32).fill(9);
 const share = () => ({
   share: { index: 1, signingShare: secret.slice() },
-  ...{ epoch: 3, attached: new Uint8Array(0) },
+  epoch: 3,
+  attached: new Uint8Array(0),
 });
 
 let home: string;

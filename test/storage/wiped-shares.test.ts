@@ -77,7 +77,8 @@ async function make(epoch: number): Promise<void> {
 async function fill(run: number): Promise<void> {
   for (let i = 0; i < 60; i++) {
     const ops = ['keys', 'sessions', 'zeta'].map((owner) => ({
-      ...{ type: 'put' as const, key: `${owner}!${run}-${i}` },
+      type: 'put' as const,
+      key: `${owner}!${run}-${i}`,
       value: systemRandom.bytes(32_768),
     }));
     await store.root.batch(ops);

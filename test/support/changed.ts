@@ -48,7 +48,10 @@ if (import.meta.main) {
   await import(process.env.CHANGE ?? '');
   const { run } = await import('../../src/cli/run.ts');
   const { code } = await run(process.argv.slice(2), {
-    ...{ out: process.stdout, err: process.stderr, stdin: process.stdin, env: process.env },
+    out: process.stdout,
+    err: process.stderr,
+    stdin: process.stdin,
+    env: process.env,
   });
   process.exit(code);
 }

@@ -144,7 +144,9 @@ export function clientTypes(): ReadonlyMap<string, string> {
   const routes = Object.entries(paths)
     .flatMap(([path, methods]) =>
       Object.entries(methods).map(([method, operation]) => ({
-        ...{ path, route: `${method.toUpperCase()} ${path}`, type: operationType(operation) },
+        path,
+        route: `${method.toUpperCase()} ${path}`,
+        type: operationType(operation),
       })),
     )
     .filter(({ type }) => isJson(type))

@@ -275,7 +275,8 @@ interface SeenPeer {
 
 const glimpseOf = ({ name, ready, connected }: SeenPeer): SeenPeer => ({
   ...(name === undefined ? {} : { name }),
-  ...{ ready, connected },
+  ready,
+  connected,
 });
 
 /** `n` nodes of one cluster; node 0 is the founder. */

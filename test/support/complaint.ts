@@ -13,7 +13,9 @@ export const NEEDS_MORE = /missing required argument|required option/;
 export async function complaint(args: readonly string[]): Promise<string | undefined> {
   const silent = { write: () => true };
   const program = buildProgram(() => async () => undefined, {
-    ...{ out: silent, err: silent, env: {} },
+    out: silent,
+    err: silent,
+    env: {},
     stdin: (async function* () {})(),
   });
   try {

@@ -52,7 +52,9 @@ export function* manyCertificates(
   }: Made = {},
 ): Generator<{ readonly keyId: string; readonly certificate: Uint8Array }> {
   const parties = holders.map(({ peerId }, i) => ({
-    ...{ peerId, index: i + 1, role: 'persistent' as const },
+    peerId,
+    index: i + 1,
+    role: 'persistent' as const,
   }));
   const [first] = holders;
   if (first === undefined) throw new Error('keys without holders');
@@ -61,9 +63,20 @@ export function* manyCertificates(
     const nonce = new Uint8Array(random.bytes(16));
     const { sid, envelope } = sealProposal(
       {
-        ...{ v: 1, kind: 'keygen', clusterId, proposer: first.peerId, rosterEpoch: 0 as Epoch },
-        ...{ ttlMs: 30_000, nonce, suite: 'ed25519', threshold: THRESHOLD, parties, requesters },
-        ...{ name: called(i, nonce), purpose: '', policy: 'auto' },
+        v: 1,
+        kind: 'keygen',
+        clusterId,
+        proposer: first.peerId,
+        rosterEpoch: 0 as Epoch,
+        ttlMs: 30_000,
+        nonce,
+        suite: 'ed25519',
+        threshold: THRESHOLD,
+        parties,
+        requesters,
+        name: called(i, nonce),
+        purpose: '',
+        policy: 'auto',
       },
       first,
     );

@@ -48,7 +48,10 @@ async function runNew(): Promise<void> {
   const found = new MdnsService(
     { self, service },
     {
-      ...{ clock: systemClock, log: quietLogger, chance: Math.random, addrs: () => [addr] },
+      clock: systemClock,
+      log: quietLogger,
+      chance: Math.random,
+      addrs: () => [addr],
       members: () => ({
         missing: others.filter((peer) => !connected.has(peer)),
         connected: [...connected],

@@ -103,7 +103,12 @@ export class MdnsLan {
     const knowsMe = known.includes(host);
     const same = known.every((other) => other === host || this.isConnected(host, other));
     this.#step(host, {
-      ...{ type: 'asked', link: 'eth0', from: String(from), knowsMe, same, truncated: false },
+      type: 'asked',
+      link: 'eth0',
+      from: String(from),
+      knowsMe,
+      same,
+      truncated: false,
     });
   }
 

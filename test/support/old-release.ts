@@ -12,7 +12,8 @@ const MOST_BYTES = 256 * 1_024 * 1_024;
 
 const git = (...args: readonly string[]): Buffer =>
   execFileSync('git', args, {
-    ...{ cwd: projectRoot, maxBuffer: MOST_BYTES },
+    cwd: projectRoot,
+    maxBuffer: MOST_BYTES,
     stdio: ['ignore', 'pipe', 'pipe'],
   });
 
@@ -49,7 +50,8 @@ export function openOldRelease(release: Release = 'd395cbd'): OldRelease {
     execFileSync(process.execPath, [join(root, 'bin/build.mjs')], { stdio: 'pipe' });
   } else {
     execFileSync('npm', ['ci', '--omit=dev', '--prefer-offline', '--no-audit', '--no-fund'], {
-      ...{ cwd: root, stdio: 'ignore' },
+      cwd: root,
+      stdio: 'ignore',
     });
   }
   return {

@@ -284,9 +284,14 @@ export async function loseFour(
   const alone = await libraryReads(9, [1, 3, 7, 8], way);
   console.log(
     JSON.stringify({
-      ...{ test: name, records: count, results, repaired_ms: repairedMs },
-      ...{ whole: copies.filter((n) => n === 5).length },
-      ...{ read_p95_before: p95(before), read_p95_after: p95(after), library: alone },
+      test: name,
+      records: count,
+      results,
+      repaired_ms: repairedMs,
+      whole: copies.filter((n) => n === 5).length,
+      read_p95_before: p95(before),
+      read_p95_after: p95(after),
+      library: alone,
     }),
   );
   return { after, copies };

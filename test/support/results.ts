@@ -57,8 +57,13 @@ export function resultOf(kinds: RecordRules, author: Signer, text: string): Stor
   const other = '12D3KooWGRUVhyVkWDDVn2SvXWWJLSvMVU6LWpyTWdkF1GdxWxSR' as PeerId;
   const body = sealResult(
     {
-      ...{ v: 1, ...parts, requestId, sid: 'bb'.repeat(32) as SessionId, suite: 'ed25519' },
-      ...{ groupKey: new Uint8Array(32), signature: new Uint8Array(64) },
+      v: 1,
+      ...parts,
+      requestId,
+      sid: 'bb'.repeat(32) as SessionId,
+      suite: 'ed25519',
+      groupKey: new Uint8Array(32),
+      signature: new Uint8Array(64),
       signers: [author.peerId, other],
     },
     author,

@@ -159,8 +159,11 @@ export class ShareCollector {
     }
     const { size } = this.#shares;
     return {
-      ...{ shares: size, commitments: uses.size, packages: this.#packages.size },
-      ...{ orphans, violations },
+      shares: size,
+      commitments: uses.size,
+      packages: this.#packages.size,
+      orphans,
+      violations,
     };
   }
 }

@@ -42,7 +42,10 @@ export interface SigningTool {
 }
 
 const SSH: SigningTool = {
-  ...{ program: 'ssh-keygen', format: 'ssh', keyFormat: 'ssh', suffix: '.sig' },
+  program: 'ssh-keygen',
+  format: 'ssh',
+  keyFormat: 'ssh',
+  suffix: '.sig',
   refusal(dir, { key, file, signature }) {
     const line = readFileSync(join(dir, key), 'utf8');
     writeFileSync(join(dir, 'signers'), `release namespaces="file" ${line}`);
@@ -59,7 +62,10 @@ const SSH: SigningTool = {
 };
 
 const MINISIGN: SigningTool = {
-  ...{ program: 'minisign', format: 'minisign', keyFormat: 'minisign', suffix: '.minisig' },
+  program: 'minisign',
+  format: 'minisign',
+  keyFormat: 'minisign',
+  suffix: '.minisig',
   refusal: (dir, { key, file, signature }) =>
     failureOf(dir, ['minisign', '-V', '-p', key, '-x', signature, '-m', file]),
   sign(dir, file) {
@@ -71,7 +77,10 @@ const MINISIGN: SigningTool = {
 };
 
 const SIGNIFY: SigningTool = {
-  ...{ program: 'signify-openbsd', format: 'signify', keyFormat: 'signify', suffix: '.sig' },
+  program: 'signify-openbsd',
+  format: 'signify',
+  keyFormat: 'signify',
+  suffix: '.sig',
   refusal: (dir, { key, file, signature }) =>
     failureOf(dir, ['signify-openbsd', '-V', '-p', key, '-x', signature, '-m', file]),
   sign(dir, file) {
@@ -83,7 +92,10 @@ const SIGNIFY: SigningTool = {
 };
 
 const OPENSSL: SigningTool = {
-  ...{ program: 'openssl', format: 'raw', keyFormat: 'pem', suffix: '.raw' },
+  program: 'openssl',
+  format: 'raw',
+  keyFormat: 'pem',
+  suffix: '.raw',
   refusal: (dir, { key, file, signature }) =>
     failureOf(dir, [
       ...['openssl', 'pkeyutl', '-verify', '-rawin', '-pubin', '-inkey', key],
@@ -122,7 +134,8 @@ function signWithGpg(dir: string, file: string, ...how: readonly string[]): Sign
 const OPENPGP = { format: 'openpgp', keyFormat: 'openpgp', suffix: '.asc' };
 
 const GPG: SigningTool = {
-  ...{ ...OPENPGP, program: 'gpg' },
+  ...OPENPGP,
+  program: 'gpg',
   refusal(dir, { key, file, signature }) {
     const ring = mkdtempSync(join(dir, 'ring-'));
     const gpg = ['gpg', '--batch', '--homedir', ring];
@@ -135,7 +148,8 @@ const GPG: SigningTool = {
 };
 
 const GPGV: SigningTool = {
-  ...{ ...OPENPGP, program: 'gpgv' },
+  ...OPENPGP,
+  program: 'gpgv',
   refusal(dir, { key, file, signature }) {
     const ring = join(dir, 'ring.gpg');
     rmSync(ring, { force: true });
@@ -146,7 +160,8 @@ const GPGV: SigningTool = {
 };
 
 const SQV: SigningTool = {
-  ...{ ...OPENPGP, program: 'sqv' },
+  ...OPENPGP,
+  program: 'sqv',
   refusal: (dir, { key, file, signature }) =>
     failureOf(dir, ['sqv', '--keyring', key, signature, file]),
   sign: (dir, file) => signWithGpg(dir, file, '--digest-algo', 'SHA256', '--detach-sign'),

@@ -82,12 +82,21 @@ export class Sshd {
     const settings = {
       // The first value counts, so what tests put there replaces what follows.
       Include: file('sshd_config.d/*.conf'),
-      ...{ SetEnv: `PATH=${file('bin')}:/usr/bin:/bin`, Subsystem: 'sftp internal-sftp' },
-      ...{ Port: this.#port, ListenAddress: '127.0.0.1', HostKey: file('host'), PidFile: 'none' },
-      ...{ AuthorizedKeysFile: file('authorized'), TrustedUserCAKeys: file('authorities') },
-      ...{ AuthenticationMethods: 'publickey', PermitRootLogin: 'yes', UsePAM: 'no' },
+      SetEnv: `PATH=${file('bin')}:/usr/bin:/bin`,
+      Subsystem: 'sftp internal-sftp',
+      Port: this.#port,
+      ListenAddress: '127.0.0.1',
+      HostKey: file('host'),
+      PidFile: 'none',
+      AuthorizedKeysFile: file('authorized'),
+      TrustedUserCAKeys: file('authorities'),
+      AuthenticationMethods: 'publickey',
+      PermitRootLogin: 'yes',
+      UsePAM: 'no',
       // The folder lies below one that everybody can write.
-      ...{ StrictModes: 'no', AllowAgentForwarding: 'yes', LogLevel: 'VERBOSE' },
+      StrictModes: 'no',
+      AllowAgentForwarding: 'yes',
+      LogLevel: 'VERBOSE',
     };
     const lines = Object.entries(settings).map(([name, value]) => `${name} ${value}\n`);
     writeFileSync(file('settings'), lines.join(''));
@@ -136,8 +145,13 @@ export class Sshd {
   /** The settings of an `ssh` that calls this server by a name and logs in with one key. */
   settingsFor(name: string, key: string): string {
     const settings = {
-      ...{ HostName: '127.0.0.1', Port: this.#port, IdentityFile: key, IdentitiesOnly: 'yes' },
-      ...{ StrictHostKeyChecking: 'no', UserKnownHostsFile: '/dev/null', BatchMode: 'yes' },
+      HostName: '127.0.0.1',
+      Port: this.#port,
+      IdentityFile: key,
+      IdentitiesOnly: 'yes',
+      StrictHostKeyChecking: 'no',
+      UserKnownHostsFile: '/dev/null',
+      BatchMode: 'yes',
       LogLevel: 'ERROR',
     };
     const lines = Object.entries(settings).map(([word, value]) => `  ${word} ${value}\n`);

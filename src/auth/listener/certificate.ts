@@ -31,14 +31,22 @@ const ALWAYS = { fromMs: Date.UTC(2026, 0, 1), toMs: Date.UTC(2049, 0, 1) } as c
 
 /** Tags of the fields that have a number only. */
 const FIELD = {
-  ...{ version: contextConstructed(0), extensions: contextConstructed(3) },
-  ...{ keyId: context(0), dnsName: context(2), ipAddress: context(7) },
+  version: contextConstructed(0),
+  extensions: contextConstructed(3),
+  keyId: context(0),
+  dnsName: context(2),
+  ipAddress: context(7),
 } as const;
 const OID = {
-  ...{ ecdsaWithSha256: '1.2.840.10045.4.3.2', commonName: '2.5.4.3' },
-  ...{ basicConstraints: '2.5.29.19', keyUsage: '2.5.29.15', extendedKeyUsage: '2.5.29.37' },
-  ...{ alternativeNames: '2.5.29.17', serverAuth: '1.3.6.1.5.5.7.3.1' },
-  ...{ subjectKeyId: '2.5.29.14', authorityKeyId: '2.5.29.35' },
+  ecdsaWithSha256: '1.2.840.10045.4.3.2',
+  commonName: '2.5.4.3',
+  basicConstraints: '2.5.29.19',
+  keyUsage: '2.5.29.15',
+  extendedKeyUsage: '2.5.29.37',
+  alternativeNames: '2.5.29.17',
+  serverAuth: '1.3.6.1.5.5.7.3.1',
+  subjectKeyId: '2.5.29.14',
+  authorityKeyId: '2.5.29.35',
 } as const;
 /** Bits of the key usage. */
 const SIGNS = { data: [0x07, 0x80], certificates: [0x02, 0x04] } as const;
@@ -119,8 +127,11 @@ const keyIds = (key: KeyObject): readonly Uint8Array[] => [
 /** Of the host, for clients that look at names. */
 export const hostCertificate = ({ key, names, serial, nowMs }: CertificateWish): string =>
   sealed({
-    ...{ key, serial, subject: names[0] ?? 'bzzz' },
-    ...{ fromMs: nowMs - BEFORE_MS, toMs: nowMs + VALID_MS },
+    key,
+    serial,
+    subject: names[0] ?? 'bzzz',
+    fromMs: nowMs - BEFORE_MS,
+    toMs: nowMs + VALID_MS,
     extensions: [
       extension(OID.basicConstraints, sequence(), true),
       usage(SIGNS.data),
@@ -133,7 +144,10 @@ export const hostCertificate = ({ key, names, serial, nowMs }: CertificateWish):
 /** Of the authority, for clients that are told whom to trust. */
 export const authorityCertificate = (key: KeyObject): string =>
   sealed({
-    ...{ key, subject: issuerOf(key), serial: keyIdOf(key).subarray(0, 16), ...ALWAYS },
+    key,
+    subject: issuerOf(key),
+    serial: keyIdOf(key).subarray(0, 16),
+    ...ALWAYS,
     extensions: [
       extension(OID.basicConstraints, sequence(der(TAG.boolean, Uint8Array.of(0xff))), true),
       usage(SIGNS.certificates),

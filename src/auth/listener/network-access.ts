@@ -51,7 +51,8 @@ export async function openNetworkAccess(
   const watch = await IdentityWatch.open(
     {
       ownKey: dataDirPaths(config.dataDir).httpKey,
-      ...{ certificate: config.httpCertificate, key: config.httpKey },
+      certificate: config.httpCertificate,
+      key: config.httpKey,
     },
     { clock, log },
   );
@@ -69,7 +70,11 @@ export async function openNetworkAccess(
   const visitors: NetworkAccess['visitors'] = (connection, speech) =>
     listener.bring(connection, speech);
   return {
-    ...{ names, strangers, listener, check, identity },
+    names,
+    strangers,
+    listener,
+    check,
+    identity,
     visitors: isShared ? visitors : undefined,
     warnings: () => [listener.trouble ?? [], watch.warnings].flat(),
   };

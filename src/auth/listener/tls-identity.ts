@@ -53,7 +53,10 @@ export async function loadTlsIdentity(files: TlsFiles): Promise<TlsIdentity> {
   }
   const own = await ownKey(files.ownKey);
   return {
-    ...{ pin: pinOf(own), key: pemOf(own), names: undefined, valid: undefined },
+    pin: pinOf(own),
+    key: pemOf(own),
+    names: undefined,
+    valid: undefined,
     authority: authorityCertificate(own),
     certificate: (names, nowMs) =>
       hostCertificate({ key: own, names, nowMs, serial: randomBytes(16) }),
@@ -97,8 +100,11 @@ async function givenIdentity(certificatePath: string, keyPath: string): Promise<
   }
   const names = [...(leaf.subjectAltName ?? '').matchAll(/(?:DNS|IP Address):([^,\s"]+)/g)];
   return {
-    ...{ pin: pinOf(key), key: pemOf(key), names: names.map(([, name = '']) => name) },
-    ...{ authority: chain, certificate: () => chain },
+    pin: pinOf(key),
+    key: pemOf(key),
+    names: names.map(([, name = '']) => name),
+    authority: chain,
+    certificate: () => chain,
     valid: { fromMs: Date.parse(leaf.validFrom), toMs: Date.parse(leaf.validTo) },
   };
 }

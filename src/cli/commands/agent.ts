@@ -19,7 +19,9 @@ const exportLine = (word: string): string => `SSH_AUTH_SOCK=${word}; export SSH_
 
 /** How a shell sets a variable for the programs that it starts. */
 const LINES = {
-  ...{ sh: exportLine, bash: exportLine, zsh: exportLine },
+  sh: exportLine,
+  bash: exportLine,
+  zsh: exportLine,
   csh: (word: string) => `setenv SSH_AUTH_SOCK ${word};`,
   fish: (word: string) => `set -gx SSH_AUTH_SOCK ${word};`,
 } as const;
@@ -59,8 +61,10 @@ async function agent(context: Context, { shell }: AgentOptions): Promise<void> {
     });
   }
   const offered = offeredKeys(keys, peerId ?? '').map(({ name, publicKey, forms }) => ({
-    ...{ name, publicKey: Buffer.from(publicKey).toString('hex') },
-    ...{ fingerprint: sshFingerprint(sshKeyBlob(publicKey)), forms },
+    name,
+    publicKey: Buffer.from(publicKey).toString('hex'),
+    fingerprint: sshFingerprint(sshKeyBlob(publicKey)),
+    forms,
   }));
   const line = LINES[shell ?? shellOf(context.io.env.SHELL)];
   context.result(

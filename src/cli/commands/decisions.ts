@@ -26,7 +26,11 @@ try: \`bzzz peers\` shows who is away
 /** Of a page, which the next one follows without a head. */
 function linksText({ found }: LinkedDocument, isFirst: boolean): string {
   const rows = found.map(({ address, depth, type, status, kind }) => [
-    ...[`${depth}`.padEnd('DEPTH'.length), type, status ?? '', kind ?? '', address],
+    `${depth}`.padEnd('DEPTH'.length),
+    type,
+    status ?? '',
+    kind ?? '',
+    address,
   ]);
   // Addresses are never shortened, so that they can be copied.
   return table(isFirst ? HEAD : [], rows, Number.POSITIVE_INFINITY);

@@ -16,7 +16,9 @@ function diagnosisText({ findings, ways }: DiagnosisDocument, width: number): st
   const found = rows.length === 0 ? 'nothing found\n' : fields(rows);
   if (ways.length === 0) return found;
   const all = ways.map(({ name, there, back, detour, rttMs }) => [
-    ...[name, detour ? 'detour' : (there ?? '?'), back ?? '?'],
+    name,
+    detour ? 'detour' : (there ?? '?'),
+    back ?? '?',
     rttMs === null ? '' : `${rttMs.toFixed(1)}ms`,
   ]);
   return `${found}\n${table(['MEMBER', 'THERE', 'BACK', 'RTT'], all, width)}`;

@@ -31,8 +31,12 @@ async function list(context: Context): Promise<void> {
         : table(
             ['ID', 'WHAT', 'SIZE', 'SINCE', 'STATE', 'ADDRESS'],
             all.map(({ id, action, size, time, refused, address }) => [
-              ...[id, action, String(size), time],
-              ...[refused === null ? 'waits' : `refused: ${refused.code}`, address],
+              id,
+              action,
+              String(size),
+              time,
+              refused === null ? 'waits' : `refused: ${refused.code}`,
+              address,
             ]),
             context.tableWidth,
           ),

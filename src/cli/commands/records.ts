@@ -95,7 +95,10 @@ async function remove(context: Context, what: string | undefined, o: RemoveOptio
         table(
           ['PIN', 'SIZE', 'STORED', 'HOLDERS', 'BY'],
           rows.map((c) => [
-            ...[c.pin, `${c.size}`, c.storedAt ?? 'unknown', `${c.holders.length}`],
+            c.pin,
+            `${c.size}`,
+            c.storedAt ?? 'unknown',
+            `${c.holders.length}`,
             c.storedBy.length === 0 ? 'unknown' : ids(c.storedBy, context.full),
           ]),
           // Pins are never shortened, so that they can be copied.

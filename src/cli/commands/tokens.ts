@@ -67,8 +67,11 @@ async function list(context: Context): Promise<void> {
       table(
         ['NAME', 'ID', 'UNTIL', 'USED LAST', 'MAY'],
         all.map((one) => [
-          ...[one.name, one.id, one.expiresAt],
-          ...[one.usedAt ?? 'never', one.may.join(', ')],
+          one.name,
+          one.id,
+          one.expiresAt,
+          one.usedAt ?? 'never',
+          one.may.join(', '),
         ]),
         context.tableWidth,
       ),

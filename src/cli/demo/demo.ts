@@ -128,9 +128,18 @@ class Demo {
     const totalMs = Math.round(performance.now() - this.#started);
     this.#say(`done in ${(totalMs / 1_000).toFixed(1)} s`);
     const report = {
-      ...{ nodes, threshold: this.#threshold, keyId: key.keyId, meshMs, keygenMs, signMs },
-      ...{ votersMs, leader: { peerId: leader.peerId, term: leader.term } },
-      ...{ signature: survived.signature, address: survived.address, survivedKillsMs, totalMs },
+      nodes,
+      threshold: this.#threshold,
+      keyId: key.keyId,
+      meshMs,
+      keygenMs,
+      signMs,
+      votersMs,
+      leader: { peerId: leader.peerId, term: leader.term },
+      signature: survived.signature,
+      address: survived.address,
+      survivedKillsMs,
+      totalMs,
     };
     return this.#options.keep ? { ...report, folder: this.#cluster.folder } : report;
   }

@@ -101,9 +101,15 @@ export async function collect(context: Context): Promise<Collected> {
   const get = async (path: string): Promise<unknown> =>
     client.call('GET', path, { timeoutMs: ANSWER_MS });
   const host = {
-    ...{ version: programVersion(), node: process.version, system: system(), arch: arch() },
-    ...{ release: release(), cpus: cpus().length, load: loadavg() },
-    ...{ totalMemory: totalmem(), freeMemory: freemem() },
+    version: programVersion(),
+    node: process.version,
+    system: system(),
+    arch: arch(),
+    release: release(),
+    cpus: cpus().length,
+    load: loadavg(),
+    totalMemory: totalmem(),
+    freeMemory: freemem(),
   };
   const parts: Readonly<Record<string, () => Promise<string>>> = {
     'host.json': async () => json(host),

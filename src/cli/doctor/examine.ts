@@ -33,14 +33,18 @@ const DAEMON_MS = 9_000;
 const ALL_MS = 14_000;
 
 const silent: Logger = {
-  ...{ error: () => {}, warn: () => {}, info: () => {}, debug: () => {} },
+  error: () => {},
+  warn: () => {},
+  info: () => {},
+  debug: () => {},
   child: () => silent,
 };
 
 const HANGING: DiagnosisDocument = {
   findings: [
     {
-      ...{ id: 'hanging', level: 'error' },
+      id: 'hanging',
+      level: 'error',
       text: `this host did not answer simple questions within ${ALL_MS / 1_000} s`,
       remedy: '`dmesg` says whether a disk fails; look for network disks that are away',
     },
@@ -107,7 +111,8 @@ async function withoutDaemon(
   const { path: socket } = await findSocket(own);
   const { group } = error.details;
   const daemon = {
-    ...{ is, socket },
+    is,
+    socket,
     ...(typeof group === 'string' ? { group } : {}),
     ...(isBusyOrStarting(error) ? { busy: error.toShape() } : {}),
     ...(other === undefined ? {} : { other }),

@@ -341,7 +341,9 @@ const isNobody = (thrown: unknown): boolean =>
 const interrupted = (): BzzzError => new BzzzError('INTERRUPTED', 'interrupted');
 
 const lineTo = (path: string): Line => ({
-  ...{ socket: connect(path), called: 'bzzz', bearer: undefined },
+  socket: connect(path),
+  called: 'bzzz',
+  bearer: undefined,
 });
 
 function send(

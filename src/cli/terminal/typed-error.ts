@@ -46,7 +46,9 @@ function changed(error: BzzzError, changes: Changes): BzzzError {
   const why = changes.why ?? error.why;
   return new BzzzError(code, changes.message ?? error.message, {
     ...(why === undefined ? {} : { why }),
-    ...{ hint: changes.hint ?? error.hint, details, cause },
+    hint: changes.hint ?? error.hint,
+    details,
+    cause,
   });
 }
 

@@ -103,7 +103,8 @@ export async function serveUi(
     server.once('error', (cause) =>
       fail(
         new BzzzError('CONFLICT', `the page cannot have port ${port}`, {
-          ...{ cause, hint: 'give another one with --port; without it, one that is free is taken' },
+          cause,
+          hint: 'give another one with --port; without it, one that is free is taken',
         }),
       ),
     );

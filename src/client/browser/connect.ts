@@ -23,7 +23,8 @@ export interface ConnectOptions extends ConnectorOptions {
 function mockHost(): Host {
   const made = import('../mock.ts').then(({ MockHost }) => new MockHost(idleClock));
   return {
-    ...{ id: 'mock', name: 'the mock daemon' },
+    id: 'mock',
+    name: 'the mock daemon',
     send: async (request) => (await made).send(request),
     close: () => void made.then((host) => host.close()),
   };
@@ -37,7 +38,9 @@ export function connect(options: ConnectOptions = {}): Connector {
   // A page that came over plain HTTP has neither a database with locks nor Web Crypto.
   const isSafe = world.isSecureContext && !isMock;
   return new PlatformConnector(options, {
-    ...{ clock: hostClock, idleClock, random: hostRandom },
+    clock: hostClock,
+    idleClock,
+    random: hostRandom,
     hosts: [isMock ? mockHost() : new FetchHost(world.location.origin, bearer)],
     store: isSafe ? new WriteDatabase(world) : memoryWrites(),
   });

@@ -27,9 +27,13 @@ export class FetchHost implements Host {
     const own = this.#bearer === undefined ? {} : { authorization: `Bearer ${this.#bearer}` };
     try {
       const response = await fetch(this.id + path, {
-        ...{ method, signal, headers: { ...own, ...headers } },
+        method,
+        signal,
+        headers: { ...own, ...headers },
         ...(body === undefined ? {} : { body: new Uint8Array(body) }),
-        ...{ cache: 'no-store', credentials: 'omit', redirect: 'error' },
+        cache: 'no-store',
+        credentials: 'omit',
+        redirect: 'error',
       });
       const [type = ''] = (response.headers.get('content-type') ?? '').split(';');
       return { status: response.status, type, parts: this.#read(response) };

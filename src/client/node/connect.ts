@@ -70,7 +70,9 @@ export function connect(options: ConnectOptions = {}): Connector {
   const world = { clock: hostClock, idleClock, random: hostRandom, ended };
   if (backend === 'mock') {
     return new PlatformConnector(options, {
-      ...{ ...world, hosts: [new MockHost(idleClock)], store: memoryWrites() },
+      ...world,
+      hosts: [new MockHost(idleClock)],
+      store: memoryWrites(),
     });
   }
   const hosts = readEndpoints(endpoints, tokens, localSockets()).map((one) => new HttpHost(one));

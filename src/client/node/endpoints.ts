@@ -47,7 +47,8 @@ function wayOf(text: string): Way {
   if (url?.protocol !== 'http:' && url?.protocol !== 'https:') throw badEndpoint(text);
   if (url.username !== '' || url.pathname.length > 1 || url.search !== '') throw badEndpoint(text);
   return {
-    ...{ kind: 'tcp', host: url.hostname.replace(/^\[(.*)\]$/, '$1') },
+    kind: 'tcp',
+    host: url.hostname.replace(/^\[(.*)\]$/, '$1'),
     port: url.port === '' ? HTTP_PORTS[url.protocol] : Number(url.port),
     tls: url.protocol === 'https:',
   };
@@ -75,7 +76,8 @@ export function readEndpoints(
     return [{ id: local.join(), name: 'the daemon of this host', ways, bearers }];
   }
   return parsed.map((token) => ({
-    ...{ id: token.pin, name: token.endpoints[0] ?? '' },
+    id: token.pin,
+    name: token.endpoints[0] ?? '',
     ways: token.endpoints.map((place) => wayOf(`http://${place}`)),
     // Only this host is meant, whoever else has one of the addresses by now.
     bearers: new Map([[token.pin, bearerOf(token)]]),

@@ -92,7 +92,9 @@ export class Background implements Service {
     const { timeoutMs, retryMs, republishMs: intervalMs, republishSoonMs: soonMs } = options;
     this.#listeners = new Listeners(log);
     const upkeep = new RecordUpkeep({
-      ...{ ...deps, timeoutMs, replicator: () => this.#replicator },
+      ...deps,
+      timeoutMs,
+      replicator: () => this.#replicator,
       networkBack: () => this.#waiting?.promise,
       missed: () => {
         if (requests.size() === 0) deps.disconnected();
@@ -101,7 +103,10 @@ export class Background implements Service {
     this.#replicator = new Replicator(
       { retryMs },
       {
-        ...{ clock, random, log, counters },
+        clock,
+        random,
+        log,
+        counters,
         emit: (event) => this.#listeners.emit(event),
         async ensure(key, signal) {
           // Records in the backlog were written recently, so their age is taken as 0.

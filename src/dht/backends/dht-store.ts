@@ -171,7 +171,10 @@ export class DhtStore implements RecordStore, Service {
     this.providers = new Providers(deps, this.#options);
     deps.guard.beforeEviction((dropped) => deps.journal.drop(dropped));
     this.#background = new Background(this.#options, {
-      ...{ ...deps, own: this.#own, copies: this.#copies, requests: this.#requests },
+      ...deps,
+      own: this.#own,
+      copies: this.#copies,
+      requests: this.#requests,
       disconnected: () => this.#reportNetwork(clock.now(), 'no other member is connected'),
     });
     this.repairer = this.#background.repairer;

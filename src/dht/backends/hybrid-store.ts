@@ -77,7 +77,9 @@ export class HybridStore implements RecordStore, Service {
     this.#deps = deps;
     this.#listeners = new Listeners(log);
     this.#watch = new NetworkWatch(paceOf(options), {
-      ...{ network: dht, clock, log },
+      network: dht,
+      clock,
+      log,
       opened: (reason) => this.#onOpened(reason),
       closed: (ms, downMs) => this.#onClosed(ms, downMs),
     });

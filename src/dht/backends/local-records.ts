@@ -109,7 +109,9 @@ export class LocalRecords implements RecordStore {
       reason = toBzzzError(thrown).message;
     }
     return toHealthStatus({
-      ...{ component: 'dht', backend: 'mock', reason },
+      component: 'dht',
+      backend: 'mock',
+      reason,
       status: reason === undefined ? 'healthy' : 'failed',
       wallMs: clock.wallMs(),
       ms: clock.now() - started,

@@ -221,7 +221,9 @@ const ASK = { requestMs: 30_000, parallel: 2, holds: 1, waiting: 64 };
 /** Fetches pieces over the block protocol. */
 export function pieceFetcher({ net, clock, random, counters }: PieceFetchDeps): FetchPieces {
   const client = new BlockClient(ASK, {
-    ...{ net, clock, counters },
+    net,
+    clock,
+    counters,
     // Only stored content has statements.
     statementsFor: () => undefined,
     onStatements: async () => {},

@@ -103,7 +103,9 @@ export async function readNetwork(
   const { value, holders, repair } = union(reading, answers, deps.rules);
   const { answered, inSet } = countAnswers(answers);
   const result: ReadResult = {
-    ...{ value, holders, repair },
+    value,
+    holders,
+    repair,
     majority: inSet >= need.quorum,
     certain: inSet >= need.blocking,
     hasAnswer: answered > 0,

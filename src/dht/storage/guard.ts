@@ -115,7 +115,8 @@ export class RecordGuard extends LevelDatastore {
     this.#space = new StoreSpace(this.#options, deps.rules);
     this.#ledger = new ChargeLedger(db, deps.log);
     this.#evictor = new Evictor({
-      ...{ ...deps, totals: this.#space.evictable },
+      ...deps,
+      totals: this.#space.evictable,
       records: () => this.#evictableRecords(),
       remove: (group) => this.#evict(group),
     });
@@ -492,7 +493,8 @@ export class RecordGuard extends LevelDatastore {
   async #measure(): Promise<void> {
     for (const entry of await this.#ledger.load()) this.#space.restore(entry);
     const range = {
-      ...{ gt: `${KAD_PREFIX}/`, lt: `${KAD_PREFIX}/\xff` },
+      gt: `${KAD_PREFIX}/`,
+      lt: `${KAD_PREFIX}/\xff`,
       highWaterMarkBytes: SCAN_BYTES,
     };
     for await (const [at, raw] of this.db.iterator(range)) {

@@ -479,7 +479,8 @@ async function serveEvents(deps: AppDependencies, run: string, c: Ctx): Promise<
   const isWanted = await filterOf(services, checked('query', eventQuery, c.req.query()));
   const granted = c.get('granted');
   const body = eventStream(services.events, {
-    ...{ run, look: (event) => (isWanted(event) ? eventFor(granted, event) : undefined) },
+    run,
+    look: (event) => (isWanted(event) ? eventFor(granted, event) : undefined),
     resume,
     heartbeatMs: deps.heartbeatMs,
     follow: c.req.query('follow') !== '0',

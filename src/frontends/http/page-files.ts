@@ -58,9 +58,12 @@ export async function pageFile(path: string, accepted = ''): Promise<PageAnswer>
   const file = FILES.get(path);
   if (file === undefined) throw new BzzzError('NOT_FOUND', `the page has no ${path}`);
   const headers = {
-    ...{ 'content-type': file.type, 'content-security-policy': POLICY },
-    ...{ 'cache-control': 'no-cache', 'x-content-type-options': 'nosniff' },
-    ...{ 'referrer-policy': 'no-referrer', vary: 'accept-encoding' },
+    'content-type': file.type,
+    'content-security-policy': POLICY,
+    'cache-control': 'no-cache',
+    'x-content-type-options': 'nosniff',
+    'referrer-policy': 'no-referrer',
+    vary: 'accept-encoding',
   };
   const content = await contentOf(file.name);
   if (!/\bgzip\b/.test(accepted)) return { bytes: content.plain, headers };

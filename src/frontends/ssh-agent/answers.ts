@@ -103,7 +103,9 @@ export class Answers {
     more: Act['details'] = {},
   ): void {
     this.#deps.record({
-      ...{ actor, action: 'key.sign', outcome },
+      actor,
+      action: 'key.sign',
+      outcome,
       ...(key === undefined ? {} : { key: key.name }),
       details: {
         messageHash: toHex(sha256(message)),

@@ -286,7 +286,9 @@ export const session = z.strictObject({
   change: keyChange.optional(),
   events: z.array(
     z.strictObject({
-      ...{ author: z.string(), kind: z.string(), time },
+      author: z.string(),
+      kind: z.string(),
+      time,
       message: z.string().optional().meta({ description: 'why its author ended the session' }),
       silent: z.array(peerId).optional().meta({ description: 'whom its author did not hear' }),
     }),

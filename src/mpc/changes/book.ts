@@ -145,8 +145,11 @@ export class ChangeBook {
       const key = keyring.byId(change.keyId)?.key;
       if (key === undefined) return;
       const empty: PendingChange = {
-        ...{ change, before: termsOf(key), sinceMs: stored.sinceMs },
-        ...{ ...noStatements(), opener: stored.opener },
+        change,
+        before: termsOf(key),
+        sinceMs: stored.sinceMs,
+        ...noStatements(),
+        opener: stored.opener,
       };
       this.#pending.set(change.id, withStatements(empty, this.open(stored, empty)));
     } catch (error) {

@@ -31,8 +31,13 @@ export function changeSession(
   const reason = progress.state === 'over' ? progress.reason : trouble?.message;
   return {
     // Other rules and retirements have this kind too: clients know no kind of their own for them.
-    ...{ sessionId: change.id, kind: 'reshare', state: STATES[progress.state] },
-    ...{ keyId: change.keyId, key: name, initiator: opener, attempt: 0 },
+    sessionId: change.id,
+    kind: 'reshare',
+    state: STATES[progress.state],
+    keyId: change.keyId,
+    key: name,
+    initiator: opener,
+    attempt: 0,
     ...(progress.state === 'open' ? { waitingFor: progress.waitingFor } : {}),
     parties: before.parties.map((party) => ({ ...party, state: said(party.peerId) })),
     createdAt: iso(sinceMs),
@@ -41,7 +46,10 @@ export function changeSession(
       ? { error: { code: 'REFUSED_BY_POLICY', message: progress.reason } }
       : {}),
     change: {
-      ...{ state: progress.state, key: name, before, after: change.terms },
+      state: progress.state,
+      key: name,
+      before,
+      after: change.terms,
       answer: holder ? said(self) : 'none',
       waitingFor: progress.state === 'open' ? progress.waitingFor : [],
       needs: progress.state === 'open' ? progress.needs : 0,

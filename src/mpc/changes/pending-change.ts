@@ -53,7 +53,10 @@ export const noStatements = (): Omit<
   PendingChange,
   'change' | 'before' | 'sinceMs' | 'opener'
 > => ({
-  ...{ past: new Map(), consents: new Map(), given: new Map(), denials: new Map() },
+  past: new Map(),
+  consents: new Map(),
+  given: new Map(),
+  denials: new Map(),
   counted: new Map(),
 });
 

@@ -44,8 +44,11 @@ export class Turns {
    */
   take(id: ChangeId, self: PeerId, present: readonly PeerId[], nowMs: number): number | undefined {
     const turn = this.#turns.get(id) ?? {
-      ...{ sinceMs: nowMs, nextMs: nowMs, pauseMs: FIRST_PAUSE_MS },
-      ...{ isDealing: false, trouble: undefined },
+      sinceMs: nowMs,
+      nextMs: nowMs,
+      pauseMs: FIRST_PAUSE_MS,
+      isDealing: false,
+      trouble: undefined,
     };
     const place = present.indexOf(self);
     const isDue = nowMs >= Math.max(turn.nextMs, turn.sinceMs + place * TURN_MS);
@@ -60,8 +63,11 @@ export class Turns {
     if (turn === undefined) return;
     const pauseMs = Math.min(2 * turn.pauseMs, LONGEST_PAUSE_MS);
     this.#turns.set(id, {
-      ...{ ...turn, pauseMs, trouble },
-      ...{ nextMs: nowMs + turn.pauseMs, isDealing: false },
+      ...turn,
+      pauseMs,
+      trouble,
+      nextMs: nowMs + turn.pauseMs,
+      isDealing: false,
     });
   }
 

@@ -41,7 +41,12 @@ const CHANGES_PAYLOAD = ['crit', 'b64', 'zip'];
 
 /** Members that are read here, or change how others read the rest. */
 const KNOWN: ReadonlySet<string> = new Set([
-  ...['iss', 'sub', 'aud', 'exp', 'nbf', 'iat'],
+  'iss',
+  'sub',
+  'aud',
+  'exp',
+  'nbf',
+  'iat',
   'alg',
   ...CHANGES_PAYLOAD,
 ]);

@@ -117,8 +117,11 @@ export function readSshCertificate({ message, groupKey }: Question): Reading | u
     form: 'ssh-cert',
     text: `SSH ${kind} certificate ${id} for ${whom}, ${validity(from, until)}${whose}`,
     fields: {
-      ...{ kind, id: prose(certificate.id), principals },
-      ...{ from: timeField(from), until: timeField(until) },
+      kind,
+      id: prose(certificate.id),
+      principals,
+      from: timeField(from),
+      until: timeField(until),
       critical: certificate.critical.map(optionText),
       extensions: certificate.extensions.map(optionText),
       serial: String(certificate.serial),

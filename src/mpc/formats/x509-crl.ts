@@ -100,8 +100,11 @@ export function readRevocationList({ message }: Question): Reading | undefined {
     form: 'x509',
     text: `revocation list of ${who}, ${count}, ${validity(from, until)}`,
     fields: {
-      ...{ kind: 'revocation-list', issuer: nameText(issuer), revoked },
-      ...{ from: timeField(from), until: timeField(until) },
+      kind: 'revocation-list',
+      issuer: nameText(issuer),
+      revoked,
+      from: timeField(from),
+      until: timeField(until),
     },
   };
 }

@@ -23,7 +23,9 @@ export type KeyExportFormat = KeyFormat | 'zf-json' | 'minisign' | 'signify';
 
 /** The forms of messages that tools with such a key verify, by how their names begin. */
 const SIGNS: Readonly<Partial<Record<KeyExportFormat, string>>> = {
-  ...{ ssh: 'ssh', minisign: 'minisign', signify: 'raw' },
+  ssh: 'ssh',
+  minisign: 'minisign',
+  signify: 'raw',
 };
 
 /**

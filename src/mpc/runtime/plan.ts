@@ -45,7 +45,11 @@ export function proposalHead(
   const { clusterId, epoch } = deps.roster();
   const ttlMs = timeoutOf(timeoutMs, options);
   return {
-    ...{ v: 1, clusterId, proposer: deps.signer.peerId, rosterEpoch: epoch, ttlMs },
+    v: 1,
+    clusterId,
+    proposer: deps.signer.peerId,
+    rosterEpoch: epoch,
+    ttlMs,
     nonce: deps.random.bytes(PROPOSAL_NONCE_BYTES),
   };
 }

@@ -84,12 +84,17 @@ export class Services {
     this.shares = new ShareBook({ ...deps, self, delegateMs: options.delegateMs });
     this.nonces = new NonceExchange({
       ...deps,
-      ...{ clusterId, self, background, boot: options.boot },
+      clusterId,
+      self,
+      background,
+      boot: options.boot,
       openShare: (key) => this.shares.open(key),
     });
     this.changes = new ChangeDesk({
       ...deps,
-      ...{ kv: deps.changes, clusterId, deal },
+      kv: deps.changes,
+      clusterId,
+      deal,
       learnKeys: (from) => this.certificates.pull(from),
       amended: (entry, isFirst) => {
         this.publish(entry, isFirst ? 'author' : 'witness');

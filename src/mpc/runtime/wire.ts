@@ -138,7 +138,9 @@ const certsRequestSchema = wireObject({
   known: z
     .array(
       wireObject({
-        ...{ keyId: field.bytes(32), epoch: field.uint, retired: z.boolean() },
+        keyId: field.bytes(32),
+        epoch: field.uint,
+        retired: z.boolean(),
         seq: field.uint.exactOptional(),
         changes: field.uint.exactOptional(),
         digest: field.text(32).exactOptional(),

@@ -279,7 +279,9 @@ export class SessionBook {
       live instanceof SigningSession ? live : { approval: undefined, refusals: new Map() };
     const signers = this.#services.results.signersOf(sid);
     return sessionDocument(known, this.#keyOf(proposal), {
-      ...{ approval, signers, refusals },
+      approval,
+      signers,
+      refusals,
       isRefresh: this.#isRefresh(proposal),
     });
   }

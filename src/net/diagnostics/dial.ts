@@ -26,10 +26,15 @@ const ANSWER_BYTES = 4_096;
 
 /** Errors of a dial. All others, such as EHOSTUNREACH, mean that nothing answers. */
 const ERRORS: Readonly<Record<string, Reach>> = {
-  ...{ ECONNREFUSED: 'refused', ECONNRESET: 'foreign' },
-  ...{ ENETUNREACH: 'no-route', EADDRNOTAVAIL: 'no-route', EINVAL: 'no-route' },
-  ...{ EACCES: 'no-route', EAFNOSUPPORT: 'no-route' },
-  ...{ ENOTFOUND: 'no-name', EAI_AGAIN: 'no-name' },
+  ECONNREFUSED: 'refused',
+  ECONNRESET: 'foreign',
+  ENETUNREACH: 'no-route',
+  EADDRNOTAVAIL: 'no-route',
+  EINVAL: 'no-route',
+  EACCES: 'no-route',
+  EAFNOSUPPORT: 'no-route',
+  ENOTFOUND: 'no-name',
+  EAI_AGAIN: 'no-name',
 };
 
 /** @param addr a TCP multiaddr. @returns it as people write it: `10.0.0.1:4750`. */

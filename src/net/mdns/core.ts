@@ -147,8 +147,14 @@ function applied(state: MdnsState, input: MdnsInput, deps: MdnsDeps): MdnsState 
 
 function newLink(opensAt: number, isMissing: boolean, deps: MdnsDeps): Link {
   const link: Link = {
-    ...{ opensAt, askAt: NEVER, intervalMs: SECOND_MS, askedAt: -NEVER, askers: new Map() },
-    ...{ answeredAt: -NEVER, unasked: 2, announceAt: opensAt + wait(DELAY_MS, deps) },
+    opensAt,
+    askAt: NEVER,
+    intervalMs: SECOND_MS,
+    askedAt: -NEVER,
+    askers: new Map(),
+    answeredAt: -NEVER,
+    unasked: 2,
+    announceAt: opensAt + wait(DELAY_MS, deps),
   };
   return isMissing ? beginAsking(link, opensAt, deps) : link;
 }

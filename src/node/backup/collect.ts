@@ -59,7 +59,10 @@ export function collect(deps: CollectDeps): Backup {
   return {
     head: {
       createdAtMs: clock.wallMs(),
-      ...{ self: roster.self, clusterId, clusterName, boot },
+      self: roster.self,
+      clusterId,
+      clusterName,
+      boot,
       identity: new Uint8Array(privateKeyToProtobuf(files.key)),
       genesis: files.genesis.bytes,
     },

@@ -17,7 +17,8 @@ const bytes = (max: number): z.ZodType<Uint8Array> => field.bytesUpTo(max);
 /** The passphrase has opened the backup, so nobody altered it. */
 export const otherVersion = (cause?: unknown): BzzzError =>
   new BzzzError('BAD_MESSAGE', 'this version cannot read what is in the backup', {
-    ...{ cause, why: 'a later version of bzzz wrote it' },
+    cause,
+    why: 'a later version of bzzz wrote it',
     hint: 'restore it with the version that made it',
   });
 

@@ -50,7 +50,8 @@ export const keyOf = async (passphrase: Uint8Array, kdf: KdfParameters): Promise
 
 export const noBackup = (cause?: unknown): BzzzError =>
   new BzzzError('BAD_MESSAGE', 'this is not a bzzz backup', {
-    ...{ cause, why: 'the file begins otherwise, is cut short, or is of a newer version' },
+    cause,
+    why: 'the file begins otherwise, is cut short, or is of a newer version',
     hint: 'name a file that `bzzz backup` wrote',
   });
 

@@ -95,7 +95,11 @@ async function fill(
 ): Promise<void> {
   const { clusterId, self, createdAtMs, boot } = head;
   const keystore = await Keystore.open({
-    ...{ kv: root.sub('shares'), clusterId, self, random, source },
+    kv: root.sub('shares'),
+    clusterId,
+    self,
+    random,
+    source,
   });
   const epochs = new Map<string, number>();
   try {

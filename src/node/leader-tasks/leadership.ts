@@ -97,7 +97,11 @@ export class Leadership {
     this.#deps = deps;
     this.#election = elected?.election;
     this.recovery = new RecoveryService({
-      ...{ roster, signer, clock, direct: network.direct, logger: logOf('roster') },
+      roster,
+      signer,
+      clock,
+      direct: network.direct,
+      logger: logOf('roster'),
     });
     const log = logOf('election');
     const chain = () => roster.chain;
@@ -113,7 +117,12 @@ export class Leadership {
     const duty = votersDuty(
       { autoPromote: () => settings().autoPromote, minTermMs: config.minTerm },
       {
-        ...{ roster, network, election, ranking, clock, logger: log },
+        roster,
+        network,
+        election,
+        ranking,
+        clock,
+        logger: log,
         settled: () => jobs.settled,
       },
     );
@@ -121,7 +130,8 @@ export class Leadership {
     const refreshes = refreshDuty(() => settings().keyRefresh, {
       keys: () => deps.party().keyAges(),
       submit: (subject, id) => jobs.submit('refresh', subject, id),
-      ...{ clock, logger: log },
+      clock,
+      logger: log,
     });
     this.#keys = new DutyRunner(refreshes, { clock, logger: log });
   }
@@ -137,14 +147,22 @@ export class Leadership {
     const { config, roster, network, signer, store, clock, random, logOf, emit } = deps;
     let ranking: VoterRanking | undefined;
     const election = await ElectionService.open({
-      ...{ roster, direct: network.direct, tags: network.tags, signer },
+      roster,
+      direct: network.direct,
+      tags: network.tags,
+      signer,
       store: store.sub('election'),
-      ...{ clock, random, logger: logOf('election'), nextTurn, emit },
+      clock,
+      random,
+      logger: logOf('election'),
+      nextTurn,
+      emit,
       timing: {
         heartbeatMs: config.heartbeatInterval,
         timeoutMs: config.electionTimeout,
         minTermMs: config.minTerm,
-        ...{ staggerMs: STAGGER_MS, retryMs: STAGGER_MS },
+        staggerMs: STAGGER_MS,
+        retryMs: STAGGER_MS,
       },
       ranking: () => ranking?.order() ?? roster.view.voters,
       roundTripMs: () => ranking?.roundTripMs() ?? 0,
@@ -268,7 +286,10 @@ function switchedOff(silence: Silence | undefined): never {
 function rankingOf(deps: LeadershipDeps, election: ElectionService): VoterRanking {
   const { roster, network, clock, config } = deps;
   return new VoterRanking({
-    ...{ self: roster.self, network, clock, weights: config.electionWeights },
+    self: roster.self,
+    network,
+    clock,
+    weights: config.electionWeights,
     roster: () => roster.view,
     known: { suites: [...SUITE_TABLE.keys()], protocols: PROTOCOLS },
     term: () => election.term,
@@ -279,8 +300,15 @@ function rankingOf(deps: LeadershipDeps, election: ElectionService): VoterRankin
 function jobsOf(election: ElectionService, deps: LeadershipDeps): JobService {
   const { roster, network, records, party, store, signer, clock, random, logOf, emit } = deps;
   const jobs = new JobService({
-    ...{ self: roster.self, clusterId: roster.view.clusterId, direct: network.direct },
-    ...{ signer, clock, random, emit, store: store.sub('jobs'), logger: logOf('jobs') },
+    self: roster.self,
+    clusterId: roster.view.clusterId,
+    direct: network.direct,
+    signer,
+    clock,
+    random,
+    emit,
+    store: store.sub('jobs'),
+    logger: logOf('jobs'),
     voters: () => roster.view.voters,
     members: () => [...roster.view.members.keys()] as readonly PeerId[],
     isReady: (peer) => network.announcer.isReady(peer),
@@ -290,7 +318,9 @@ function jobsOf(election: ElectionService, deps: LeadershipDeps): JobService {
     executors: executorsOf(records, party, () => repairs),
   });
   const repairs: Repairs = new Repairs({
-    ...{ self: roster.self, clock, direct: network.direct },
+    self: roster.self,
+    clock,
+    direct: network.direct,
     repairer: records.backends.dht.repairer,
     leader: () => election.leader()?.peerId,
     submit: (subject) => jobs.submit('repair', subject),

@@ -96,12 +96,17 @@ export function addressServices(
       const { heads, next } = await versions.discover(wanted, page);
       const announced = page.after === undefined ? announcements.find(wanted) : [];
       const written = heads.map(({ at, seq, pin, timeMs, author }) => ({
-        ...{ address: at, version: seq, pin, writer: author },
+        address: at,
+        version: seq,
+        pin,
+        writer: author,
         time: new Date(timeMs).toISOString(),
       }));
       return {
         found: [...announced.map((one) => ({ ...one, version: null })), ...written],
-        ...{ partial: versions.isStale, unasked: versions.away, next: next ?? null },
+        partial: versions.isStale,
+        unasked: versions.away,
+        next: next ?? null,
       };
     },
     watch: (pattern, signal, from) =>
@@ -112,7 +117,10 @@ export function addressServices(
       const temporal = { form: 'version', n: seq } as const;
       return {
         address: format({ ...parseConcrete(at), temporal }),
-        ...{ version: seq, pin, atStart: seq === 1, atEnd: seq === last },
+        version: seq,
+        pin,
+        atStart: seq === 1,
+        atEnd: seq === last,
         path: path.map(versionOf),
       };
     },
@@ -144,7 +152,12 @@ const typed = (type: string, size: number, parts: AsyncIterable<Uint8Array>): Co
 });
 
 const versionOf = ({ seq, pin, timeMs, author, size, type }: VersionFacts): VersionDocument => ({
-  ...{ version: seq, pin, author, size, type, deleted: pin === null },
+  version: seq,
+  pin,
+  author,
+  size,
+  type,
+  deleted: pin === null,
   time: new Date(timeMs).toISOString(),
 });
 

@@ -101,8 +101,13 @@ export class Announcements {
     selectCopy(address, [copy], kind);
     const { self } = roster;
     return {
-      ...{ address: format({ ...address, fragment: '' }), version: null, pin: copy.pin },
-      ...{ type: copy.type, size: copy.bytes.length, writer: copy.writer, time: this.#time(word) },
+      address: format({ ...address, fragment: '' }),
+      version: null,
+      pin: copy.pin,
+      type: copy.type,
+      size: copy.bytes.length,
+      writer: copy.writer,
+      time: this.#time(word),
       source: peer === self ? 'local' : word.holder === self ? 'cache' : 'sync',
       stale: word.isOld,
       holders: [word.holder],

@@ -128,6 +128,8 @@ function documentOf(one: SwitchedComponent): BackendDocument {
     backend: chosen.backend,
     active: main === 'hybrid' ? one.hybridArm : main,
     percent: chosen.percent,
-    ...{ isolated, generation, previous },
+    isolated,
+    generation,
+    previous,
   };
 }

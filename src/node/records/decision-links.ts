@@ -34,7 +34,9 @@ export class DecisionLinks {
     const { kv, store, resolver, clock } = deps;
     this.#deps = deps;
     this.#index = new LinkIndex({
-      ...{ kv, store, nextTurn },
+      kv,
+      store,
+      nextTurn,
       async content(address, where) {
         try {
           return (await resolver.resolve(address, { localOnly: where === 'here' })).bytes;
@@ -61,9 +63,12 @@ export class DecisionLinks {
     return {
       found: found.map(({ words, ...one }) => ({
         ...one,
-        ...{ id: words?.id ?? null, kind: words?.kind ?? null, status: words?.status ?? null },
+        id: words?.id ?? null,
+        kind: words?.kind ?? null,
+        status: words?.status ?? null,
       })),
-      ...{ partial: isIncomplete || versions.isStale, next: next ?? null },
+      partial: isIncomplete || versions.isStale,
+      next: next ?? null,
     };
   }
 }

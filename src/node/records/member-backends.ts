@@ -51,7 +51,8 @@ export class MemberBackends implements SwitchedComponent {
     this.#deps = deps;
     this.choice = new Switch(component, { backend, percent: 100 });
     this.meter = new BackendMeter(component, () => ({
-      ...{ fallbacks: this.#fallbacks, recoveries: this.#recoveries },
+      fallbacks: this.#fallbacks,
+      recoveries: this.#recoveries,
     }));
   }
 
@@ -88,8 +89,11 @@ export class MemberBackends implements SwitchedComponent {
     const { component, without } = this.#options;
     const backend = mainBackend(this.choice.state);
     const part = {
-      ...{ component, backend, wallMs: this.#deps.clock.wallMs() },
-      ...{ ms: this.#lastMs, errors: this.#errors },
+      component,
+      backend,
+      wallMs: this.#deps.clock.wallMs(),
+      ms: this.#lastMs,
+      errors: this.#errors,
     };
     if (backend === 'mock' || this.isReached) {
       const reason = this.#options.trouble?.();

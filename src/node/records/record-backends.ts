@@ -71,14 +71,19 @@ export class RecordBackends implements Service, SwitchedComponent {
     this.hybrid = new HybridStore(options.hybrid, { dht: this.dht, local, clock, log });
     this.meter = new BackendMeter('dht', () => this.hybrid.counts());
     this.store = new SwitchedStore({
-      ...{ choice: this.choice, meter: this.meter, clock },
+      choice: this.choice,
+      meter: this.meter,
+      clock,
       backends: { mock: local, real: this.dht, hybrid: this.hybrid },
       network: (inUse) => this.#network(inUse),
     });
     this.hybrid.onChange((event) => this.#report(event));
     this.choice.onChange(() => this.#switchHybrid());
     this.#localHealth = toHealthStatus({
-      ...{ component: 'dht', backend: 'mock', status: 'degraded', reason: 'not probed yet' },
+      component: 'dht',
+      backend: 'mock',
+      status: 'degraded',
+      reason: 'not probed yet',
       wallMs: clock.wallMs(),
     });
   }

@@ -157,7 +157,8 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
       const { self } = roster;
       const shared = { self, rules, guard, clock, random, log, counters };
       const ownWrites = new Journal({
-        ...{ ...shared, disk: journal },
+        ...shared,
+        disk: journal,
         results: { order: store.root.sub('records-order'), limit: LIMITS.recordStoreRecords },
         hasRoom: () => guard.space.hasRoom,
       });
@@ -165,11 +166,17 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
       const backends = new RecordBackends(
         { choice: options.choice, hybrid: options.hybrid },
         {
-          ...{ ...shared, journal: ownWrites, emit: deps.emit },
+          ...shared,
+          journal: ownWrites,
+          emit: deps.emit,
           members: () => [...roster.view.members.keys()],
           dht: (members) =>
             new DhtStore(options.dht, {
-              ...{ ...shared, journal: ownWrites, kad, members, refused: deps.refused },
+              ...shared,
+              journal: ownWrites,
+              kad,
+              members,
+              refused: deps.refused,
               understands: network.tags.supports,
             }),
         },
@@ -177,9 +184,16 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
       const content = new Content(
         { replication, ...republishing(options.dht) },
         {
-          ...{ self, clock, random, log, streams: network, disk: store.root.sub('blocks') },
-          ...{ providers: backends.dht.providers, repairer: backends.dht.repairer },
-          ...{ signer: deps.signer, clusterId: roster.view.clusterId },
+          self,
+          clock,
+          random,
+          log,
+          streams: network,
+          disk: store.root.sub('blocks'),
+          providers: backends.dht.providers,
+          repairer: backends.dht.repairer,
+          signer: deps.signer,
+          clusterId: roster.view.clusterId,
           openSpoolFile: deps.openSpoolFile,
           supports: network.tags.supports,
           wasStoredHere: async (pin) => {
@@ -194,14 +208,27 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
       backends.choice.onChange(() => content.membersChanged());
       const { direct, tags } = network;
       const { versions, exchange, sync, olderDisks, retention } = joinVersions({
-        ...{ rows: deps.versions, roster, signer: deps.signer, clock, log, direct, tags },
-        ...{ emit: deps.emit, refused: deps.refused, isSilent: deps.isSilent },
-        ...{ backend: options.syncBackend, keep: deps.keepVersions, blocks: content.blocks },
+        rows: deps.versions,
+        roster,
+        signer: deps.signer,
+        clock,
+        log,
+        direct,
+        tags,
+        emit: deps.emit,
+        refused: deps.refused,
+        isSilent: deps.isSilent,
+        backend: options.syncBackend,
+        keep: deps.keepVersions,
+        blocks: content.blocks,
         roundTrip: (peer) => network.roundTrip(peer),
       });
       const announced = announcementKind(roster.view.clusterId, roster.view.clusterName);
       const announcements = new Announcements({
-        ...{ kind: announced, words: network.lastWords, roster, clock },
+        kind: announced,
+        words: network.lastWords,
+        roster,
+        clock,
       });
       const resolver = new Resolver(options.resolver, {
         versions,
@@ -214,20 +241,21 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
         logger: log,
       });
       const links = new DecisionLinks({
-        ...{ kv: store.root.sub('links'), store: deps.versions.store, versions, resolver, clock },
+        kv: store.root.sub('links'),
+        store: deps.versions.store,
+        versions,
+        resolver,
+        clock,
       });
       const reads = new ResolverBackends({
-        ...{
-          resolver,
-          versions,
-          announcements,
-          exchange,
-          roster,
-          direct,
-          clock,
-          log,
-          emit: deps.emit,
-        },
+        resolver,
+        versions,
+        announcements,
+        exchange,
+        roster,
+        direct,
+        clock,
+        emit: deps.emit,
         backend: options.resolverBackend,
       });
       const keep: Records['keep'] = async (address, record) => {
@@ -242,8 +270,17 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
       };
       const switched = [reads.backends, sync];
       return {
-        ...{ backends, resolver, counters, content, keep, versions, sync, reads, switched },
-        ...{ announcements, olderDisks },
+        backends,
+        resolver,
+        counters,
+        content,
+        keep,
+        versions,
+        sync,
+        reads,
+        switched,
+        announcements,
+        olderDisks,
         links,
         space: guard.space,
         exchange: {

@@ -37,7 +37,10 @@ export async function openVersionRows(
   random: Random,
 ): Promise<VersionRows> {
   const store = await VersionStore.open({
-    ...{ kv, random, nextTurn, clusterId: roster.view.clusterId },
+    kv,
+    random,
+    nextTurn,
+    clusterId: roster.view.clusterId,
     memberCount: () => roster.view.members.size,
     mayWrite: (author, { agent }) =>
       roster.view.standing(author) === 'stranger' ? undefined : mayWriteAs(author, agent),
@@ -85,8 +88,18 @@ export function joinVersions(deps: VersionNetworkDeps) {
   const olderDisks = new OlderDisks({ clock, emit, voters });
   roster.onChange((_view, added) => olderDisks.rosterChanged(added.map(({ body }) => body.change)));
   const exchange = new Exchange({
-    ...{ ...rows, clusterId, direct, tags, roundTrip, clock, log, refused },
-    ...{ signer, voters, members, verifyAhead: verifyVersions },
+    ...rows,
+    clusterId,
+    direct,
+    tags,
+    roundTrip,
+    clock,
+    log,
+    refused,
+    signer,
+    voters,
+    members,
+    verifyAhead: verifyVersions,
     isSilent: () => deps.isSilent,
     wentBack: (peer) => olderDisks.noticed(peer),
     isOpen: (at) => {
@@ -100,12 +113,20 @@ export function joinVersions(deps: VersionNetworkDeps) {
   const writing = new Writing({ ...rows, exchange, signer, clusterId, clock, members });
   const connected = () => direct.connected();
   const versions = new Versions({
-    ...{ ...rows, exchange, writing, members, connected },
-    ...{ self: signer.peerId, nextTurn },
+    ...rows,
+    exchange,
+    writing,
+    members,
+    connected,
+    self: signer.peerId,
+    nextTurn,
   });
   const { own } = deps.blocks;
   const retention = new Retention({
-    ...{ ...rows, clock, log, rule: deps.keep },
+    ...rows,
+    clock,
+    log,
+    rule: deps.keep,
     large: {
       own: () => new Set(own.list().map(({ root }) => root)),
       giveUp: (pin) => deps.blocks.giveUp(pin),

@@ -13,7 +13,10 @@ export const overviewQuery = z.strictObject({ find: text(128).optional() });
 
 const host = z.strictObject({
   peerId,
-  ...{ name: z.string(), self: z.boolean(), role: z.string(), voter: z.boolean() },
+  name: z.string(),
+  self: z.boolean(),
+  role: z.string(),
+  voter: z.boolean(),
   state: z.enum(['ready', 'not ready', 'away']),
   address: z.string().nullable().meta({ description: 'IP address or DNS name, if known' }),
   version: z.string().nullable(),
@@ -25,7 +28,9 @@ const host = z.strictObject({
 });
 
 const keyRow = z.strictObject({
-  ...{ name: z.string(), keyId: hex, threshold: count },
+  name: z.string(),
+  keyId: hex,
+  threshold: count,
   spare: z.int().meta({ description: 'holders that may still go; below 0, so many are missing' }),
   holders: z.array(
     z.strictObject({ peerId, state: z.enum(['signs', 'not ready', 'away', 'no share']) }),
@@ -36,11 +41,17 @@ const keyRow = z.strictObject({
 
 const question = z.strictObject({
   sessionId: hex,
-  ...{ key: z.string(), asker: peerId, purpose: z.string(), since: time, until: time },
+  key: z.string(),
+  asker: peerId,
+  purpose: z.string(),
+  since: time,
+  until: time,
   /** Of a signature. */
   message: z
     .strictObject({
-      ...{ hash: hex, size: count, text: z.string().optional() },
+      hash: hex,
+      size: count,
+      text: z.string().optional(),
       form: z.enum(FORMS).optional(),
     })
     .nullable(),
@@ -52,7 +63,10 @@ const question = z.strictObject({
 });
 
 const signatureRow = z.strictObject({
-  ...{ time, key: z.string(), asker: z.string(), purpose: z.string() },
+  time,
+  key: z.string(),
+  asker: z.string(),
+  purpose: z.string(),
   what: z.string().nullable().meta({ description: 'what was to be signed, in words' }),
   outcome: z.enum(['ok', 'refused', 'failed']),
   reason: z.string().nullable(),
@@ -61,7 +75,11 @@ const signatureRow = z.strictObject({
 const change = z.strictObject({ time, component: z.string(), from: z.string(), to: z.string() });
 
 export const overview = z.strictObject({
-  ...{ at: time, cluster: z.string(), self: peerId, version: z.string(), ready: z.boolean() },
+  at: time,
+  cluster: z.string(),
+  self: peerId,
+  version: z.string(),
+  ready: z.boolean(),
   startedAt: time,
   keys: z.strictObject({ total: count, cannot: count, found: count, rows: z.array(keyRow) }),
   questions: z.array(question),

@@ -23,8 +23,12 @@ export const tokenRequest = z.strictObject({
 });
 export type TokenRequest = DocumentOf<typeof tokenRequest>;
 export const token = z.strictObject({
-  ...{ id: z.string(), name: z.string(), may: z.array(z.string()) },
-  ...{ createdAt: time, expiresAt: time, usedAt: time.nullable() },
+  id: z.string(),
+  name: z.string(),
+  may: z.array(z.string()),
+  createdAt: time,
+  expiresAt: time,
+  usedAt: time.nullable(),
 });
 export type TokenDocument = DocumentOf<typeof token>;
 export const madeToken = z.strictObject({ ...token.shape, token: z.string() });

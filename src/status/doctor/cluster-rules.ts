@@ -51,7 +51,8 @@ function sharedNames({ givenName, members }: NodeFacts): readonly (readonly [str
 /** Those that no network trouble can cause; the most important first. */
 export const IDENTITY_RULES: readonly Rule[] = [
   {
-    ...{ id: 'identity-copied', level: 'error' },
+    id: 'identity-copied',
+    level: 'error',
     explains: ['not-admitted', 'no-majority', 'member-away', 'closed-port', 'one-way', 'detour'],
     find: ofNode(({ copies, peerId, members }) => {
       const isOwn = copies.includes(peerId);
@@ -63,19 +64,24 @@ export const IDENTITY_RULES: readonly Rule[] = [
     }),
   },
   {
-    ...{ id: 'removed', level: 'error' },
+    id: 'removed',
+    level: 'error',
     find: ofNode(({ standing }) =>
       standing === 'removed' ? one('this host was removed from the roster', NEW_INVITATION) : NONE,
     ),
   },
   {
-    ...{ id: 'invitation', level: 'error', explains: ['removed'] },
+    id: 'invitation',
+    level: 'error',
+    explains: ['removed'],
     find: ofNode(({ refusal }) =>
       refusal === undefined ? NONE : one(`not admitted: ${refusal.message}`, NEW_INVITATION),
     ),
   },
   {
-    ...{ id: 'clock', level: 'error', explains: ['clock-elsewhere'] },
+    id: 'clock',
+    level: 'error',
+    explains: ['clock-elsewhere'],
     find: ofNode((node) => {
       const { own, isDisputed, others } = clocksOf(node);
       const [other] = others;
@@ -109,7 +115,8 @@ export const CLUSTER_RULES: readonly Rule[] = [
   risk('key-no-spare', 'warning'),
   risk('restored', 'warning'),
   {
-    ...{ id: 'slow-disk', level: 'warning' },
+    id: 'slow-disk',
+    level: 'warning',
     find: ofNode(({ slowDisk }) =>
       slowDisk === undefined
         ? NONE
@@ -117,7 +124,8 @@ export const CLUSTER_RULES: readonly Rule[] = [
     ),
   },
   {
-    ...{ id: 'clock-elsewhere', level: 'warning' },
+    id: 'clock-elsewhere',
+    level: 'warning',
     find: ofNode((node) =>
       clocksOf(node).others.map(({ name, ms }) => ({
         text: `the clock of ${name} is ${apart(ms)} those of most members`,
@@ -126,7 +134,8 @@ export const CLUSTER_RULES: readonly Rule[] = [
     ),
   },
   {
-    ...{ id: 'equal-names', level: 'warning' },
+    id: 'equal-names',
+    level: 'warning',
     find: ofNode((node) =>
       sharedNames(node).map(([name, count]) => ({
         text: `${count} hosts are called ${name}, so commands refuse that name`,
@@ -135,7 +144,8 @@ export const CLUSTER_RULES: readonly Rule[] = [
     ),
   },
   {
-    ...{ id: 'versions', level: 'warning' },
+    id: 'versions',
+    level: 'warning',
     find: ofNode((node) => {
       const others = node.members.filter(({ version }) => ![null, node.version].includes(version));
       if (others.length === 0) return NONE;
@@ -145,7 +155,8 @@ export const CLUSTER_RULES: readonly Rule[] = [
     }),
   },
   {
-    ...{ id: 'voters', level: 'warning' },
+    id: 'voters',
+    level: 'warning',
     find: ofNode(({ standing, members, isVoter }) => {
       const voters = members.filter((member) => member.isVoter).length + (isVoter ? 1 : 0);
       if (standing !== 'member') return NONE;
@@ -159,7 +170,8 @@ export const CLUSTER_RULES: readonly Rule[] = [
   risk('no-backup', 'warning'),
   risk('backup', 'warning'),
   {
-    ...{ id: 'status', level: 'warning' },
+    id: 'status',
+    level: 'warning',
     find: ofNode(({ warnings = [] }) => warnings.map(adviceIn)),
   },
 ];

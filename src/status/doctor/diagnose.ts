@@ -48,7 +48,8 @@ function withoutOwnLine({ node, ...rest }: Facts): Facts {
   };
   const members = node.members.map((one) => ({
     ...one,
-    ...{ there: seen(one.there), back: seen(one.back) },
+    there: seen(one.there),
+    back: seen(one.back),
   }));
   return { ...rest, node: { ...node, members } };
 }

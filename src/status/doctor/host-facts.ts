@@ -85,7 +85,9 @@ async function interfacesOf(): Promise<readonly InterfaceFacts[]> {
       const flags = Number(text);
       const addresses = (all[name] ?? []).map(({ address }) => address);
       return {
-        ...{ name, isUp: (flags & FLAGS.up) !== 0, isLoopback: (flags & FLAGS.loopback) !== 0 },
+        name,
+        isUp: (flags & FLAGS.up) !== 0,
+        isLoopback: (flags & FLAGS.loopback) !== 0,
         hasMulticast: (flags & FLAGS.multicast) !== 0,
         addresses: addresses.filter((address) => !LINK_LOCAL.test(address)),
       };

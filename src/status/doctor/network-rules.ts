@@ -107,7 +107,9 @@ const ofNode =
 /** The most important first. */
 export const NETWORK_RULES: readonly Rule[] = [
   {
-    ...{ id: 'no-network', level: 'error', explains: [...DISCOVERY, ...AWAY, 'other-network'] },
+    id: 'no-network',
+    level: 'error',
+    explains: [...DISCOVERY, ...AWAY, 'other-network'],
     find: (facts) =>
       isSeeking(facts) && !hasAddress(facts.host)
         ? one(
@@ -117,7 +119,9 @@ export const NETWORK_RULES: readonly Rule[] = [
         : NONE,
   },
   {
-    ...{ id: 'bootstrap-name', level: 'error', explains: ['bootstrap-silent', 'not-admitted'] },
+    id: 'bootstrap-name',
+    level: 'error',
+    explains: ['bootstrap-silent', 'not-admitted'],
     find(facts) {
       const bad = badEntrances(facts, 'no-name').map(({ address }) => address);
       if (!isSeeking(facts) || bad.length === 0) return NONE;
@@ -126,7 +130,9 @@ export const NETWORK_RULES: readonly Rule[] = [
     },
   },
   {
-    ...{ id: 'other-network', level: 'error', explains: ['bootstrap-silent', ...AWAY] },
+    id: 'other-network',
+    level: 'error',
+    explains: ['bootstrap-silent', ...AWAY],
     find(facts) {
       const { host, node } = facts;
       const away = node === undefined ? [] : awayOf(node).flatMap(({ there }) => there ?? []);
@@ -138,7 +144,9 @@ export const NETWORK_RULES: readonly Rule[] = [
     },
   },
   {
-    ...{ id: 'bootstrap-silent', level: 'error', explains: ['not-admitted'] },
+    id: 'bootstrap-silent',
+    level: 'error',
+    explains: ['not-admitted'],
     find(facts) {
       const bad = badEntrances(facts, 'silent', 'refused', 'foreign', 'mute', 'no-route');
       const [first] = bad;
@@ -149,7 +157,9 @@ export const NETWORK_RULES: readonly Rule[] = [
     },
   },
   {
-    ...{ id: 'mdns-port', level: 'error', explains: ['no-multicast', ...AWAY] },
+    id: 'mdns-port',
+    level: 'error',
+    explains: ['no-multicast', ...AWAY],
     find(facts) {
       const { trouble } = facts.host.mdns;
       if (!isSeeking(facts) || isAnswered(facts) || trouble === undefined) return NONE;
@@ -158,7 +168,9 @@ export const NETWORK_RULES: readonly Rule[] = [
     },
   },
   {
-    ...{ id: 'no-multicast', level: 'error', explains: AWAY },
+    id: 'no-multicast',
+    level: 'error',
+    explains: AWAY,
     find(facts) {
       const { interfaces, mdns } = facts.host;
       const used = interfaces.filter(({ isUp, addresses }) => isUp && addresses.length > 0);
@@ -170,7 +182,9 @@ export const NETWORK_RULES: readonly Rule[] = [
     },
   },
   {
-    ...{ id: 'small-packets', level: 'error', explains: ['no-majority', 'member-away', 'one-way'] },
+    id: 'small-packets',
+    level: 'error',
+    explains: ['no-majority', 'member-away', 'one-way'],
     find: ofNode(({ members }) => {
       const bad = members.filter(({ there, back }) =>
         [there?.reach, back?.reach].includes('narrow'),
@@ -181,7 +195,9 @@ export const NETWORK_RULES: readonly Rule[] = [
     }),
   },
   {
-    ...{ id: 'cut-off', level: 'error', explains: ['no-majority', 'member-away'] },
+    id: 'cut-off',
+    level: 'error',
+    explains: ['no-majority', 'member-away'],
     find: ofNode((node) => {
       const away = awayOf(node);
       const isAlone = away.length > 1 && away.length === node.members.length;
@@ -191,7 +207,9 @@ export const NETWORK_RULES: readonly Rule[] = [
     }),
   },
   {
-    ...{ id: 'no-majority', level: 'error', explains: ['member-away'] },
+    id: 'no-majority',
+    level: 'error',
+    explains: ['member-away'],
     find: ofNode((node) => {
       if (!lacksMajority(node)) return NONE;
       const { count, away } = votersOf(node);
@@ -202,7 +220,9 @@ export const NETWORK_RULES: readonly Rule[] = [
     }),
   },
   {
-    ...{ id: 'not-admitted', level: 'error', explains: WAYS },
+    id: 'not-admitted',
+    level: 'error',
+    explains: WAYS,
     find(facts) {
       const { host, node } = facts;
       if (node?.standing !== 'stranger' || node.refusal !== undefined) return NONE;
@@ -213,7 +233,9 @@ export const NETWORK_RULES: readonly Rule[] = [
     },
   },
   {
-    ...{ id: 'closed-port', level: 'warning', explains: ['detour'] },
+    id: 'closed-port',
+    level: 'warning',
+    explains: ['detour'],
     find: ofNode((node) => {
       const out = shutOut(node);
       const at = out[0]?.back?.address;
@@ -224,7 +246,8 @@ export const NETWORK_RULES: readonly Rule[] = [
     }),
   },
   {
-    ...{ id: 'member-away', level: 'warning' },
+    id: 'member-away',
+    level: 'warning',
     find: ofNode((node) =>
       awayOf(node).map(({ name, there }) => ({
         text: `${name} is away: ${reasonOf(there)}`,
@@ -233,7 +256,9 @@ export const NETWORK_RULES: readonly Rule[] = [
     ),
   },
   {
-    ...{ id: 'detour', level: 'warning', explains: ['one-way'] },
+    id: 'detour',
+    level: 'warning',
+    explains: ['one-way'],
     find: ofNode(({ members }) => {
       const far = members.filter(({ isDetour }) => isDetour).map(({ name }) => name);
       if (far.length === 0) return NONE;
@@ -242,7 +267,8 @@ export const NETWORK_RULES: readonly Rule[] = [
     }),
   },
   {
-    ...{ id: 'one-way', level: 'warning' },
+    id: 'one-way',
+    level: 'warning',
     find: ofNode((node) => {
       const isClosed = shutOut(node).length > 0;
       const linked = node.members.filter(({ isConnected }) => isConnected);

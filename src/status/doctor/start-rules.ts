@@ -40,7 +40,9 @@ const told = ({ message, why, try: hint }: ErrorShape): Advice => ({
 
 /** A rule about the error of a start. */
 const startError = (id: string, fits: (error: ErrorShape) => boolean): Rule => ({
-  ...{ id, level: 'error', explains: NOT_RUNNING.filter((other) => other !== id) },
+  id,
+  level: 'error',
+  explains: NOT_RUNNING.filter((other) => other !== id),
   find({ daemon }) {
     const error = failureOf(daemon);
     return error !== undefined && fits(error) ? [told(error)] : NONE;
@@ -52,7 +54,8 @@ const NOT_RUNNING = ['start-failed', 'daemon-killed', 'daemon-down'] as const;
 /** The most important first. */
 export const START_RULES: readonly Rule[] = [
   {
-    ...{ id: 'no-access', level: 'error' },
+    id: 'no-access',
+    level: 'error',
     find({ daemon }) {
       if (daemon?.is !== 'closed') return NONE;
       const { socket, group } = daemon;
@@ -64,7 +67,9 @@ export const START_RULES: readonly Rule[] = [
     },
   },
   {
-    ...{ id: 'other-socket', level: 'error', explains: NOT_RUNNING },
+    id: 'other-socket',
+    level: 'error',
+    explains: NOT_RUNNING,
     find({ daemon }) {
       if (daemon?.other === undefined) return NONE;
       const text = `no daemon listens on ${daemon.socket}; one does on ${daemon.other}`;
@@ -72,7 +77,9 @@ export const START_RULES: readonly Rule[] = [
     },
   },
   {
-    ...{ id: 'read-only', level: 'error', explains: [...NOT_RUNNING, 'disk'] },
+    id: 'read-only',
+    level: 'error',
+    explains: [...NOT_RUNNING, 'disk'],
     find({ host: { disk, dataDir } }) {
       if (!disk.isReadOnly) return NONE;
       const text = `the disk of ${dataDir} is read-only`;
@@ -80,7 +87,9 @@ export const START_RULES: readonly Rule[] = [
     },
   },
   {
-    ...{ id: 'disk-full', level: 'error', explains: [...NOT_RUNNING, 'disk'] },
+    id: 'disk-full',
+    level: 'error',
+    explains: [...NOT_RUNNING, 'disk'],
     find({ host: { disk, dataDir } }) {
       if (disk.freeBytes >= ROOM_BYTES) return NONE;
       const free = Math.floor(disk.freeBytes / MIB);
@@ -92,7 +101,9 @@ export const START_RULES: readonly Rule[] = [
   startError('passphrase', isPassphrase),
   startError('permissions', ({ code }) => code === 'LOOSE_PERMISSIONS'),
   {
-    ...{ id: 'no-address-to-listen', level: 'error', explains: [...NOT_RUNNING, 'not-admitted'] },
+    id: 'no-address-to-listen',
+    level: 'error',
+    explains: [...NOT_RUNNING, 'not-admitted'],
     find({ host, node }) {
       const gone = host.listen.filter(({ isMissing }) => isMissing).map(({ address }) => address);
       const missing = [...gone, ...(node?.missingAddresses ?? [])];
@@ -102,7 +113,9 @@ export const START_RULES: readonly Rule[] = [
     },
   },
   {
-    ...{ id: 'port-taken', level: 'error', explains: NOT_RUNNING },
+    id: 'port-taken',
+    level: 'error',
+    explains: NOT_RUNNING,
     find({ host: { listen }, daemon }) {
       const taken = listen.find(({ takenBy }) => takenBy !== undefined);
       if (!isDown(daemon) || taken?.takenBy === undefined) return NONE;
@@ -114,7 +127,9 @@ export const START_RULES: readonly Rule[] = [
   },
   startError('start-failed', () => true),
   {
-    ...{ id: 'daemon-killed', level: 'error', explains: ['daemon-down'] },
+    id: 'daemon-killed',
+    level: 'error',
+    explains: ['daemon-down'],
     find({ daemon, host }) {
       if (!isDown(daemon) || daemon.is !== 'stale') return NONE;
       const text = `the daemon was killed, or crashed: it left ${daemon.socket} behind`;
@@ -122,12 +137,14 @@ export const START_RULES: readonly Rule[] = [
     },
   },
   {
-    ...{ id: 'daemon-down', level: 'error' },
+    id: 'daemon-down',
+    level: 'error',
     find: ({ daemon, host }) =>
       isDown(daemon) ? one('the daemon does not run', `start it: ${startOf(host)}`) : NONE,
   },
   {
-    ...{ id: 'daemon-silent', level: 'error' },
+    id: 'daemon-silent',
+    level: 'error',
     find({ daemon }) {
       if (daemon?.is !== 'mute') return NONE;
       if (daemon.busy !== undefined) return [told(daemon.busy)];
@@ -136,14 +153,16 @@ export const START_RULES: readonly Rule[] = [
     },
   },
   {
-    ...{ id: 'daemon-old', level: 'warning' },
+    id: 'daemon-old',
+    level: 'warning',
     find: ({ daemon }) =>
       daemon?.is === 'old'
         ? one('the daemon is of an older version than this command', 'restart the daemon')
         : NONE,
   },
   {
-    ...{ id: 'no-cluster', level: 'warning' },
+    id: 'no-cluster',
+    level: 'warning',
     find({ daemon, node }) {
       const isNowhere = daemon === undefined || ['none', 'stale'].includes(daemon.is);
       if (!isNowhere || node !== undefined || daemon?.hasNode === true) return NONE;
@@ -152,14 +171,16 @@ export const START_RULES: readonly Rule[] = [
     },
   },
   {
-    ...{ id: 'disk', level: 'error' },
+    id: 'disk',
+    level: 'error',
     find: ({ node }) =>
       node?.disk === undefined
         ? NONE
         : one(node.disk, '`dmesg` says what happened to the disk; the daemon goes on by itself'),
   },
   {
-    ...{ id: 'election-stopped', level: 'error' },
+    id: 'election-stopped',
+    level: 'error',
     find({ node }) {
       if (node?.electionStop === undefined) return NONE;
       const [text = ''] = node.electionStop.split('; restart');

@@ -64,10 +64,15 @@ export function overviewOf(input: OverviewInput, weigh = outlooks()): OverviewDo
     ({ name, keyId }) => name.toLowerCase().includes(wanted) || keyId.startsWith(wanted),
   );
   return {
-    ...{ at: iso(wallMs), cluster: roster.cluster, self, version, ready: isReady },
+    at: iso(wallMs),
+    cluster: roster.cluster,
+    self,
+    version,
+    ready: isReady,
     startedAt: iso(wallMs - input.uptimeMs),
     keys: {
-      ...{ total: keys.length, cannot: keys.filter(({ spare }) => spare < 0).length },
+      total: keys.length,
+      cannot: keys.filter(({ spare }) => spare < 0).length,
       found: found.length,
       rows: found
         .slice(0, KEYS)
@@ -89,7 +94,9 @@ export function overviewOf(input: OverviewInput, weigh = outlooks()): OverviewDo
 }
 
 const pick = ({ peerId, term, since }: LeaderDocument): OverviewDocument['leader'] => ({
-  ...{ peerId, term, since },
+  peerId,
+  term,
+  since,
 });
 
 function hostsOf(
@@ -104,7 +111,11 @@ function hostsOf(
     const isThere = isSelf || peer?.connected === true;
     const silent = isSelf ? 0 : silentMs(peerId);
     return {
-      ...{ peerId, name, self: isSelf, role, voter },
+      peerId,
+      name,
+      self: isSelf,
+      role,
+      voter,
       state: isReady && isThere ? 'ready' : isThere ? 'not ready' : 'away',
       address: isSelf ? null : addressIn(peer?.addrs ?? []),
       version: isSelf ? version : (peer?.version ?? null),
@@ -147,8 +158,14 @@ function questionOf(
   const called = (peerId: string): string => quoteIfOdd(shortNameOf(members, peerId));
   return {
     details: changeDetails(change, called),
-    ...{ sessionId, key: change.key, purpose, asker: initiator, ...times, message: null },
-    ...{ command: `bzzz session approve ${sessionId.slice(0, 16)}`, needs: change.needs },
+    sessionId,
+    key: change.key,
+    purpose,
+    asker: initiator,
+    ...times,
+    message: null,
+    command: `bzzz session approve ${sessionId.slice(0, 16)}`,
+    needs: change.needs,
   };
 }
 
@@ -170,7 +187,9 @@ const wordsOr = <T>(value: unknown, none: T): string | T =>
 const words = (value: unknown): string => wordsOr(value, '');
 
 const signatureOf = (row: AuditRow, self: string): OverviewDocument['signatures'][number] => ({
-  ...{ time: row.time, key: row.key ?? '', outcome: row.outcome },
+  time: row.time,
+  key: row.key ?? '',
+  outcome: row.outcome,
   asker: row.actor === 'self' ? self : row.actor,
   purpose: words(row.details?.purpose),
   what: wordsOr(row.details?.what, null),
@@ -178,6 +197,8 @@ const signatureOf = (row: AuditRow, self: string): OverviewDocument['signatures'
 });
 
 const changeOf = (row: AuditRow): OverviewDocument['changes'][number] => ({
-  ...{ time: row.time, component: words(row.details?.component) },
-  ...{ from: words(row.details?.from), to: words(row.details?.to) },
+  time: row.time,
+  component: words(row.details?.component),
+  from: words(row.details?.from),
+  to: words(row.details?.to),
 });

@@ -52,7 +52,9 @@ export function parseDecision(bytes: Uint8Array): Decision {
   const what = part === '' ? 'the decision is no object' : `${part} of the decision is wrong`;
   throw new BzzzError('BAD_REQUEST', what, {
     // Not `field`, which is one of the request: `links.0.type` would be taken for `put --type`.
-    ...{ why: `expected ${wants}`, hint: HINT, details: { part, wants } },
+    why: `expected ${wants}`,
+    hint: HINT,
+    details: { part, wants },
   });
 }
 
@@ -84,7 +86,8 @@ function jsonOf(bytes: Uint8Array): unknown {
     return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
   } catch (thrown) {
     throw new BzzzError('BAD_REQUEST', 'the decision is not JSON', {
-      ...{ why: textOf(thrown), hint: HINT },
+      why: textOf(thrown),
+      hint: HINT,
     });
   }
 }

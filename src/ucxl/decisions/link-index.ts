@@ -60,7 +60,10 @@ const linkRow = z.tuple([z.string(), z.enum(LINK_TYPES), z.string().nullable()])
 type LinkRow = z.output<typeof linkRow>;
 const linkRows = z.array(linkRow);
 const rowSchema = z.strictObject({
-  ...{ version: field.hash<VersionId>(), id: z.string(), kind: z.string(), status: z.string() },
+  version: field.hash<VersionId>(),
+  id: z.string(),
+  kind: z.string(),
+  status: z.string(),
   links: linkRows,
 });
 type Row = Readonly<z.output<typeof rowSchema>>;

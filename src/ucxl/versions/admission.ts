@@ -51,13 +51,22 @@ export interface Rows {
 
 const ROW_BYTES = 8_192;
 const headRow = z.strictObject({
-  ...{ at: z.string(), id: field.hash<VersionId>(), seq: field.uint, author: field.peerId },
-  ...{ timeMs: field.uint, pin: z.string().nullable(), size: field.uint, type: z.string() },
-  ...{ open: field.uint, marked: field.uint },
+  at: z.string(),
+  id: field.hash<VersionId>(),
+  seq: field.uint,
+  author: field.peerId,
+  timeMs: field.uint,
+  pin: z.string().nullable(),
+  size: field.uint,
+  type: z.string(),
+  open: field.uint,
+  marked: field.uint,
 });
 const answerRow = z.strictObject({ id: field.hash<VersionId>(), seq: field.uint });
 const twinsRow = z.strictObject({
-  ...{ id: field.hash<VersionId>(), seq: field.uint, named: z.boolean() },
+  id: field.hash<VersionId>(),
+  seq: field.uint,
+  named: z.boolean(),
 });
 
 const totalRow = z.strictObject({ addresses: field.uint, conflicts: field.uint });

@@ -149,7 +149,12 @@ function isPreferred(voters: readonly PeerId[], answers: ReadonlyMap<PeerId, Cla
 }
 
 const wishFor = ({ at, seq, id, parents }: Version, voters: readonly PeerId[]): ClaimWish => ({
-  ...{ at, seq, id, old: parents[0] ?? null, voters: hashOfVoters(voters), ends: false },
+  at,
+  seq,
+  id,
+  old: parents[0] ?? null,
+  voters: hashOfVoters(voters),
+  ends: false,
 });
 
 function refusal(

@@ -112,14 +112,21 @@ export class Exchange {
     });
     this.#catchingUp = catchingUp;
     this.#voting = new Voting({
-      ...{ store, clock, voters },
+      store,
+      clock,
+      voters,
       isThere: (peer) => peer === self || direct.connected().includes(peer),
       bring: (peer, id) => catchingUp.bring(peer, [id]),
       knows: (at) => catchingUp.forVote(at),
       isSilent: () => this.#isSilent(),
     });
     this.claiming = new Claiming({
-      ...{ self, voting: this.#voting, direct, voters, clock, log },
+      self,
+      voting: this.#voting,
+      direct,
+      voters,
+      clock,
+      log,
       partners: () => this.partners(),
       isOpen: (at) => deps.isOpen(at),
       patienceMs: (peer) => this.#patienceMs(peer),

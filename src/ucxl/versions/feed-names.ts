@@ -33,7 +33,8 @@ export const encodeRuns = (runs: readonly Run[]): Uint8Array =>
 
 export const decodeRuns = (row: Uint8Array): readonly Run[] =>
   decode('names of the feed', rowSchema, row, 32 * RUNS).map(([life, from]) => ({
-    ...{ life: toHex(life), from },
+    life: toHex(life),
+    from,
   }));
 
 /** @returns the runs that stay known when a new one begins. */

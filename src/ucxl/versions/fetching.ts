@@ -179,8 +179,14 @@ export class Fetching {
   async find(pin: string): Promise<readonly [PeerId, Uint8Array] | undefined> {
     const { clock, partners } = this.#deps;
     const answers = await askPeers<Uint8Array | undefined>({
-      ...{ peers: partners(), width: READ_WIDTH, timeoutMs: READ_MS, graceMs: 0, clock },
-      ...{ signal: this.#stop.signal, rest: 'abort', failed: () => {} },
+      peers: partners(),
+      width: READ_WIDTH,
+      timeoutMs: READ_MS,
+      graceMs: 0,
+      clock,
+      signal: this.#stop.signal,
+      rest: 'abort',
+      failed: () => {},
       ask: async (peer, signal) => {
         const given = await new Partner(this.#deps, peer, signal).give({ ids: [], pins: [pin] });
         return given.contents.find((bytes) => contentPin(bytes) === pin);

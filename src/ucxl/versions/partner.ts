@@ -108,7 +108,8 @@ export class Partner {
 
   async #list(bytes: readonly string[], after?: VersionId, at?: string): Promise<Listed> {
     const wish = {
-      ...{ bytes, after: after === undefined ? null : (fromHex(after) ?? null) },
+      bytes,
+      after: after === undefined ? null : (fromHex(after) ?? null),
       ...(at === undefined ? {} : { at }),
     };
     return decodeListed(await this.#ask(TOPICS.ids, encodeListWish(wish)));

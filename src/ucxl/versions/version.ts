@@ -82,7 +82,13 @@ export const areTwins = (a: Version, b: Version): boolean =>
 export function sealVersion(signer: Signer, clusterId: ClusterId, body: VersionBody): Version {
   const { at, seq, parents, timeMs, pin, size, type, request } = body;
   const payload = encode({
-    ...{ v: 1, at, seq, size, type, time: timeMs, pin: pin === null ? null : CID.parse(pin) },
+    v: 1,
+    at,
+    seq,
+    size,
+    type,
+    time: timeMs,
+    pin: pin === null ? null : CID.parse(pin),
     parents: parents.map((id) => fromHex(id)),
     ...(request === undefined ? {} : { request: fromHex(request) }),
   });
@@ -117,7 +123,14 @@ function read(
   const body = decode('version', schema, payload, LIMITS.versionBytes);
   const { at, seq, size, type, time, pin, parents, request } = body;
   return {
-    ...{ id, author: signer, envelope, at, seq, size, type, timeMs: time },
+    id,
+    author: signer,
+    envelope,
+    at,
+    seq,
+    size,
+    type,
+    timeMs: time,
     pin: pin === null ? null : pin.toString(),
     parents: parents.map((id) => toHex(id) as VersionId),
     ...(request === undefined ? {} : { request: toHex(request) }),

@@ -155,7 +155,9 @@ export class Versions implements VersionReader {
   get figures(): VersionFigures {
     const { store, contents, exchange, connected } = this.#deps;
     return {
-      ...{ versions: store.end, ...store.total, exchanged: exchange.counts },
+      versions: store.end,
+      ...store.total,
+      exchanged: exchange.counts,
       room: { records: store.room, contents: contents.room },
       behind: connected().length - exchange.heard,
     };
@@ -230,7 +232,10 @@ export class Versions implements VersionReader {
       requireAck(`content ${pin}`, reached, required, why, { version });
       return {
         address: format({ ...target, temporal: { form: 'pin', cid: pin } }),
-        ...{ version, pin, merged: written.merged, ...reached },
+        version,
+        pin,
+        merged: written.merged,
+        ...reached,
       };
     } finally {
       this.#storing--;
@@ -244,7 +249,9 @@ export class Versions implements VersionReader {
     options: WriteOptions,
   ): Promise<Written> {
     const wish = {
-      ...{ pin, size, type },
+      pin,
+      size,
+      type,
       ...(small === undefined ? {} : { content: small }),
       ...(request === undefined ? {} : { request }),
     };

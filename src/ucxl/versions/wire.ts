@@ -182,8 +182,12 @@ export const decodeGiven = (bytes: Uint8Array): Given =>
   decode('versions', givenSchema, bytes, MOST_BYTES);
 
 const claimSchema = wireObject({
-  ...{ at: field.text(LIMITS.addressBytes), seq: z.int().min(1), id: versionId },
-  ...{ old: versionId.nullable(), voters: idBytes.transform(toHex), ends: z.boolean() },
+  at: field.text(LIMITS.addressBytes),
+  seq: z.int().min(1),
+  id: versionId,
+  old: versionId.nullable(),
+  voters: idBytes.transform(toHex),
+  ends: z.boolean(),
 });
 /** Asks a voter to agree that a version follows another. */
 export interface ClaimWish {

@@ -198,7 +198,12 @@ export class Writing {
     const { signer, clusterId, clock } = this.#deps;
     const { pin, size, type, request } = wish;
     return sealVersion(signer, clusterId, {
-      ...{ at, pin, size, type, timeMs: clock.wallMs(), parents: open.map(({ id }) => id) },
+      at,
+      pin,
+      size,
+      type,
+      timeMs: clock.wallMs(),
+      parents: open.map(({ id }) => id),
       seq: 1 + (open[0]?.seq ?? 0),
       ...(request === undefined ? {} : { request }),
     });

@@ -39,7 +39,9 @@ function factsOf({ voters, hosts: all, target, maxVoters = 7 }: World): VoterFac
     voters: voters.map(peer),
     members: all.map(({ name, role = 'persistent', noVoter = false, wasDemoted = false }) => ({
       peerId: peer(name),
-      ...{ role, noVoter, wasDemoted },
+      role,
+      noVoter,
+      wasDemoted,
     })),
     connected: new Set(all.filter((one) => one.awayMs === undefined).map(({ name }) => peer(name))),
     epochOf: (who) => (EPOCH - (byName.get(who)?.behind ?? 0)) as Epoch,

@@ -39,7 +39,9 @@ let timers: Set<() => void>;
 function make(control = join(dir, 'control.sock')): Service {
   const key = { ...DOCUMENT, purpose: 'ssh', publicKey: Buffer.from(KEY).toString('hex') };
   const services = {
-    ...{ events, party: { keys: () => [key] }, status: async () => ({ peerId: PEER_A }) },
+    events,
+    party: { keys: () => [key] },
+    status: async () => ({ peerId: PEER_A }),
     asMember: () => ({ sign: (...all: Parameters<Sign>) => sign(...all) }),
   };
   const quiet = (): void => {};
@@ -52,7 +54,9 @@ function make(control = join(dir, 'control.sock')): Service {
   return createAgent([{ path: control, access: 'owner' }], {
     services: async () =>
       services as unknown as Awaited<ReturnType<AnswerDependencies['services']>>,
-    ...{ log, clock: { ...systemClock, after }, record: (act) => void acts.push(act) },
+    log,
+    clock: { ...systemClock, after },
+    record: (act) => void acts.push(act),
   });
 }
 
@@ -189,7 +193,9 @@ describe('the agent', () => {
     const client = new Client();
     expect(await client.ask(signing(login()))).toEqual(FAILURE);
     expect(await told()).toMatchObject({
-      ...{ reason: 'too many holders refused: not today', key: 'release', form: 'ssh-login' },
+      reason: 'too many holders refused: not today',
+      key: 'release',
+      form: 'ssh-login',
     });
     expect(acts).toMatchObject([{ outcome: 'refused', details: { code: 'REFUSED_BY_POLICY' } }]);
     client.socket.destroy();

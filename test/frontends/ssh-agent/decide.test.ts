@@ -17,7 +17,10 @@ import { KEY as DOCUMENT, PEER_A, PEER_B } from '../../api/fake-services.ts';
 import { bind, blob, certificate, fileHash, HOST, KEY, LIST, login, signing } from './messages.ts';
 
 const offered = (name: string, ...forms: OfferedKey['forms']): OfferedKey => ({
-  ...{ keyId: name, name, publicKey: KEY, forms },
+  keyId: name,
+  name,
+  publicKey: KEY,
+  forms,
 });
 const all = offered('all', ...SSH_FORMS);
 const ca = offered('ca', 'ssh-cert');

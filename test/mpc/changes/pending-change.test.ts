@@ -28,7 +28,10 @@ const signer = (peerId: PeerId) => toySigner({ peerId } as Parameters<typeof toy
 const terms = { ...termsOf(key), policy: 'approve' as const };
 const change = planChangeOf(key, 0, terms);
 const fresh: PendingChange = {
-  ...{ change, before: termsOf(key), sinceMs: 0, opener: a },
+  change,
+  before: termsOf(key),
+  sinceMs: 0,
+  opener: a,
   ...noStatements(),
 };
 const yes = (pending: PendingChange, by: readonly PeerId[], timeMs = 0): PendingChange =>
@@ -42,11 +45,14 @@ const no = (pending: PendingChange, by: readonly PeerId[], timeMs = 0): PendingC
     ),
   });
 const now = (more: { key?: KeyInfo; changes?: number; retirement?: never } = {}) => ({
-  ...{ key, changes: 0, retirement: undefined },
+  key,
+  changes: 0,
+  retirement: undefined,
   ...more,
 });
 const world = (nowMs = 0, members: readonly PeerId[] = [a, b, c]) => ({
-  ...{ nowMs, isMember: (peer: PeerId) => members.includes(peer) },
+  nowMs,
+  isMember: (peer: PeerId) => members.includes(peer),
 });
 
 describe('a change', () => {
@@ -118,7 +124,9 @@ describe('a change', () => {
     const ended = no(yes(fresh, [a]), [b, c]);
     const pending = again(ended, a, 1);
     expect(progressOf(pending, now(), world(1))).toEqual({
-      ...{ state: 'open', needs: 1, waitingFor: [b, c] },
+      state: 'open',
+      needs: 1,
+      waitingFor: [b, c],
     });
     expect(no(pending, [b, c])).toBe(pending);
     expect(progressOf(yes(pending, [b], 10_000), now(), world(1)).state).toBe('agreed');

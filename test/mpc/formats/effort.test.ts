@@ -11,7 +11,11 @@ const groupKey = new Uint8Array(32).fill(1);
 describe('a message that is made to keep a holder busy', () => {
   const certificate = (name: Uint8Array, id: string): Uint8Array =>
     encodeCertificate({
-      ...{ serial: Uint8Array.of(1), issuer: name, subject: name, from: 0, until: 1_000 },
+      serial: Uint8Array.of(1),
+      issuer: name,
+      subject: name,
+      from: 0,
+      until: 1_000,
       publicKey: ed25519PublicKey(groupKey),
       extensions: [{ id, critical: false, value: new Uint8Array(1) }],
     });
@@ -24,7 +28,8 @@ describe('a message that is made to keep a holder busy', () => {
     expect(hex).toContain(ones);
     const message = Buffer.from(hex.replace(ones, number), 'hex');
     expect(readMessage({ message, groupKey })).toMatchObject({
-      ...{ form: 'raw', fields: { resembles: ['x509'] } },
+      form: 'raw',
+      fields: { resembles: ['x509'] },
     });
   });
 

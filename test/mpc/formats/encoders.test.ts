@@ -30,8 +30,12 @@ const issuer = encodeName([
 describe('the encoder of certificates', () => {
   const names = der(TAG.sequence, der(0x82, Buffer.from('shelf.lab')));
   const message = encodeCertificate({
-    ...{ issuer, subject: encodeName([['CN', 'shelf.lab']]), serial: Uint8Array.of(0, 0x80, 1) },
-    ...{ from, until: from + 30 * day, publicKey: ed25519PublicKey(groupKey) },
+    issuer,
+    subject: encodeName([['CN', 'shelf.lab']]),
+    serial: Uint8Array.of(0, 0x80, 1),
+    from,
+    until: from + 30 * day,
+    publicKey: ed25519PublicKey(groupKey),
     extensions: [{ id: EXTENSION.subjectAltName, critical: true, value: names }],
   });
 
@@ -56,11 +60,14 @@ describe('the encoder of certificates', () => {
       readMessage({
         groupKey: new Uint8Array(32),
         message: encodeCertificate({
-          ...{ issuer, subject: issuer, serial: Uint8Array.of(1), from, until: from + day },
-          ...{
-            publicKey: ed25519PublicKey(groupKey),
-            extensions: [{ id, critical: false, value }],
-          },
+          issuer,
+          subject: issuer,
+          serial: Uint8Array.of(1),
+          from,
+          until: from + day,
+
+          publicKey: ed25519PublicKey(groupKey),
+          extensions: [{ id, critical: false, value }],
         }),
       }).fields.authority;
     const isAuthority = der(TAG.sequence, der(TAG.boolean, Uint8Array.of(0xff)));

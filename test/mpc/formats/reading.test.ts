@@ -175,7 +175,8 @@ describe('a message that could be taken for another', () => {
     const begin = Buffer.from([0x30, 0x82, 0, 0]);
     begin.writeUInt16BE(Buffer.concat(parts).length, 2);
     expect(read(Buffer.concat([begin, ...parts]))).toMatchObject({
-      ...{ form: 'raw', fields: { resembles: ['x509'] } },
+      form: 'raw',
+      fields: { resembles: ['x509'] },
     });
   });
 

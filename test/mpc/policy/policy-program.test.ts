@@ -118,7 +118,8 @@ describe('rules of a key in a cluster', () => {
   it('a key with a size limit refuses longer messages and names the rule', async () => {
     expect(await sign(0, 'limited', 'x'.repeat(33))).toMatchObject({
       error: {
-        ...{ code: 'REFUSED_BY_POLICY', details: { rule: 'size' } },
+        code: 'REFUSED_BY_POLICY',
+        details: { rule: 'size' },
         hint: expect.stringMatching(/^sign a digest/),
       },
     });

@@ -80,7 +80,8 @@ describe('a key with policy approve', () => {
       await until(`node ${i} hears the no`, () => known(i).refusals !== undefined);
       expect(known(i)).toMatchObject({
         refusals: [{ peerId: b, rule: 'approval', reason: 'Ben is not on the list' }],
-        ...{ waitingFor: [c], needs: 1 },
+        waitingFor: [c],
+        needs: 1,
       });
     }
     await cluster.node(2).party.sessions.deny(sid, '');
@@ -88,8 +89,10 @@ describe('a key with policy approve', () => {
       [b, 'denied by an operator: Ben is not on the list'],
       [c, 'denied by an operator'],
     ].map(([peerId, reason]) => ({
-      ...{ peerId, reason },
-      ...{ code: 'REFUSED_BY_POLICY', rule: 'approval' },
+      peerId,
+      reason,
+      code: 'REFUSED_BY_POLICY',
+      rule: 'approval',
     }));
     expect(await answer).toMatchObject({
       error: {

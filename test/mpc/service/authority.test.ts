@@ -79,10 +79,21 @@ function forgedLink(
     verifyingShares: [group.multiply(2n).toBytes(), group.multiply(3n).toBytes()],
   };
   const proposal: ReshareProposal = {
-    ...{ v: 1, kind: 'reshare', clusterId, proposer, suite: 'ed25519', ttlMs: 1_000 },
-    ...{ rosterEpoch: cluster.roster().epoch, keyId: key.keyId, ...of },
-    ...{ nonce: new Uint8Array(16).fill(of.keyEpoch + 1), threshold: 2, parties: partiesOf(evil) },
-    ...{ dealers: idsOf(evil), witnesses: [], requesters: idsOf(evil) },
+    v: 1,
+    kind: 'reshare',
+    clusterId,
+    proposer,
+    suite: 'ed25519',
+    ttlMs: 1_000,
+    rosterEpoch: cluster.roster().epoch,
+    keyId: key.keyId,
+    ...of,
+    nonce: new Uint8Array(16).fill(of.keyEpoch + 1),
+    threshold: 2,
+    parties: partiesOf(evil),
+    dealers: idsOf(evil),
+    witnesses: [],
+    requesters: idsOf(evil),
   };
   const sealed = sealProposal(proposal, signer);
   const said = { v: 1, sid: sealed.sid, keyId: key.keyId, ...outcome } as const;
@@ -114,7 +125,8 @@ it('former holders cannot replace epochs that they do not know', async () => {
     ({ signer }) => sealConsent(change.id, Date.now(), clusterId, signer).envelope,
   );
   const forged = encode({
-    ...{ v: 3, links: [certificate, link(0, hash, [c]), link(98, new Uint8Array(32), [])] },
+    v: 3,
+    links: [certificate, link(0, hash, [c]), link(98, new Uint8Array(32), [])],
     changes: [{ body: change.body, consents }],
   });
   expect((await adopt(x, forged)).key.epoch).toBe(99);

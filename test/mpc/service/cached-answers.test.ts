@@ -30,7 +30,8 @@ it('A6: another message, key or purpose is another request, and gets its own sig
   )) as [TestNode];
   const first = await sign(a, 'release', 'text');
   expect(await sign(a, 'release', 'text')).toMatchObject({
-    ...{ cached: true, signature: first.signature },
+    cached: true,
+    signature: first.signature,
   });
   for (const [key, text] of [
     ['release', 'text '],
@@ -57,11 +58,13 @@ it('A6: whoever may ask no more gets no answer from before the rules were change
   await knows(({ party }) => party.key('release').requesters.length === 1);
   for (const node of [a, b]) {
     await expect(sign(node, 'release', 'a text that is signed')).rejects.toMatchObject({
-      ...{ code: 'REFUSED_BY_POLICY', details: { rule: 'requester' } },
+      code: 'REFUSED_BY_POLICY',
+      details: { rule: 'requester' },
     });
   }
   expect(await sign(c, 'release', 'a text that is signed')).toMatchObject({
-    ...{ cached: true, signature: first.signature },
+    cached: true,
+    signature: first.signature,
   });
 
   await a.party.changeRules({ key: 'release', limits: { messageBytes: 8 } }, forever());

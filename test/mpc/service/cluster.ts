@@ -228,7 +228,11 @@ export class TestCluster {
       read: async () => [new Uint8Array(key)],
     };
     const keystore = await Keystore.open({
-      ...{ kv: kv.sub('shares'), clusterId, self: peerId, random, source },
+      kv: kv.sub('shares'),
+      clusterId,
+      self: peerId,
+      random,
+      source,
     });
     const deps: PartyDeps = {
       roster: () => this.roster(),

@@ -51,7 +51,10 @@ describe('a key for certificates of one user, with eight hours at most', () => {
 
   const certificate = (wish: Partial<Parameters<typeof userCertificate>[0]> = {}): Uint8Array =>
     userCertificate({
-      ...{ ca, principals: ['deploy'], from: nowS() - 60, until: nowS() + 8 * HOUR },
+      ca,
+      principals: ['deploy'],
+      from: nowS() - 60,
+      until: nowS() + 8 * HOUR,
       ...wish,
     });
 

@@ -91,7 +91,10 @@ describe('a key with rules about what it signs', () => {
   const make = (name: string, allow: readonly string[], participants?: readonly string[]) =>
     cluster.node(0).party.createKey(
       {
-        ...{ name, suite: 'ed25519', threshold: 2, allow },
+        name,
+        suite: 'ed25519',
+        threshold: 2,
+        allow,
         ...(participants === undefined ? { parties: 3 } : { participants }),
       },
       forever(),

@@ -150,13 +150,25 @@ it('a holder that sends a request again when its proposer has forgotten it', asy
 /** A key generation that the liar tells of and never begins. */
 function strangeProposal(liar: TestNode): Uint8Array {
   const parties = cluster.nodes.slice(1).map(({ peerId }, i) => ({
-    ...{ peerId, index: i + 1, role: 'persistent' as const },
+    peerId,
+    index: i + 1,
+    role: 'persistent' as const,
   }));
   const proposal = {
-    ...{ v: 1 as const, kind: 'keygen' as const, clusterId, proposer: liar.peerId },
-    ...{ rosterEpoch: cluster.roster().epoch, ttlMs: 1_000, nonce: random.bytes(16) },
-    ...{ suite: 'ed25519' as const, name: 'never', threshold: 2, parties, purpose: '' },
-    ...{ requesters: [liar.peerId], policy: 'auto' as const },
+    v: 1 as const,
+    kind: 'keygen' as const,
+    clusterId,
+    proposer: liar.peerId,
+    rosterEpoch: cluster.roster().epoch,
+    ttlMs: 1_000,
+    nonce: random.bytes(16),
+    suite: 'ed25519' as const,
+    name: 'never',
+    threshold: 2,
+    parties,
+    purpose: '',
+    requesters: [liar.peerId],
+    policy: 'auto' as const,
   };
   return sealProposal(proposal, liar.signer).envelope;
 }

@@ -36,12 +36,18 @@ function elsewhere(name: string, suiteName: SuiteName, extra: Partial<ImportKeyR
   const suite = suiteOf(suiteName);
   const { key, shares } = makeKey(suite, 2, 3);
   const open = publicToJson({
-    ...{ suite: suiteName, verifyingKey: key.groupKey, minSigners: 2 },
+    suite: suiteName,
+    verifyingKey: key.groupKey,
+    minSigners: 2,
     verifyingShares: new Map(key.verifyingShares.map((bytes, i) => [i + 1, bytes])),
   });
   const own = shares.map(({ index, signingShare }) =>
     keyToJson({
-      ...{ suite: suiteName, index, signingShare, minSigners: 2, verifyingKey: key.groupKey },
+      suite: suiteName,
+      index,
+      signingShare,
+      minSigners: 2,
+      verifyingKey: key.groupKey,
       verifyingShare: key.verifyingShares[index - 1] ?? new Uint8Array(),
     }),
   );
@@ -49,7 +55,10 @@ function elsewhere(name: string, suiteName: SuiteName, extra: Partial<ImportKeyR
   const seats = [2, 0, 1];
   const participants = seats.map((i) => cluster.node(i).peerId);
   const request = (seat: number, change: Partial<ImportKeyRequest> = {}): ImportKeyRequest => ({
-    ...{ name, keyPackage: own[seat] ?? '', publicKeyPackage: open, participants },
+    name,
+    keyPackage: own[seat] ?? '',
+    publicKeyPackage: open,
+    participants,
     ...extra,
     ...change,
   });
@@ -87,7 +96,8 @@ describe('a key from elsewhere', () => {
   it('exists once every holder has imported its share, and keeps its public key', async () => {
     const { bring, participants, key } = elsewhere('brought', 'ed25519');
     expect(await bring(0)).toEqual({
-      ...{ state: 'waiting', key: null },
+      state: 'waiting',
+      key: null,
       waitingFor: participants.slice(1),
     });
     expect(await bring(2)).toMatchObject({ state: 'waiting', waitingFor: [participants[1]] });
@@ -345,13 +355,22 @@ describe('a key from elsewhere', () => {
     const evil = cluster.node(0);
     const random = testRandom('import');
     const proposal: KeygenProposal = {
-      ...{ v: 1, kind: 'keygen', clusterId, proposer: evil.peerId },
+      v: 1,
+      kind: 'keygen',
+      clusterId,
+      proposer: evil.peerId,
       rosterEpoch: cluster.roster().epoch,
       ttlMs: 10_000,
       nonce: random.bytes(16),
-      ...{ suite: 'ed25519', name: 'forced', threshold: 2, purpose: '', policy: 'auto' },
+      suite: 'ed25519',
+      name: 'forced',
+      threshold: 2,
+      purpose: '',
+      policy: 'auto',
       parties: participants.map((peerId, i) => ({
-        ...{ peerId: peerId as PeerId, index: i + 1, role: 'persistent' },
+        peerId: peerId as PeerId,
+        index: i + 1,
+        role: 'persistent',
       })),
       requesters: [evil.peerId],
       imported: { groupKey: key.groupKey, verifyingShares: key.verifyingShares },

@@ -14,13 +14,25 @@ afterEach(() => cluster.stop());
 /** Asks about a key generation that never was. */
 async function inquire(asker: TestNode, victim: TestNode, proposer: Signer): Promise<void> {
   const parties = [victim, asker].map(({ peerId }, i) => ({
-    ...{ peerId, index: i + 1, role: 'persistent' as const },
+    peerId,
+    index: i + 1,
+    role: 'persistent' as const,
   }));
   const sealed = sealProposal(
     {
-      ...{ v: 1, kind: 'keygen', clusterId, proposer: proposer.peerId, suite: 'ed25519' },
-      ...{ rosterEpoch: cluster.roster().epoch, ttlMs: 1_000, nonce: random.bytes(16) },
-      ...{ name: 'never', threshold: 2, parties, purpose: '', requesters: [asker.peerId] },
+      v: 1,
+      kind: 'keygen',
+      clusterId,
+      proposer: proposer.peerId,
+      suite: 'ed25519',
+      rosterEpoch: cluster.roster().epoch,
+      ttlMs: 1_000,
+      nonce: random.bytes(16),
+      name: 'never',
+      threshold: 2,
+      parties,
+      purpose: '',
+      requesters: [asker.peerId],
       policy: 'auto',
     },
     proposer,

@@ -17,7 +17,9 @@ function meterAt(): { readonly meter: SessionMeter; readonly pass: (ms: number) 
 }
 
 const failure: Failure = {
-  ...{ state: 'failed', culprits: [], silent: [] },
+  state: 'failed',
+  culprits: [],
+  silent: [],
   error: { code: 'SESSION_FAILED', message: 'a test' },
 };
 
@@ -56,7 +58,10 @@ describe('the session meter', () => {
     pass(5);
     meter.end(sid, 'keygen', failure);
     expect(meter.figures().phases).toContainEqual({
-      ...{ kind: 'keygen', name: 'commitments', count: 1, ms: 10 },
+      kind: 'keygen',
+      name: 'commitments',
+      count: 1,
+      ms: 10,
     });
     expect(meter.figures().ended).toEqual([{ kind: 'keygen', name: 'failed', count: 1, ms: 10 }]);
   });

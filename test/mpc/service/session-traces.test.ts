@@ -15,7 +15,10 @@ const start = async (): Promise<readonly [TestNode, TestNode, TestNode, TestNode
 const makeKey = ([a, b, c]: readonly TestNode[]) =>
   a!.party.createKey(
     {
-      ...{ name: 'release', suite: 'ed25519', threshold: 2, parties: 3 },
+      name: 'release',
+      suite: 'ed25519',
+      threshold: 2,
+      parties: 3,
       participants: [a, b, c].map((node) => node!.peerId),
     },
     forever(),
@@ -41,7 +44,11 @@ it('tells it why a key was not made, and who was silent, though all parties are 
   expect(sessions.list()).toEqual([]);
   const found = await sessions.look(sid);
   expect(found).toMatchObject({
-    ...{ sessionId: sid, kind: 'keygen', key: 'release', state: 'expired', initiator: a.peerId },
+    sessionId: sid,
+    kind: 'keygen',
+    key: 'release',
+    state: 'expired',
+    initiator: a.peerId,
     error: { code: 'SESSION_EXPIRED', message: expect.stringContaining('did not end in time') },
   });
   const ends = found.events.filter(({ kind }) => kind === 'expired');

@@ -18,7 +18,9 @@ it('a share is checked against the newest epoch, even where the key was known be
   const before: KeyEntry = entryOf(0);
   const now: KeyEntry = entryOf(1);
   const shares = new ShareBook({
-    ...{ self, keyring: { byId: () => now }, stops: { isStopped: () => false } },
+    self,
+    keyring: { byId: () => now },
+    stops: { isStopped: () => false },
     keystore: {
       share: async () => undefined,
       disabledShare: async () => undefined,

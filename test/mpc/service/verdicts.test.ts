@@ -74,14 +74,25 @@ it('an id leads to no other message than the one that it shows', async () => {
   const [a, b] = await start(2);
   const { key } = a.deps.keyring.get('pay');
   const of = (text: string) => ({
-    ...{ clusterId, keyId: key.keyId, purpose: key.purpose },
+    clusterId,
+    keyId: key.keyId,
+    purpose: key.purpose,
     messageHash: sha256(utf8Bytes(text)),
   });
   const propose = (text: string, requestId: RequestId): Uint8Array => {
     const proposal = {
-      ...{ v: 1, kind: 'sign', proposer: a.peerId, rosterEpoch: cluster.roster().epoch },
-      ...{ ttlMs: 60_000, nonce: new Uint8Array(16), keyEpoch: 0, suite: key.suite },
-      ...{ threshold: 2, fresh: false, ...of(text), requestId },
+      v: 1,
+      kind: 'sign',
+      proposer: a.peerId,
+      rosterEpoch: cluster.roster().epoch,
+      ttlMs: 60_000,
+      nonce: new Uint8Array(16),
+      keyEpoch: 0,
+      suite: key.suite,
+      threshold: 2,
+      fresh: false,
+      ...of(text),
+      requestId,
     };
     return a.signer.seal(proposalDomain(clusterId), encode(proposal));
   };
@@ -100,12 +111,14 @@ it('a no by the id of the first request counts when it was asked anew', async ()
   const [a, b, c] = await start(3);
   const first = await withdrawn(a, b);
   await expect(b.party.sessions.cancel(first)).rejects.toMatchObject({
-    ...{ code: 'CONFLICT', hint: expect.stringContaining('bzzz session deny') },
+    code: 'CONFLICT',
+    hint: expect.stringContaining('bzzz session deny'),
   });
   const answer = ask(a);
   const second = await inState(b, 'approved', first);
   expect(await b.party.sessions.deny(first, 'a mistake')).toMatchObject({
-    ...{ sessionId: second, approval: { state: 'denied', reason: 'a mistake' } },
+    sessionId: second,
+    approval: { state: 'denied', reason: 'a mistake' },
   });
   await c.party.sessions.approve(await inState(c, 'waiting')).catch(() => {});
   expect(await answer).toEqual({ code: 'REFUSED_BY_POLICY' });
@@ -137,7 +150,8 @@ it('a holder that cancels a session takes its yes back', async () => {
   const sid = await inState(b, 'waiting');
   await b.party.sessions.approve(sid);
   expect(await b.party.sessions.cancel(sid)).toMatchObject({
-    ...{ state: 'failed', approval: { state: 'denied', reason: 'cancelled by an operator' } },
+    state: 'failed',
+    approval: { state: 'denied', reason: 'cancelled by an operator' },
   });
   expect(await answer).toEqual({ code: 'REFUSED_BY_POLICY' });
   await quiet();
@@ -200,7 +214,8 @@ it('an old request of a host that somebody sends again is no yes of its operator
   await cluster.boot(c);
   const said = await b.deps.direct.request(a.peerId, TOPICS.propose, wire.propose(body));
   expect(wire.readAnswer(said)).toMatchObject({
-    ...{ code: 'REFUSED_BY_POLICY', details: { rule: 'approval' } },
+    code: 'REFUSED_BY_POLICY',
+    details: { rule: 'approval' },
   });
 });
 
@@ -269,10 +284,18 @@ it('a requester gets no second signature for one yes to --fresh by opening two s
   const propose = async (session: number): Promise<string> => {
     const { envelope, sid } = sealProposal(
       {
-        ...{ v: 1, kind: 'sign', proposer: a.peerId, rosterEpoch: cluster.roster().epoch },
-        ...{ ttlMs: 5_000, nonce: new Uint8Array(16).fill(session, 8), keyEpoch: 0 },
-        ...{ suite: key.suite, threshold: 2, fresh: true },
-        ...{ ...request, requestId: requestIdOf(request) },
+        v: 1,
+        kind: 'sign',
+        proposer: a.peerId,
+        rosterEpoch: cluster.roster().epoch,
+        ttlMs: 5_000,
+        nonce: new Uint8Array(16).fill(session, 8),
+        keyEpoch: 0,
+        suite: key.suite,
+        threshold: 2,
+        fresh: true,
+        ...request,
+        requestId: requestIdOf(request),
       },
       a.signer,
     );

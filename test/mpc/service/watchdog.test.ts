@@ -22,9 +22,18 @@ async function watched(live: readonly Live[]) {
   const request = { clusterId, keyId, purpose: '', messageHash: new Uint8Array(32) };
   const sealed = sealProposal(
     {
-      ...{ v: 1, kind: 'sign', proposer: proposer.peerId, rosterEpoch: 0 as Epoch },
-      ...{ ttlMs: 5_000, nonce: new Uint8Array(16), keyEpoch: 0, suite: 'ed25519', threshold: 2 },
-      ...{ ...request, requestId: requestIdOf(request), fresh: false },
+      v: 1,
+      kind: 'sign',
+      proposer: proposer.peerId,
+      rosterEpoch: 0 as Epoch,
+      ttlMs: 5_000,
+      nonce: new Uint8Array(16),
+      keyEpoch: 0,
+      suite: 'ed25519',
+      threshold: 2,
+      ...request,
+      requestId: requestIdOf(request),
+      fresh: false,
     },
     proposer,
   );

@@ -53,7 +53,8 @@ describe('what a party saw', () => {
   it('stands at its own address, with the time of the last event', () => {
     const bytes = encodeEvents(chain(ada, FAILED));
     expect(events.verify(at(ada), bytes)).toEqual({
-      ...{ writer: ada.peerId, type: 'application/vnd.bzzz.session-events+cbor' },
+      writer: ada.peerId,
+      type: 'application/vnd.bzzz.session-events+cbor',
       time: '1970-01-01T00:00:02.000Z',
     });
   });
@@ -91,7 +92,10 @@ describe('what a party saw', () => {
   it('fits, however much an honest party says, and is refused when it is larger', () => {
     const peers = Array.from({ length: LIMITS.parties }, () => ada.peerId) as PeerId[];
     const end: EventData = {
-      ...{ code: 'SESSION_FAILED', message: 'x'.repeat(512), culprits: peers, silent: peers },
+      code: 'SESSION_FAILED',
+      message: 'x'.repeat(512),
+      culprits: peers,
+      silent: peers,
     };
     const notes = Array.from({ length: 55 }, () => ['note', { what: 'contradiction' }] as const);
     const ends = Array.from({ length: 6 }, () => ['failed', end] as const);

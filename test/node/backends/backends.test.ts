@@ -37,22 +37,34 @@ describe('the backends of a node', () => {
       [
         'backend.switched',
         {
-          ...{ component: 'dht', command: 'set', from: 'hybrid', to: 'real' },
-          ...{ percent: 30, by: 'configuration' },
+          component: 'dht',
+          command: 'set',
+          from: 'hybrid',
+          to: 'real',
+          percent: 30,
+          by: 'configuration',
         },
       ],
       [
         'backend.switched',
         {
-          ...{ component: 'discovery', command: 'isolate', from: 'hybrid', to: 'isolated' },
-          ...{ percent: 100, by: 'operator' },
+          component: 'discovery',
+          command: 'isolate',
+          from: 'hybrid',
+          to: 'isolated',
+          percent: 100,
+          by: 'operator',
         },
       ],
       [
         'backend.switched',
         {
-          ...{ component: 'dht', command: 'rollback', from: 'real', to: 'hybrid' },
-          ...{ percent: 100, by: 'operator' },
+          component: 'dht',
+          command: 'rollback',
+          from: 'real',
+          to: 'hybrid',
+          percent: 100,
+          by: 'operator',
         },
       ],
     ]);

@@ -81,7 +81,10 @@ describe('requests', () => {
     await expect(fail('NOT_FOUND')).rejects.toThrow();
     await expect(fail('NO_QUORUM')).rejects.toThrow();
     expect(backends.meter.metrics()).toMatchObject({
-      ...{ mock_requests: 1, real_requests: 3, error_rate_mock: 0, error_rate_real: 0.333 },
+      mock_requests: 1,
+      real_requests: 3,
+      error_rate_mock: 0,
+      error_rate_real: 0.333,
     });
     expect(backends.health.error_count).toBe(1);
   });
@@ -110,7 +113,8 @@ describe('a write of a version', () => {
 
   it('on dht is not begun out of touch, and the error says how to write all the same', async () => {
     await expect(write('real', {}, true)).rejects.toMatchObject({
-      ...{ code: 'NO_QUORUM', exit: 5 },
+      code: 'NO_QUORUM',
+      exit: 5,
       why: expect.stringContaining('BZZZ_SYNC_BACKEND'),
       hint: expect.stringContaining('--ack local'),
     });

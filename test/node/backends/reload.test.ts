@@ -46,7 +46,9 @@ async function world(first: Env = {}) {
     },
     setLogLevel: (level) => note('log', level),
     node: {
-      ...{ backends, liveSettings, deps: { log: quietLogger, events } },
+      backends,
+      liveSettings,
+      deps: { log: quietLogger, events },
       records: {
         backends: { configure: (options) => void hybrid.push(options) },
         resolver: { configure: (options) => note('cache', options) },
@@ -97,7 +99,8 @@ describe('reading the configuration again', () => {
     });
     expect(w.chosen()).toEqual(['real 30', 'mock 100', 'mock 100', 'real 100']);
     expect(w.liveSettings.current).toMatchObject({
-      ...{ fallbackThresholdErrors: 7, healthCheckInterval: 1_000 },
+      fallbackThresholdErrors: 7,
+      healthCheckInterval: 1_000,
     });
     expect(w.hybrid).toEqual([
       { thresholdErrors: 7, backoffMs: 250, intervalMs: 1_000, openIntervalMs: 1_000 },

@@ -21,7 +21,10 @@ function world(backend: Backend, isHeard = true) {
     },
   };
   const reads = new ResolverBackends({
-    ...{ backend, clock: testClock(), emit: () => {}, versions: {} as never },
+    backend,
+    clock: testClock(),
+    emit: () => {},
+    versions: {} as never,
     announcements: { has: () => false } as never,
     resolver: resolver as never,
     direct: { connected: () => [], onPeer: () => () => {} },
@@ -46,7 +49,8 @@ describe('on dht', () => {
   it('it fails without a majority, and says how to read all the same', async () => {
     const { reads, opened } = world('real', false);
     await expect(reads.open(PAGE)).rejects.toMatchObject({
-      ...{ code: 'NO_QUORUM', why: expect.stringContaining('BZZZ_RESOLVER_BACKEND') },
+      code: 'NO_QUORUM',
+      why: expect.stringContaining('BZZZ_RESOLVER_BACKEND'),
       hint: expect.stringContaining('`bzzz backend set resolver hybrid`'),
     });
     expect(opened).toEqual([]);
@@ -62,7 +66,8 @@ it.each([
     const { reads, asked, opened, found } = world(backend);
     found.error = new BzzzError('NOT_FOUND', 'nothing', { why: 'nobody has it' });
     await expect(reads.open(PAGE)).rejects.toMatchObject({
-      ...{ code: 'NOT_FOUND', why: expect.stringContaining(why) },
+      code: 'NOT_FOUND',
+      why: expect.stringContaining(why),
     });
     expect([asked, opened]).toEqual([[], [how]]);
   },

@@ -99,7 +99,9 @@ describe('restoring a data directory', () => {
   });
   afterEach(() => rm(home, { recursive: true }));
   const opened = (): OpenedBackup => ({
-    ...{ head: head(), shares: 2, items: () => stream(items()) },
+    head: head(),
+    shares: 2,
+    items: () => stream(items()),
     close: () => {},
   });
   const restore = async (force = false) => {
@@ -121,12 +123,16 @@ describe('restoring a data directory', () => {
       expect(await row('roster', 'entry/0000000001')).toBe('first');
       expect(await row('sessions', `r/${sid}`)).toBe('never');
       const keystore = await Keystore.open({
-        ...{ kv: root.sub('shares'), clusterId, self: peerIdOf(identity), random: systemRandom },
+        kv: root.sub('shares'),
+        clusterId,
+        self: peerIdOf(identity),
+        random: systemRandom,
         source: keyFile(paths.shareKey, systemRandom),
       });
       const active = await keystore.share(keyId);
       expect(active).toEqual({
-        ...{ share: { index: 2, signingShare: canary }, epoch: 3 },
+        share: { index: 2, signingShare: canary },
+        epoch: 3,
         attached: utf8Bytes('a'),
       });
       expect((await keystore.pending(sid))?.share.signingShare).toEqual(canary);
@@ -177,7 +183,8 @@ describe('a restored voter', () => {
     const logger: Logger = { ...quietLogger, info: (_f, m) => void lines.push(m) };
     let listener: ((view: { voters: readonly PeerId[] }) => void) | undefined;
     const roster = {
-      ...{ self, view: { voters } },
+      self,
+      view: { voters },
       onChange(fn: typeof listener) {
         listener = fn;
         return () => {

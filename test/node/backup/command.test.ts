@@ -37,7 +37,10 @@ describe('bzzz backup', () => {
     const made = await run(h.path, 'backup', join(h.dir, 'b'));
     expect(made.code, made.stderr).toBe(0);
     expect(JSON.parse(made.stdout)).toEqual({
-      ...{ peerId: head().self, cluster: 'lab', createdAt, shares: 2 },
+      peerId: head().self,
+      cluster: 'lab',
+      createdAt,
+      shares: 2,
       file: join(h.dir, 'b'),
     });
     expect((await readFile(join(h.dir, 'b'))).equals(file)).toBe(true);

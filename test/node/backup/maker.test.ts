@@ -36,7 +36,8 @@ const HOUR = 3_600_000;
 const agreed = '03'.repeat(32);
 const other = '04'.repeat(32);
 const stored = (epoch: number) => ({
-  ...{ share: { index: 1, signingShare: canary.slice() }, epoch },
+  share: { index: 1, signingShare: canary.slice() },
+  epoch,
   attached: utf8Bytes('a'),
 });
 
@@ -57,7 +58,12 @@ beforeEach(async () => {
   keystore = await Keystore.open({ kv: store.sub('shares'), clusterId, self, random, source });
   const view = { clusterId, clusterName: 'lab' } as RosterView;
   deps = {
-    ...{ store, keystore, random, boot: 7, clock: testClock(), roster: { self, view } },
+    store,
+    keystore,
+    random,
+    boot: 7,
+    clock: testClock(),
+    roster: { self, view },
     files: { key: identity, genesis: { bytes: head().genesis } as MakerDeps['files']['genesis'] },
     made: (summary) => made.push(summary),
     logger: quietLogger,
@@ -120,8 +126,16 @@ describe('a backup', () => {
 });
 
 const key = (change: Partial<KeyAge> = {}): KeyAge => ({
-  ...{ keyId, name: 'release', epoch: 3, ageMs: 2 * HOUR, standing: 'active', stored: true },
-  ...{ gone: [], lacks: 0, repairable: true, durable: true },
+  keyId,
+  name: 'release',
+  epoch: 3,
+  ageMs: 2 * HOUR,
+  standing: 'active',
+  stored: true,
+  gone: [],
+  lacks: 0,
+  repairable: true,
+  durable: true,
   ...change,
 });
 

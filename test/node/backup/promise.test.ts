@@ -15,7 +15,10 @@ afterEach(() => cluster.stop());
 async function restored({ disk, deps, peerId }: TestNode): Promise<Map<string, Uint8Array>> {
   const next = new Map([...disk].filter(([key]) => key.startsWith('shares!')));
   const { items } = collect({
-    ...{ store: memoryKeyValue(disk), keystore: deps.keystore, boot: 1, clock: testClock() },
+    store: memoryKeyValue(disk),
+    keystore: deps.keystore,
+    boot: 1,
+    clock: testClock(),
     roster: { self: peerId, view: deps.roster() },
     files: { key: identity, genesis: { bytes: head().genesis } as never },
   });

@@ -24,7 +24,8 @@ import { all, canary, clusterId, head, identity, keyId, passphrase, sourceOf } f
 const self = peerIdOf(identity);
 const wiped = '05'.repeat(32) as KeyId;
 const stored = () => ({
-  ...{ share: { index: 1, signingShare: canary.slice() }, epoch: 3 },
+  share: { index: 1, signingShare: canary.slice() },
+  epoch: 3,
   attached: utf8Bytes('a'),
 });
 
@@ -33,7 +34,11 @@ let store: KeyValue;
 let source: KeySource;
 const openKeys = async (on: KeyValue, from: KeySource) => {
   const keystore = await Keystore.open({
-    ...{ kv: on.sub('shares'), clusterId, self, random, source: from },
+    kv: on.sub('shares'),
+    clusterId,
+    self,
+    random,
+    source: from,
   });
   return { keystore, stops: await StoppedKeys.open(on.sub('stopped'), keystore) };
 };
@@ -67,7 +72,10 @@ it('on the disk', async () => {
 it('on a host that comes back from its backup', async () => {
   const { keystore } = await openKeys(store, source);
   const backup = collect({
-    ...{ store, keystore, boot: 7, clock: testClock() },
+    store,
+    keystore,
+    boot: 7,
+    clock: testClock(),
     roster: { self, view: { clusterId, clusterName: 'lab' } as RosterView },
     files: { key: identity, genesis: { bytes: head().genesis } as never },
   });

@@ -18,7 +18,10 @@ it('has its share and that it is stopped, in the form that older versions refuse
   await keyEverywhere(cluster);
   const make = () =>
     collect({
-      ...{ store: memoryKeyValue(a.disk), keystore: a.deps.keystore, boot: 1, clock: testClock() },
+      store: memoryKeyValue(a.disk),
+      keystore: a.deps.keystore,
+      boot: 1,
+      clock: testClock(),
       roster: { self: a.peerId, view: a.deps.roster() },
       files: { key: identity, genesis: { bytes: head().genesis } as never },
     });

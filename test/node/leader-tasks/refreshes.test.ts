@@ -29,7 +29,8 @@ function world(failing = false) {
   const ids: string[] = [];
   const subjects = new Set<string>();
   const deps = {
-    ...{ clock, logger: quietLogger },
+    clock,
+    logger: quietLogger,
     keys: (): readonly KeyAge[] => [
       {
         repairable: true,

@@ -28,7 +28,10 @@ function scene() {
       peer === faithful ? Promise.resolve(encode({ v: 1, ...report })) : new Promise(() => {}),
   };
   const repairs = new Repairs({
-    ...{ self, clock, log: quietLogger, direct: direct as Direct },
+    self,
+    clock,
+    log: quietLogger,
+    direct: direct as Direct,
     repairer: { ordered: async () => report, useOrders: () => {} },
     leader: () => self,
     submit: async () => {},

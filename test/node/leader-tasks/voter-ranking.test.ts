@@ -26,13 +26,20 @@ function observer(
   let now = 0;
   const clock = { now: () => now };
   const peers = others.map(({ peerId, connectedMs, rttMs = 1 }) => ({
-    ...{ peerId, rttMs, connected: connectedMs > 0, fresh: true },
+    peerId,
+    rttMs,
+    connected: connectedMs > 0,
+    fresh: true,
     announcement: { capabilities: KNOWN, resources: null },
   }));
   const connectedMs = (peer: PeerId) =>
     others.find(({ peerId }) => peerId === peer)?.connectedMs ?? 0;
   const deps = {
-    ...{ self, clock, known: KNOWN, term: () => 1 as Term, history: () => [] },
+    self,
+    clock,
+    known: KNOWN,
+    term: () => 1 as Term,
+    history: () => [],
     network: { peers: () => peers, presence: { connectedMs }, announcer: { isReady } },
     roster: () => ({ voters: [a, b, c] }),
     weights: { uptime: 1, capabilities: 0, resources: 0, network: 0, experience: 0 },

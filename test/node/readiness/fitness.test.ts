@@ -29,7 +29,8 @@ function host() {
     store: { root, refusal: () => undefined, freeBytes: async () => room.bytes },
     network: { peers, clocks: { ownErrorMs: () => 0 } },
     roster: { view: { members } },
-    ...{ clock, log: quietLogger },
+    clock,
+    log: quietLogger,
     changed: () =>
       void kinds.push(
         fitness
@@ -40,7 +41,9 @@ function host() {
   } as unknown as FitnessDeps);
   fitness.start();
   return {
-    ...{ connected, kinds, room },
+    connected,
+    kinds,
+    room,
     freeze() {
       thaw = Promise.withResolvers();
     },

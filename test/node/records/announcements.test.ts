@@ -22,9 +22,20 @@ const kind = announcementKind(clusterId, 'lab');
 
 function wordOf(who: Signer, seq = 1, boot = 1): Uint8Array {
   const word: Announcement = {
-    ...{ v: 1, peerId: who.peerId, boot, seq, run: new Uint8Array(8), addrs: [], role: null },
-    ...{ partyReady: true, draining: false, capabilities: { suites: [], protocols: [] }, load: 0 },
-    ...{ rosterEpoch: view.epoch, configHash: '', version: '0.0.0' },
+    v: 1,
+    peerId: who.peerId,
+    boot,
+    seq,
+    run: new Uint8Array(8),
+    addrs: [],
+    role: null,
+    partyReady: true,
+    draining: false,
+    capabilities: { suites: [], protocols: [] },
+    load: 0,
+    rosterEpoch: view.epoch,
+    configHash: '',
+    version: '0.0.0',
   };
   return sealAnnouncement(clusterId, who, word);
 }
@@ -45,7 +56,10 @@ function world(old: readonly Signer[] = []) {
       book.take({ announcement: openAnnouncement(clusterId, sealed), sealed, ageMs }, clock.now());
     hear(wordOf(who));
     const words = new LastWords({
-      ...{ self: who.peerId, clock, log: quietLogger, roster: () => view },
+      self: who.peerId,
+      clock,
+      log: quietLogger,
+      roster: () => view,
       direct: net.join(who.peerId).direct,
       announcer: { entry: (peer) => book.get(peer) },
       tags: { supports: (peer) => !old.some(({ peerId }) => peerId === peer) },
@@ -61,7 +75,8 @@ function world(old: readonly Signer[] = []) {
 describe('the kind', () => {
   it('takes what a member signed about itself, at its own address and no other', () => {
     expect(kind.verify(at(ben), wordOf(ben))).toEqual({
-      ...{ writer: ben.peerId, type: 'application/vnd.bzzz.announcement+cbor' },
+      writer: ben.peerId,
+      type: 'application/vnd.bzzz.announcement+cbor',
     });
     expect(() => kind.verify(at(ben), wordOf(cyd))).toThrow(/is not the address of what/);
     const elsewhere = parseConcrete(formatOf(ben).replace('lab', 'den'));
@@ -86,8 +101,13 @@ describe('the last announcement', () => {
     hear(wordOf(ben, 7), 2_000);
     clock.advance(10_000);
     expect(await open(ben)).toMatchObject({
-      ...{ address: formatOf(ben), writer: ben.peerId, source: 'cache', stale: false },
-      ...{ version: null, holders: [ada.peerId], time: '2025-12-31T23:59:58.000Z' },
+      address: formatOf(ben),
+      writer: ben.peerId,
+      source: 'cache',
+      stale: false,
+      version: null,
+      holders: [ada.peerId],
+      time: '2025-12-31T23:59:58.000Z',
     });
     clock.advance(20_000);
     expect(await open(ben)).toMatchObject({ stale: true, source: 'cache' });
@@ -104,7 +124,9 @@ describe('the last announcement', () => {
     clock.advance(40_000);
     itself.hear(wordOf(ben, 9));
     expect(await open(ben)).toMatchObject({
-      ...{ source: 'sync', stale: false, holders: [ben.peerId] },
+      source: 'sync',
+      stale: false,
+      holders: [ben.peerId],
     });
   });
 

@@ -101,8 +101,16 @@ const CHARACTERS: readonly Character[] = [
   { faults: { twin: 1, loss: 1 }, aims: [[]] },
   {
     faults: {
-      ...{ crash: 2, power: 2, pause: 2, split: 1, isolate: 2, 'one-way': 1, loss: 1 },
-      ...{ 'full-disk': 1, replay: 1, cancel: 1 },
+      crash: 2,
+      power: 2,
+      pause: 2,
+      split: 1,
+      isolate: 2,
+      'one-way': 1,
+      loss: 1,
+      'full-disk': 1,
+      replay: 1,
+      cancel: 1,
     },
     aims: AIMS,
   },
@@ -131,7 +139,8 @@ export function planOf(rng: Rng, more: Rng): Plan {
   const change = makesKeys || refreshed ? 'none' : more.pick(CHANGES);
   return {
     hosts: holders + (spare ? 1 : 0),
-    ...{ threshold, holders },
+    threshold,
+    holders,
     keygens: makesKeys ? 1 : 0,
     refreshes: refreshed ? 1 : 0,
     reshares: change === 'reshare' ? 1 + more.below(2) : 0,

@@ -126,12 +126,20 @@ export class Process {
     const source = { kind: 'file' as const, path: 'key', read: async () => [KEY.slice()] };
     const self = host.id;
     const keystore = await Keystore.open({
-      ...{ kv: kv.sub('shares'), clusterId, self, random, source },
+      kv: kv.sub('shares'),
+      clusterId,
+      self,
+      random,
+      source,
     });
     const deps: PartyDeps = {
       roster: () => world.roster,
-      ...{ direct: this.endpoint.direct, gossip: this.endpoint.gossip },
-      ...{ clock, random, signer, logger },
+      direct: this.endpoint.direct,
+      gossip: this.endpoint.gossip,
+      clock,
+      random,
+      signer,
+      logger,
       pool: staticPool(world.announced),
       reach: { roundTrip: () => null, isReady: () => true, addresses: () => [], sighted: () => {} },
       tags: allOfToday,
@@ -149,7 +157,11 @@ export class Process {
         logger,
       }),
       sessions: await SessionStore.open({
-        ...{ kv: kv.sub('sessions'), clusterId, signer, clock, logger },
+        kv: kv.sub('sessions'),
+        clusterId,
+        signer,
+        clock,
+        logger,
       }),
       outbox: await Outbox.open({ kv: kv.sub('results'), logger }),
       answers: kv.sub('answers'),
@@ -196,7 +208,9 @@ export class Process {
         quiet(fields, message);
         if (!this.dead) world.checker.alarmed(this, message, fields);
       },
-      ...{ warn: quiet, info: quiet, debug: quiet },
+      warn: quiet,
+      info: quiet,
+      debug: quiet,
       child: () => logger,
     };
     return logger;

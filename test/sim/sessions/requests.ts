@@ -52,7 +52,10 @@ export function askKey(
   const name = `key-${world.unique()}`;
   const wish = newWish(process, `key ${name} from`, undefined, undefined, false);
   const request = {
-    ...{ name, suite: 'ed25519', threshold, timeoutMs: world.plan.ttlMs },
+    name,
+    suite: 'ed25519',
+    threshold,
+    timeoutMs: world.plan.ttlMs,
     participants: parties.map(({ id }) => id),
   };
   const work = process.party?.createKey(request, wish.abort.signal).then(({ keyId }) => keyId);
@@ -82,7 +85,9 @@ export function askReshare(
   const to = `${threshold} of ${parties.map(({ name }) => name).join()}`;
   const wish = newWish(process, `reshare of ${key.name} to ${to} by`, undefined, undefined, false);
   const request = {
-    ...{ key: key.keyId, threshold, timeoutMs: world.plan.ttlMs },
+    key: key.keyId,
+    threshold,
+    timeoutMs: world.plan.ttlMs,
     participants: parties.map(({ id }) => id),
   };
   const work = process.party?.changeKey(request, wish.abort.signal);
@@ -115,9 +120,16 @@ function newWish(
 ): Wish {
   const { host, world } = process;
   return {
-    ...{ what: `${what} ${host.name}`, host, process, askedAt: world.now, key, message, fresh },
+    what: `${what} ${host.name}`,
+    host,
+    process,
+    askedAt: world.now,
+    key,
+    message,
+    fresh,
     abort: new AbortController(),
-    ...{ answer: undefined, error: undefined },
+    answer: undefined,
+    error: undefined,
   };
 }
 

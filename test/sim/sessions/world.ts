@@ -82,8 +82,12 @@ export class World {
   get announced(): readonly AnnouncedParty[] {
     const suites = [...this.suites.keys()];
     return [...this.roster.members.values()].map(({ peerId, role }) => ({
-      ...{ peerId, role, suites },
-      ...{ ready: true, draining: false, fresh: true },
+      peerId,
+      role,
+      suites,
+      ready: true,
+      draining: false,
+      fresh: true,
     }));
   }
 
@@ -169,10 +173,15 @@ export class World {
     );
     return {
       clusterId: this.clusterId,
-      ...{ clusterName: 'lab', tag: 'lab', founder: peers[0] as PeerId },
-      ...{ epoch: 1 as Epoch, term: 0 as Term, head: new Uint8Array(32) },
+      clusterName: 'lab',
+      tag: 'lab',
+      founder: peers[0] as PeerId,
+      epoch: 1 as Epoch,
+      term: 0 as Term,
+      head: new Uint8Array(32),
       members,
-      ...{ voters: [], recoveries: [] },
+      voters: [],
+      recoveries: [],
       standing: (peer) => (members.has(peer) ? 'member' : 'stranger'),
     };
   }

@@ -90,7 +90,10 @@ export class Process implements DiskUser {
     const { direct } = this.endpoint;
     const kv = host.disk.port(this);
     const store = await VersionStore.open({
-      ...{ kv, clusterId, nextTurn, random: world.randomOf(host) },
+      kv,
+      clusterId,
+      nextTurn,
+      random: world.randomOf(host),
       memberCount: () => world.hosts.length,
       mayWrite: (author, { agent }) => {
         if (!host.knows(author)) return undefined;
@@ -101,16 +104,32 @@ export class Process implements DiskUser {
     const owed = await Owed.open({ kv, store, contents });
     const log = this.#logger();
     const exchange = new Exchange({
-      ...{ signer, clusterId, store, contents, owed, direct, tags: allOfToday },
-      ...{ clock, log, isOpen: () => true, roundTrip: () => null, isSilent: () => false },
-      ...{ wentBack: () => {}, verifyAhead: nextTurn },
+      signer,
+      clusterId,
+      store,
+      contents,
+      owed,
+      direct,
+      tags: allOfToday,
+      clock,
+      log,
+      isOpen: () => true,
+      roundTrip: () => null,
+      isSilent: () => false,
+      wentBack: () => {},
+      verifyAhead: nextTurn,
       voters: () => world.hosts.map(({ id }) => id),
       members: () => world.hosts.map(({ id }) => id).filter((id) => host.knows(id)),
       forked: (one, other) => checker.accused(one, other),
       refused: (peer, reason) => checker.fail('A5', `${host.name} refuses ${peer}: ${reason}`),
     });
     const writing = new Writing({
-      ...{ store, contents, exchange, signer, clusterId, clock },
+      store,
+      contents,
+      exchange,
+      signer,
+      clusterId,
+      clock,
       members: () => world.hosts.map(({ id }) => id).filter((id) => host.knows(id)),
     });
     await this.lives();
@@ -131,7 +150,10 @@ export class Process implements DiskUser {
       if (world.traces && !this.dead) world.say(host, `   ${message} ${JSON.stringify(fields)}`);
     };
     const logger: Logger = {
-      ...{ error: say, warn: say, info: say, debug: say },
+      error: say,
+      warn: say,
+      info: say,
+      debug: say,
       child: () => logger,
     };
     return logger;

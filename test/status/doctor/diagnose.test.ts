@@ -124,7 +124,10 @@ describe('a diagnosis', () => {
   it('hands on what is wrong with the settings', () => {
     const [found] = badSettings({ code: 'BAD_CONFIG', message: 'node.listn', try: 'correct it' });
     expect(found).toEqual({
-      ...{ id: 'settings', level: 'error', text: 'node.listn', remedy: 'correct it' },
+      id: 'settings',
+      level: 'error',
+      text: 'node.listn',
+      remedy: 'correct it',
     });
   });
 });

@@ -8,7 +8,10 @@ import type {
 } from '../../../src/net/diagnostics/types.ts';
 
 const HOST: HostFacts = {
-  ...{ isService: false, dataDir: '/data', listen: [], entrances: [] },
+  isService: false,
+  dataDir: '/data',
+  listen: [],
+  entrances: [],
   disk: { freeBytes: 1e9, isReadOnly: false },
   interfaces: [{ name: 'eth0', isUp: true, hasMulticast: true, addresses: ['10.0.0.1'] }],
   mdns: { isEnabled: true },
@@ -17,15 +20,30 @@ const HOST: HostFacts = {
 const open = (host: number) => ({ address: `10.0.0.${host}:4750`, reach: 'open' }) as const;
 
 export const member = (host: number, changes: Partial<MemberFacts> = {}): MemberFacts => ({
-  ...{ name: `n${host}`, givenName: `n${host}`, peerId: `peer${host}`, isVoter: true },
-  ...{ isConnected: true, isDetour: false, rttMs: 1, version: '2', aheadMs: 0 },
-  ...{ there: open(host), back: open(1) },
+  name: `n${host}`,
+  givenName: `n${host}`,
+  peerId: `peer${host}`,
+  isVoter: true,
+  isConnected: true,
+  isDetour: false,
+  rttMs: 1,
+  version: '2',
+  aheadMs: 0,
+  there: open(host),
+  back: open(1),
   ...changes,
 });
 
 const NODE: NodeFacts = {
-  ...{ peerId: 'peer1', givenName: 'n1', version: '2', isVoter: true, standing: 'member' },
-  ...{ missingAddresses: [], copies: [], risks: [], members: [member(2), member(3)] },
+  peerId: 'peer1',
+  givenName: 'n1',
+  version: '2',
+  isVoter: true,
+  standing: 'member',
+  missingAddresses: [],
+  copies: [],
+  risks: [],
+  members: [member(2), member(3)],
 };
 
 const DAEMON: DaemonFacts = { is: 'none', socket: '/data/control.sock', hasNode: true };

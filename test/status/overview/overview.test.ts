@@ -19,13 +19,21 @@ const key = (
 };
 const peer = (peerId: string, more: object = {}) =>
   ({
-    ...{ peerId, ready: true, connected: true, rttMs: 2, version: '0.2.0', addrs: [] },
+    peerId,
+    ready: true,
+    connected: true,
+    rttMs: 2,
+    version: '0.2.0',
+    addrs: [],
     ...more,
   }) as unknown as PeerDocument;
 
 const look = (more: Partial<OverviewInput> = {}) =>
   overviewOf({
-    ...{ self: 'attic', version: '0.2.0', wallMs: Date.UTC(2026, 0, 1), unready: [] },
+    self: 'attic',
+    version: '0.2.0',
+    wallMs: Date.UTC(2026, 0, 1),
+    unready: [],
     uptimeMs: 60_000,
     working: new Set(HOSTS),
     roster: {
@@ -35,7 +43,12 @@ const look = (more: Partial<OverviewInput> = {}) =>
     peers: [peer('cellar'), peer('shed')],
     silentMs: () => 1_000,
     leader: undefined,
-    ...{ keys: [], sessions: [], warnings: [], acts: [], health: [], metrics: [] },
+    keys: [],
+    sessions: [],
+    warnings: [],
+    acts: [],
+    health: [],
+    metrics: [],
     ...more,
   });
 
@@ -101,15 +114,23 @@ describe('the overview of a cluster', () => {
     const times = { createdAt: 'a', expiresAt: 'b', initiator: 'cellar' };
     const sessions = [
       {
-        ...{ sessionId: '11', ...times, needs: 1 },
+        sessionId: '11',
+        ...times,
+        needs: 1,
         approval: {
-          ...{ state: 'waiting', key: 'release', purpose: 'v2', requester: 'shed' },
-          ...{ messageHash: 'ab', messageSize: 5, what: { text: 'a letter' } },
+          state: 'waiting',
+          key: 'release',
+          purpose: 'v2',
+          requester: 'shed',
+          messageHash: 'ab',
+          messageSize: 5,
+          what: { text: 'a letter' },
         },
       },
       { sessionId: '22', ...times, approval: { state: 'approved' } },
       {
-        ...{ sessionId: '3'.repeat(64), ...times },
+        sessionId: '3'.repeat(64),
+        ...times,
         change: { state: 'open', answer: 'waiting', key: 'coins', after: null, needs: 2 },
       },
     ] as unknown as SessionDocument[];

@@ -46,13 +46,21 @@ export const newKey = (
 const peers = ({ nodes }: FaultRig): readonly string[] => nodes.map(({ peerId }) => peerId);
 
 export const signing: Protocol = {
-  ...{ name: 'sign', kind: 'sign', key: () => 'main', roles: both, prepare: nothing },
+  name: 'sign',
+  kind: 'sign',
+  key: () => 'main',
+  roles: both,
+  prepare: nothing,
   request: (rig, id, ttlMs) => rig.sign(rig.node(0), 'main', id, ttlMs),
   result: () => 'main',
 };
 
 export const generation: Protocol = {
-  ...{ name: 'keygen', kind: 'keygen', key: () => 'main', roles: both, prepare: nothing },
+  name: 'keygen',
+  kind: 'keygen',
+  key: () => 'main',
+  roles: both,
+  prepare: nothing,
   request(rig, id, ttlMs) {
     const body = newKey(id, peers(rig), thresholdOf(rig.nodes.length), ttlMs);
     return rig.node(0).post('/v1/keys', body, CLIENT_MS);
@@ -61,7 +69,11 @@ export const generation: Protocol = {
 };
 
 export const refresh: Protocol = {
-  ...{ name: 'refresh', kind: 'reshare', key: () => 'main', roles: both, prepare: nothing },
+  name: 'refresh',
+  kind: 'reshare',
+  key: () => 'main',
+  roles: both,
+  prepare: nothing,
   request: (rig, _id, timeoutMs) =>
     rig.node(0).post('/v1/keys/main/refresh', { timeoutMs }, CLIENT_MS),
   result: () => 'main',
@@ -76,7 +88,9 @@ async function nextHolders(rig: FaultRig): Promise<readonly string[]> {
 }
 
 export const reshare: Protocol = {
-  ...{ name: 'reshare', kind: 'reshare', key: (rig) => rig.moving },
+  name: 'reshare',
+  kind: 'reshare',
+  key: (rig) => rig.moving,
   prepare: (rig) => rig.freshMoving(),
   // Of the third and the fourth node one leaves, and the other joins.
   roles: (rig) =>
@@ -94,7 +108,9 @@ export const reshare: Protocol = {
 const loserOf = ({ nodes }: FaultRig): number => nodes.length - 1;
 
 export const repair: Protocol = {
-  ...{ name: 'repair', kind: 'repair', key: () => 'main' },
+  name: 'repair',
+  kind: 'repair',
+  key: () => 'main',
   roles: (rig) => ({
     asking: [0],
     helping: others(rig).filter((i) => i !== loserOf(rig)),

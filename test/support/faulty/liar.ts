@@ -43,11 +43,14 @@ function remember(topic: string, body: Uint8Array): void {
 /** It sends more than anybody may, so its own limits must not keep it from that. */
 const { gossipBytes, noteBytes, directFrameBytes } = LIMITS;
 const TOO_LONG = {
-  ...{ request: directFrameBytes, send: directFrameBytes },
-  ...{ note: noteBytes + 1, gossip: gossipBytes + 1 },
+  request: directFrameBytes,
+  send: directFrameBytes,
+  note: noteBytes + 1,
+  gossip: gossipBytes + 1,
 };
 Object.assign(LIMITS, {
-  ...{ gossipBytes: 2 * gossipBytes, noteBytes: 2 * noteBytes },
+  gossipBytes: 2 * gossipBytes,
+  noteBytes: 2 * noteBytes,
   directFrameBytes: 2 * directFrameBytes,
 });
 

@@ -78,7 +78,9 @@ async function tried(cluster: Cluster, options: TrialOptions): Promise<Trial> {
   const after = await heap();
   const namedBy = await named(five, member);
   return {
-    ...{ idle, faulty, namedBy },
+    idle,
+    faulty,
+    namedBy,
     grownMib: after.map((mib, i) => Math.round(mib - (before[i] ?? 0))),
     logKibPerMinute: logs.map((bytes) => Math.round((bytes / 1_024 / faulty.ms) * 60_000)),
     removedMs: await removed(five, member),

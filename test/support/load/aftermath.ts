@@ -53,7 +53,8 @@ export async function aftermathOf(
     lost: [...missing, ...wrong.map(([one]) => one)].map(({ address }) => address),
     replaced: others.length,
     split: split.map(({ address }) => address),
-    ...{ readMs, agreedMs: performance.now() - began - readMs },
+    readMs,
+    agreedMs: performance.now() - began - readMs,
   };
 }
 

@@ -27,7 +27,9 @@ describe('the tally of a soak', () => {
     }
     expect(tally.ratio).toBe(0.5);
     expect(tally.report().sign).toMatchObject({
-      ...{ asked: 4, answered: 2, elsewhere: 1 },
+      asked: 4,
+      answered: 2,
+      elsewhere: 1,
       failed: { 'TIMEOUT: party ID silent for N s': 2 },
     });
   });

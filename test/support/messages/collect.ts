@@ -138,8 +138,11 @@ function thrownAt(place: Place, calls: readonly Place[]): readonly Thrown[] {
   const forms = (given: Given): readonly Thrown[] =>
     textsOf(code, given).flatMap((one) =>
       textsOf(message, given).map((text) => ({
-        ...{ file: place.source.file, code: one, message: text },
-        ...{ why: optionText(options, 'why', given), hint: optionText(options, 'hint', given) },
+        file: place.source.file,
+        code: one,
+        message: text,
+        why: optionText(options, 'why', given),
+        hint: optionText(options, 'hint', given),
       })),
     );
   const here = forms(plain);
@@ -158,7 +161,9 @@ function loggedAt(place: Place): readonly Logged[] {
   if (!isLog || text === undefined) return [];
   const given = place.source.constants;
   return textsOf(text, given).map((one) => ({
-    ...{ file: place.source.file, level: level as Logged['level'], text: one },
+    file: place.source.file,
+    level: level as Logged['level'],
+    text: one,
     hint: optionText(fields, 'hint', given),
     fields: nodesAt(fields, 'properties').map((p) => nameOf(nodeAt(p, 'key'))),
   }));

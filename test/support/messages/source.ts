@@ -80,7 +80,8 @@ export function sources(): readonly Source[] {
   const own = trees.map(({ tree }) => constantsOf(tree));
   const all = new Map(own.flatMap((one) => [...one]));
   return trees.map(({ file, tree }, i) => ({
-    ...{ file, tree },
+    file,
+    tree,
     constants: new Map([...all, ...(own[i] ?? [])]),
   }));
 }

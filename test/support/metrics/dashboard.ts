@@ -183,11 +183,17 @@ export function dashboard(): object {
       }
       height = kind === 'stat' ? 4 : 8;
       panels.push({
-        ...{ id: panels.length + 1, type: kind, title: name, datasource: SOURCE },
+        id: panels.length + 1,
+        type: kind,
+        title: name,
+        datasource: SOURCE,
         gridPos: { x, y, w, h: height },
         fieldConfig: { defaults: { unit, min: 0 }, overrides: [] },
         targets: queries.map(([expr, legendFormat], i) => ({
-          ...{ refId: String.fromCharCode(65 + i), datasource: SOURCE, expr, legendFormat },
+          refId: String.fromCharCode(65 + i),
+          datasource: SOURCE,
+          expr,
+          legendFormat,
         })),
       });
       x += w;
@@ -195,21 +201,25 @@ export function dashboard(): object {
     y += height;
   }
   return {
-    ...{
-      title: 'bzzz',
-      uid: 'bzzz',
-      schemaVersion: 39,
-      version: 1,
-      editable: true,
-      refresh: '30s',
-    },
+    title: 'bzzz',
+    uid: 'bzzz',
+    schemaVersion: 39,
+    version: 1,
+    editable: true,
+    refresh: '30s',
     time: { from: 'now-6h', to: 'now' },
     templating: {
       list: [
         { name: 'source', label: 'Data source', type: 'datasource', query: 'prometheus' },
         {
-          ...{ name: 'instance', label: 'Host', type: 'query', datasource: SOURCE, refresh: 2 },
-          ...{ query: 'label_values(bzzz_info, instance)', multi: true, includeAll: true },
+          name: 'instance',
+          label: 'Host',
+          type: 'query',
+          datasource: SOURCE,
+          refresh: 2,
+          query: 'label_values(bzzz_info, instance)',
+          multi: true,
+          includeAll: true,
           allValue: '.*',
         },
       ],

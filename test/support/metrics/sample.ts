@@ -7,21 +7,37 @@ export const SAMPLE: MetricsInput = {
   version: '0.1.0',
   backends: [
     {
-      ...{ component: 'dht', backend: 'hybrid', active: 'real', percent: 30 },
-      ...{ isolated: true, generation: 2, previous: [] },
+      component: 'dht',
+      backend: 'hybrid',
+      active: 'real',
+      percent: 30,
+      isolated: true,
+      generation: 2,
+      previous: [],
     },
   ],
   metrics: [
     {
-      ...{ component: 'dht', mock_requests: 3, real_requests: 5 },
-      ...{ fallback_events: 2, recovery_events: 1 },
-      ...{ avg_latency_mock: 4, avg_latency_real: 14, error_rate_mock: 0, error_rate_real: 0.25 },
+      component: 'dht',
+      mock_requests: 3,
+      real_requests: 5,
+      fallback_events: 2,
+      recovery_events: 1,
+      avg_latency_mock: 4,
+      avg_latency_real: 14,
+      error_rate_mock: 0,
+      error_rate_real: 0.25,
     },
   ],
   health: [
     {
-      ...{ component: 'dht', backend: 'hybrid', status: 'degraded', error_count: 7 },
-      ...{ last_check: '2026-01-01T00:00:00.000Z', latency_ms: 12, reason: 'a "quoted"\nreason' },
+      component: 'dht',
+      backend: 'hybrid',
+      status: 'degraded',
+      error_count: 7,
+      last_check: '2026-01-01T00:00:00.000Z',
+      latency_ms: 12,
+      reason: 'a "quoted"\nreason',
     },
   ],
   records: new Map([
@@ -40,7 +56,9 @@ export const SAMPLE: MetricsInput = {
   sessions: {
     ended: [{ kind: 'sign', name: 'completed', count: 2, ms: 500 }],
     phases: [{ kind: 'keygen', name: 'storing', count: 1, ms: 40 }],
-    ...{ running: 1, waiting: 3, dropped: 4 },
+    running: 1,
+    waiting: 3,
+    dropped: 4,
   },
   figures: FIGURES.map(({ read: _read, ...figure }) => ({
     ...figure,

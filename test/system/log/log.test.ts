@@ -160,7 +160,9 @@ describe('secrets (K3, N3)', () => {
 
   it('shows numbers under any name, and no lists of them', () => {
     expect(redact({ shares: 3, share: [1, 2], nonces: 5n })).toEqual({
-      ...{ shares: 3, share: '[hidden]', nonces: '[hidden]' },
+      shares: 3,
+      share: '[hidden]',
+      nonces: '[hidden]',
     });
   });
 

@@ -44,11 +44,9 @@ class World {
 
   static #versions(kv: KeyValue, name: string, run = 0): Promise<VersionStore> {
     return VersionStore.open({
-      ...{
-        kv: kv.sub(`versions-${name}`),
-        clusterId: CLUSTER,
-        random: testRandom(`${name}${run}`),
-      },
+      kv: kv.sub(`versions-${name}`),
+      clusterId: CLUSTER,
+      random: testRandom(`${name}${run}`),
       nextTurn: async () => {},
       mayWrite: () => true,
       memberCount: () => 3,
@@ -58,7 +56,9 @@ class World {
   #open(): LinkIndex {
     const all = this.#store;
     const store = {
-      ...{ life: all.life, placeOf: all.placeOf.bind(all), head: all.head.bind(all) },
+      life: all.life,
+      placeOf: all.placeOf.bind(all),
+      head: all.head.bind(all),
       get end() {
         return all.end;
       },
@@ -68,7 +68,9 @@ class World {
       },
     };
     return new LinkIndex({
-      ...{ kv: this.#kv.sub('links'), store, nextTurn: async () => {} },
+      kv: this.#kv.sub('links'),
+      store,
+      nextTurn: async () => {},
       content: async ({ temporal }, where) => {
         if (where === 'here' && this.isAway) return undefined;
         if (where === 'anywhere') this.asked++;
@@ -115,8 +117,13 @@ class World {
     const pin = content === null ? null : contentPin(content);
     if (pin !== null && content !== null) this.contents.set(pin, content);
     const version = sealVersion(this.#signer, CLUSTER, {
-      ...{ at: address, seq: 1 + (before?.seq ?? 0), timeMs: 0, pin, type },
-      ...{ parents: before === undefined ? [] : [before.id], size: content?.length ?? 0 },
+      at: address,
+      seq: 1 + (before?.seq ?? 0),
+      timeMs: 0,
+      pin,
+      type,
+      parents: before === undefined ? [] : [before.id],
+      size: content?.length ?? 0,
     });
     this.#newest.set(address, version);
     return version;
@@ -167,7 +174,11 @@ describe('links of decisions', () => {
     const { found } = await world.walks().find(at('d'), { back: true, type: 'depends-on' });
     expect(found).toEqual([
       {
-        ...{ address: at('b'), depth: 1, type: 'depends-on', from: at('b'), to: at('d') },
+        address: at('b'),
+        depth: 1,
+        type: 'depends-on',
+        from: at('b'),
+        to: at('d'),
         words: expect.objectContaining({ id: 'b', kind: 'architecture', status: 'accepted' }),
       },
     ]);

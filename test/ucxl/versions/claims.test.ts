@@ -17,10 +17,16 @@ const [ann, bob] = ['ann', 'bob'] as PeerId[] as [PeerId, PeerId];
 const [x, y] = ['x', 'y'] as VersionId[] as [VersionId, VersionId];
 const claimed: Claim = { by: ann, id: x, bindsUntil: 100 };
 const claim = (by: PeerId, id: VersionId, here: Standing, now = 0): ClaimInput => ({
-  ...{ type: 'claim', by, id, here, now },
+  type: 'claim',
+  by,
+  id,
+  here,
+  now,
 });
 const next = (by: PeerId, id: VersionId, now = 0): Claim => ({
-  ...{ by, id, bindsUntil: now + BINDS_MS },
+  by,
+  id,
+  bindsUntil: now + BINDS_MS,
 });
 
 describe('a voter', () => {

@@ -33,9 +33,16 @@ afterAll(async () => {
 const { peerId: author } = await testSigner('writer');
 const textOf = (n: number): Uint8Array => utf8Bytes(`${n} ${'x'.repeat(500)}`);
 const versionOf = (n: number): Version => ({
-  ...{ id: `${n}` as VersionId, author, envelope: new Uint8Array(), parents: [], timeMs: 0 },
-  ...{ at: `ucxl://shared:notes@lab:many/${n}`, seq: 1, type: 'text/plain' },
-  ...{ pin: contentPin(textOf(n)), size: textOf(n).length },
+  id: `${n}` as VersionId,
+  author,
+  envelope: new Uint8Array(),
+  parents: [],
+  timeMs: 0,
+  at: `ucxl://shared:notes@lab:many/${n}`,
+  seq: 1,
+  type: 'text/plain',
+  pin: contentPin(textOf(n)),
+  size: textOf(n).length,
 });
 /** A feed of any length that takes no memory. */
 const feed = {
@@ -103,12 +110,15 @@ it(`${COUNT} contents are noted as missing, and kept, in flat time and memory`, 
 it(`of ${COUNT} versions of one address all but 100 lose their contents, at an even pace`, async () => {
   const { kv, contents } = await open('one address');
   const versionAt = (n: number): Version => ({
-    ...{ ...versionOf(n), at: 'ucxl://shared:notes@lab:one/page', seq: n + 1 },
+    ...versionOf(n),
+    at: 'ucxl://shared:notes@lab:one/page',
+    seq: n + 1,
     parents: n === 0 ? [] : [`${n - 1}` as VersionId],
   });
   let end = 0;
   const store = {
-    ...{ onAdded: () => () => {}, at: async (n: number) => versionAt(n) },
+    onAdded: () => () => {},
+    at: async (n: number) => versionAt(n),
     get end() {
       return end;
     },
@@ -127,7 +137,13 @@ it(`of ${COUNT} versions of one address all but 100 lose their contents, at an e
   const large = { own: () => new Set<string>(), giveUp: async () => {}, isStoring: () => false };
   const clock = testClock();
   const retention = new Retention({
-    ...{ kv, store, contents, clock, large, log: quietLogger, owed: { look: async () => {} } },
+    kv,
+    store,
+    contents,
+    clock,
+    large,
+    log: quietLogger,
+    owed: { look: async () => {} },
     rule: () => ({ versions: 100, ageMs: 1 }),
   });
   const before = memory();

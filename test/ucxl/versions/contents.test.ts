@@ -86,7 +86,12 @@ function reading(lan: TestLan, host: TestHost, blocks?: BlockStorage) {
   const resolver = new Resolver(
     {},
     {
-      ...{ store, versions, rules, self, clock, logger: quietLogger },
+      store,
+      versions,
+      rules,
+      self,
+      clock,
+      logger: quietLogger,
       ...(blocks === undefined ? {} : { blocks }),
     },
   );

@@ -15,8 +15,15 @@ import { rowKeys } from '../../../src/ucxl/versions/rows.ts';
 import { putText, TestLan } from './support.ts';
 
 const headOf = (at: string, pin: string | null = 'bafkreia'): Head => ({
-  ...{ at, pin, id: 'ab' as VersionId, author: 'n' as PeerId },
-  ...{ seq: 1, timeMs: 0, size: 1, type: 'text/plain', open: 1 },
+  at,
+  pin,
+  id: 'ab' as VersionId,
+  author: 'n' as PeerId,
+  seq: 1,
+  timeMs: 0,
+  size: 1,
+  type: 'text/plain',
+  open: 1,
 });
 
 /** As `VersionStore`, and counts what is read. */

@@ -18,7 +18,13 @@ import { testSigner } from '../../support/world.ts';
 import { CLUSTER, PAGE, putText, TestLan } from './support.ts';
 
 const body: VersionBody = {
-  ...{ at: PAGE, seq: 1, parents: [], timeMs: 0, pin: null, size: 0, type: 'text/plain' },
+  at: PAGE,
+  seq: 1,
+  parents: [],
+  timeMs: 0,
+  pin: null,
+  size: 0,
+  type: 'text/plain',
 };
 
 describe('a member that writes without end', () => {

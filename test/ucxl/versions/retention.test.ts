@@ -27,7 +27,11 @@ const retentionOf = (
     isStoring: () => isStoring(givenUp),
   };
   const retention = new Retention({
-    ...{ ...host, clock: lan.clock, log: quietLogger, rule: () => rule, large },
+    ...host,
+    clock: lan.clock,
+    log: quietLogger,
+    rule: () => rule,
+    large,
   });
   retention.start();
   return { retention, givenUp };

@@ -136,16 +136,24 @@ export class TestLan {
     const forks: (readonly [string, string])[] = [];
     const older: PeerId[] = [];
     const exchange = new Exchange({
-      ...{ clusterId: CLUSTER, store, contents, owed, clock: this.clock },
+      clusterId: CLUSTER,
+      store,
+      contents,
+      owed,
+      clock: this.clock,
       tags: { supports: (peer) => !this.old.has(peer) },
-      ...{ signer, log: quietLogger, isOpen, roundTrip: () => null },
+      signer,
+      log: quietLogger,
+      isOpen,
+      roundTrip: () => null,
       bufferBytes,
       voters: () => this.voters(self),
       members: () => [...this.#members],
       forked: (one, other) => forks.push([one.id, other.id]),
       refused: (_peer, reason) => refused.push(reason),
       wentBack: (peer) => older.push(peer),
-      ...{ isSilent, verifyAhead: verifyVersions },
+      isSilent,
+      verifyAhead: verifyVersions,
       direct: {
         handle: (topic, handler) => void this.#handlers.set(`${self}/${topic}`, handler),
         connected: () => others().filter((peer) => !this.cut(self, peer)),
@@ -170,7 +178,12 @@ export class TestLan {
       },
     });
     const writing = new Writing({
-      ...{ store, contents, exchange, signer, clusterId: CLUSTER, clock: this.clock },
+      store,
+      contents,
+      exchange,
+      signer,
+      clusterId: CLUSTER,
+      clock: this.clock,
       members: () => [self, ...others()],
       ...(rate === undefined ? {} : { rate }),
     });

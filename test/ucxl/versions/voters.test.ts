@@ -121,7 +121,8 @@ it('voters agree beside others that know nothing of versions', async () => {
   for (const { exchange } of lan.hosts) exchange.start();
   lan.clock.advance(5_000);
   await expect(putText(a, 'text', { ifVersion: 0 })).rejects.toMatchObject({
-    ...{ code: 'NO_QUORUM', details: { agreed: 2, need: 3 } },
+    code: 'NO_QUORUM',
+    details: { agreed: 2, need: 3 },
   });
   for (const { exchange } of lan.hosts) await exchange.stop();
 });

@@ -20,7 +20,10 @@ const HEAD = ['TIME', 'VERSION', 'AUTHOR', 'ADDRESS'];
 /** Of a page, which the next one follows without a head. */
 function foundText({ found }: DiscoverDocument, called: Naming, isFirst: boolean): string {
   const rows = found.map(({ address, version, pin, time, writer }) => [
-    ...[time, `${version ?? ''}`.padEnd('VERSION'.length), called(writer), address],
+    time,
+    `${version ?? ''}`.padEnd('VERSION'.length),
+    called(writer),
+    address,
     pin === null ? 'removed' : '',
   ]);
   // Addresses are never shortened, so that they can be copied.

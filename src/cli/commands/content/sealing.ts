@@ -82,8 +82,11 @@ export async function openedRecord(
   for await (const part of opened(client, address, content)) parts.push(part);
   const plain = Buffer.concat(parts);
   return {
-    ...{ ...record, type: 'application/octet-stream', size: plain.length },
-    ...{ bytes: plain.toString('hex'), readers: await readersIn(new Portions(streamOf(bytes))) },
+    ...record,
+    type: 'application/octet-stream',
+    size: plain.length,
+    bytes: plain.toString('hex'),
+    readers: await readersIn(new Portions(streamOf(bytes))),
   };
 }
 

@@ -128,7 +128,10 @@ async function history(context: Context, address: string, o: HistoryFlags): Prom
 }
 
 const rowOf = (called: Naming, one: VersionDocument, number: string): string[] => [
-  ...[number, one.time, sizeOf(one), called(one.author)],
+  number,
+  one.time,
+  sizeOf(one),
+  called(one.author),
   typeText(one.type),
   one.pin ?? 'removed',
 ];

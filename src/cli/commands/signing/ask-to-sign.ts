@@ -62,7 +62,10 @@ export async function askToSign(
     file === undefined && shown === undefined
       ? undefined
       : {
-          ...{ key, fresh, encoding: 'base64', message: toBase64(octets) },
+          key,
+          fresh,
+          encoding: 'base64',
+          message: toBase64(octets),
           ...(shown === undefined ? {} : { shown: toBase64(shown) }),
           ...(file === undefined ? {} : { share: await shareIn(file) }),
         };

@@ -112,7 +112,10 @@ export async function gitSign(context: Context, words: readonly string[]): Promi
   const message = encodeSshSig({ namespace, hash: 'sha512', digest });
   const request = client.call<SignDocument>('POST', '/v1/sign', {
     json: {
-      ...{ key: key.keyId, message: toBase64(message), encoding: 'base64', timeoutMs: SIGN_MS },
+      key: key.keyId,
+      message: toBase64(message),
+      encoding: 'base64',
+      timeoutMs: SIGN_MS,
       ...(text.length > LIMITS.signMessageBytes ? {} : { shown: toBase64(text) }),
     },
     timeoutMs: SIGN_MS + LATE_MS,

@@ -73,14 +73,18 @@ const LIST = 'sign the list that `sha256sum FILE` prints';
 
 const KINDS: Readonly<Record<Format, Kind>> = {
   ssh: {
-    ...{ begin: '-----BEGIN SSH SIGNATURE', suffix: '.sig', hash: 'sha512' },
+    begin: '-----BEGIN SSH SIGNATURE',
+    suffix: '.sig',
+    hash: 'sha512',
     async write({ o: { namespace = NAMESPACE }, publicKey, hash, whole, sign }) {
       const message = encodeSshSig({ namespace, hash: 'sha512', digest: hash.digest() });
       return sshSignatureText(publicKey, namespace, await sign(message, whole));
     },
   },
   minisign: {
-    ...{ begin: 'untrusted comment: ', suffix: '.minisig', hash: 'blake2b512' },
+    begin: 'untrusted comment: ',
+    suffix: '.minisig',
+    hash: 'blake2b512',
     async write({ o, key, publicKey, hash, whole, sign }) {
       const digest = hash.digest();
       const signature = await sign(digest, whole);
@@ -93,7 +97,9 @@ const KINDS: Readonly<Record<Format, Kind>> = {
     },
   },
   signify: {
-    ...{ begin: 'untrusted comment: ', suffix: '.sig', hash: 'sha256' },
+    begin: 'untrusted comment: ',
+    suffix: '.sig',
+    hash: 'sha256',
     mostBytes: LIMITS.termMessageBytes,
     tooLarge: () =>
       tooLarge(
@@ -107,7 +113,9 @@ const KINDS: Readonly<Record<Format, Kind>> = {
     },
   },
   openpgp: {
-    ...{ begin: '-----BEGIN PGP SIGN', suffix: '.asc', hash: 'sha512' },
+    begin: '-----BEGIN PGP SIGN',
+    suffix: '.asc',
+    hash: 'sha512',
     tooLarge: ({ clearsign }) =>
       clearsign === true
         ? tooLarge('the text would stand in one file with its signature', 'leave out --clearsign')

@@ -93,8 +93,12 @@ function signaturePacket(
   return packet(
     PACKET.signature,
     Buffer.concat([
-      ...[encodeOpenPgpHashed(parts), uint(unhashed.length, 2), unhashed, digest.subarray(0, 2)],
-      ...[number(signature.subarray(0, 32)), number(signature.subarray(32))],
+      encodeOpenPgpHashed(parts),
+      uint(unhashed.length, 2),
+      unhashed,
+      digest.subarray(0, 2),
+      number(signature.subarray(0, 32)),
+      number(signature.subarray(32)),
     ]),
   );
 }

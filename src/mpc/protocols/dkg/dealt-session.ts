@@ -251,7 +251,12 @@ function machineDeps(host: Host, { suite: name }: DealtProposal, kind: DealtKind
   const suite = suiteOf(name, suites);
   const dealing = kind.dealing?.({ clusterId, open: openEnvelope, suite });
   return {
-    ...{ self, clusterId, random, signer, open: openEnvelope, suite },
+    self,
+    clusterId,
+    random,
+    signer,
+    open: openEnvelope,
+    suite,
     ...(dealing === undefined ? {} : { dealing }),
     needsClearance: kind.beforeAttesting !== undefined,
   };

@@ -59,7 +59,9 @@ export function sealGatheringToken(
 ): string {
   const usable = addresses.filter((addr) => addr.length <= ADDRESS_BYTES);
   const signed: Signed = {
-    ...{ v: 1, clusterId: new Uint8Array(fromHex(clusterId) ?? []), ...token },
+    v: 1,
+    clusterId: new Uint8Array(fromHex(clusterId) ?? []),
+    ...token,
     addresses: usable.slice(0, LIMITS.invitationAddresses),
   };
   return PREFIX + toBase32(signer.seal(DOMAIN, encode(signed)));

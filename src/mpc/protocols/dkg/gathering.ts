@@ -55,7 +55,9 @@ export type GatheringEffect =
 type GatheringStep = Step<Gathering, GatheringEffect>;
 
 export const newGathering = (byRole: Counts, seats: Gathering['seats']): Gathering => ({
-  ...{ phase: 'open', byRole, seats },
+  phase: 'open',
+  byRole,
+  seats,
 });
 
 /** One step; see the table above. */

@@ -184,7 +184,10 @@ export class Gatherings {
     const terms = { jti, name, suite, threshold, parties, ttlMs: timeoutMs };
     const addresses = reach.addresses();
     const waiting: Waiting = {
-      ...{ jti: toHex(jti), wish, ...ends, stop: [] },
+      jti: toHex(jti),
+      wish,
+      ...ends,
+      stop: [],
       token: sealGatheringToken(this.#clusterId, { ...terms, addresses }, signer),
       deadline: clock.now() + timeoutMs,
       expiresAt: clock.wallMs() + timeoutMs,
@@ -315,7 +318,10 @@ export class Gatherings {
     const { name, suite, composition, trouble } = wish;
     const { signer } = this.#deps;
     return {
-      ...{ name, suite, threshold: composition.threshold, reason: trouble },
+      name,
+      suite,
+      threshold: composition.threshold,
+      reason: trouble,
       ...this.#counts(waiting),
       joined: [...state.seats.keys()].filter((peer) => peer !== signer.peerId),
       token,

@@ -54,7 +54,9 @@ export function planChange(
     throw tooFewHolders(`${counted(absent.length, 'holder')} not connected`, {
       why: `every holder of the next epoch takes part; missing: ${missing.join(', ')}`,
       hint: `start them, or hand the key to those that are there: \`${reshareCommand(key)}\``,
-      ...{ need: parties.length, have, missing },
+      need: parties.length,
+      have,
+      missing,
     });
   }
   const proposal: ReshareProposal = {
@@ -96,7 +98,10 @@ export function planRepair(
     throw tooFewHolders(`${able.length} of ${need} holders can help`, {
       why: `a share is rebuilt by ${need} others, for a holder that is connected`,
       ...(isPossible ? {} : { hint: `if the share is lost, ${WITHOUT_REPAIR}` }),
-      ...{ need, have: able.length, missing, isMember: membership(deps.roster()) },
+      need,
+      have: able.length,
+      missing,
+      isMember: membership(deps.roster()),
     });
   }
   const { peerId: self } = deps.signer;

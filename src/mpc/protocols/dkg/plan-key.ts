@@ -135,7 +135,8 @@ export function planImport(
   const roster = deps.roster();
   const seats = parties.map(
     (peerId, i): Party => ({
-      ...{ peerId, index: i + 1 },
+      peerId,
+      index: i + 1,
       role: roster.members.get(peerId)?.role ?? 'persistent',
     }),
   );

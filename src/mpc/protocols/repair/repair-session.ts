@@ -32,7 +32,8 @@ export class RepairSession extends Session<Repair> {
     const deps = { self, clusterId, random, signer, open: openEnvelope, suite };
     const { sealed, key } = start;
     super(host, {
-      ...{ sealed, body },
+      sealed,
+      body,
       parties: repairSeats(sealed.proposal, key).map(({ peerId }) => peerId),
       state: createRepair(start, deps),
       step: (state, input) => stepRepair(state, input, deps),

@@ -79,7 +79,9 @@ export function noSignature(
     ...(why.length === 0 ? {} : { why: why.join('; ') }),
     hint: isAsked ? `${APPROVE}; ${show}` : show,
     details: {
-      ...{ sessionId: sid, culprits: [], silent },
+      sessionId: sid,
+      culprits: [],
+      silent,
       unanswered: silent.map((peerId) => ({ peerId, connected: here.has(peerId) })),
     },
   });

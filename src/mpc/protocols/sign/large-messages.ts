@@ -324,7 +324,9 @@ const readersOf = ({ parties }: KeyInfo): Set<PeerId> =>
   new Set(parties.map(({ peerId }) => peerId));
 
 const keptOf = (spooled: Spooled, hashes: SpoolHashes): Kept => ({
-  ...{ spooled, hashes: hashes.digest(), ofKeys: new Map() },
+  spooled,
+  hashes: hashes.digest(),
+  ofKeys: new Map(),
 });
 
 function ofKey({ hashes, ofKeys }: Kept, { keyId }: KeyInfo): OfKey {

@@ -257,7 +257,10 @@ export class NonceExchange {
     const { holderBoot, first } = batch;
     const pairs = batch.pairs.map(
       (points, i): PooledCommitment => ({
-        ...{ author: holder, index, holderBoot, seq: first + i },
+        author: holder,
+        index,
+        holderBoot,
+        seq: first + i,
         ...points,
       }),
     );
@@ -292,7 +295,11 @@ export class NonceExchange {
       const pairs = this.#issue(key, from, ask.driverBoot, drawn);
       const { keyId, epoch } = key;
       const batch = {
-        ...{ keyId, epoch, driver: from, holderBoot: boot, first: pairs[0]?.seq ?? 0 },
+        keyId,
+        epoch,
+        driver: from,
+        holderBoot: boot,
+        first: pairs[0]?.seq ?? 0,
         pairs: pairs.map(({ hiding, binding }) => ({
           hiding: new Uint8Array(hiding),
           binding: new Uint8Array(binding),

@@ -98,12 +98,15 @@ export function planSignature(
   asking.name ??= nonce.slice(0, ASKING_BYTES);
   nonce.set(asking.name);
   const proposal: SignProposal = {
-    ...{ ...head, nonce },
+    ...head,
+    nonce,
     ...keyTerms(key),
     kind: 'sign',
     threshold: key.threshold,
     purpose: key.purpose,
-    ...{ messageHash, requestId, fresh },
+    messageHash,
+    requestId,
+    fresh,
   };
   const inMemory = message instanceof Uint8Array ? message : null;
   const { sealed, body } = sealPlan(proposal, key.parties, inMemory, deps);

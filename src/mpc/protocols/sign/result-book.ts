@@ -35,7 +35,9 @@ interface Kept extends Pick<OpenedResult, 'envelope' | 'cid'> {
 }
 
 const keptOf = ({ envelope, cid, record: { signers } }: OpenedResult): Kept => ({
-  ...{ envelope, cid, signers },
+  envelope,
+  cid,
+  signers,
 });
 
 /** @property readers the hosts that may have it. */

@@ -254,7 +254,14 @@ export class Signatures {
           ? await shares.open(key)
           : undefined;
     const start = {
-      ...{ sealed, boot: options.boot, key, message, shown, what, messageHash, requestId },
+      sealed,
+      boot: options.boot,
+      key,
+      message,
+      shown,
+      what,
+      messageHash,
+      requestId,
       meta,
       ...(share === undefined ? {} : { share }),
     };
@@ -276,7 +283,10 @@ export class Signatures {
     if (have >= threshold) return;
     throw tooFewHolders(`${have} of ${threshold} holders connected`, {
       why: `key ${name} needs ${threshold} holders`,
-      ...{ need: threshold, have, missing, isMember: membership(deps.roster()) },
+      need: threshold,
+      have,
+      missing,
+      isMember: membership(deps.roster()),
     });
   }
 

@@ -93,7 +93,8 @@ export class SigningSession extends Session<Signing> {
     const deps = machineDeps(host, body, start);
     const { sealed, key } = start;
     super(host, {
-      ...{ sealed, body },
+      sealed,
+      body,
       parties: key.parties.map(({ peerId }) => peerId),
       state: openSigning(start, deps),
       step: (state, input) => stepSigning(state, input, deps),

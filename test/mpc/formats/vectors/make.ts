@@ -25,7 +25,8 @@ const put = (name: string, text: string | Uint8Array): string => {
 function run(program: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) {
   return new Promise<Buffer>((resolve, reject) => {
     const child = spawn(program, args, {
-      ...{ cwd: home, stdio: ['ignore', 'pipe', 'pipe'] },
+      cwd: home,
+      stdio: ['ignore', 'pipe', 'pipe'],
       env: { ...process.env, HOME: home, LC_ALL: 'C', ...env },
     });
     const [out, err]: Buffer[][] = [[], []];
@@ -65,8 +66,11 @@ const add = (
 ): void => {
   const more = shown === undefined ? {} : { shown: hex(shown) };
   vectors.push({
-    ...{ name, message: hex(message), ...more },
-    ...{ groupKey: hex(groupKey), signature: hex(signature) },
+    name,
+    message: hex(message),
+    ...more,
+    groupKey: hex(groupKey),
+    signature: hex(signature),
   });
 };
 
@@ -178,8 +182,12 @@ await signed(
 
 const git = (...args: readonly string[]) =>
   run('git', args, {
-    ...{ ...ssh, GIT_CONFIG_NOSYSTEM: '1', GIT_AUTHOR_NAME: 'Ada', GIT_AUTHOR_EMAIL: 'ada@lab' },
-    ...{ GIT_COMMITTER_NAME: 'Bob', GIT_COMMITTER_EMAIL: 'bob@lab' },
+    ...ssh,
+    GIT_CONFIG_NOSYSTEM: '1',
+    GIT_AUTHOR_NAME: 'Ada',
+    GIT_AUTHOR_EMAIL: 'ada@lab',
+    GIT_COMMITTER_NAME: 'Bob',
+    GIT_COMMITTER_EMAIL: 'bob@lab',
   });
 await git('init', '-q', '.');
 await git('config', 'gpg.format', 'ssh');

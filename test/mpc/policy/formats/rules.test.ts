@@ -110,11 +110,16 @@ describe('a key with rules', () => {
   ])('signs for hosts of a domain, and not for %s', (_, type, value, tag, other) => {
     const id = encodeName([[type, value]]);
     const message = encodeCertificate({
-      ...{ serial: Uint8Array.of(1), issuer: id, subject: id, from: now, until: now + MINUTE },
+      serial: Uint8Array.of(1),
+      issuer: id,
+      subject: id,
+      from: now,
+      until: now + MINUTE,
       publicKey: ed25519PublicKey(new Uint8Array(32).fill(2)),
       extensions: [
         {
-          ...{ id: EXTENSION.subjectAltName, critical: false },
+          id: EXTENSION.subjectAltName,
+          critical: false,
           value: der(TAG.sequence, der(tag, Buffer.from(other))),
         },
       ],
@@ -144,7 +149,11 @@ describe('a key with rules', () => {
   ])('takes %s for those of an authority', (_, id, value) => {
     const name = encodeName([['CN', 'a.lab']]);
     const message = encodeCertificate({
-      ...{ serial: Uint8Array.of(1), issuer: name, subject: name, from: now, until: now + MINUTE },
+      serial: Uint8Array.of(1),
+      issuer: name,
+      subject: name,
+      from: now,
+      until: now + MINUTE,
       publicKey: ed25519PublicKey(new Uint8Array(32).fill(2)),
       extensions: [{ id, critical: true, value: Buffer.from(value, 'hex') }],
     });

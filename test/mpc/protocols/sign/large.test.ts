@@ -93,8 +93,11 @@ describe('a message that is hashed in parts', () => {
       const members = [1, 2, 3].map((n) => ({ n, holder: peer(n) }));
       for (let counter = 1_000; counter < 1_100; counter++) {
         const pairs = members.map(({ n, holder }) => ({
-          ...{ holder, boot: 1, seq: counter },
-          ...{ hiding: scalarBytes(BigInt(n * counter)), binding: scalarBytes(BigInt(n)) },
+          holder,
+          boot: 1,
+          seq: counter,
+          hiding: scalarBytes(BigInt(n * counter)),
+          binding: scalarBytes(BigInt(n)),
         }));
         const envelope = net.seal(peer(5), sid, { kind: 'pooled', boot: 1, counter, pairs });
         net.inject(peer(5), peer(2), sid, envelope);

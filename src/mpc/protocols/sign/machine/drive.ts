@@ -64,7 +64,11 @@ function startPooled(context: Context, slot: Slot): boolean {
   const members = deps.nonces.draw(freeHolders(context));
   if (members === undefined) return false;
   const pairs = members.map(({ author, holderBoot, seq, hiding, binding }) => ({
-    ...{ holder: author, boot: holderBoot, seq, hiding, binding },
+    holder: author,
+    boot: holderBoot,
+    seq,
+    hiding,
+    binding,
   }));
   const { boot, counter } = slot;
   state.drive = { slot, request: undefined, commitments: new Map(), waitMs: 0, attempt: undefined };

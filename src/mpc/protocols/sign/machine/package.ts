@@ -56,7 +56,12 @@ export function readCommitment(
   }
   const { driver, boot, counter, holderBoot, hiding, binding } = message;
   const commitment: SignedCommitment = {
-    ...{ author, index, holderBoot, hiding, binding, envelope },
+    author,
+    index,
+    holderBoot,
+    hiding,
+    binding,
+    envelope,
   };
   return {
     slot: { driver, boot, counter },
