@@ -1,31 +1,38 @@
 /**
- * A list of event listeners. If one of them throws, the others are called all the same.
+ * The subscribers of one event (observer pattern).
  * @module
  */
 import { REPORT_IT } from './advice.ts';
 import type { Cancel, Logger } from './ports.ts';
 
-/** Calls back in the order of `add`. */
-export class Listeners<T> {
-  readonly #log: Logger;
-  readonly #all = new Set<(event: T) => void>();
+/** Calls listeners synchronously, in the order in which they were added. */
+export class Listeners<Event = void, Rest extends unknown[] = []> {
+  readonly #log: Logger | undefined;
+  readonly #listeners = new Set<(event: Event, ...rest: Rest) => void>();
 
-  constructor(log: Logger) {
+  /**
+   * @param log if given, a listener's error is logged and the remaining listeners are still called.
+   *   Otherwise `emit` throws the error.
+   */
+  constructor(log?: Logger) {
     this.#log = log;
   }
 
   /** @returns a function that removes the listener. */
-  add(listener: (event: T) => void): Cancel {
-    const own = (event: T): void => listener(event);
-    this.#all.add(own);
-    return () => void this.#all.delete(own);
+  add(listener: (event: Event, ...rest: Rest) => void): Cancel {
+    // The wrapper allows the same function to be added twice.
+    const entry: typeof listener = (...args) => listener(...args);
+    this.#listeners.add(entry);
+    return () => void this.#listeners.delete(entry);
   }
 
-  emit(event: T): void {
-    for (const listener of [...this.#all]) {
+  /** Calls the listeners that are registered when the call begins. */
+  emit(event: Event, ...rest: Rest): void {
+    for (const listener of [...this.#listeners]) {
       try {
-        listener(event);
+        listener(event, ...rest);
       } catch (err) {
+        if (this.#log === undefined) throw err;
         this.#log.error({ err, hint: REPORT_IT }, 'the daemon could not take note of a new record');
       }
     }

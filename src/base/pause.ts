@@ -6,7 +6,7 @@ import type { Clock } from './ports.ts';
 
 const NEVER = new AbortController().signal;
 
-/** Resolves after `ms`, or as soon as the signal aborts. Never rejects. */
+/** Resolves after `ms`, which may be infinite, or as soon as the signal aborts. Never rejects. */
 export function pause(clock: Clock, ms: number, signal: AbortSignal = NEVER): Promise<void> {
   return new Promise((resolve) => {
     if (signal.aborted) {
@@ -14,11 +14,11 @@ export function pause(clock: Clock, ms: number, signal: AbortSignal = NEVER): Pr
       return;
     }
     const done = (): void => {
-      cancel();
+      cancel?.();
       signal.removeEventListener('abort', done);
       resolve();
     };
-    const cancel = clock.after(ms, done);
+    const cancel = ms === Number.POSITIVE_INFINITY ? undefined : clock.after(ms, done);
     signal.addEventListener('abort', done, { once: true });
   });
 }

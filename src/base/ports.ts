@@ -125,6 +125,13 @@ export interface Logger {
   child(fields: object): Logger;
 }
 
+/** The dependencies that most components share. Extend it, or `Pick` from it. */
+export interface Env {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Logger;
+}
+
 /** A part of the daemon that is started and stopped in a fixed order. */
 export interface Service {
   readonly name: string;
