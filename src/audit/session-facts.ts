@@ -26,7 +26,7 @@ export const sessionFacts =
   (sessionId: string): SessionFacts | undefined => {
     const known = sessions.get(sessionId as SessionId);
     if (known === undefined) return undefined;
-    const { proposal } = known.sealed;
+    const { proposal } = known.signed;
     const { kind, proposer } = proposal;
     return {
       kind,

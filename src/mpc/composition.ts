@@ -1,9 +1,10 @@
 /**
- * Checks how many parties of each role a new key gets, before a session begins. Called when a key
- * is requested, and when hosts are gathered for one.
+ * Validates the composition of a new key: its threshold and the number of parties in each role.
+ * Runs before a session starts, both for key creation and for enrollment.
  *
- * Without a composition all parties are persistent. No role ever stands in for another: a share
- * that is silently kept in memory only would make the key silently less durable.
+ * By default all parties are persistent. One role is never substituted for another, because only
+ * persistent parties store their share on disk, and a substitution would silently make the key less
+ * durable.
  * @module
  */
 import { counted } from '../base/counted.ts';
@@ -11,24 +12,26 @@ import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { isRole, ROLES, type Role } from '../roster/types.ts';
 
-/** The numbers that an operator typed, not checked yet. */
+/** Unvalidated operator input. */
 export interface CompositionRequest {
   readonly threshold: number;
   /** Number of parties; optional when `composition` or `participants` is given. */
   readonly parties?: number | undefined;
-  /** Role -> count. */
+  /** Number of parties in each role. */
   readonly composition?: Readonly<Record<string, number>> | undefined;
   readonly participants?: readonly string[] | undefined;
-  /** Allows fewer persistent parties than the threshold. */
+  /** Allow fewer persistent parties than the threshold. */
   readonly ephemeral?: boolean | undefined;
 }
 
-/** A checked composition: `threshold` of `parties`. */
+/** A validated composition for a `threshold`-of-`parties` key. */
 export interface Composition {
   readonly threshold: number;
   readonly parties: number;
   readonly byRole: ReadonlyMap<Role, number>;
-  /** Fewer persistent parties than the threshold: restarts can destroy the key. */
+  /**
+   * True if there are fewer persistent parties than the threshold, so restarts can destroy the key.
+   */
   readonly ephemeral: boolean;
 }
 
@@ -37,15 +40,15 @@ const invalid = (message: string, why?: string): never => {
 };
 
 /**
- * Checks that threshold, number of parties and roles agree.
- * @throws INVALID_COMPOSITION, INVALID_THRESHOLD naming the wrong number.
+ * Checks that the threshold, the number of parties and the roles are consistent.
+ * @throws INVALID_COMPOSITION or INVALID_THRESHOLD, with the offending number.
  */
 export function checkComposition(request: CompositionRequest): Composition {
-  const asked = readCounts(request.composition);
-  const parties = countParties(request, asked);
+  const requested = readCounts(request.composition);
+  const parties = countParties(request, requested);
   checkThreshold(request.threshold, parties);
   const byRole: ReadonlyMap<Role, number> =
-    asked ?? new Map<Role, number>([['persistent', parties]]);
+    requested ?? new Map<Role, number>([['persistent', parties]]);
   const durable = byRole.get('persistent') ?? 0;
   const ephemeral = durable < request.threshold;
   if (ephemeral && request.ephemeral !== true) {
@@ -62,7 +65,8 @@ export function checkComposition(request: CompositionRequest): Composition {
 }
 
 /**
- * @returns undefined when no composition is given. @throws INVALID_COMPOSITION for an empty one.
+ * Returns the count for each role, or undefined if no composition was given.
+ * @throws INVALID_COMPOSITION if it is empty or invalid.
  */
 function readCounts(
   composition: Readonly<Record<string, number>> | undefined,

@@ -1,25 +1,25 @@
 /**
- * Sorts the holders of a key into near and far ones by round-trip time, which the host measures
- * anyway. A signature is as slow as its slowest signer, so near holders sign while there are enough
- * of them, and the timeouts of a session include the round trip to the signers.
+ * Latency-aware signer selection. Ranks the holders of a key by the round-trip time (RTT) that the
+ * host already measures. A signature is as slow as its slowest signer, so nearby holders are
+ * preferred, and session timeouts include the RTT to the signers.
  *
- * | holder                                              | counts as                     |
- * | --------------------------------------------------- | ----------------------------- |
- * | among the nearest that a signature needs            | near                          |
- * | up to about twice as far as those                   | near: they share the work     |
- * | farther                                             | far, by its round trip        |
- * | has not answered a ping yet                         | farther than any other        |
+ * | holder                                    | distance                             |
+ * | ----------------------------------------- | ------------------------------------ |
+ * | among the nearest that a signature needs  | near                                 |
+ * | RTT up to about twice that of the nearest | also near, which spreads the load    |
+ * | higher RTT                                | its RTT                              |
+ * | has not answered a ping yet               | greater than that of all other peers |
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
 
-/** The last round trip to a peer in ms; null while there is none. */
+/** Returns the latest RTT to a peer in ms, or null if none has been measured. */
 export type RoundTrip = (peer: PeerId) => number | null;
 
-/** Variation of the round trip to one peer while this host is busy, in ms. */
+/** Allowance for RTT variation while this host is busy. */
 const JITTER_MS = 10;
 
-/** The round trip to the farthest of the `count` nearest peers, in ms; 0 while none is known. */
+/** Returns the highest RTT among the `count` nearest peers in ms, or 0 if no RTT is known. */
 export function slowestOfNearestMs(
   peers: readonly PeerId[],
   count: number,
@@ -30,8 +30,8 @@ export function slowestOfNearestMs(
 }
 
 /**
- * The distance of each peer in ms, for choosing `count` of them. All near peers have the same one.
- * @param peers that are connected.
+ * Returns each peer's distance in ms, for selecting `count` of them. All near peers tie.
+ * @param peers the connected peers.
  */
 export function distances(
   peers: readonly PeerId[],

@@ -1,10 +1,11 @@
 /**
- * Join tokens: the proposer signs which peer takes which seat in one session. A proposal travels
- * with its token, and a party joins no session without a valid one.
+ * Join tokens. A join token is a list of a session's participants, each with its peer id and index,
+ * signed by the proposer. It accompanies the proposal, and a party joins a session only with a
+ * valid token.
  *
- * One token lists the seats of all parties, so any holder can pass the request on after its
- * proposer has died, and a session costs one signature however many parties it has. A stolen token
- * is useless: a seat belongs to a peer id, which Noise authenticates.
+ * One token covers all participants. A session therefore costs one signature regardless of its
+ * size, and any holder can relay the request after the proposer has crashed. A stolen token is
+ * useless, because each entry is bound to a peer id that the Noise handshake authenticates.
  * @module
  */
 import { z } from 'zod';
@@ -17,7 +18,7 @@ import { LIMITS } from '../base/limits.ts';
 import type { Random, Signer } from '../base/ports.ts';
 import type { Party } from './types.ts';
 
-/** Largest token in bytes. A seat takes about 70. */
+/** Maximum size of a token. Each participant takes about 70 bytes. */
 export const TOKEN_BYTES = 512 + 2 * LIMITS.parties * 96;
 
 const tokenSchema = z.strictObject({
@@ -27,7 +28,7 @@ const tokenSchema = z.strictObject({
     .array(
       z.strictObject({
         peerId: field.peerId,
-        /** Seats behind the parties' belong to the witnesses of a reshare. */
+        /** The witnesses of a reshare are numbered after the parties. */
         index: z
           .int()
           .min(1)
@@ -36,24 +37,23 @@ const tokenSchema = z.strictObject({
     )
     .max(2 * LIMITS.parties)
     .readonly(),
-  /** Validity in ms from receipt, by the receiver's own monotonic clock. */
+  /** Lifetime, counted from receipt on the receiver's monotonic clock. */
   ttlMs: z.int().min(1).max(LIMITS.sessionTtlMs),
   jti: field.bytes(16),
 });
 
-/** The signed content of a token. */
+/** The signed payload of a token. `seats` is the wire name of the participant list. */
 export type JoinToken = Readonly<z.infer<typeof tokenSchema>>;
 
-type Seat = Pick<Party, 'peerId' | 'index'>;
+type Participant = Pick<Party, 'peerId' | 'index'>;
 
-/** Signature domain of join tokens of one cluster. */
 const tokenDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/join-token/1`;
 
-/** Signs the token of session `sid` for all its seats. */
-export function sealToken(
+/** Creates and signs the token for session `sid`. */
+export function signJoinToken(
   clusterId: ClusterId,
   sid: SessionId,
-  seats: readonly Seat[],
+  seats: readonly Participant[],
   ttlMs: number,
   deps: { readonly signer: Signer; readonly random: Random },
 ): Uint8Array {
@@ -67,21 +67,20 @@ export function sealToken(
   return deps.signer.seal(tokenDomain(clusterId), encode(token));
 }
 
-/** The values that a token must match to be accepted. */
 export interface TokenExpectation {
   readonly clusterId: ClusterId;
   readonly sid: SessionId;
   readonly proposer: PeerId;
-  /** This peer, with the seat that the proposal gives it. */
-  readonly party: Seat;
+  /** This peer, with its index according to the proposal. */
+  readonly party: Participant;
 }
 
 /**
- * Opens a token and checks that it gives the expected seat to the expected peer.
- * @throws BAD_MESSAGE: malformed, of another session, or not signed by the proposer; UNAUTHORISED:
- * no such seat for this peer. `details.reason` tells them apart.
+ * Verifies a token and checks that it lists the expected peer with the expected index.
+ * @throws BAD_MESSAGE if it is malformed, for another session or not signed by the proposer;
+ * UNAUTHORISED if it has no such entry. `details.reason` distinguishes the cases.
  */
-export function openToken(envelope: Uint8Array, expected: TokenExpectation): JoinToken {
+export function openJoinToken(envelope: Uint8Array, expected: TokenExpectation): JoinToken {
   if (envelope.length > TOKEN_BYTES) {
     throw new BzzzError('BAD_MESSAGE', `the list of parties is too long: ${envelope.length} bytes`);
   }
@@ -102,7 +101,7 @@ export function openToken(envelope: Uint8Array, expected: TokenExpectation): Joi
     });
   }
   const { peerId, index } = expected.party;
-  if (!token.seats.some((seat) => seat.peerId === peerId && seat.index === index)) {
+  if (!token.seats.some((entry) => entry.peerId === peerId && entry.index === index)) {
     throw new BzzzError('UNAUTHORISED', `${peerId} is not party ${index} of this request`, {
       why: 'the request names another host in that place',
       hint: 'nothing to do: only hosts that the request names take part',
@@ -112,24 +111,28 @@ export function openToken(envelope: Uint8Array, expected: TokenExpectation): Joi
   return token;
 }
 
-/** Tokens and sessions that a ledger remembers; the oldest are evicted first. */
+/** Capacity of each of the ledger's maps. The oldest entries are evicted first. */
 const LEDGER_ENTRIES = 4 * LIMITS.liveSessions;
 
 /**
- * Lets this node take its seat in a session once. Sessions that began are on disk and are never
- * joined again; this ledger covers those that were refused before they had a record.
+ * Replay protection: lets this node redeem a session's token only once. Sessions that started are
+ * recorded on disk and are never joined again. This in-memory ledger covers the sessions that were
+ * refused before they had a record.
  */
 export class TokenLedger {
   readonly #receivedAt = new Map<string, Millis>();
   readonly #used = new Map<SessionId, true>();
 
-  /** Records when a token first arrived; its validity counts from then. */
+  /** Records the first arrival of a token, which starts its lifetime. */
   receive(token: JoinToken, now: Millis): void {
     const id = toHex(token.jti);
     if (!this.#receivedAt.has(id)) remember(this.#receivedAt, id, now);
   }
 
-  /** Takes the seat. @throws SESSION_EXPIRED: the token ran out; CONFLICT: it was used before. */
+  /**
+   * Marks the token as used.
+   * @throws SESSION_EXPIRED if it has expired; CONFLICT if it was already used.
+   */
   redeem(token: JoinToken, now: Millis): void {
     this.receive(token, now);
     const since = this.#receivedAt.get(toHex(token.jti)) ?? now;
@@ -149,8 +152,8 @@ export class TokenLedger {
     remember(this.#used, token.sid, true as const);
   }
 
-  /** Frees the seat of a session that did not begin here, and in which no message was sent. */
-  giveBack(sid: SessionId): void {
+  /** Makes a token usable again. Call it only if the session did not start and sent no message. */
+  release(sid: SessionId): void {
     this.#used.delete(sid);
   }
 }

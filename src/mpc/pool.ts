@@ -1,52 +1,57 @@
 /**
- * The party pool: the members that could take a share of a new key now. Key creation and reshare
- * choose parties from it.
+ * The party pool: the cluster members that are currently eligible to hold a share of a new key. Key
+ * creation and resharing select their parties from it.
  *
- * It only filters the announcements that the node layer receives. Roles come from the roster and
- * never from an announcement, which is merely its author's claim.
+ * The pool is a filter over the status announcements that members gossip. It takes roles from the
+ * roster, because an announcement is only its author's claim.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
 import type { Cancel } from '../base/ports.ts';
 import type { Role, RosterView } from '../roster/types.ts';
 
-/** One party as the node layer knows it; this node is listed too. */
+/** A member's latest announcement. This node is included. */
 export interface AnnouncedParty {
   readonly peerId: PeerId;
   readonly role: Role;
-  /** Its keystore is unlocked, and it accepts sessions. */
+  /** True if its keystore is unlocked and it accepts sessions. */
   readonly ready: boolean;
   readonly draining: boolean;
   readonly suites: readonly string[];
-  /** Chosen only if there are too few others. @default false */
+  /** Select this member only if there are too few others. @default false */
   readonly isLastChoice?: boolean;
-  /** Announced within `LIMITS.announceAgeMs`, by this node's clock. Always true for this node. */
+  /**
+   * True if it announced itself within `LIMITS.announceAgeMs` on this node's clock. Always true for
+   * this node.
+   */
   readonly fresh: boolean;
 }
 
-/** The announcements that a pool reads. */
+/** The source of announcements. */
 export interface AnnouncementView {
   parties(): readonly AnnouncedParty[];
-  /** Calls back after every change. */
+  /** Calls `listener` after every change. */
   watch(listener: () => void): Cancel;
-  /** Why discovery fails at present, so that members may be missing; undefined while it works. */
-  trouble(): string | undefined;
+  /** Describes why peer discovery is failing, or returns undefined if it works. */
+  discoveryError(): string | undefined;
 }
 
 export interface PartyPool {
-  /** Every announced member, in no particular order. */
+  /** Returns all announced members, in no particular order. */
   list(): readonly AnnouncedParty[];
-  /** Members of a role that may get a share of a key of this suite now. @default persistent */
+  /**
+   * Returns the members of a role (by default persistent) that can take a share for `suite` now.
+   */
   eligible(suite: string, role?: Role): readonly AnnouncedParty[];
   watch(listener: () => void): Cancel;
   /**
-   * Why discovery fails at present, so that running members may be missing from the pool. Undefined
-   * while it works, even if it finds too few.
+   * Describes why peer discovery is failing, in which case running members may be missing from the
+   * pool. Returns undefined if discovery works, even if it finds too few members.
    */
-  trouble(): string | undefined;
+  discoveryError(): string | undefined;
 }
 
-/** Why a party cannot take a share now; undefined when it can. */
+/** Returns the reason why a party cannot take a share now, or undefined if it can. */
 export function whyIneligible(
   party: AnnouncedParty,
   suite: string,
@@ -60,7 +65,7 @@ export function whyIneligible(
   return undefined;
 }
 
-/** A pool over the node layer's announcements: members only, each with its role in the roster. */
+/** Creates a pool that ignores non-members and gives each member its role from the roster. */
 export function createPool(view: AnnouncementView, roster: () => RosterView): PartyPool {
   const list = (): readonly AnnouncedParty[] => {
     const { members } = roster();
@@ -74,6 +79,6 @@ export function createPool(view: AnnouncementView, roster: () => RosterView): Pa
     eligible: (suite, role) =>
       list().filter((party) => whyIneligible(party, suite, role) === undefined),
     watch: (listener) => view.watch(listener),
-    trouble: () => view.trouble(),
+    discoveryError: () => view.discoveryError(),
   };
 }

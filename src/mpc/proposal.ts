@@ -1,10 +1,11 @@
 /**
- * Proposals: the signed requests that start sessions, with their schemas. The proposer calls {@link
- * sealProposal}, every other node {@link openProposal}.
+ * Wire schemas and signing of proposals. A proposal is the signed request that starts a session:
+ * key generation, signing, resharing or share repair. The proposer calls {@link signProposal}, and
+ * every other node verifies it with {@link openProposal}.
  *
- * The session id is the hash of the signed payload. So it binds all that the parties agreed to:
- * cluster, parties, threshold, suite, purpose and message hash (S2). A field must never be left out
- * of the hash.
+ * The session id is the hash of the signed payload, so it binds everything that the parties agreed
+ * to: cluster, parties, threshold, suite, purpose and message hash (S2). Never exclude a field from
+ * the hash.
  * @module
  */
 
@@ -31,48 +32,47 @@ import {
   threshold,
 } from './terms.ts';
 import type {
-  DealtProposal,
+  DkgProposal,
   KeygenProposal,
   Party,
   Proposal,
   RepairProposal,
   ReshareProposal,
-  SealedProposal,
+  SignedProposal,
   SignProposal,
 } from './types.ts';
 import { POLICIES, SUITES } from './types.ts';
 
-/** A lower-case letter or digit, then up to 62 of these or `_`, `.` and `-`. */
+/** A lower-case letter or digit, followed by up to 62 letters, digits, `_`, `.` or `-`. */
 export const KEY_NAME = /^[a-z0-9][a-z0-9_.-]{0,62}$/;
 
-/** Length in bytes of the nonce, which makes otherwise equal proposals different. */
+/** Length of the random nonce that gives otherwise identical proposals different session ids. */
 export const PROPOSAL_NONCE_BYTES = 16;
 
 /**
- * So many bytes at the beginning of the nonce are the same in all sessions of one request for a
- * signature, which may wait for longer than a session lasts. Hosts of earlier versions draw them
- * anew for each session.
+ * Length of the request tag, a prefix of the nonce. A client's signing request can outlive one
+ * session, and all sessions started for it share the tag. Older releases use a new random prefix
+ * for every session.
  */
-export const ASKING_BYTES = 8;
+export const REQUEST_TAG_BYTES = 8;
 
-/** Names the request that a session belongs to, among the requests of its proposer. */
-export const askingOf = ({ nonce }: Pick<SignProposal, 'nonce'>): string =>
-  toHex(nonce.subarray(0, ASKING_BYTES));
+/** Returns the request tag in hex. It identifies a client request among those of one proposer. */
+export const requestTagOf = ({ nonce }: Pick<SignProposal, 'nonce'>): string =>
+  toHex(nonce.subarray(0, REQUEST_TAG_BYTES));
 
-/** Signature domain of proposals of one cluster. */
 export const proposalDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/proposal/1`;
 
-/** One line of text for people. Control characters are refused: they could forge log lines. */
-const line = (what: string, max: number) =>
+/** Schema for one line of text. Rejects control characters, which could forge log lines. */
+const singleLine = (label: string, max: number) =>
   field
     .text(max)
-    .refine((text) => Buffer.byteLength(text) <= max, `${what} too long`)
-    .refine((text) => !/\p{C}/u.test(text), `${what} has control characters`);
+    .refine((text) => Buffer.byteLength(text) <= max, `${label} too long`)
+    .refine((text) => !/\p{C}/u.test(text), `${label} has control characters`);
 
-const purpose = line('purpose', LIMITS.purposeBytes);
+const purpose = singleLine('purpose', LIMITS.purposeBytes);
 
-/** The requester's note on a session; see meta.ts. */
-export const metaSchema = line('meta', LIMITS.metaBytes);
+/** Schema for `meta`, the requester's free-text note on a session. */
+export const metaSchema = singleLine('meta', LIMITS.metaBytes);
 
 const base = {
   v: z.literal(1),
@@ -86,16 +86,17 @@ const base = {
 type Issues = Pick<z.RefinementCtx, 'addIssue'>;
 
 /**
- * Checks that no peer is listed twice, as party, witness or removed, and that dealers have seats.
+ * Checks that no peer appears twice among parties, witnesses and removed holders, and that every
+ * dealer is a party or a witness.
  */
 function checkReshare(
-  { parties: seats, dealers, witnesses, removed }: Omit<ReshareProposal, 'requesters'>,
+  { parties: list, dealers, witnesses, removed }: Omit<ReshareProposal, 'requesters'>,
   issues: Issues,
 ): void {
-  const all = [...seats.map(({ peerId }) => peerId), ...witnesses, ...removed];
+  const all = [...list.map(({ peerId }) => peerId), ...witnesses, ...removed];
   if (new Set(all).size !== all.length) issues.addIssue('a peer stands in two places');
-  const here = new Set(all.filter((peer) => !removed.includes(peer)));
-  if (dealers.some((peer) => !here.has(peer))) issues.addIssue('a dealer without a seat');
+  const present = new Set(all.filter((peer) => !removed.includes(peer)));
+  if (dealers.some((peer) => !present.has(peer))) issues.addIssue('a dealer without a seat');
 }
 
 const keygen = {
@@ -118,22 +119,20 @@ const keygen = {
     .exactOptional(),
 };
 
-const isImportOfAll = ({ imported, parties: seats }: Imported): boolean =>
-  imported === undefined || imported.verifyingShares.length === seats.length;
+const hasOneSharePerParty = ({ imported, parties: list }: Imported): boolean =>
+  imported === undefined || imported.verifyingShares.length === list.length;
 interface Imported {
   readonly imported?: { readonly verifyingShares: readonly Uint8Array[] };
   readonly parties: readonly unknown[];
 }
-const NOT_ONE_EACH = 'imported shares are not one per party';
+const SHARE_COUNT_MISMATCH = 'imported shares are not one per party';
 
 const keygenSchema = z
   .strictObject(keygen)
-  .refine(isImportOfAll, NOT_ONE_EACH)
+  .refine(hasOneSharePerParty, SHARE_COUNT_MISMATCH)
   .superRefine(checkParties);
 
-/**
- * Version 2. Used only for keys that need its fields: hosts of the first release cannot read it.
- */
+/** Version 2 is used only if a key needs its fields, because the first release cannot read it. */
 const keygenSchema2 = z
   .strictObject({
     ...keygen,
@@ -142,7 +141,7 @@ const keygenSchema2 = z
     allow: allow.exactOptional(),
     meta: metaSchema.exactOptional(),
   })
-  .refine(isImportOfAll, NOT_ONE_EACH)
+  .refine(hasOneSharePerParty, SHARE_COUNT_MISMATCH)
   .superRefine(checkParties);
 
 const signSchema = z
@@ -158,7 +157,7 @@ const signSchema = z
     requestId: field.hash<RequestId>(),
     fresh: z.boolean(),
   })
-  // An operator's answer to one session counts for others with its request id.
+  // Operator approvals are looked up by request id, so the id must match the contents.
   .refine((p) => p.requestId === requestIdOf(p), 'the request id is not that of its contents');
 
 const peers = z.array(field.peerId).max(LIMITS.parties).refine(sortedUnique, 'peers not sorted');
@@ -203,15 +202,15 @@ const proposalSchema: z.ZodType<Proposal> = z.discriminatedUnion('kind', [
   repairSchema,
 ]);
 
-/** Tagged SHA-256 of the signed payload, in hex. */
+/** The session id is the tagged SHA-256 of the signed payload, in hex. */
 const sessionIdOf = (payload: Uint8Array): SessionId =>
   toHex(taggedHash('bzzz/session/1', payload)) as SessionId;
 
 /**
- * Signs a proposal.
- * @throws BAD_MESSAGE if receivers would refuse it; INTERNAL if `signer` is not its proposer.
+ * Signs a proposal of any kind.
+ * @throws BAD_MESSAGE if receivers would reject it; INTERNAL if `signer` is not its proposer.
  */
-export function sealProposal<P extends Proposal>(proposal: P, signer: Signer): SealedProposal<P> {
+export function signProposal<P extends Proposal>(proposal: P, signer: Signer): SignedProposal<P> {
   if (proposal.proposer !== signer.peerId) {
     throw new BzzzError(
       'INTERNAL',
@@ -225,15 +224,15 @@ export function sealProposal<P extends Proposal>(proposal: P, signer: Signer): S
 }
 
 /**
- * Opens a proposal and checks its schema, signature and cluster.
- * @param open replaces `openEnvelope` in the simulator.
+ * Decodes a signed proposal and verifies its schema, signature and cluster.
+ * @param open lets the simulator replace `openEnvelope`.
  * @throws BAD_MESSAGE.
  */
 export function openProposal(
   envelope: Uint8Array,
   clusterId: ClusterId,
   open: (domain: string, envelope: Uint8Array) => Opened = openEnvelope,
-): SealedProposal {
+): SignedProposal {
   if (envelope.length > LIMITS.sessionMessageBytes) {
     throw new BzzzError('BAD_MESSAGE', `a request is too long: ${envelope.length} bytes`);
   }
@@ -248,36 +247,36 @@ export function openProposal(
   return { sid: sessionIdOf(payload), proposal, envelope: new Uint8Array(envelope) };
 }
 
-/** Whether it is for a key generation or import. */
-export const isKeygen = (sealed: SealedProposal): sealed is SealedProposal<KeygenProposal> =>
-  sealed.proposal.kind === 'keygen';
+/** True for key generation and key import. */
+export const isKeygen = (signed: SignedProposal): signed is SignedProposal<KeygenProposal> =>
+  signed.proposal.kind === 'keygen';
 
-/** Whether it is for a signature. */
-export const isSigning = (sealed: SealedProposal): sealed is SealedProposal<SignProposal> =>
-  sealed.proposal.kind === 'sign';
+export const isSigning = (signed: SignedProposal): signed is SignedProposal<SignProposal> =>
+  signed.proposal.kind === 'sign';
 
-/** Whether it is for a refresh or reshare. */
-export const isReshare = (sealed: SealedProposal): sealed is SealedProposal<ReshareProposal> =>
-  sealed.proposal.kind === 'reshare';
+/** True for a refresh or a reshare. */
+export const isReshare = (signed: SignedProposal): signed is SignedProposal<ReshareProposal> =>
+  signed.proposal.kind === 'reshare';
 
-/** Whether it is for the repair of a share. */
-export const isRepair = (sealed: SealedProposal): sealed is SealedProposal<RepairProposal> =>
-  sealed.proposal.kind === 'repair';
+export const isRepair = (signed: SignedProposal): signed is SignedProposal<RepairProposal> =>
+  signed.proposal.kind === 'repair';
 
-/** Whether its session deals shares and ends with a certificate. */
-export const isDealt = (sealed: SealedProposal): sealed is SealedProposal<DealtProposal> =>
-  isKeygen(sealed) || isReshare(sealed);
+/** True if the session runs the DKG, which deals new shares and ends with a key certificate. */
+export const isDkg = (signed: SignedProposal): signed is SignedProposal<DkgProposal> =>
+  isKeygen(signed) || isReshare(signed);
 
-/** The peers whose statements the certificate needs, in seat order: parties, then witnesses. */
-export function seatPeers(proposal: DealtProposal): readonly PeerId[] {
+/**
+ * Returns the peers that must attest the key certificate, in index order: parties, then witnesses.
+ */
+export function dkgPeers(proposal: DkgProposal): readonly PeerId[] {
   const parties = proposal.parties.map(({ peerId }) => peerId);
   return proposal.kind === 'keygen' ? parties : [...parties, ...proposal.witnesses];
 }
 
-/** The same peers with their seats as indices, for the join token. */
-export const seatParties = (proposal: DealtProposal): readonly Party[] => [
+/** Returns the same peers as {@link dkgPeers} with their indices, for the join token. */
+export const dkgParticipants = (proposal: DkgProposal): readonly Party[] => [
   ...proposal.parties,
-  ...seatPeers(proposal)
+  ...dkgPeers(proposal)
     .slice(proposal.parties.length)
     .map((peerId, i) => ({
       peerId,

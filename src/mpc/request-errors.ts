@@ -1,43 +1,43 @@
 /**
- * Errors that several requests about keys (create, sign, refresh, reshare) answer with in the same
- * words, and the hints that go with them.
+ * Errors and hints shared by the key operations: create, sign, refresh and reshare.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { Proposal } from './types.ts';
 
-/** How many holders a request needs, and how many are connected. */
+/** The number of holders that a request needs, and the number that are connected. */
 interface Shortage {
   readonly why: string;
   readonly hint?: string;
   readonly need: number;
   readonly have: number;
   readonly missing: readonly PeerId[];
-  /** Whether a peer belongs to the cluster; by default, all do. */
+  /** Reports whether a peer is still a cluster member. By default every peer is. */
   readonly isMember?: (peer: PeerId) => boolean;
 }
 
-const START_THEM = 'start the holders that are missing; `bzzz peers` shows who is connected';
-const INVITE_THEM =
+const START_HOLDERS_HINT =
+  'start the holders that are missing; `bzzz peers` shows who is connected';
+const REINVITE_HOLDERS_HINT =
   'invite hosts that were removed again, and join there on the old data; the shares are in it';
 
-/** INSUFFICIENT_PARTIES with details {need, have, missing}. */
+/** Builds an INSUFFICIENT_PARTIES error with the details {need, have, missing}. */
 export function tooFewHolders(
   message: string,
   { why, hint, need, have, missing, isMember = () => true }: Shortage,
 ): BzzzError {
   const removed = missing.filter((peer) => !isMember(peer));
-  // Where the others would do, the removed ones need not come back.
-  const isLacking = have + missing.length - removed.length < need;
+  // Suggest inviting removed hosts again only if the remaining members are not enough.
+  const needsRemoved = have + missing.length - removed.length < need;
   return new BzzzError('INSUFFICIENT_PARTIES', message, {
-    why: isLacking && removed.length > 0 ? `${why}; removed: ${removed.join(', ')}` : why,
-    hint: isLacking && removed.length > 0 ? INVITE_THEM : (hint ?? START_THEM),
+    why: needsRemoved && removed.length > 0 ? `${why}; removed: ${removed.join(', ')}` : why,
+    hint: needsRemoved && removed.length > 0 ? REINVITE_HOLDERS_HINT : (hint ?? START_HOLDERS_HINT),
     details: { need, have, missing },
   });
 }
 
-/** By the rule that holders refused by: what the requester can do about it. */
+/** Hints for the requester, keyed by the policy rule that made the holders refuse. */
 const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
   [
     'requester',
@@ -61,23 +61,23 @@ const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
   ['size', (key) => `sign a digest; \`bzzz key show ${key}\` has the longest message`],
 ]);
 
-/** The hint where a key name is in use, on this host or on another one. */
-export const OTHER_NAME = 'choose another name; `bzzz key ls` lists those in use';
+/** Hint for a key name that is already in use, on this host or another. */
+export const NAME_TAKEN_HINT = 'choose another name; `bzzz key ls` lists those in use';
 
 /**
- * By the kind of a proposal: what to do when a party answers that it contradicts what is there.
- * Answers between hosts have no hints.
+ * Hints for a party's CONFLICT response, keyed by proposal kind. Responses from peers carry no
+ * hints of their own.
  */
 const CONFLICT_HINTS: Readonly<Record<Proposal['kind'], (key: string) => string>> = {
-  keygen: () => OTHER_NAME,
+  keygen: () => NAME_TAKEN_HINT,
   reshare: () => 'another change of the key is under way: `bzzz session ls` there shows it',
   repair: (key) => `to make old copies of its shares worthless: \`bzzz key refresh ${key}\``,
   sign: () => 'ask again',
 };
 
 /**
- * The `hint` option of an error about a proposal that a party refused; empty when none fits.
- * @param refusal from another host. @param key name of the key.
+ * Returns the `hint` error option for a proposal that a party refused, or `{}` if no hint applies.
+ * @param key the key's name.
  */
 export function proposalHint(
   { code, details }: Pick<BzzzError, 'code' | 'details'>,
@@ -91,9 +91,9 @@ export function proposalHint(
 }
 
 /**
- * The `hint` option of an error about a refused request; empty when no hint fits the rule.
- * @param rule sent by other hosts, so it can be any value.
- * @param key name of the key.
+ * Returns the `hint` error option for a refusal by policy, or `{}` if the rule has no hint.
+ * @param rule comes from another host and may be any value.
+ * @param key the key's name.
  */
 export function refusalHint(rule: unknown, key = 'NAME'): { readonly hint?: string } {
   const hint = REFUSAL_HINTS.get(rule)?.(key);

@@ -1,10 +1,10 @@
 /**
- * Chooses the parties of a new key, or checks those that the operator named. Called by the host
+ * Selects the parties of a new key, or validates the ones that the operator named. Runs on the host
  * that proposes the key.
  *
- * Rendezvous hashing spreads keys evenly over the eligible members. The proposer takes a seat
- * before all others, because a key is usually signed with on the host that created it. Other
- * parties check that the proposal is valid; they do not repeat the ranking.
+ * Rendezvous hashing spreads keys evenly over the eligible members. The proposer is selected first,
+ * because a key is usually used from the host that created it. The other parties validate the
+ * proposal but do not repeat the selection.
  * @module
  */
 
@@ -18,43 +18,43 @@ import type { Composition } from './composition.ts';
 import { type AnnouncedParty, type PartyPool, whyIneligible } from './pool.ts';
 import type { Party } from './types.ts';
 
-const PARTIES: Ranking = { tag: 'bzzz/select/1', first: 'greatest' };
+const PARTY_RANKING: Ranking = { tag: 'bzzz/select/1', first: 'greatest' };
 
-/** Reports too few parties of a role, with each one that was passed over and the reason. */
-function tooFew(
+/** Throws the error for too few parties of a role. It lists each skipped member with the reason. */
+function throwTooFew(
   need: number,
   have: number,
-  passed: readonly (readonly [string, string])[],
+  skipped: readonly (readonly [string, string])[],
   role: Role = 'persistent',
 ): never {
   throw new BzzzError(
     role === 'persistent' ? 'INSUFFICIENT_PERSISTENT_PARTIES' : 'INSUFFICIENT_PARTIES',
     `${counted(need, `${role} party`, `${role} parties`)} needed, ${have} available`,
     {
-      ...(passed.length === 0
+      ...(skipped.length === 0
         ? {}
-        : { why: passed.map(([peer, reason]) => `${peer}: ${reason}`).join('; ') }),
+        : { why: skipped.map(([peer, reason]) => `${peer}: ${reason}`).join('; ') }),
       details: {
         need,
         have,
         byRole: { [role]: { need, have } },
-        passedOver: passed.map(([peerId, reason]) => ({ peerId, reason })),
+        passedOver: skipped.map(([peerId, reason]) => ({ peerId, reason })),
       },
     },
   );
 }
 
-/** Numbers the parties in the order of their peer ids: equal sets get equal indices. */
-const numbered = (parties: readonly AnnouncedParty[]): readonly Party[] =>
+/** Assigns indices in peer id order, so the same set of parties always gets the same indices. */
+const assignIndices = (parties: readonly AnnouncedParty[]): readonly Party[] =>
   [...parties]
     .sort((a, b) => compareText(a.peerId, b.peerId))
     .map(({ peerId, role }, i) => ({ peerId, index: i + 1, role }));
 
 /**
- * Ranks the eligible members of each role by a hash of seed and peer, and takes the first ones.
- * Those that are the last choice come behind all others.
- * @param seed random bytes, new for each key.
- * @param proposer gets a seat if it is eligible, and no last choice.
+ * For each role, ranks the eligible members by a hash of seed and peer id and selects the top ones.
+ * Members marked `isLastChoice` rank last.
+ * @param seed fresh random bytes for each key.
+ * @param proposer is always selected if it is eligible and not marked `isLastChoice`.
  * @throws INSUFFICIENT_PERSISTENT_PARTIES, or INSUFFICIENT_PARTIES for another role, with details
  * {need, have, byRole, passedOver}.
  */
@@ -68,27 +68,35 @@ export function selectParties(
   const chosen = [...byRole].flatMap(([role, count]) => {
     const eligible = pool.eligible(suite, role);
     if (eligible.length < count) {
-      const passed = pool.list().flatMap((party) => {
+      const skipped = pool.list().flatMap((party) => {
         const reason = whyIneligible(party, suite, role);
         return reason === undefined ? [] : [[party.peerId, reason] as const];
       });
-      tooFew(count, eligible.length, passed, role);
+      throwTooFew(count, eligible.length, skipped, role);
     }
     const ids = eligible.map(({ peerId }) => peerId);
-    const ranked = rankPeers(PARTIES, seed, ids);
-    const late = new Set(eligible.flatMap((p) => (p.isLastChoice === true ? p.peerId : [])));
-    const placeOf = (peer: PeerId): number => (late.has(peer) ? 2 : peer === proposer ? 0 : 1);
-    const order = [...ranked].sort((a, b) => placeOf(a) - placeOf(b));
+    const ranked = rankPeers(PARTY_RANKING, seed, ids);
+    const lastChoices = new Set(eligible.flatMap((p) => (p.isLastChoice === true ? p.peerId : [])));
+    const priorityOf = (peer: PeerId): number =>
+      lastChoices.has(peer) ? 2 : peer === proposer ? 0 : 1;
+    const order = [...ranked].sort((a, b) => priorityOf(a) - priorityOf(b));
     const first = new Set(order.slice(0, count));
     return eligible.filter(({ peerId }) => first.has(peerId));
   });
-  return numbered(chosen);
+  return assignIndices(chosen);
 }
 
-/** @param what the peer's part in the request, for the error. @throws NOT_A_MEMBER. */
-export function checkMember(what: string, peer: string, isMember: (peer: string) => boolean): void {
+/**
+ * @param label the peer's function in the request, for the error message.
+ * @throws NOT_A_MEMBER.
+ */
+export function checkMember(
+  label: string,
+  peer: string,
+  isMember: (peer: string) => boolean,
+): void {
   if (isMember(peer)) return;
-  throw new BzzzError('NOT_A_MEMBER', `${what} ${peer} is not a member`, {
+  throw new BzzzError('NOT_A_MEMBER', `${label} ${peer} is not a member`, {
     hint: '`bzzz roster` lists the members',
   });
 }
@@ -96,11 +104,11 @@ export function checkMember(what: string, peer: string, isMember: (peer: string)
 const NO_COMPOSITION: ReadonlyMap<Role, number> = new Map();
 
 /**
- * Checks the parties that the operator named, and numbers them.
- * @param isMember whether the roster has this peer.
- * @param byRole number of parties of each role; without it all must be persistent.
- * @throws BAD_REQUEST: a peer is named twice; NOT_A_MEMBER; INVALID_COMPOSITION: an observer, or
- * roles that differ from `byRole`; INSUFFICIENT_PERSISTENT_PARTIES: members that are not available.
+ * Validates the parties that the operator named and assigns their indices.
+ * @param isMember reports whether a peer is in the roster.
+ * @param byRole the required number of parties in each role. By default all must be persistent.
+ * @throws BAD_REQUEST if a peer is named twice; NOT_A_MEMBER; INVALID_COMPOSITION for an observer
+ * or roles that differ from `byRole`; INSUFFICIENT_PERSISTENT_PARTIES if a member is unavailable.
  */
 export function checkParticipants(
   participants: readonly string[],
@@ -111,10 +119,10 @@ export function checkParticipants(
 ): readonly Party[] {
   const known = new Map<string, AnnouncedParty>(pool.list().map((party) => [party.peerId, party]));
   const chosen: AnnouncedParty[] = [];
-  const passed: (readonly [string, string])[] = [];
-  const twice = participants.find((peer, i) => participants.indexOf(peer) !== i);
-  if (twice !== undefined) {
-    throw new BzzzError('BAD_REQUEST', `${twice} is named twice`, {
+  const skipped: (readonly [string, string])[] = [];
+  const duplicate = participants.find((peer, i) => participants.indexOf(peer) !== i);
+  if (duplicate !== undefined) {
+    throw new BzzzError('BAD_REQUEST', `${duplicate} is named twice`, {
       why: 'each host holds one share',
       hint: 'name each host once',
     });
@@ -135,14 +143,14 @@ export function checkParticipants(
       });
     }
     const reason = party === undefined ? 'not heard of' : whyIneligible(party, suite, role);
-    if (party === undefined || reason !== undefined) passed.push([peer, reason ?? '']);
+    if (party === undefined || reason !== undefined) skipped.push([peer, reason ?? '']);
     else chosen.push(party);
   }
-  if (passed.length > 0) tooFew(participants.length, chosen.length, passed);
+  if (skipped.length > 0) throwTooFew(participants.length, chosen.length, skipped);
   for (const [role, count] of byRole) {
     const have = chosen.filter((party) => party.role === role).length;
     if (have === count) continue;
     throw new BzzzError('INVALID_COMPOSITION', `${have} ${role} participants, not ${count}`);
   }
-  return numbered(chosen);
+  return assignIndices(chosen);
 }

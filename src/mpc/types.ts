@@ -1,11 +1,12 @@
 /**
- * The vocabulary of `mpc`: suites, parties, proposals, keys, and the contract between session
- * machines and their shell.
+ * Shared types of the threshold protocols: suites, parties, proposals, keys, and the contract
+ * between a session's state machine and its shell.
  *
- * A session machine is pure: `step(state, input) -> {state, effects}`. It has no clock and does no
- * I/O; it may call the synchronous functions of {@link MachineDeps}. The shell (`party/`) runs the
- * effects strictly in order, waits for each `store`, and passes its outcome back as an input. A
- * shell must never send a message before the `store` effects in front of it are on disk.
+ * A state machine is pure: `step(state, input) -> {state, effects}`. It has no clock and does no
+ * I/O, though it may call the synchronous functions in {@link MachineDeps}. The shell is the code
+ * that does the I/O. It runs the effects strictly in order, waits for each `store` effect, and
+ * feeds the outcome back as an input. It must never send a message before all preceding `store`
+ * effects are on disk.
  * @module
  */
 import type { ClusterId, Epoch, KeyId, PeerId, RequestId, SessionId } from '../base/brands.ts';
@@ -20,24 +21,25 @@ export type SuiteName = (typeof SUITES)[number];
 export const POLICIES = ['auto', 'approve'] as const;
 export type PolicyMode = (typeof POLICIES)[number];
 
-/** Limits for each requester of a key. Every holder counts the requests that it sees. */
+/** Limits that apply to each requester of a key. Every holder counts the requests that it sees. */
 export interface SigningLimits {
-  /** Longest message in bytes. */
+  /** Maximum message size. */
   readonly messageBytes?: number;
-  /** Requests of one requester in a minute. */
+  /** Maximum number of requests per requester and minute. */
   readonly perMinute?: number;
 }
 
 /**
- * Lets a key sign messages of one form, within limits of that form. A form or limit that a holder
- * does not know allows nothing.
+ * Allows a key to sign messages of one format, such as SSH certificates, subject to limits specific
+ * to that format. A rule with a format or limit that the holder does not know allows nothing.
+ * `form` is the wire name of the format.
  */
-export interface FormRule {
+export interface FormatRule {
   readonly form: string;
   readonly limits: readonly (readonly [name: string, value: string])[];
 }
 
-/** A party of a key. `index` (1..n) is its FROST identifier; there is no other source for it. */
+/** A participant in a key. `index` (1..n) is the only source of its FROST identifier. */
 export interface Party {
   readonly peerId: PeerId;
   readonly index: number;
@@ -45,21 +47,24 @@ export interface Party {
 }
 
 interface ProposalBase {
-  /** 2 if `allow` or `meta` is present, which hosts of the first release cannot read. */
+  /** 2 if `allow` or `meta` is present. The first release cannot read version 2. */
   readonly v: 1 | 2;
   readonly clusterId: ClusterId;
   readonly proposer: PeerId;
   readonly rosterEpoch: Epoch;
   /**
-   * Validity in ms from receipt, by each receiver's own monotonic clock. An absolute time would not
-   * work: the clocks of two hosts may differ by ten minutes.
+   * Lifetime, counted from receipt on each receiver's monotonic clock. An absolute deadline would
+   * not work, because two hosts' clocks may differ by ten minutes.
    */
   readonly ttlMs: number;
-  /** 16 random bytes, which give two otherwise equal proposals different ids. */
+  /** 16 random bytes that give otherwise identical proposals different session ids. */
   readonly nonce: Uint8Array;
 }
 
-/** Asks for a new key. All that a party agrees to is in here, and so bound by the session id. */
+/**
+ * Proposes a new key. It contains everything that a party agrees to, so the session id binds it
+ * all.
+ */
 export interface KeygenProposal extends ProposalBase {
   readonly kind: 'keygen';
   readonly suite: SuiteName;
@@ -68,27 +73,29 @@ export interface KeygenProposal extends ProposalBase {
   /** In index order: `parties[i].index === i + 1`. */
   readonly parties: readonly Party[];
   readonly purpose: string;
-  /** Who may ask for signatures; sorted. */
+  /** The peers that may request signatures, sorted. */
   readonly requesters: readonly PeerId[];
   readonly policy: PolicyMode;
   readonly limits?: SigningLimits;
-  /** Fewer persistent parties than the threshold: the key may be lost with a restart. */
+  /**
+   * Set if there are fewer persistent parties than the threshold, so a restart may destroy the key.
+   */
   readonly ephemeral?: true;
-  /** An existing key: the parties import their shares instead of generating them. */
+  /** Set if the parties import shares of an existing key instead of generating a new one. */
   readonly imported?: ImportedKey;
-  readonly allow?: readonly FormRule[];
-  /** A note by the requester, which bzzz does not interpret. */
+  readonly allow?: readonly FormatRule[];
+  /** The requester's free-text note. bzzz does not interpret it. */
   readonly meta?: string;
 }
 
-/** The public half of an imported key, in the form that other libraries keep. */
+/** The public part of an imported key, as other FROST libraries store it. */
 export interface ImportedKey {
   readonly groupKey: Uint8Array;
-  /** By party index - 1. */
+  /** Indexed by party index - 1. */
   readonly verifyingShares: readonly Uint8Array[];
 }
 
-/** Asks for a signature. The message travels beside the proposal, and never by gossip. */
+/** Proposes a signature. The message is sent directly with the proposal, never by gossip. */
 export interface SignProposal extends ProposalBase {
   readonly kind: 'sign';
   readonly keyId: KeyId;
@@ -99,108 +106,117 @@ export interface SignProposal extends ProposalBase {
   /** SHA-256 of the message. */
   readonly messageHash: Uint8Array;
   readonly requestId: RequestId;
-  /** Signs again even if a result exists. */
+  /** Sign again even if a signature for this request already exists. */
   readonly fresh: boolean;
 }
 
 /**
- * Replaces the shares of a key: for the same parties (a refresh) or for others (a reshare). The
- * group key stays the same. The certificate of this session begins the key's next epoch.
+ * Proposes new shares for a key, either for the same parties (refresh) or for different ones
+ * (reshare). The group key does not change. The session's certificate starts the key's next epoch.
  */
 export interface ReshareProposal extends ProposalBase {
   readonly kind: 'reshare';
   readonly keyId: KeyId;
-  /** The epoch of the old shares; the new ones get the next. */
+  /** The epoch of the old shares. The new shares belong to `keyEpoch + 1`. */
   readonly keyEpoch: number;
-  /** Hash of that epoch's certificate; `KeyEntry` has it as `hash`. */
+  /** Hash of the certificate of `keyEpoch` (`KeyEntry.hash`). */
   readonly previous: Uint8Array;
   readonly suite: SuiteName;
   /** Threshold of the new epoch. */
   readonly threshold: number;
   /** Parties of the new epoch, in index order: `parties[i].index === i + 1`. */
   readonly parties: readonly Party[];
-  /** Old holders that deal the new shares, as many as the old threshold; sorted. */
+  /** The old holders that deal the new shares, sorted. Their number equals the old threshold. */
   readonly dealers: readonly PeerId[];
-  /** Old holders that get no new share, but must agree to the change and may deal; sorted. */
+  /**
+   * Old holders that get no new share but must agree to the change, sorted. They may be dealers.
+   */
   readonly witnesses: readonly PeerId[];
-  /** Old holders that are not asked, and get no new share; sorted. */
+  /** Old holders that get no new share and do not take part, sorted. */
   readonly removed: readonly PeerId[];
-  /** Who may ask for signatures in the new epoch; sorted. */
+  /** The peers that may request signatures in the new epoch, sorted. */
   readonly requesters: readonly PeerId[];
 }
 
-/** Asks holders of a key to rebuild the share that another holder has lost. */
+/** Proposes that other holders reconstruct a share that one holder has lost. */
 export interface RepairProposal extends ProposalBase {
   readonly kind: 'repair';
   readonly keyId: KeyId;
   readonly keyEpoch: number;
   readonly suite: SuiteName;
   readonly threshold: number;
-  /** Index of the party whose share is rebuilt. */
+  /** Index of the party that lost its share. */
   readonly lost: number;
-  /** Indices of the helping holders, as many as the threshold; ascending. */
+  /** Indices of the helpers in ascending order. Their number equals the threshold. */
   readonly helpers: readonly number[];
 }
 
-/** A proposal whose session deals shares and ends with a certificate. */
-export type DealtProposal = KeygenProposal | ReshareProposal;
+/**
+ * A proposal whose session runs the DKG, which deals new shares and ends with a key certificate.
+ */
+export type DkgProposal = KeygenProposal | ReshareProposal;
 
 export type Proposal = KeygenProposal | SignProposal | ReshareProposal | RepairProposal;
 
-/** A checked proposal, with its proposer's signed envelope and the session id. */
-export interface SealedProposal<P extends Proposal = Proposal> {
+/** A verified proposal with its session id and the envelope that the proposer signed. */
+export interface SignedProposal<P extends Proposal = Proposal> {
   readonly sid: SessionId;
   readonly proposal: P;
   readonly envelope: Uint8Array;
 }
 
-/** The public half of a key, taken from a verified certificate and so the same on every node. */
+/**
+ * The public part of a key. It comes from a verified certificate, so it is the same on every node.
+ */
 export interface KeyInfo {
   readonly keyId: KeyId;
   readonly name: string;
   readonly suite: SuiteName;
   readonly threshold: number;
   readonly parties: readonly Party[];
-  /** Canonical group key: 32 bytes for ed25519 and ristretto255, 33 bytes of SEC 1 otherwise. */
+  /** Canonical encoding: 32 bytes for ed25519 and ristretto255, otherwise 33 bytes (SEC 1). */
   readonly groupKey: Uint8Array;
-  /** All VSS commitments of the group polynomial; `[0]` is the group key. */
+  /** VSS commitments to the coefficients of the group polynomial. The first is the group key. */
   readonly commitments: readonly Uint8Array[];
-  /** By party index - 1. */
+  /** Indexed by party index - 1. */
   readonly verifyingShares: readonly Uint8Array[];
   readonly purpose: string;
   readonly requesters: readonly PeerId[];
   readonly policy: PolicyMode;
   readonly limits?: SigningLimits;
-  readonly allow?: readonly FormRule[];
-  /** The key was imported, so somebody may have had the whole private key. */
+  readonly allow?: readonly FormatRule[];
+  /** Set if the key was imported, in which case someone may have held the full private key. */
   readonly imported?: true;
-  /** 0 after key generation; each refresh and reshare adds 1. */
+  /** 0 after key generation. Every refresh and reshare increments it. */
   readonly epoch: number;
   /** The session that dealt the shares of this epoch. */
   readonly sid: SessionId;
 }
 
 /**
- * The holders of a key and the rules for signing with it: everything about a key that can change.
- * A change needs the consent of operators on as many holders as the threshold.
+ * The key configuration: a key's holders and signing rules, which is everything about a key that
+ * can change. A change needs the consent of the operators of `threshold` holders.
  */
-export type Terms = Pick<
+export type KeyConfig = Pick<
   KeyInfo,
   'threshold' | 'parties' | 'requesters' | 'policy' | 'limits' | 'allow'
 >;
 
-/** One party's secret share. The code that owns the object wipes `signingShare` after use. */
+/** One party's secret share. The owner of the object must wipe `signingShare` after use. */
 export interface KeyShare {
   readonly index: number;
   readonly signingShare: Uint8Array;
 }
 
-/** A finished signature, verified by an implementation other than the one that signed. */
+/** A finished signature. An implementation independent of the signing code has verified it. */
 export interface SignatureResult {
   readonly keyId: KeyId;
   readonly requestId: RequestId;
   readonly sid: SessionId;
-  /** RFC 8032 or BIP 340, 64 bytes; else R and z of RFC 9591, 65 bytes or 64 for ristretto255. */
+  /**
+   * 64 bytes for RFC 8032 and BIP 340. Otherwise (R, z) as in RFC 9591: 64 bytes for ristretto255
+   * and 65 for the rest.
+   */
   readonly signature: Uint8Array;
   readonly messageHash: Uint8Array;
   readonly signers: readonly PeerId[];
@@ -218,47 +234,50 @@ const SESSION_STATES = [
 ] as const;
 export type SessionState = (typeof SESSION_STATES)[number];
 
-/** The functions outside itself that a session machine may call. All are synchronous. */
+/** The external functions that a state machine may call. All of them are synchronous. */
 export interface MachineDeps {
   readonly self: PeerId;
   readonly clusterId: ClusterId;
   readonly random: Random;
   readonly signer: Signer;
-  /** `openEnvelope` of base/envelope, or the simulator's stand-in. Throws BAD_MESSAGE. */
+  /**
+   * Verifies an envelope: `openEnvelope`, or the simulator's stub.
+   * @throws BAD_MESSAGE.
+   */
   readonly open: (domain: string, envelope: Uint8Array) => Opened;
 }
 
-/** Inputs that every session machine accepts. Each kind adds its own. */
+/** Inputs common to all state machines. Each protocol adds its own. */
 export type SessionInput =
   | { readonly type: 'start' }
-  /** `from` is the peer that Noise authenticated; the envelope inside names its own author. */
+  /** `from` is the sender as authenticated by Noise. The envelope identifies its own author. */
   | { readonly type: 'message'; readonly from: PeerId; readonly envelope: Uint8Array }
   | { readonly type: 'timer'; readonly name: string }
-  /** The data of a `store` effect is on disk, and was read back and checked. */
+  /** The data of a `store` effect is on disk and has been read back and checked. */
   | { readonly type: 'stored'; readonly name: string }
   | { readonly type: 'storeFailed'; readonly name: string; readonly error: ErrorShape }
   | { readonly type: 'cancel'; readonly by: PeerId; readonly reason: string };
 
-/** Effects that every session machine may return. Each kind adds its own `store` and `done`. */
+/** Effects common to all state machines. Each protocol adds its own `store` and `done`. */
 export type CommonEffect =
-  /** The shell leaves out this node itself. The stream retransmits, not the machine. */
+  /** The shell skips this node. Retransmission is the stream's job, not the machine's. */
   | { readonly type: 'send'; readonly to: readonly PeerId[]; readonly envelope: Uint8Array }
-  /** Replaces a running timer of that name. */
+  /** Replaces any running timer with the same name. */
   | { readonly type: 'timer'; readonly name: string; readonly ms: number }
   | { readonly type: 'clearTimer'; readonly name: string }
-  /** Published as a session event, logged, and counted as progress by the watchdog. */
+  /** Published as a session event and logged. The watchdog counts it as progress. */
   | {
       readonly type: 'event';
       readonly kind: string;
       readonly data: Readonly<Record<string, unknown>>;
     };
 
-/** The end of a session that did not complete. */
+/** The outcome of a session that did not complete. */
 export interface Failure {
   readonly state: 'failed' | 'expired' | 'cancelled';
   readonly error: ErrorShape;
-  /** Parties that provably broke the protocol, by messages that they signed. */
+  /** Parties whose own signed messages prove that they violated the protocol. */
   readonly culprits: readonly PeerId[];
-  /** Parties whose messages did not arrive. Silence alone makes nobody a culprit (S5). */
+  /** Parties whose messages did not arrive. Silence alone never makes a party a culprit (S5). */
   readonly silent: readonly PeerId[];
 }

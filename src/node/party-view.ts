@@ -38,7 +38,7 @@ export function announcementView(
   return {
     parties: () => [ownParty(node()), ...announcedParties(network)].flatMap((p) => p ?? []),
     watch: (listener) => network.announcer.onChange(listener),
-    trouble: () => network.discovery.trouble,
+    discoveryError: () => network.discovery.trouble,
   };
 }
 

@@ -16,12 +16,12 @@ import { leaderWire } from '../../src/election/leader-wire.ts';
 import { encodeMessage } from '../../src/election/wire.ts';
 import { keyStateWire } from '../../src/mpc/changes/key-state-wire.ts';
 import { encodeChanges } from '../../src/mpc/changes/wire.ts';
-import { sealToken } from '../../src/mpc/join-token.ts';
-import { sealProposal } from '../../src/mpc/proposal.ts';
+import { signJoinToken } from '../../src/mpc/join-token.ts';
+import { signProposal } from '../../src/mpc/proposal.ts';
 import { requestIdOf } from '../../src/mpc/protocols/sign/machine/result.ts';
 import { encodeNonceRequest, sealBatch } from '../../src/mpc/protocols/sign/nonces/batch.ts';
 import { wire as mpc } from '../../src/mpc/runtime/wire.ts';
-import { sealEvent } from '../../src/mpc/sessions/events.ts';
+import { signEvent } from '../../src/mpc/sessions/events.ts';
 import { type Announcement, sealAnnouncement } from '../../src/net/announcement.ts';
 import { encodeQuery, encodeReply } from '../../src/roster/invitation-wire.ts';
 import { encodeLeave } from '../../src/roster/join-wire.ts';
@@ -82,14 +82,17 @@ function proposal(n: number, world: World, purpose: string) {
     messageHash: sha256(hash(n)),
     fresh: false,
   } as const;
-  return sealProposal({ ...fields, requestId: requestIdOf(fields) }, world.mallory.signer);
+  return signProposal({ ...fields, requestId: requestIdOf(fields) }, world.mallory.signer);
 }
 
 /** One in twenty is accepted and then abandoned. The rules of the key refuse the others. */
 function proposeFrame(n: number, world: World): Uint8Array {
   const { sid, envelope } = proposal(n, world, n % 20 === 0 ? '' : `purpose ${n}`);
   const { signer } = world.mallory;
-  const token = sealToken(clusterOf(world), sid, keyOf(world).parties, 2_000, { signer, random });
+  const token = signJoinToken(clusterOf(world), sid, keyOf(world).parties, 2_000, {
+    signer,
+    random,
+  });
   return mpc.propose({ proposal: envelope, token, message: hash(n) });
 }
 
@@ -339,7 +342,7 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
       const { sid, envelope } = proposal(n, world, '');
       const data = { ...refusal(n), message: 'x'.repeat(500), culprits: [world.honest.peerId] };
       const content = { kind: 'failed', timeMs: n, data } as const;
-      const event = sealEvent(clusterOf(world), world.mallory.signer, sid, undefined, content);
+      const event = signEvent(clusterOf(world), world.mallory.signer, sid, undefined, content);
       return mpc.news({ proposals: [envelope], events: [event.envelope] });
     },
     storedBytes: 4_096,

@@ -36,7 +36,7 @@ function gossiped(): Made {
       listeners.add(listener);
       return () => void listeners.delete(listener);
     },
-    trouble: () => undefined,
+    discoveryError: () => undefined,
   };
   const set = (next: readonly AnnouncedParty[]): void => {
     parties = next;
@@ -52,12 +52,15 @@ function fixed(): Made {
 
 it('a pool reports why discovery fails, until it works again', () => {
   const pool = staticPool([]);
-  const over = createPool({ parties: () => [], watch: pool.watch, trouble: pool.trouble }, () => {
-    throw new Error('the roster says nothing about that');
-  });
+  const over = createPool(
+    { parties: () => [], watch: pool.watch, discoveryError: pool.discoveryError },
+    () => {
+      throw new Error('the roster says nothing about that');
+    },
+  );
   for (const why of ['nobody answers', undefined]) {
     pool.fail(why);
-    expect([pool.trouble(), over.trouble()]).toEqual([why, why]);
+    expect([pool.discoveryError(), over.discoveryError()]).toEqual([why, why]);
   }
 });
 

@@ -3,7 +3,7 @@ import type { ClusterId, Epoch, PeerId } from '../../src/base/brands.ts';
 import { encode } from '../../src/base/codec.ts';
 import type { Random, Signer } from '../../src/base/ports.ts';
 import { encodeCertificate, keyIdOf } from '../../src/mpc/certificate/certificate.ts';
-import { sealProposal } from '../../src/mpc/proposal.ts';
+import { signProposal } from '../../src/mpc/proposal.ts';
 import { sealMessage } from '../../src/mpc/protocols/dkg/machine/messages.ts';
 import { suiteOf } from '../../src/mpc/suites/index.ts';
 import type { DkgPublic } from '../../src/mpc/suites/types.ts';
@@ -61,7 +61,7 @@ export function* manyCertificates(
   const requesters: PeerId[] = parties.map(({ peerId }) => peerId).sort();
   for (let i = 0; i < count; i++) {
     const nonce = new Uint8Array(random.bytes(16));
-    const { sid, envelope } = sealProposal(
+    const { sid, envelope } = signProposal(
       {
         v: 1,
         kind: 'keygen',

@@ -20,7 +20,7 @@ export function staticPool(initial: readonly AnnouncedParty[]): StaticPool {
       listeners.add(listener);
       return () => void listeners.delete(listener);
     },
-    trouble: () => trouble,
+    discoveryError: () => trouble,
     fail(why) {
       trouble = why;
     },

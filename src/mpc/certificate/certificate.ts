@@ -14,9 +14,9 @@ import { type Address, series } from '../../ucxl/address.ts';
 import { keyAgent } from '../../ucxl/agents.ts';
 import type { HeadKind, HeadOrder } from '../../ucxl/kinds.ts';
 import * as fixed from '../../ucxl/protocol-addresses.ts';
-import { seatPeers } from '../proposal.ts';
+import { dkgPeers } from '../proposal.ts';
 import { sameHolders } from '../terms.ts';
-import type { DealtProposal, KeyInfo, ReshareProposal, SealedProposal } from '../types.ts';
+import type { DkgProposal, KeyInfo, ReshareProposal, SignedProposal } from '../types.ts';
 import { openChain } from './chain.ts';
 import { type OpenChange, openChange } from './consents.ts';
 import {
@@ -58,7 +58,7 @@ export interface Certified {
   /** The key in its newest epoch. */
   readonly keyInfo: KeyInfo;
   /** The proposal of the newest epoch. */
-  readonly proposal: SealedProposal<DealtProposal>;
+  readonly proposal: SignedProposal<DkgProposal>;
   /** Hash of the newest link; the next epoch's proposal names it as `previous`. */
   readonly hash: Uint8Array;
   readonly chain: KeyHistory;
@@ -123,11 +123,11 @@ export function claimedHistory(
  */
 export function checkReshareFits(
   { key, history, certificate, newest }: CertifiedKey,
-  { proposal, envelope }: SealedProposal<ReshareProposal>,
+  { proposal, envelope }: SignedProposal<ReshareProposal>,
 ): void {
   const { threshold, parties } = proposal;
   const statement = STATEMENT_BYTES + POINT_BYTES * (threshold + parties.length);
-  const link = envelope.length + seatPeers(proposal).length * statement;
+  const link = envelope.length + dkgPeers(proposal).length * statement;
   const replacesNewest = mayLeaveOut(history.at(-1), key, proposal);
   const links = history.length + (replacesNewest ? 0 : 1);
   // The agreed change is stored too. It lists no more than the proposal, so it is no larger.

@@ -15,8 +15,8 @@
  * | -                           | retire the key            | retired; nothing may follow |
  * @module
  */
-import { sameHolders, samePeers, termsOf, withTerms } from '../terms.ts';
-import type { KeyInfo, Terms } from '../types.ts';
+import { keyConfigOf, sameHolders, samePeers, withKeyConfig } from '../terms.ts';
+import type { KeyConfig, KeyInfo } from '../types.ts';
 import { type Consent, openChange, quorumOf, replacesTerms } from './consents.ts';
 import type { OpenedParts } from './encoding.ts';
 import { firstLink, type HistoryDeps, type KeyHistory } from './history.ts';
@@ -25,12 +25,12 @@ import { keyOfLink, refuseCertificate } from './link.ts';
 /** A position in the list of changes. */
 interface Position {
   readonly applied: number;
-  readonly terms: Terms;
+  readonly terms: KeyConfig;
   readonly retired: readonly Consent[] | undefined;
 }
 
 /** Whether the holders, threshold and requesters are the same: the terms that a link has. */
-const isDealtTo = (terms: Terms, key: KeyInfo): boolean =>
+const isDealtTo = (terms: KeyConfig, key: KeyInfo): boolean =>
   sameHolders(terms, key) && samePeers(terms.requesters, key.requesters);
 
 /** Checks the links and changes against each other. @throws BAD_MESSAGE with the reason. */
@@ -62,7 +62,7 @@ export function openChain(parts: OpenedParts, deps: HistoryDeps): KeyHistory {
       : { applied: applied + 1, terms: change.terms, retired: undefined };
   };
 
-  let at: Position = { applied: 0, terms: termsOf(key), retired: undefined };
+  let at: Position = { applied: 0, terms: keyConfigOf(key), retired: undefined };
   for (const link of links.slice(1)) {
     const dealt = keyOfLink(link, { key, hash });
     let reached: Position | undefined = at;
@@ -71,7 +71,7 @@ export function openChain(parts: OpenedParts, deps: HistoryDeps): KeyHistory {
     }
     const { threshold, parties, requesters } = dealt;
     at = reached ?? { ...at, terms: { ...at.terms, threshold, parties, requesters } };
-    key = withTerms(dealt, at.terms);
+    key = withKeyConfig(dealt, at.terms);
     hash = link.hash;
   }
   while (at.applied < changes.length) {
@@ -79,5 +79,5 @@ export function openChain(parts: OpenedParts, deps: HistoryDeps): KeyHistory {
     at = step(at) ?? refuseCertificate('a change follows other terms');
     if (!sameHolders(at.terms, key)) refuseCertificate('a change of holders without shares');
   }
-  return { links, changes, terms: termsOf(at.terms), retired: at.retired };
+  return { links, changes, terms: keyConfigOf(at.terms), retired: at.retired };
 }

@@ -20,8 +20,8 @@ import { decode, encode, field } from '../../base/codec.ts';
 import { type Opened, openEnvelope } from '../../base/envelope.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Signer } from '../../base/ports.ts';
-import { termsHash, termsOf, termsSchema } from '../terms.ts';
-import type { KeyInfo, Terms } from '../types.ts';
+import { keyConfigHash, keyConfigOf, keyConfigSchema } from '../terms.ts';
+import type { KeyConfig, KeyInfo } from '../types.ts';
 
 /** Longest encoded change, in bytes; enough for 16 parties and 64 requesters. */
 export const CHANGE_BYTES = 16_384;
@@ -39,10 +39,10 @@ export interface KeyChange {
   readonly keyId: KeyId;
   /** Counts the agreed changes of the key, from 1. */
   readonly number: number;
-  /** {@link termsHash} of `number` and the replaced terms. */
+  /** {@link keyConfigHash} of `number` and the replaced terms. */
   readonly before: Uint8Array;
   /** The new terms; null retires the key. */
-  readonly terms: Terms | null;
+  readonly terms: KeyConfig | null;
 }
 
 /** A decoded change, with its encoding and the hash of that. */
@@ -86,7 +86,7 @@ const changeSchema: z.ZodType<KeyChange> = z.strictObject({
   keyId: field.hash<KeyId>(),
   number: z.int().min(1),
   before: field.bytes(32),
-  terms: termsSchema.nullable(),
+  terms: keyConfigSchema.nullable(),
 });
 
 const consentSchema = z
@@ -111,13 +111,13 @@ const consentDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/key/c
 const denialDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/key/denial/1`;
 
 /** Creates the next change of a key. @param number of agreed changes so far. */
-export function planChangeOf(key: KeyInfo, number: number, terms: Terms | null): OpenChange {
+export function planChangeOf(key: KeyInfo, number: number, terms: KeyConfig | null): OpenChange {
   const body = encode({
     v: 1,
     keyId: key.keyId,
     number: number + 1,
-    before: termsHash(number + 1, key),
-    terms: terms === null ? null : termsOf(terms),
+    before: keyConfigHash(number + 1, key),
+    terms: terms === null ? null : keyConfigOf(terms),
   });
   return openChange(body);
 }
@@ -134,11 +134,11 @@ export const replacesTerms = (
   change: KeyChange,
   keyId: KeyId,
   number: number,
-  terms: Terms,
+  terms: KeyConfig,
 ): boolean =>
   change.keyId === keyId &&
   change.number === number + 1 &&
-  equalBytes(change.before, termsHash(number + 1, terms));
+  equalBytes(change.before, keyConfigHash(number + 1, terms));
 
 /** Signs the consent of this host's operator. */
 export function sealConsent(
@@ -196,12 +196,14 @@ function limited(envelope: Uint8Array): Uint8Array {
 }
 
 /** The holders whose operators decide about a change of these terms: the persistent ones. */
-export const electorate = ({ parties }: Pick<Terms, 'parties'>): readonly PeerId[] =>
+export const electorate = ({ parties }: Pick<KeyConfig, 'parties'>): readonly PeerId[] =>
   parties.flatMap(({ peerId, role }) => (role === 'persistent' ? [peerId] : []));
 
 /** Whether a peer may propose a change: persistent holders and requesters may. */
-export const mayAskFor = (terms: Pick<Terms, 'parties' | 'requesters'>, peer: PeerId): boolean =>
-  electorate(terms).includes(peer) || terms.requesters.includes(peer);
+export const mayAskFor = (
+  terms: Pick<KeyConfig, 'parties' | 'requesters'>,
+  peer: PeerId,
+): boolean => electorate(terms).includes(peer) || terms.requesters.includes(peer);
 
 /**
  * Picks exactly a threshold of consents to a change, one per holder, preferring those that expire
@@ -212,7 +214,7 @@ export const mayAskFor = (terms: Pick<Terms, 'parties' | 'requesters'>, peer: Pe
 export function quorumOf(
   change: OpenChange,
   envelopes: readonly Uint8Array[],
-  replaced: Terms,
+  replaced: KeyConfig,
   clusterId: ClusterId,
   open?: Open,
 ): readonly Consent[] | undefined {

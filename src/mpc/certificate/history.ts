@@ -16,9 +16,9 @@ import type { ClusterId, KeyId } from '../../base/brands.ts';
 import { compareText, equalBytes, taggedHash, toHex } from '../../base/bytes.ts';
 import { assert } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { seatPeers } from '../proposal.ts';
-import { sameHolders, termsHash, termsOf, withTerms } from '../terms.ts';
-import type { KeyInfo, Terms } from '../types.ts';
+import { dkgPeers } from '../proposal.ts';
+import { keyConfigHash, keyConfigOf, sameHolders, withKeyConfig } from '../terms.ts';
+import type { KeyConfig, KeyInfo } from '../types.ts';
 import {
   type Consent,
   type OpenChange,
@@ -52,7 +52,7 @@ import {
  */
 export interface KeyHistory extends OpenedParts {
   /** The terms in force. A retired key keeps its last terms. */
-  readonly terms: Terms;
+  readonly terms: KeyConfig;
   /** The consents to retire the key; undefined while it is in use. */
   readonly retired: readonly Consent[] | undefined;
 }
@@ -64,7 +64,7 @@ export interface HistoryDeps extends CertificateDeps {
 /** A change that has enough consents under the configuration before it. */
 export interface Step {
   readonly change: OpenChange;
-  readonly before: Terms;
+  readonly before: KeyConfig;
   readonly consents: readonly Consent[];
 }
 
@@ -84,7 +84,7 @@ export const keyIdIn = (parts: OpenedParts): KeyId => firstLink(parts).statement
 /** The key with its current terms and the public shares of the link in force. */
 export const keyOf = (history: KeyHistory): KeyInfo =>
   keyAtLink(
-    withTerms(keyOfLink(firstLink(history)), history.terms),
+    withKeyConfig(keyOfLink(firstLink(history)), history.terms),
     linkInForce(history),
     history.terms,
   );
@@ -97,7 +97,7 @@ const RETIRED_HASH = toHex(taggedHash('bzzz/key/retired/1'));
 
 /** Identifies the configuration. It is the hash that the next change names as `before`. */
 export const configHash = ({ changes, terms, retired }: KeyHistory): string =>
-  retired === undefined ? toHex(termsHash(changes.length + 1, terms)) : RETIRED_HASH;
+  retired === undefined ? toHex(keyConfigHash(changes.length + 1, terms)) : RETIRED_HASH;
 
 /** Whether the history passed through the configuration with this hash. */
 export const hasPassed = ({ changes }: KeyHistory, hash: string): boolean =>
@@ -115,13 +115,13 @@ export function openEvidence(certificate: Uint8Array, deps: HistoryDeps): Opened
 /** The state right after key generation. @throws BAD_MESSAGE unless the first link is one. */
 export function initialHistory(evidence: OpenedParts): KeyHistory {
   const link = firstLink(evidence);
-  return { links: [link], changes: [], terms: termsOf(keyOfLink(link)), retired: undefined };
+  return { links: [link], changes: [], terms: keyConfigOf(keyOfLink(link)), retired: undefined };
 }
 
 /** Reopens a state that this host stored as a certificate and its terms. @throws BAD_MESSAGE. */
 export function reopenHistory(
   certificate: Uint8Array,
-  terms: Terms,
+  terms: KeyConfig,
   deps: HistoryDeps,
 ): KeyHistory {
   const parts = openEvidence(certificate, deps);
@@ -184,14 +184,14 @@ export function advance(
   }
 }
 
-const termsAfter = ({ change, before }: Step): Terms => termsOf(change.terms ?? before);
+const termsAfter = ({ change, before }: Step): KeyConfig => keyConfigOf(change.terms ?? before);
 
 const isHandover = (step: Step): boolean => !sameHolders(termsAfter(step), step.before);
 
 /** Whether a threshold of the old holders signed one of these links for the new holders. */
 const wasDealt = (step: Step, links: readonly OpenedLink[]): boolean =>
   linksOf(termsAfter(step), links).some(({ sealed }) => {
-    const signers = seatPeers(sealed.proposal);
+    const signers = dkgPeers(sealed.proposal);
     return (
       step.before.parties.filter(({ peerId }) => signers.includes(peerId)).length >=
       step.before.threshold
@@ -225,7 +225,7 @@ function walk(known: KeyHistory, evidence: OpenedParts, deps: HistoryDeps): Step
   return steps;
 }
 
-const linksOf = (terms: Terms, links: readonly OpenedLink[]): readonly OpenedLink[] =>
+const linksOf = (terms: KeyConfig, links: readonly OpenedLink[]): readonly OpenedLink[] =>
   links.filter(({ sealed }) => sameHolders(sealed.proposal, terms));
 
 /** By epoch, then by session id, so that all hosts choose the same one of two rival links. */
@@ -250,7 +250,7 @@ function linksToKeep(
   const reshares = steps.filter(isHandover);
   const sets = [known.terms, ...reshares.map(termsAfter)];
   const kept = [inForce];
-  const earlier = (terms: Terms | undefined): readonly OpenedLink[] =>
+  const earlier = (terms: KeyConfig | undefined): readonly OpenedLink[] =>
     terms === undefined
       ? []
       : linksOf(terms, usable).filter((link) => epochOf(link) < epochOf(kept[0] ?? inForce));

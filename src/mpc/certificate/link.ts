@@ -14,11 +14,11 @@ import { decode, encode, field } from '../../base/codec.ts';
 import { type Opened, openEnvelope } from '../../base/envelope.ts';
 import { assert, BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { isDealt, openProposal, seatPeers } from '../proposal.ts';
+import { dkgPeers, isDkg, openProposal } from '../proposal.ts';
 import { SUITE_TABLE, suiteOf } from '../suites/index.ts';
 import type { Suites } from '../suites/types.ts';
-import { sameHolders, termsOf } from '../terms.ts';
-import type { DealtProposal, ImportedKey, KeyInfo, SealedProposal, Terms } from '../types.ts';
+import { keyConfigOf, sameHolders } from '../terms.ts';
+import type { DkgProposal, ImportedKey, KeyConfig, KeyInfo, SignedProposal } from '../types.ts';
 import { openStatement, type Statement } from './statement.ts';
 
 const linkSchema = z.strictObject({
@@ -41,7 +41,7 @@ export interface CertificateDeps {
 
 /** A link whose signatures and content were checked. */
 export interface OpenedLink {
-  readonly sealed: SealedProposal<DealtProposal>;
+  readonly sealed: SignedProposal<DkgProposal>;
   readonly statement: Statement;
   /** The next link names this hash. Equal for all valid copies, whatever their signature bytes. */
   readonly hash: Uint8Array;
@@ -81,9 +81,9 @@ export function openLink(
 ): OpenedLink {
   const raw = decode('the certificate of a key', linkSchema, bytes, LIMITS.recordBytes);
   const sealed = openProposal(raw.proposal, clusterId, open);
-  if (!isDealt(sealed)) return refuseCertificate('the proposal asks for no key');
+  if (!isDkg(sealed)) return refuseCertificate('the proposal asks for no key');
   const { sid, proposal } = sealed;
-  const seats = seatPeers(proposal);
+  const seats = dkgPeers(proposal);
   if (raw.statements.length !== seats.length) refuseCertificate('not one statement per party');
   const statements = raw.statements.map((envelope) => openStatement(clusterId, open, envelope));
   const [first] = statements;
@@ -135,13 +135,13 @@ export function keyOfLink(
     if (before !== undefined) refuseCertificate('a key generation follows another link');
     const { name, purpose } = proposal;
     const mark = proposal.imported === undefined ? {} : { imported: true as const };
-    return { keyId, name, purpose, ...mark, ...termsOf(proposal), epoch: 0, ...dealt };
+    return { keyId, name, purpose, ...mark, ...keyConfigOf(proposal), epoch: 0, ...dealt };
   }
   if (before === undefined) return refuseCertificate('the first link is not a key generation');
   const { key, hash } = before;
   const same = keyId === key.keyId && suite === key.suite && equalBytes(groupKey, key.groupKey);
   if (!same) refuseCertificate('a link is of another key');
-  const seats = seatPeers(proposal);
+  const seats = dkgPeers(proposal);
   const holders = key.parties.map(({ peerId }) => peerId);
   if (proposal.keyEpoch === key.epoch) {
     if (!equalBytes(proposal.previous, hash)) refuseCertificate('it follows another certificate');
@@ -169,7 +169,7 @@ export const epochOf = ({ sealed: { proposal } }: OpenedLink): number =>
 export function keyAtLink(
   key: KeyInfo,
   link: OpenedLink,
-  { requesters }: Pick<Terms, 'requesters'> = link.sealed.proposal,
+  { requesters }: Pick<KeyConfig, 'requesters'> = link.sealed.proposal,
 ): KeyInfo {
   const { sid, proposal } = link.sealed;
   const { threshold, parties } = proposal;
@@ -178,7 +178,7 @@ export function keyAtLink(
   return { ...key, threshold, parties, requesters, commitments, verifyingShares, sid, epoch };
 }
 
-type Holders = Pick<Terms, 'threshold' | 'parties'>;
+type Holders = Pick<KeyConfig, 'threshold' | 'parties'>;
 
 /**
  * Whether the middle one of three successive links can be left out of a certificate: all holders of
@@ -187,10 +187,10 @@ type Holders = Pick<Terms, 'threshold' | 'parties'>;
 export function mayLeaveOut(
   first: Holders | undefined,
   middle: Holders | undefined,
-  last: DealtProposal,
+  last: DkgProposal,
 ): boolean {
   if (first === undefined || middle === undefined) return false;
-  const seats = seatPeers(last);
+  const seats = dkgPeers(last);
   return (
     first.parties.every(({ peerId }) => seats.includes(peerId)) &&
     (sameHolders(middle, first) || sameHolders(middle, last))

@@ -5,8 +5,8 @@
  * configuration hash. `advance` needs no special case for them.
  * @module
  */
-import { sameHolders, sameTerms, withTerms } from '../terms.ts';
-import type { Terms } from '../types.ts';
+import { sameHolders, sameKeyConfig, withKeyConfig } from '../terms.ts';
+import type { KeyConfig } from '../types.ts';
 import { type OpenChange, planChangeOf } from './consents.ts';
 import { type KeyHistory, keyOf, linkInForce } from './history.ts';
 import { epochOf } from './link.ts';
@@ -14,7 +14,7 @@ import { epochOf } from './link.ts';
 /** A change, and the terms whose holders must consent to it. */
 export interface PlannedChange {
   readonly change: OpenChange;
-  readonly before: Terms;
+  readonly before: KeyConfig;
 }
 
 /** Why no change can lead a branch to the target; undefined if one can. */
@@ -42,7 +42,7 @@ export function planResolution(
   }
   // A branch that has the terms already needs no step, so a half-applied plan keeps its number.
   const lengths = branches.map(
-    ({ changes, terms }) => changes.length + (sameTerms(terms, target.terms) ? 0 : 1),
+    ({ changes, terms }) => changes.length + (sameKeyConfig(terms, target.terms) ? 0 : 1),
   );
   const length = Math.max(...lengths);
   return branches.map((branch) =>
@@ -54,10 +54,10 @@ export function planResolution(
 
 const planned = (
   branch: KeyHistory,
-  before: Terms,
+  before: KeyConfig,
   offset: number,
-  after: Terms | null,
+  after: KeyConfig | null,
 ): PlannedChange => ({
-  change: planChangeOf(withTerms(keyOf(branch), before), branch.changes.length + offset, after),
+  change: planChangeOf(withKeyConfig(keyOf(branch), before), branch.changes.length + offset, after),
   before,
 });

@@ -24,7 +24,7 @@ import {
   openDenial,
 } from '../certificate/consents.ts';
 import type { Keyring } from '../keys/keyring.ts';
-import { termsOf } from '../terms.ts';
+import { keyConfigOf } from '../terms.ts';
 import { noStatements, type PendingChange, withStatements } from './pending-change.ts';
 import type { ChangeMessage } from './wire.ts';
 
@@ -146,7 +146,7 @@ export class ChangeBook {
       if (key === undefined) return;
       const empty: PendingChange = {
         change,
-        before: termsOf(key),
+        before: keyConfigOf(key),
         sinceMs: stored.sinceMs,
         ...noStatements(),
         opener: stored.opener,

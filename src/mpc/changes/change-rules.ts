@@ -17,8 +17,8 @@ import type { PartyDeps } from '../runtime/ports.ts';
 import { connectedPeers } from '../runtime/presence.ts';
 import type { Services } from '../runtime/services.ts';
 import { throwIfGone } from '../runtime/wait.ts';
-import { sameTerms, termsOf } from '../terms.ts';
-import type { KeyInfo, SigningLimits, Terms } from '../types.ts';
+import { keyConfigOf, sameKeyConfig } from '../terms.ts';
+import type { KeyConfig, KeyInfo, SigningLimits } from '../types.ts';
 import type { ChangeSession } from './document.ts';
 import { requireTerms } from './holder-versions.ts';
 
@@ -36,22 +36,22 @@ export async function changeRules(
   const { requesters, policy = key.policy } = request;
   const limits = checkLimits(limitsOf(key.limits, request.limits));
   const allow = allowedAfter(key, request.allow);
-  const { limits: _limits, allow: _allow, ...rest } = termsOf(key);
+  const { limits: _limits, allow: _allow, ...rest } = keyConfigOf(key);
   const asked = requesters === undefined ? key.requesters : (requesters ?? undefined);
-  const terms: Terms = {
+  const terms: KeyConfig = {
     ...rest,
     policy,
     requesters: requestersOf(asked, key.parties, roster()),
     ...(limits === undefined ? {} : { limits }),
     ...(allow === undefined ? {} : { allow }),
   };
-  if (sameTerms(terms, key)) {
+  if (sameKeyConfig(terms, key)) {
     throw badRequest(`key ${key.name} has these rules already`, '`bzzz key show` has its rules');
   }
   return askTerms(entry, terms, untilMs, signal, services);
 }
 
-const allowedAfter = (key: KeyInfo, asked: KeyRulesRequest['allow']): Terms['allow'] =>
+const allowedAfter = (key: KeyInfo, asked: KeyRulesRequest['allow']): KeyConfig['allow'] =>
   asked === undefined ? key.allow : asked === null ? undefined : checkRules(asked, key.suite);
 
 function limitsOf(
@@ -71,7 +71,7 @@ function limitsOf(
  */
 export async function askTerms(
   entry: KeyEntry,
-  terms: Terms,
+  terms: KeyConfig,
   untilMs: number,
   signal: AbortSignal,
   { changes, deps }: Pick<Services, 'changes' | 'deps'>,

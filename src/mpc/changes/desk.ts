@@ -28,8 +28,8 @@ import {
 import { checkConfirmed } from '../certificate/retirement.ts';
 import type { KeyEntry, Keyring } from '../keys/keyring.ts';
 import { validateRules } from '../policy/formats/rule-text.ts';
-import { sameHolders, termsOf } from '../terms.ts';
-import type { Terms } from '../types.ts';
+import { keyConfigOf, sameHolders } from '../terms.ts';
+import type { KeyConfig } from '../types.ts';
 import { ChangeBook, messageOf } from './book.ts';
 import { type ChangeSession, changeSession } from './document.ts';
 import { EndedChanges } from './ended.ts';
@@ -78,7 +78,7 @@ export interface DeskDeps {
   /** Deals the shares of new terms. @throws while that is not possible. */
   readonly deal: (
     keyId: KeyId,
-    terms: Terms,
+    terms: KeyConfig,
     timeoutMs: number,
     signal: AbortSignal,
   ) => Promise<void>;
@@ -147,7 +147,7 @@ export class ChangeDesk {
    * a consent, even if it is a replay of this host's own statement.
    * @throws REFUSED_BY_POLICY for a host that may not ask; BUSY; DISK_FAILED.
    */
-  async ask(entry: KeyEntry, terms: Terms | null, author?: PeerId): Promise<ChangeId> {
+  async ask(entry: KeyEntry, terms: KeyConfig | null, author?: PeerId): Promise<ChangeId> {
     const asker = author ?? this.#deps.signer.peerId;
     const { key, changes } = entry;
     const change = planChangeOf(key, changes, terms);
@@ -201,7 +201,7 @@ export class ChangeDesk {
    */
   agreed(
     entry: KeyEntry,
-    wish: Pick<Terms, 'threshold' | 'parties' | 'requesters'>,
+    wish: Pick<KeyConfig, 'threshold' | 'parties' | 'requesters'>,
     isBegun = false,
   ): AgreedChange | undefined {
     const known = [...this.#book.list(), ...(isBegun ? this.#book.late : [])];
@@ -280,7 +280,7 @@ export class ChangeDesk {
     });
     checkRoomToAsk(key, opener, { open: this.#book.list(), denied }, sinceMs);
     if (ended !== undefined) return again(ended, opener, sinceMs);
-    return { change, before: termsOf(key), sinceMs, opener, ...noStatements() };
+    return { change, before: keyConfigOf(key), sinceMs, opener, ...noStatements() };
   }
 
   #hasVote({ before }: PendingChange): boolean {
@@ -356,7 +356,7 @@ export class ChangeDesk {
     const { key, changes, retirement } = entry;
     const isOpen = retirement === undefined && replacesTerms(change, key.keyId, changes, key);
     if (known === undefined && !isOpen) return;
-    const statements = this.#book.open(received, known ?? { change, before: termsOf(key) });
+    const statements = this.#book.open(received, known ?? { change, before: keyConfigOf(key) });
     const ended = this.ended.get(change.id)?.pending;
     // A new consent asks again for a change that is over; any other statement about it is old.
     const yes = ended === undefined ? statements.consents : newConsents(ended, statements.consents);

@@ -5,7 +5,7 @@
  */
 import type { ChangeId } from '../../base/brands.ts';
 import { sameHolders } from '../terms.ts';
-import type { KeyInfo, Terms } from '../types.ts';
+import type { KeyConfig, KeyInfo } from '../types.ts';
 import type { ChangeSession } from './document.ts';
 import type { PendingChange } from './pending-change.ts';
 
@@ -48,7 +48,7 @@ export class EndedChanges {
   }
 
   /** Whether the key has these holders through a change whose client left before the answer. */
-  answered(key: KeyInfo, wish: Pick<Terms, 'threshold' | 'parties'>): boolean {
+  answered(key: KeyInfo, wish: Pick<KeyConfig, 'threshold' | 'parties'>): boolean {
     for (const id of this.#unanswered) {
       const change = this.#ended.get(id)?.pending.change;
       if (change?.keyId !== key.keyId || change.terms === null) continue;

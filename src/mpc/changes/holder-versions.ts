@@ -10,7 +10,7 @@ import type { Tag } from '../../base/tags.ts';
 import { tagForRules } from '../policy/formats/limits.ts';
 import type { PartyPool } from '../pool.ts';
 import type { PartyDeps } from '../runtime/ports.ts';
-import type { FormRule, Terms } from '../types.ts';
+import type { FormatRule, KeyConfig } from '../types.ts';
 
 /** What each tag stands for, where an earlier version cannot do it. */
 const LACKS = {
@@ -42,13 +42,13 @@ export const outdated = (old: readonly PeerId[], lacks: string): BzzzError =>
   );
 
 /** Whether only hosts with the tag `forms/1` can keep to these terms. */
-export const needsForms = ({ allow, limits }: Pick<Terms, 'allow' | 'limits'>): boolean =>
+export const needsForms = ({ allow, limits }: Pick<KeyConfig, 'allow' | 'limits'>): boolean =>
   allow !== undefined || (limits?.messageBytes ?? 0) > LIMITS.signMessageBytes;
 
 /** @throws NOT_SUPPORTED naming the hosts whose version cannot apply these rules. */
 export function requireForms(
   peers: readonly PeerId[],
-  rules: readonly FormRule[] | undefined,
+  rules: readonly FormatRule[] | undefined,
   deps: Pick<PartyDeps, 'tags'>,
 ): void {
   requireTag(peers, 'forms/1', deps);
@@ -58,7 +58,7 @@ export function requireForms(
 /** @throws NOT_SUPPORTED naming the hosts whose version cannot agree to these terms. */
 export function requireTerms(
   peers: readonly PeerId[],
-  terms: Terms,
+  terms: KeyConfig,
   deps: Pick<PartyDeps, 'tags'>,
 ): void {
   requireTag(peers, 'keys/2', deps);
@@ -74,12 +74,12 @@ export function requireKeyMeta(peers: readonly PeerId[], { tags }: Pick<PartyDep
 /** The same pool, in which hosts that cannot apply the rules are chosen only for want of others. */
 export const preferring = (
   pool: PartyPool,
-  rules: readonly FormRule[],
+  rules: readonly FormatRule[],
   { tags }: Pick<PartyDeps, 'tags'>,
 ): PartyPool => ({
   list: () => pool.list(),
   watch: (listener) => pool.watch(listener),
-  trouble: () => pool.trouble(),
+  discoveryError: () => pool.discoveryError(),
   eligible: (suite, role) =>
     pool
       .eligible(suite, role)

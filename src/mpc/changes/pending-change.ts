@@ -26,14 +26,14 @@ import {
   replacesTerms,
 } from '../certificate/consents.ts';
 import type { KeyEntry } from '../keys/keyring.ts';
-import { sameHolders, samePeers, sameTerms } from '../terms.ts';
-import type { Terms } from '../types.ts';
+import { sameHolders, sameKeyConfig, samePeers } from '../terms.ts';
+import type { KeyConfig } from '../types.ts';
 
 /** A change with the consents and denials of operators. */
 export interface PendingChange {
   readonly change: OpenChange;
   /** The terms that it replaces. */
-  readonly before: Terms;
+  readonly before: KeyConfig;
   /** When this host learned of it, by its wall clock. */
   readonly sinceMs: number;
   /** The host that asked: the first to consent, otherwise the host that sent the change. */
@@ -87,7 +87,7 @@ type KeyNow = Pick<KeyEntry, 'key' | 'changes' | 'retirement'>;
 const isInForce = ({ terms, number }: OpenChange, now: KeyNow): boolean =>
   terms === null
     ? now.retirement !== undefined
-    : now.changes >= number && sameTerms(terms, now.key);
+    : now.changes >= number && sameKeyConfig(terms, now.key);
 
 /** Consents that count when this host acts on them, in the order of the key's parties. */
 function valid(
@@ -216,7 +216,7 @@ export const again = (ended: PendingChange, opener: PeerId, sinceMs: number): Pe
 export function givesKeyTo(
   { change }: Pick<PendingChange, 'change'>,
   { key, changes }: KeyNow,
-  next: Pick<Terms, 'threshold' | 'parties' | 'requesters'>,
+  next: Pick<KeyConfig, 'threshold' | 'parties' | 'requesters'>,
 ): boolean {
   const { terms } = change;
   if (terms === null || sameHolders(terms, key)) return false;

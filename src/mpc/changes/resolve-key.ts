@@ -18,7 +18,7 @@ import { configHash, firstLink, type KeyHistory, linkInForce } from '../certific
 import { obstacle, type PlannedChange, planResolution } from '../certificate/resolution.ts';
 import { checkConfirmed } from '../certificate/retirement.ts';
 import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
-import { sameTerms } from '../terms.ts';
+import { sameKeyConfig } from '../terms.ts';
 import { compareWithAll, type Parts } from './key-conflicts.ts';
 import type { Comparison } from './key-states.ts';
 
@@ -58,7 +58,7 @@ export async function resolveKey(
 
 /** Whether two histories differ in their padding at most. A retired key keeps its last terms. */
 const sameOutcome = (a: KeyHistory, b: KeyHistory): boolean =>
-  sameTerms(a.terms, b.terms) && (a.retired === undefined) === (b.retired === undefined);
+  sameKeyConfig(a.terms, b.terms) && (a.retired === undefined) === (b.retired === undefined);
 
 /** Compares with all members. @returns undefined if there is nothing to resolve. */
 async function findFork(
@@ -192,7 +192,7 @@ async function consentAndApply(
 const isSafe = ({ change, before }: PlannedChange, { changes, state }: KeyEntry): boolean =>
   state.retired !== undefined ||
   change.number <= changes + 1 ||
-  (change.terms !== null && sameTerms(change.terms, before));
+  (change.terms !== null && sameKeyConfig(change.terms, before));
 
 /** A peer's own unexpired consents. A peer that sends a malformed one has none that count. */
 function consentsOf(

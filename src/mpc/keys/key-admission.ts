@@ -8,7 +8,7 @@ import type { KeyId, PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { RosterView } from '../../roster/types.ts';
-import type { DealtProposal } from '../types.ts';
+import type { DkgProposal } from '../types.ts';
 
 export type Membership = Pick<RosterView, 'members' | 'standing'>;
 
@@ -44,7 +44,7 @@ export class KeyAdmission {
    * make any number of keys from it, and have its proposer charged.
    * @throws REFUSED_BY_POLICY, NOT_A_MEMBER, CONFLICT or TOO_LARGE, with `details.keyId`.
    */
-  check(keyId: KeyId, { proposer, parties }: DealtProposal, isUsed: boolean): void {
+  check(keyId: KeyId, { proposer, parties }: DkgProposal, isUsed: boolean): void {
     const details = { keyId };
     if (this.forgotten.has(keyId) || this.forgotten.has(proposer)) {
       throw new BzzzError('REFUSED_BY_POLICY', `key ${keyId} was forgotten on this host`, {

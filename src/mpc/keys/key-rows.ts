@@ -31,7 +31,7 @@ import {
 } from '../certificate/history.ts';
 import { compactLinks, epochOf, refuseCertificate } from '../certificate/link.ts';
 import { openRetirement, RETIREMENT_BYTES } from '../certificate/retirement.ts';
-import { termsSchema } from '../terms.ts';
+import { keyConfigSchema } from '../terms.ts';
 import { entryOf, factsFor, isHolder, type KeyEntry } from './key-entry.ts';
 
 const STATE = 'h/';
@@ -49,7 +49,7 @@ const certificateSchema = z.strictObject({
   retirement: field.bytesUpTo(RETIREMENT_BYTES).nullable(),
 });
 const stateSchema = certificateSchema.extend({
-  terms: termsSchema,
+  terms: keyConfigSchema,
   knownSinceMs: field.uint,
   reshareEpoch: field.uint.nullable(),
   isShadowed: z.boolean(),

@@ -20,7 +20,7 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import { Slots } from '../../base/slots.ts';
 import type { Reading } from '../formats/types.ts';
-import type { PolicyMode, SealedProposal, SignProposal } from '../types.ts';
+import type { PolicyMode, SignedProposal, SignProposal } from '../types.ts';
 import type { SigningRequest } from './request.ts';
 
 /** What the program reads on its standard input, as one line of JSON. */
@@ -51,7 +51,7 @@ export type PolicyJudge = (question: PolicyQuestion) => Promise<PolicyVerdict>;
 
 /** The question about one signing request. */
 function policyQuestion(
-  { sid, proposal }: SealedProposal<SignProposal>,
+  { sid, proposal }: SignedProposal<SignProposal>,
   { key, message, what, meta }: SigningRequest,
 ): PolicyQuestion {
   const { keyId, name, suite, policy } = key;
@@ -77,7 +77,7 @@ function policyQuestion(
  */
 export async function checkProgram(
   judge: PolicyJudge | undefined,
-  sealed: SealedProposal<SignProposal>,
+  sealed: SignedProposal<SignProposal>,
   request: SigningRequest,
 ): Promise<void> {
   if (judge === undefined) return;

@@ -11,7 +11,7 @@ import { LIMITS } from '../../base/limits.ts';
 import type { RosterView } from '../../roster/types.ts';
 import { userIdOf } from '../formats/files/openpgp-write.ts';
 import { noRoom } from '../keys/key-admission.ts';
-import { OTHER_NAME, refusalHint } from '../request-errors.ts';
+import { NAME_TAKEN_HINT, refusalHint } from '../request-errors.ts';
 import type { KeygenProposal, KeyInfo, Proposal, SignProposal } from '../types.ts';
 import { validateRules } from './formats/rule-text.ts';
 import { whyNotAllowed } from './formats/rules.ts';
@@ -128,7 +128,7 @@ export function checkKeygen(
   validateRules(proposal.allow);
   if (nameTaken(proposal.name)) {
     throw new BzzzError('CONFLICT', `key name ${proposal.name} is in use`, {
-      hint: OTHER_NAME,
+      hint: NAME_TAKEN_HINT,
     });
   }
   // Checked now: after the session, all parties would have attested and wait for a certificate.

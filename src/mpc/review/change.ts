@@ -7,7 +7,7 @@ import { counted } from '../../base/counted.ts';
 import { quoteIfOdd } from '../../base/escape.ts';
 import type { ChangeDocument } from '../api/documents.ts';
 import { ruleText } from '../policy/formats/rule-text.ts';
-import type { FormRule, Terms as KeyTerms } from '../types.ts';
+import type { FormatRule, KeyConfig as KeyTerms } from '../types.ts';
 import { type Detail, listRow, row } from './detail.ts';
 
 type Terms = ChangeDocument['before'];
@@ -101,13 +101,13 @@ const limits: Comparison = (before, after) =>
   });
 
 /** The order of a rule's limits has no meaning. */
-const ruleId = ({ form, limits }: FormRule): unknown => [
+const ruleId = ({ form, limits }: FormatRule): unknown => [
   form,
   limits.map((limit) => JSON.stringify(limit)).sort(),
 ];
 
 /** How the limits of an edited rule differ. */
-function limitLines(old: FormRule, next: FormRule): readonly string[] {
+function limitLines(old: FormatRule, next: FormatRule): readonly string[] {
   const text = ([name, value]: readonly [string, string]): string =>
     `${quoteIfOdd(name)}=${quoteIfOdd(value)}`;
   const removed = without(old.limits, next.limits, itself).map((limit) => {
@@ -121,7 +121,7 @@ function limitLines(old: FormRule, next: FormRule): readonly string[] {
 const rules: Comparison = ({ allow: before = [] }, { allow: after = [] }) => {
   const [removed, added] = [without(before, after, ruleId), without(after, before, ruleId)];
   if (removed.length === 0 && added.length === 0) return [];
-  const lines = (label: string, some: readonly FormRule[]): readonly string[] =>
+  const lines = (label: string, some: readonly FormatRule[]): readonly string[] =>
     some.map((rule) => `${label}: ${ruleText(rule, quoteIfOdd)}`);
   const summary = listRow('may sign', [
     ...(after.length === 0 ? ['added: ANYTHING (no rules are left)'] : lines('added', added)),
@@ -131,7 +131,7 @@ const rules: Comparison = ({ allow: before = [] }, { allow: after = [] }) => {
   ]);
   // A rule counts as edited if it is the only one of its format on both sides.
   const edits = added.flatMap((next) => {
-    const ofFormat = ({ form }: FormRule): boolean => form === next.form;
+    const ofFormat = ({ form }: FormatRule): boolean => form === next.form;
     const [old, ...others] = before.filter(ofFormat);
     const isEdit = old !== undefined && others.length === 0 && after.filter(ofFormat).length === 1;
     return isEdit ? limitLines(old, next) : [];

@@ -9,7 +9,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import { checkReshareFits } from '../certificate/certificate.ts';
 import { checkInUse } from '../certificate/retirement.ts';
-import { openToken, type TokenLedger } from '../join-token.ts';
+import { openJoinToken, type TokenLedger } from '../join-token.ts';
 import type { KeyEntry } from '../keys/keyring.ts';
 import { wipe } from '../keys/sharefile.ts';
 import { checkAge } from '../policy/max-age.ts';
@@ -25,7 +25,7 @@ import {
 import { checkProgram } from '../policy/policy-program.ts';
 import { checkRate, checkRefreshes, checkReshares } from '../policy/rate.ts';
 import type { SigningRequest } from '../policy/request.ts';
-import { seatParties } from '../proposal.ts';
+import { dkgParticipants } from '../proposal.ts';
 import {
   checkEpoch,
   checkNotOvertaking,
@@ -43,7 +43,7 @@ import type {
   KeyShare,
   Party,
   ReshareProposal,
-  SealedProposal,
+  SignedProposal,
   SignProposal,
 } from '../types.ts';
 import type { Services } from './services.ts';
@@ -87,7 +87,7 @@ export interface AdmissionContext extends Pick<Services, Parts> {
  */
 export function admitKeygen(
   from: PeerId,
-  sealed: SealedProposal<KeygenProposal>,
+  sealed: SignedProposal<KeygenProposal>,
   body: ProposeBody,
   context: AdmissionContext,
 ): void {
@@ -145,7 +145,7 @@ export async function ownShare(
  * @returns whether that was a yes. @throws REFUSED_BY_POLICY for a no.
  */
 function isApproved(proposal: SignProposal, { sessions, clock }: Services['deps']): boolean {
-  const said = sessions.verdicts.find(proposal, clock.wallMs());
+  const said = sessions.approvals.find(proposal, clock.wallMs());
   if (said?.answer !== 'no') return said !== undefined;
   throw new BzzzError('REFUSED_BY_POLICY', deniedText(said.reason), {
     details: { rule: 'approval' },
@@ -161,7 +161,7 @@ function isApproved(proposal: SignProposal, { sessions, clock }: Services['deps'
  */
 export async function admitSigning(
   from: PeerId,
-  sealed: SealedProposal<SignProposal>,
+  sealed: SignedProposal<SignProposal>,
   body: ProposeBody,
   context: AdmissionContext,
   again: boolean,
@@ -202,7 +202,7 @@ export async function admitSigning(
  */
 function largeMessage(
   from: PeerId,
-  { proposal }: SealedProposal<SignProposal>,
+  { proposal }: SignedProposal<SignProposal>,
   { pieces }: ProposeBody,
   key: KeyInfo,
   { registry, large, self }: AdmissionContext,
@@ -274,7 +274,7 @@ export interface AdmittedReshare {
  */
 export async function admitReshare(
   from: PeerId,
-  sealed: SealedProposal<ReshareProposal>,
+  sealed: SignedProposal<ReshareProposal>,
   body: ProposeBody,
   context: AdmissionContext,
 ): Promise<AdmittedReshare> {
@@ -282,7 +282,7 @@ export async function admitReshare(
   const entry = await learnedKey(from, proposal, context, body.link);
   checkInUse(entry, context.shares);
   const { policy } = context.registry;
-  const seats = seatParties(proposal);
+  const seats = dkgParticipants(proposal);
   checkSender(from, proposal.proposer, seats);
   checkCommon(proposal, policy);
   checkReshare(proposal, entry, policy.roster, await isAgreed(from, proposal, entry, context));
@@ -371,7 +371,7 @@ export function seatOf(self: PeerId, parties: readonly Party[]): Party {
 
 /** Takes this node's seat. @throws what `openToken` and `TokenLedger.redeem` throw. */
 export function redeem(
-  { sid, proposal }: SealedProposal,
+  { sid, proposal }: SignedProposal,
   { token }: ProposeBody,
   party: Party,
   { clusterId, self, ledger, deps }: AdmissionContext,
@@ -379,5 +379,5 @@ export function redeem(
   // The proposer needs no token, not even its own.
   if (proposal.proposer === self) return;
   const { proposer } = proposal;
-  ledger.redeem(openToken(token, { clusterId, sid, proposer, party }), deps.clock.now());
+  ledger.redeem(openJoinToken(token, { clusterId, sid, proposer, party }), deps.clock.now());
 }

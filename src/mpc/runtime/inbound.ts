@@ -6,7 +6,7 @@
 import type { PeerId, SessionId } from '../../base/brands.ts';
 import { BzzzError, type ErrorShape, isBadMessage, toBzzzError } from '../../base/errors.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
-import { isDealt, isKeygen, isRepair, isReshare, isSigning, openProposal } from '../proposal.ts';
+import { isDkg, isKeygen, isRepair, isReshare, isSigning, openProposal } from '../proposal.ts';
 import {
   answerInquiry,
   answerLate,
@@ -24,7 +24,7 @@ import { bodyFor } from '../protocols/sign/send-proposal.ts';
 import { SigningSession } from '../protocols/sign/signing-session.ts';
 import { isTerminal } from '../sessions/fold.ts';
 import { openMeta } from '../sessions/meta.ts';
-import type { SealedProposal, SignProposal } from '../types.ts';
+import type { SignedProposal, SignProposal } from '../types.ts';
 import {
   type AdmissionContext,
   type AdmittedSigning,
@@ -189,7 +189,7 @@ export class Inbound {
     const known = this.#context.deps.sessions.get(sid);
     const isOut = known?.view.parties.get(this.#context.self) === 'refused';
     if (known !== undefined && (isOut || isTerminal(known.view.state))) {
-      await answerLate(from, envelope, known.sealed, refused, this.#context, this.#registry);
+      await answerLate(from, envelope, known.signed, refused, this.#context, this.#registry);
     } else {
       this.#early.add(sid, { from, envelope });
     }
@@ -198,7 +198,7 @@ export class Inbound {
   /** The certificate of a session that is over here: a new key's, or the next epoch's. */
   async #learn(from: PeerId, sid: SessionId, certificate: Uint8Array): Promise<void> {
     const { deps, certificates } = this.#context;
-    const sealed = deps.sessions.get(sid)?.sealed;
+    const sealed = deps.sessions.get(sid)?.signed;
     if (sealed === undefined || !isReshare(sealed)) {
       await deps.keyring.add(certificate);
       return;
@@ -232,7 +232,7 @@ export class Inbound {
   /** Whether a session runs here, or this node took part in it. */
   #isKnown(sid: SessionId): boolean {
     const known = this.#context.deps.sessions.get(sid);
-    return this.#registry.has(sid) || known?.taking === true;
+    return this.#registry.has(sid) || known?.participating === true;
   }
 
   /**
@@ -240,7 +240,7 @@ export class Inbound {
    * cannot cause the refusal of the real one.
    * @throws the refusal.
    */
-  #accept(from: PeerId, sealed: SealedProposal, body: ProposeBody): Promise<void> {
+  #accept(from: PeerId, sealed: SignedProposal, body: ProposeBody): Promise<void> {
     const { sid } = sealed;
     const copy = `${sid} ${from}`;
     const check = () => this.#registry.once(sid, () => this.#check(from, sealed, body));
@@ -252,7 +252,7 @@ export class Inbound {
   }
 
   /** @throws the refusal. It is remembered only if the proposer is responsible for it. */
-  async #check(from: PeerId, sealed: SealedProposal, body: ProposeBody): Promise<void> {
+  async #check(from: PeerId, sealed: SignedProposal, body: ProposeBody): Promise<void> {
     if (this.#registry.has(sealed.sid)) return;
     try {
       await this.#admit(from, sealed, body);
@@ -268,12 +268,12 @@ export class Inbound {
     }
   }
 
-  async #admit(from: PeerId, sealed: SealedProposal, body: ProposeBody): Promise<void> {
+  async #admit(from: PeerId, sealed: SignedProposal, body: ProposeBody): Promise<void> {
     const { sessions } = this.#context.deps;
     const known = sessions.get(sealed.sid);
     const over = known !== undefined && isTerminal(known.view.state);
     const refused = known?.view.parties.get(this.#context.self) === 'refused';
-    const restarted = known?.taking === true && !isSigning(sealed);
+    const restarted = known?.participating === true && !isSigning(sealed);
     if (refused && isSigning(sealed)) this.#checkEpoch(sealed.proposal);
     if (over || refused || restarted || sessions.refusals.has(sealed.sid)) {
       const why = over
@@ -286,7 +286,7 @@ export class Inbound {
       });
     }
     // The records above can be evicted. A second run would erase the share that the first attested.
-    if (isDealt(sealed) && (await hasAttested(sealed.sid, this.#context))) {
+    if (isDkg(sealed) && (await hasAttested(sealed.sid, this.#context))) {
       throw new BzzzError('CONFLICT', `session ${sealed.sid} is known: this node attested it`, {
         hint: 'ask again with a new request',
       });
@@ -303,14 +303,14 @@ export class Inbound {
       const start = await admitRepair(from, sealed, body, this.#context);
       await this.#registry.openRepair(start, body);
     } else if (isSigning(sealed)) {
-      const again = known?.taking === true;
+      const again = known?.participating === true;
       const admitted = await admitSigning(from, sealed, body, this.#context, again);
       try {
         const start = await this.#signingStart(sealed, admitted);
         await this.#registry.openSigning(start, body, [from]);
       } catch (error) {
         // A disk that was full for a moment costs the request no signer (S3).
-        this.#context.ledger.giveBack(sealed.sid);
+        this.#context.ledger.release(sealed.sid);
         throw error;
       }
     }
@@ -327,7 +327,7 @@ export class Inbound {
 
   /** Adds the result if this node has one, in memory or on its disk (S6). */
   async #signingStart(
-    sealed: SealedProposal<SignProposal>,
+    sealed: SignedProposal<SignProposal>,
     parts: AdmittedSigning,
   ): Promise<SigningStart> {
     const { results, options, deps } = this.#context;
@@ -339,11 +339,15 @@ export class Inbound {
   }
 
   /** Remembers a refusal, for the operator of this node to see. */
-  async #noteRefusal(sealed: SealedProposal, error: ErrorShape, meta?: string): Promise<void> {
+  async #noteRefusal(sealed: SignedProposal, error: ErrorShape, meta?: string): Promise<void> {
     const { sessions, keyring } = this.#context.deps;
-    if (sessions.get(sealed.sid)?.taking === true) return;
+    if (sessions.get(sealed.sid)?.participating === true) return;
     const parties = seatsOf(sealed, keyring)?.parties ?? [];
-    await sessions.remember(sealed, parties, parties.length, { taking: false, sync: false, meta });
+    await sessions.register(sealed, parties, parties.length, {
+      participating: false,
+      sync: false,
+      meta,
+    });
     if (parties.includes(this.#context.self))
       this.#registry.reports.add(sealed.sid, 'refused', toldToAll(error));
     this.#registry.observe(sealed);

@@ -5,7 +5,7 @@
 import type { Millis, PeerId, SessionId } from '../../base/brands.ts';
 import type { Cancel } from '../../base/ports.ts';
 import type { Reading } from '../formats/types.ts';
-import type { Failure, SealedProposal } from '../types.ts';
+import type { Failure, SignedProposal } from '../types.ts';
 import type { ProposeBody } from './wire.ts';
 
 /** How a session ended, of whatever kind. */
@@ -14,7 +14,7 @@ export type Ended<C> = (C & { readonly state: 'completed' }) | Failure;
 /** A session with a machine on this node. */
 export interface Live {
   readonly sid: SessionId;
-  readonly sealed: SealedProposal;
+  readonly sealed: SignedProposal;
   readonly parties: readonly PeerId[];
   /** What its parties need to take part; undefined for one that came back from the disk. */
   readonly body: ProposeBody | undefined;

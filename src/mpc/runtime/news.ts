@@ -9,7 +9,7 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { openProposal } from '../proposal.ts';
 import { type OpenedEvent, openEvent } from '../sessions/events.ts';
-import type { SealedProposal } from '../types.ts';
+import type { SignedProposal } from '../types.ts';
 import type { PartyDeps } from './ports.ts';
 import { seatsOf } from './seats.ts';
 import { TOPICS, wire } from './wire.ts';
@@ -38,7 +38,7 @@ export interface NewsDeps
   /** An event of a session whose proposal did not come here. */
   readonly onUnknownEvent: (opened: OpenedEvent) => void;
   /** A session that this node only observes. */
-  readonly onProposal: (sealed: SealedProposal) => void;
+  readonly onProposal: (sealed: SignedProposal) => void;
 }
 
 /** Sends and receives the news. */
@@ -75,7 +75,7 @@ export class SessionNewsService {
     );
   }
 
-  proposal(sealed: SealedProposal): void {
+  proposal(sealed: SignedProposal): void {
     this.#add({ kind: 'proposal', bytes: sealed.envelope });
   }
 
@@ -146,14 +146,17 @@ export class SessionNewsService {
     if (roster().standing(sealed.proposal.proposer) !== 'member') return;
     const seats = seatsOf(sealed, this.#deps.keyring);
     if (seats === undefined) return;
-    await sessions.remember(sealed, seats.parties, seats.needed, { taking: false, sync: false });
+    await sessions.register(sealed, seats.parties, seats.needed, {
+      participating: false,
+      sync: false,
+    });
     onProposal(sealed);
   }
 
   async #onEvent(bytes: Uint8Array): Promise<void> {
     const { clusterId, sessions, onEvent, onUnknownEvent } = this.#deps;
     const opened = openEvent(bytes, clusterId);
-    if (await sessions.add(opened)) onEvent(opened);
+    if (await sessions.addEvent(opened)) onEvent(opened);
     else if (sessions.get(opened.event.sid) === undefined) onUnknownEvent(opened);
   }
 }

@@ -7,15 +7,15 @@ import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { RosterView } from '../../roster/types.ts';
-import { sealToken } from '../join-token.ts';
-import { PROPOSAL_NONCE_BYTES, sealProposal } from '../proposal.ts';
-import type { KeyInfo, Party, Proposal, SealedProposal } from '../types.ts';
+import { signJoinToken } from '../join-token.ts';
+import { PROPOSAL_NONCE_BYTES, signProposal } from '../proposal.ts';
+import type { KeyInfo, Party, Proposal, SignedProposal } from '../types.ts';
 import type { PartyDeps, PartyOptions } from './ports.ts';
 import type { ProposeBody } from './wire.ts';
 
 /** A sealed proposal with what its parties get beside it. */
 export interface Plan<P extends Proposal> {
-  readonly sealed: SealedProposal<P>;
+  readonly sealed: SignedProposal<P>;
   readonly body: ProposeBody;
 }
 
@@ -64,11 +64,11 @@ export function sealPlan<P extends Proposal>(
   message: Uint8Array | null,
   deps: PartyDeps,
 ): Plan<P> {
-  const sealed = sealProposal(proposal, deps.signer);
+  const sealed = signProposal(proposal, deps.signer);
   const { clusterId, ttlMs, proposer } = proposal;
   // The proposer needs nobody's permission.
   const seats = parties.filter(({ peerId }) => peerId !== proposer);
-  const token = sealToken(clusterId, sealed.sid, seats, ttlMs, deps);
+  const token = signJoinToken(clusterId, sealed.sid, seats, ttlMs, deps);
   return { sealed, body: { v: 1, proposal: sealed.envelope, token, message } };
 }
 

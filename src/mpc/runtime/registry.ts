@@ -23,13 +23,13 @@ import { Arbitration } from '../protocols/sign/arbiter.ts';
 import type { VerifiedResult } from '../protocols/sign/machine/result.ts';
 import type { SigningStart } from '../protocols/sign/machine/types.ts';
 import { type SigningHost, SigningSession } from '../protocols/sign/signing-session.ts';
-import type { RememberOptions } from '../sessions/store.ts';
-import { isSameQuestion } from '../sessions/verdicts.ts';
+import type { RegisterOptions } from '../sessions/store.ts';
+import { isSameApprovalScope } from '../sessions/verdicts.ts';
 import type {
-  DealtProposal,
+  DkgProposal,
   KeygenProposal,
   ReshareProposal,
-  SealedProposal,
+  SignedProposal,
   SignProposal,
 } from '../types.ts';
 import { checkStart } from './admit.ts';
@@ -144,7 +144,7 @@ export class SessionRegistry implements Sessions {
   }
 
   /** Watches a session that others run until it ends. */
-  observe(sealed: SealedProposal): void {
+  observe(sealed: SignedProposal): void {
     this.#watch.observe(sealed);
   }
 
@@ -200,32 +200,32 @@ export class SessionRegistry implements Sessions {
 
   /** Opens a key generation that this node may take part in. The machine remembers it durably. */
   async openKeygen(
-    sealed: SealedProposal<KeygenProposal>,
+    sealed: SignedProposal<KeygenProposal>,
     body: ProposeBody,
   ): Promise<KeygenSession> {
     const session = new KeygenSession(this.#host, sealed, body);
     // A party takes part from its stored `accepted` on; a proposer that is no party, from now.
-    const taking = !session.parties.includes(this.#services.self);
-    await this.#open(session, session.parties.length, { taking, sync: false });
+    const participating = !session.parties.includes(this.#services.self);
+    await this.#open(session, session.parties.length, { participating, sync: false });
     return session;
   }
 
   /** Opens a refresh or a reshare; see {@link openKeygen}. */
   async openReshare(
-    sealed: SealedProposal<ReshareProposal>,
+    sealed: SignedProposal<ReshareProposal>,
     body: ProposeBody,
     old: OldEpoch,
   ): Promise<ReshareSession> {
     const session = new ReshareSession(this.#host, sealed, body, old);
-    const taking = !session.parties.includes(this.#services.self);
-    await this.#open(session, session.parties.length, { taking, sync: false });
+    const participating = !session.parties.includes(this.#services.self);
+    await this.#open(session, session.parties.length, { participating, sync: false });
     return session;
   }
 
   /** Opens the repair of a share. */
   async openRepair(start: RepairStart, body: ProposeBody): Promise<RepairSession> {
     const session = new RepairSession(this.#host, start, body);
-    await this.#open(session, session.parties.length, { taking: true, sync: true });
+    await this.#open(session, session.parties.length, { participating: true, sync: true });
     return session;
   }
 
@@ -264,7 +264,7 @@ export class SessionRegistry implements Sessions {
   ): Promise<SigningSession> {
     const start = checkStart(given, this.#services);
     const session = new SigningSession(this.#host, start, body, informed);
-    const options = { taking: true, sync: false, meta: start.meta };
+    const options = { participating: true, sync: false, meta: start.meta };
     const remembered = this.#remember(session, start.key.threshold, options);
     // The machine works while the record is written; its messages wait for that.
     this.#begin(session);
@@ -280,15 +280,15 @@ export class SessionRegistry implements Sessions {
   }
 
   /** Takes a session that ends in a certificate up again as the disk has it. */
-  resumeDealt(sealed: SealedProposal<DealtProposal>): Promise<void> {
+  resumeDealt(sealed: SignedProposal<DkgProposal>): Promise<void> {
     return this.once(sealed.sid, async () => {
       if (this.#live.has(sealed.sid)) return;
       const persisted = await readPersisted(sealed, this.#host, this);
       if (persisted === undefined || this.#closed) return;
       const session = dealtSession(sealed, this.#host);
-      const options = { taking: true, sync: true };
+      const options = { participating: true, sync: true };
       const { parties } = session;
-      await this.#services.deps.sessions.remember(sealed, parties, parties.length, options);
+      await this.#services.deps.sessions.register(sealed, parties, parties.length, options);
       if (this.#closed) return;
       // Only now: before `resume`, the machine does not know that it attested, and would refuse.
       this.#live.set(sealed.sid, session);
@@ -301,7 +301,10 @@ export class SessionRegistry implements Sessions {
   renewed(entry: KeyEntry): void {
     const { deps, background } = this.#services;
     if (entry.retirement !== undefined) this.endSigning(entry.key.keyId, 'the key was retired');
-    background('forget answers to former requesters', deps.sessions.verdicts.limit(entry.key));
+    background(
+      'forget answers to former requesters',
+      deps.sessions.approvals.deleteDisallowed(entry.key),
+    );
     for (const live of this.live()) {
       if (live instanceof SigningSession) live.recheck();
       if (live.sid === entry.key.sid && live instanceof DealtSession) live.certify(entry.newest);
@@ -348,7 +351,7 @@ export class SessionRegistry implements Sessions {
 
   /** A valid result that ended a session. Other sessions of the request end with it. */
   learnResult(
-    { sid, proposal: { proposer } }: SealedProposal<SignProposal>,
+    { sid, proposal: { proposer } }: SignedProposal<SignProposal>,
     result: VerifiedResult,
     request: SigningRequest,
   ): void {
@@ -360,14 +363,17 @@ export class SessionRegistry implements Sessions {
     } else {
       results.keep(sid, result, result.author === self ? 'author' : 'witness');
     }
-    background('forget an operator’s answer', deps.sessions.verdicts.settle(requestId));
+    background('forget an operator’s answer', deps.sessions.approvals.deleteForRequest(requestId));
     const made = this.#live.get(sid);
     for (const live of this.live()) {
       if (!(live instanceof SigningSession) || live.sid === sid || live.ended) continue;
       const { proposal } = live.sealed;
       if (proposal.requestId !== requestId) continue;
       if (!proposal.fresh) live.offer(result.envelope);
-      else if (made instanceof SigningSession && isSameQuestion(made.sealed.proposal, proposal)) {
+      else if (
+        made instanceof SigningSession &&
+        isSameApprovalScope(made.sealed.proposal, proposal)
+      ) {
         live.spend();
       }
     }
@@ -394,20 +400,20 @@ export class SessionRegistry implements Sessions {
     }
   }
 
-  async #open(session: AnySession, needed: number, options: RememberOptions): Promise<void> {
+  async #open(session: AnySession, needed: number, options: RegisterOptions): Promise<void> {
     await this.#remember(session, needed, options);
     if (this.#closed) session.close();
     else this.#begin(session);
   }
 
-  async #remember(session: AnySession, needed: number, options: RememberOptions): Promise<void> {
+  async #remember(session: AnySession, needed: number, options: RegisterOptions): Promise<void> {
     const { sid, sealed, parties } = session;
     // Added before the first await: it reserves the key's name, and a second proposal finds it.
     this.#live.set(sid, session);
     this.reports.meter.begin(sid);
     try {
       // Stored before it sends: a party that forgets what it has signed would be blamed.
-      await this.#services.deps.sessions.remember(sealed, parties, needed, options);
+      await this.#services.deps.sessions.register(sealed, parties, needed, options);
     } catch (error) {
       session.close();
       this.#live.delete(sid);

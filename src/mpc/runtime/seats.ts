@@ -4,8 +4,8 @@
  */
 import type { PeerId } from '../../base/brands.ts';
 import type { Keyring } from '../keys/keyring.ts';
-import { seatPeers } from '../proposal.ts';
-import type { SealedProposal } from '../types.ts';
+import { dkgPeers } from '../proposal.ts';
+import type { SignedProposal } from '../types.ts';
 
 /** @property needed number of parties that must join. */
 export interface Seats {
@@ -15,11 +15,11 @@ export interface Seats {
 
 /** @returns undefined for a signature or a repair of a key that is not known here yet. */
 export function seatsOf(
-  { proposal }: SealedProposal,
+  { proposal }: SignedProposal,
   keyring: Pick<Keyring, 'byId'>,
 ): Seats | undefined {
   if (proposal.kind === 'keygen' || proposal.kind === 'reshare') {
-    const parties = seatPeers(proposal);
+    const parties = dkgPeers(proposal);
     return { parties, needed: parties.length };
   }
   const key = keyring.byId(proposal.keyId)?.key;

@@ -37,7 +37,7 @@ function namesNewKey(sid: SessionId, keyId: KeyId | undefined, { deps }: Parts):
   if (keyId === undefined) return false;
   const known = deps.keyring.byId(keyId);
   if (known === undefined) return true;
-  const sealed = deps.sessions.get(sid)?.sealed;
+  const sealed = deps.sessions.get(sid)?.signed;
   if (sealed === undefined || !isReshare(sealed)) return false;
   return known.key.epoch <= sealed.proposal.keyEpoch;
 }

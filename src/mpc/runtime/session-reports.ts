@@ -14,7 +14,7 @@ import { inShort } from '../formats/reading.ts';
 import { isSigning } from '../proposal.ts';
 import type { AttemptLatency } from '../protocols/sign/attempt-latency.ts';
 import type { EventData, EventKind } from '../sessions/events.ts';
-import type { SealedProposal } from '../types.ts';
+import type { SignedProposal } from '../types.ts';
 import { Accusations } from './accusations.ts';
 import type { Ended, Live } from './live.ts';
 import type { SessionNewsService } from './news.ts';
@@ -139,7 +139,7 @@ export class SessionReports {
     return this.#untold.delete(sid);
   }
 
-  #propose(sealed: SealedProposal): void {
+  #propose(sealed: SignedProposal): void {
     if (sealed.proposal.proposer !== this.#deps.self) return;
     this.#deps.news.proposal(sealed);
     this.add(sealed.sid, 'proposed');

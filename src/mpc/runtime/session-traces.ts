@@ -70,7 +70,7 @@ export class SessionTraces {
       if (ENDS.has(event.kind)) this.#soon(event.sid);
     });
     const since = clock.wallMs() - RECENT_MS;
-    for (const { sealed, view } of sessions.list()) {
+    for (const { signed: sealed, view } of sessions.list()) {
       const isOver = view.events.some(
         ({ event }) =>
           event.author === signer.peerId && event.timeMs > since && ENDS.has(event.kind),
@@ -94,7 +94,7 @@ export class SessionTraces {
   }
 
   /** @param parties those whose reports are named, beside the proposer. */
-  places({ sealed, parties }: Pick<KnownSession, 'sealed' | 'parties'>): SessionPlaces {
+  places({ signed: sealed, parties }: Pick<KnownSession, 'signed' | 'parties'>): SessionPlaces {
     const { clusterName } = this.#deps.roster();
     const { sid, proposal } = sealed;
     return {
@@ -127,13 +127,13 @@ export class SessionTraces {
       ]),
     );
     const facts = { self: signer.peerId, proposer, parties, needed, isSigning: isSigning(sealed) };
-    const view = foldSession({ ...facts, taking: false, evidence: false }, chains);
+    const view = foldSession({ ...facts, participating: false, evidence: false }, chains);
     const receivedAtMs = view.events[0]?.event.timeMs ?? clock.wallMs();
-    return { sealed, parties, receivedAtMs, taking: false, view };
+    return { signed: sealed, parties, receivedAtMs, participating: false, view };
   }
 
   /** Adds what other hosts left about the end of a session, where their word did not come here. */
-  async complete({ sealed, parties, view }: KnownSession): Promise<void> {
+  async complete({ signed: sealed, parties, view }: KnownSession): Promise<void> {
     const { sessions, signer } = this.#deps;
     const ended = new Set(
       view.events.flatMap(({ event }) => (ENDS.has(event.kind) ? [event.author] : [])),
@@ -142,7 +142,7 @@ export class SessionTraces {
       (peer) => peer !== signer.peerId && !ended.has(peer),
     );
     for (const opened of (await this.#eventsOf(sealed.sid, missing)).flat()) {
-      await sessions.add(opened);
+      await sessions.addEvent(opened);
     }
   }
 
@@ -171,10 +171,10 @@ export class SessionTraces {
 
   #soon(sid: SessionId): void {
     const known = this.#deps.sessions.get(sid);
-    if (known === undefined || isSigning(known.sealed)) return;
+    if (known === undefined || isSigning(known.signed)) return;
     const { peerId } = this.#deps.signer;
     // Whoever only watched has nothing of its own to say.
-    if (!authorsOf(known.sealed.proposal.proposer, known.parties).includes(peerId)) return;
+    if (!authorsOf(known.signed.proposal.proposer, known.parties).includes(peerId)) return;
     this.#waiting.get(sid)?.();
     const cancel = this.#deps.clock.after(SOON_MS, () => {
       this.#waiting.delete(sid);
@@ -188,7 +188,7 @@ export class SessionTraces {
     const known = sessions.get(sid);
     const events = sessions.ownEvents(sid);
     if (known === undefined || events.length === 0) return;
-    const { sealed } = known;
+    const { signed: sealed } = known;
     const { clusterName } = this.#deps.roster();
     const proposal = series(proposalAddress(clusterName, sid));
     try {

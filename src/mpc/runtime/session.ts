@@ -8,7 +8,7 @@ import type { Millis, PeerId, SessionId } from '../../base/brands.ts';
 import { type ErrorShape, toBzzzError } from '../../base/errors.ts';
 import type { Step } from '../../base/machine-runner.ts';
 import type { Cancel } from '../../base/ports.ts';
-import type { CommonEffect, Proposal, SealedProposal, SessionInput } from '../types.ts';
+import type { CommonEffect, Proposal, SessionInput, SignedProposal } from '../types.ts';
 import { SessionActor } from './actor.ts';
 import type { Host } from './host.ts';
 import { type Ended, type Live, Waiters } from './live.ts';
@@ -48,7 +48,7 @@ export type Following<K extends Kind> = Input<K> | undefined | Promise<Input<K> 
 
 /** A machine at its start. */
 export interface Machine<K extends Kind> {
-  readonly sealed: SealedProposal<K['proposal']>;
+  readonly sealed: SignedProposal<K['proposal']>;
   readonly parties: readonly PeerId[];
   readonly body: ProposeBody | undefined;
   readonly state: K['state'];
@@ -58,7 +58,7 @@ export interface Machine<K extends Kind> {
 /** One running session of any kind. */
 export abstract class Session<K extends Kind> implements Live {
   readonly sid: SessionId;
-  readonly sealed: SealedProposal<K['proposal']>;
+  readonly sealed: SignedProposal<K['proposal']>;
   readonly parties: readonly PeerId[];
   readonly body: ProposeBody | undefined;
   protected readonly host: Host;

@@ -15,10 +15,10 @@ import type { VerifiedResult } from '../protocols/sign/machine/result.ts';
 import type { SigningStart } from '../protocols/sign/machine/types.ts';
 import type { SigningSession } from '../protocols/sign/signing-session.ts';
 import type {
-  DealtProposal,
+  DkgProposal,
   KeygenProposal,
   ReshareProposal,
-  SealedProposal,
+  SignedProposal,
   SignProposal,
 } from '../types.ts';
 import type { SessionReports } from './session-reports.ts';
@@ -44,10 +44,10 @@ export interface Sessions {
    */
   checkUnlocked(proposal: ReshareProposal): void;
   /** Opens a key generation that this node may take part in. The machine remembers it durably. */
-  openKeygen(sealed: SealedProposal<KeygenProposal>, body: ProposeBody): Promise<KeygenSession>;
+  openKeygen(sealed: SignedProposal<KeygenProposal>, body: ProposeBody): Promise<KeygenSession>;
   /** Opens a refresh or a reshare; see {@link openKeygen}. */
   openReshare(
-    sealed: SealedProposal<ReshareProposal>,
+    sealed: SignedProposal<ReshareProposal>,
     body: ProposeBody,
     old: OldEpoch,
   ): Promise<ReshareSession>;
@@ -64,16 +64,16 @@ export interface Sessions {
     informed: readonly PeerId[],
   ): Promise<SigningSession>;
   /** Takes a session that ends in a certificate up again as the disk has it. */
-  resumeDealt(sealed: SealedProposal<DealtProposal>): Promise<void>;
+  resumeDealt(sealed: SignedProposal<DkgProposal>): Promise<void>;
   /** One opening per session at a time; later callers get the first one's outcome. */
   once(sid: SessionId, work: () => Promise<void>): Promise<void>;
   /** Watches a session that others run until it ends, or its time is over. */
-  observe(sealed: SealedProposal): void;
+  observe(sealed: SignedProposal): void;
   /** Hands an envelope to the network, in order per peer; silence is not an error. */
   send(sid: SessionId, to: readonly PeerId[], envelope: Uint8Array): void;
   /** A valid result that ended a session; the other sessions of the request end with it. */
   learnResult(
-    sealed: SealedProposal<SignProposal>,
+    sealed: SignedProposal<SignProposal>,
     result: VerifiedResult,
     request: SigningRequest,
   ): void;

@@ -8,7 +8,7 @@ import type { Millis, SessionId } from '../../base/brands.ts';
 import { toBzzzError } from '../../base/errors.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { isTerminal } from '../sessions/fold.ts';
-import type { SealedProposal } from '../types.ts';
+import type { SignedProposal } from '../types.ts';
 import type { Live } from './live.ts';
 import type { PartyDeps } from './ports.ts';
 
@@ -41,7 +41,7 @@ export class Watch {
 
   /** After a start: sessions that were running before get their whole time again. */
   resume(): void {
-    for (const { sealed, view } of this.#deps.sessions.list()) {
+    for (const { signed: sealed, view } of this.#deps.sessions.list()) {
       if (!isTerminal(view.state)) this.observe(sealed);
     }
   }
@@ -50,7 +50,7 @@ export class Watch {
    * A session that others run. Its time counts from now, because the clocks of hosts may differ. A
    * repeated proposal does not prolong it.
    */
-  observe({ sid, proposal }: SealedProposal): void {
+  observe({ sid, proposal }: SignedProposal): void {
     if (this.#deadlines.has(sid)) return;
     const deadline = (this.#deps.clock.now() + proposal.ttlMs + ONLOOKER_MS) as Millis;
     this.#deadlines.set(sid, deadline);

@@ -13,7 +13,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { RETIREMENT_BYTES } from '../certificate/retirement.ts';
 import { TOKEN_BYTES } from '../join-token.ts';
 import { EVENT_BYTES } from '../sessions/events.ts';
-import { SEALED_META_BYTES } from '../sessions/meta.ts';
+import { SIGNED_META_BYTES } from '../sessions/meta.ts';
 
 /** Of the random id of a token that brings hosts to a waiting key. */
 export const JTI_BYTES = 16;
@@ -96,7 +96,7 @@ const proposeSchema: z.ZodType<ProposeFrame> = wireObject({
       .readonly(),
   }).exactOptional(),
   link: field.hash<SessionId>().exactOptional(),
-  meta: field.bytesUpTo(SEALED_META_BYTES).exactOptional(),
+  meta: field.bytesUpTo(SIGNED_META_BYTES).exactOptional(),
   first: envelope.nullable(),
 });
 

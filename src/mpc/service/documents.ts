@@ -20,7 +20,7 @@ import type { KeyEntry } from '../keys/keyring.ts';
 import type { ShareStanding } from '../keys/share-book.ts';
 import type { StopReason } from '../keys/stopped-keys.ts';
 import { ruleText } from '../policy/formats/rule-text.ts';
-import { askingOf, seatParties } from '../proposal.ts';
+import { dkgParticipants, requestTagOf } from '../proposal.ts';
 import type { Attestation } from '../protocols/dkg/machine/index.ts';
 import { operatorsReason } from '../protocols/sign/denied-text.ts';
 import type { Refusal } from '../protocols/sign/machine/messages.ts';
@@ -29,7 +29,7 @@ import type { KnownSession } from '../sessions/store.ts';
 import { suiteOf } from '../suites/index.ts';
 import { taprootScript } from '../suites/secp256k1-tr.ts';
 import type { Suites } from '../suites/types.ts';
-import type { KeygenProposal, KeyInfo, Proposal, SealedProposal } from '../types.ts';
+import type { KeygenProposal, KeyInfo, Proposal, SignedProposal } from '../types.ts';
 
 const statusOf = (standing: ShareStanding): KeyDocument['status'] =>
   standing === 'none' ? 'public' : standing;
@@ -103,7 +103,7 @@ function openChange({
 
 /** A key that this party attested and whose certificate has not come. */
 export function pendingDocument(
-  { sid, proposal }: SealedProposal<KeygenProposal>,
+  { sid, proposal }: SignedProposal<KeygenProposal>,
   { keyId, public: outcome }: Attestation,
   clusterName: string,
   suites: Suites,
@@ -163,7 +163,7 @@ function subjectOf(proposal: Proposal, key: KeyInfo | undefined): Partial<Sessio
           requester: proposal.proposer,
           messageHash: toHex(proposal.messageHash),
           requestId: proposal.requestId,
-          askId: askingOf(proposal),
+          askId: requestTagOf(proposal),
         }
       : purpose === undefined
         ? {}
@@ -176,7 +176,7 @@ const OPEN: ReadonlySet<unknown> = new Set<PartyState>(['invited', 'joined', 'ru
 
 /** The holders whose operators have not answered, as far as this node knows. */
 function waitingOf(
-  { sealed: { proposal }, view }: KnownSession,
+  { signed: { proposal }, view }: KnownSession,
   key: KeyInfo | undefined,
   refusals: SessionKnowledge['refusals'],
 ): Pick<SessionDocument, 'waitingFor' | 'needs'> {
@@ -213,10 +213,10 @@ export function sessionDocument(
   key: KeyInfo | undefined,
   { isRefresh, approval, signers, refusals }: SessionKnowledge,
 ): SessionDocument {
-  const { sealed, view, receivedAtMs, meta } = session;
+  const { signed: sealed, view, receivedAtMs, meta } = session;
   const { proposal } = sealed;
   const isDealt = proposal.kind === 'keygen' || proposal.kind === 'reshare';
-  const seats = isDealt ? seatParties(proposal) : (key?.parties ?? []);
+  const seats = isDealt ? dkgParticipants(proposal) : (key?.parties ?? []);
   const keyId = proposal.kind === 'keygen' ? view.keyId : proposal.keyId;
   return {
     sessionId: sealed.sid,

@@ -8,7 +8,7 @@ import { BzzzError } from '../../base/errors.ts';
 import type { ReviewDocument, SessionDocument } from '../api/documents.ts';
 import type { ChangeSession } from '../changes/document.ts';
 import type { Content } from '../policy/request.ts';
-import { askingOf, isSigning } from '../proposal.ts';
+import { isSigning, requestTagOf } from '../proposal.ts';
 import { sendCancel } from '../protocols/dkg/create-key.ts';
 import { DealtSession } from '../protocols/dkg/dealt-session.ts';
 import { isRefresh } from '../protocols/dkg/machine/reshare-rules.ts';
@@ -16,9 +16,9 @@ import { SigningSession } from '../protocols/sign/signing-session.ts';
 import { requestDetails } from '../review/message.ts';
 import type { Services } from '../runtime/services.ts';
 import type { Sessions } from '../runtime/sessions.ts';
-import { ambiguous, type KnownSession } from '../sessions/store.ts';
-import { isSameQuestion } from '../sessions/verdicts.ts';
-import type { KeyInfo, Proposal, SealedProposal, SignProposal } from '../types.ts';
+import { ambiguousSessionId, type KnownSession } from '../sessions/store.ts';
+import { isSameApprovalScope } from '../sessions/verdicts.ts';
+import type { KeyInfo, Proposal, SignedProposal, SignProposal } from '../types.ts';
 import { sessionDocument } from './documents.ts';
 
 /** What an operator is asked to sign. */
@@ -82,10 +82,10 @@ export class SessionBook {
     const isNew = WHOLE_ID.test(id) && sessions.get(id as SessionId) === undefined;
     const left = isNew ? await traces.read(id as SessionId) : undefined;
     const known = left ?? sessions.find(id);
-    if (isSigning(known.sealed)) return this.#document(known);
+    if (isSigning(known.signed)) return this.#document(known);
     const { endedAtMs = Number.POSITIVE_INFINITY } = known.view;
     if (left === undefined && clock.wallMs() - endedAtMs > NEWS_MS) await traces.complete(known);
-    const now = left ?? sessions.get(known.sealed.sid) ?? known;
+    const now = left ?? sessions.get(known.signed.sid) ?? known;
     return { ...this.#document(now), addresses: traces.places(now) };
   }
 
@@ -95,7 +95,7 @@ export class SessionBook {
    * above 1 MiB.
    */
   content(id: string): Shown {
-    const { sid } = this.#services.deps.sessions.find(id).sealed;
+    const { sid } = this.#services.deps.sessions.find(id).signed;
     const live = this.#registry.find(sid);
     if (live instanceof SigningSession) {
       const { message, shown } = live.content;
@@ -143,7 +143,7 @@ export class SessionBook {
       await this.#services.changes.deny(change.sessionId as ChangeId, reason);
       return this.get(change.sessionId);
     }
-    const { sealed } = this.#services.deps.sessions.find(id);
+    const { signed: sealed } = this.#services.deps.sessions.find(id);
     const denied = isSigning(sealed) ? await this.#deny(sealed, reason) : undefined;
     // Throws, because nothing here waits for an answer.
     if (denied === undefined) this.#waiting(id).deny(reason);
@@ -169,7 +169,7 @@ export class SessionBook {
     if (live === undefined || live.ended) {
       throw new BzzzError('CONFLICT', `session ${sessionId} is ${state}, and not under way here`, {
         hint:
-          this.#answer(deps.sessions.find(sessionId).sealed) === 'yes'
+          this.#answer(deps.sessions.find(sessionId).signed) === 'yes'
             ? `take back your yes to its request: bzzz session deny ${sessionId.slice(0, 16)}`
             : 'only a session under way can be cancelled',
       });
@@ -197,7 +197,7 @@ export class SessionBook {
     const [found, ...more] = changes.list().filter(({ sessionId }) => sessionId.startsWith(id));
     if (found === undefined || id === '') return undefined;
     const count = more.length + deps.sessions.startingWith(id).length;
-    if (count > 0) throw ambiguous(id, count + 1);
+    if (count > 0) throw ambiguousSessionId(id, count + 1);
     return found;
   }
 
@@ -206,21 +206,21 @@ export class SessionBook {
    * @returns the last session that was denied; undefined if there is neither answer nor question.
    */
   async #deny(
-    sealed: SealedProposal<SignProposal>,
+    sealed: SignedProposal<SignProposal>,
     reason: string,
   ): Promise<SessionId | undefined> {
     const { sessions, clock, logger, emit } = this.#services.deps;
     const { proposal } = sealed;
     const running = this.#running(proposal).filter(({ approval, sealed: { proposal: other } }) =>
       approval?.state === 'waiting'
-        ? askingOf(other) === askingOf(proposal)
+        ? requestTagOf(other) === requestTagOf(proposal)
         : approval?.state === 'approved',
     );
     // A no can be said again: it may not have reached the disk.
     if (running.length === 0 && this.#answer(sealed) === undefined) return undefined;
     for (const live of running) live.deny(reason);
     const last = running.at(-1)?.sealed ?? sealed;
-    await sessions.verdicts.put(last.proposal, { answer: 'no', reason }, clock.wallMs());
+    await sessions.approvals.put(last.proposal, { answer: 'no', reason }, clock.wallMs());
     if (running.length > 0) return last.sid;
     const { key, purpose, requester, messageHash } = this.get(last.sid);
     const question = { key, purpose, requester, messageHash };
@@ -235,7 +235,7 @@ export class SessionBook {
    * the other; the id of each of them leads to the one that runs.
    */
   #waiting(id: string): SigningSession {
-    const { sealed, view } = this.#services.deps.sessions.find(id);
+    const { signed: sealed, view } = this.#services.deps.sessions.find(id);
     const { sid, proposal } = sealed;
     const live = this.#registry.find(sid);
     const next = live?.ended === false ? undefined : this.#nextOf(proposal);
@@ -247,17 +247,17 @@ export class SessionBook {
   }
 
   /** What this node's operator said, as far as it counts for the next session of the request. */
-  #answer(sealed: SealedProposal): 'yes' | 'no' | undefined {
+  #answer(sealed: SignedProposal): 'yes' | 'no' | undefined {
     const { sessions, clock } = this.#services.deps;
     if (!isSigning(sealed)) return undefined;
-    return sessions.verdicts.find(sealed.proposal, clock.wallMs())?.answer;
+    return sessions.approvals.find(sealed.proposal, clock.wallMs())?.answer;
   }
 
   /** The running session of the same request. */
   #nextOf(proposal: Proposal): SigningSession | undefined {
     if (proposal.kind !== 'sign') return undefined;
-    const asking = askingOf(proposal);
-    return this.#running(proposal).find((live) => askingOf(live.sealed.proposal) === asking);
+    const asking = requestTagOf(proposal);
+    return this.#running(proposal).find((live) => requestTagOf(live.sealed.proposal) === asking);
   }
 
   /** The running sessions that an answer to a proposal may count for. */
@@ -268,12 +268,12 @@ export class SessionBook {
         (live): live is SigningSession =>
           live instanceof SigningSession &&
           !live.ended &&
-          isSameQuestion(live.sealed.proposal, proposal),
+          isSameApprovalScope(live.sealed.proposal, proposal),
       );
   }
 
   #document(known: KnownSession): SessionDocument {
-    const { sid, proposal } = known.sealed;
+    const { sid, proposal } = known.signed;
     const live = this.#registry.find(sid);
     const { approval, refusals } =
       live instanceof SigningSession ? live : { approval: undefined, refusals: new Map() };

@@ -1,7 +1,8 @@
 /**
- * What a party of a key's session saw, as a record at `…/events/<author>`: its chain of signed
- * events. It proves itself, because each event is signed and names the one before it. Events carry
- * names and numbers only, never a share, a nonce or a token.
+ * The DHT record type that publishes one participant's signed, hash-chained events for a key
+ * generation, reshare or repair session, at `…/events/<author>`. The record is self-certifying,
+ * because every event is signed and contains the hash of the previous one. Events hold only names
+ * and numbers, never a share, nonce or token.
  * @module
  */
 import { z } from 'zod';
@@ -14,7 +15,6 @@ import type { TraceKind } from '../../ucxl/kinds.ts';
 import { parseProtocolAddress } from '../../ucxl/protocol-addresses.ts';
 import { type Chain, chainPrefix, EVENT_BYTES, type OpenedEvent, openEvent } from './events.ts';
 
-/** Media type of a record of events. */
 const EVENTS_TYPE = 'application/vnd.bzzz.session-events+cbor';
 
 const chainSchema = wireObject({
@@ -22,34 +22,39 @@ const chainSchema = wireObject({
   events: z.array(field.bytesUpTo(EVENT_BYTES)).min(1).max(LIMITS.sessionEventsPerAuthor),
 });
 
-/** @param events of one author, from the first one on and without a gap. */
+/**
+ * Encodes a record.
+ * @param events one author's chain from its first event, without gaps.
+ */
 export const encodeEvents = (events: readonly OpenedEvent[]): Uint8Array =>
   encode({ v: 1, events: events.map(({ envelope }) => envelope) });
 
-/** The events of one author in one session. */
 export interface OpenedEvents {
   readonly sid: SessionId;
   readonly author: PeerId;
-  /** In their order; at least one. */
+  /** In sequence order; never empty. */
   readonly events: readonly OpenedEvent[];
 }
 
-/** @throws BAD_MESSAGE: too large, malformed, or no whole beginning of one author's chain. */
+/**
+ * Decodes and verifies a record.
+ * @throws BAD_MESSAGE if it is too large, malformed or not a gapless prefix of one author's chain.
+ */
 export function openEvents(bytes: Uint8Array, clusterId: ClusterId): OpenedEvents {
-  const { events: sealed } = decode(
+  const { events: envelopes } = decode(
     'the events of a session',
     chainSchema,
     bytes,
     LIMITS.sessionMessageBytes,
   );
-  const events = sealed.map((envelope) => openEvent(envelope, clusterId));
+  const events = envelopes.map((envelope) => openEvent(envelope, clusterId));
   const chain: Chain = new Map(events.map((opened) => [opened.event.seq, [opened]]));
   const [first] = events;
-  const isOne = events.every(
+  const isSingleChain = events.every(
     ({ event }, i) =>
       event.seq === i + 1 && event.sid === first?.event.sid && event.author === first.event.author,
   );
-  if (first === undefined || !isOne || chainPrefix(chain).length !== events.length) {
+  if (first === undefined || !isSingleChain || chainPrefix(chain).length !== events.length) {
     throw new BzzzError(
       'BAD_MESSAGE',
       'the events of a session are not those of one host in order',
@@ -58,20 +63,22 @@ export function openEvents(bytes: Uint8Array, clusterId: ClusterId): OpenedEvent
   return { sid: first.event.sid, author: first.event.author, events };
 }
 
-/** Only its author can write it, and a longer chain takes the place of a shorter one. */
+/**
+ * Defines the record type. Only the author can write it, and a longer chain replaces a shorter one.
+ */
 export function eventsKind(clusterId: ClusterId, cluster: string): TraceKind {
   return {
     name: 'report of a session',
     copies: 'trace',
     maxBytes: LIMITS.sessionMessageBytes,
     matches(address) {
-      const fixed = parseProtocolAddress(address);
-      return fixed?.record === 'events' && fixed.cluster === cluster;
+      const parsed = parseProtocolAddress(address);
+      return parsed?.record === 'events' && parsed.cluster === cluster;
     },
     verify(address, bytes) {
-      const fixed = parseProtocolAddress(address);
+      const parsed = parseProtocolAddress(address);
       const { sid, author, events } = openEvents(bytes, clusterId);
-      if (fixed?.record !== 'events' || fixed.sessionId !== sid || fixed.author !== author) {
+      if (parsed?.record !== 'events' || parsed.sessionId !== sid || parsed.author !== author) {
         throw new BzzzError(
           'BAD_MESSAGE',
           `${series(address)} is not the address of what ${author} saw of session ${sid}`,

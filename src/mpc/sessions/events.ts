@@ -1,11 +1,9 @@
 /**
- * Session events: what each participant reports about a session. Every event is signed, and the
- * events of one author in one session form a hash chain. `party/` publishes them, and operators see
- * them in `bzzz session`.
+ * Session events: the progress reports that each participant publishes about a session, shown by
+ * `bzzz session`. Every event is signed, and one author's events in one session form a hash chain.
  *
- * An event proves only what its author reported about itself; fold.ts computes the state of a
- * session from all chains. That a session completed needs other evidence: a certificate or a valid
- * signature.
+ * An event proves only what its author said about itself. Proof that a session completed requires a
+ * key certificate or a valid signature. fold.ts derives the session's state from all the chains.
  * @module
  */
 import { z } from 'zod';
@@ -17,15 +15,14 @@ import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Signer } from '../../base/ports.ts';
 
-/** The kinds of events. */
 export const EVENT_KINDS = [
-  /** By the proposer only. */
+  /** Only the proposer emits this event. */
   'proposed',
   'joined',
-  /** The author does not take part, or no longer. */
+  /** The author declined to take part, or withdrew. */
   'refused',
   'started',
-  /** Information in `data.what`, which changes no state. */
+  /** Informational, with the topic in `data.what`. Does not change any state. */
   'note',
   'completed',
   'failed',
@@ -43,53 +40,54 @@ const dataSchema = wireObject({
   culprits: z.array(field.peerId).max(LIMITS.parties).readonly().optional(),
   silent: z.array(field.peerId).max(LIMITS.parties).readonly().optional(),
 });
-/** Details of an event. Names and numbers only, never a message, a share or a nonce. */
+/** Event details. They hold only names and numbers, never a message, share or nonce. */
 export type EventData = Readonly<z.infer<typeof dataSchema>>;
 
 const eventSchema = wireObject({
   v: z.literal(1),
   sid: field.hash<SessionId>(),
   author: field.peerId,
-  /** Number of the event in its chain, from 1 without gaps. */
+  /** Sequence number in the author's chain. Starts at 1 and has no gaps. */
   seq: z.int().min(1).max(LIMITS.sessionEventsPerAuthor),
-  /** SHA-256 of the previous event's payload; null for the first. */
+  /** SHA-256 of the previous event's payload, or null for the first event. */
   prev: field.bytes(32).nullable(),
   kind: z.enum(EVENT_KINDS),
-  /** The author's wall clock, for display only. */
+  /** The author's wall-clock time. Used only for display. */
   timeMs: field.uint,
   data: dataSchema,
 });
-/** The payload of an event. */
 export type SessionEvent = Readonly<z.infer<typeof eventSchema>>;
 
-/** An event with a valid signature and schema. */
+/** An event whose signature and schema have been verified. */
 export interface OpenedEvent {
   readonly event: SessionEvent;
-  /** SHA-256 of the payload; the next event names it as `prev`. */
+  /** SHA-256 of the payload. The next event carries it as `prev`. */
   readonly hash: Uint8Array;
   readonly envelope: Uint8Array;
 }
 
-/** Longest signed event, in bytes. */
+/** Maximum size of a signed event. */
 export const EVENT_BYTES = 4_096;
 
-/** Signature domain of session events of one cluster. */
 export const eventDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/session-event/1`;
 
-/** Signs the next event in this node's chain. @param before the newest event of that chain. */
-export function sealEvent(
+/**
+ * Signs the next event in this node's chain.
+ * @param previous the current head of that chain.
+ */
+export function signEvent(
   clusterId: ClusterId,
   signer: Signer,
   sid: SessionId,
-  before: OpenedEvent | undefined,
+  previous: OpenedEvent | undefined,
   content: { readonly kind: EventKind; readonly timeMs: number; readonly data: EventData },
 ): OpenedEvent {
   const event: SessionEvent = {
     v: 1,
     sid,
     author: signer.peerId,
-    seq: (before?.event.seq ?? 0) + 1,
-    prev: before === undefined ? null : new Uint8Array(before.hash),
+    seq: (previous?.event.seq ?? 0) + 1,
+    prev: previous === undefined ? null : new Uint8Array(previous.hash),
     ...content,
   };
   const payload = encode(event);
@@ -97,7 +95,10 @@ export function sealEvent(
   return { event, hash: sha256(payload), envelope };
 }
 
-/** Opens a signed event. @throws BAD_MESSAGE: too large, malformed, or not signed by its author. */
+/**
+ * Decodes and verifies an event.
+ * @throws BAD_MESSAGE if it is too large, malformed or not signed by its author.
+ */
 export function openEvent(
   envelope: Uint8Array,
   clusterId: ClusterId,
@@ -120,50 +121,50 @@ export function openEvent(
   return { event, hash: sha256(payload), envelope: new Uint8Array(envelope) };
 }
 
-/** The known events of one author, by number. A number has two if the author forked its chain. */
+/** One author's known events by sequence number. Two events with the same number are a fork. */
 export type Chain = ReadonlyMap<number, readonly OpenedEvent[]>;
 
 /**
- * Adds an event. Keeps at most two with the same number: two prove that the author forked its
- * chain, and a third adds nothing.
- * @returns the same chain if it did not change.
+ * Adds an event to a chain. Keeps at most two events per sequence number, which is enough to prove
+ * a fork.
+ * @returns the same object if nothing changed.
  */
 export function addToChain(chain: Chain, opened: OpenedEvent): Chain {
   const { seq } = opened.event;
-  const here = chain.get(seq) ?? [];
-  if (here.length >= 2 || here.some(({ hash }) => equalBytes(hash, opened.hash))) return chain;
-  const both = [...here, opened].sort((a, b) => compareBytes(a.hash, b.hash));
+  const atSeq = chain.get(seq) ?? [];
+  if (atSeq.length >= 2 || atSeq.some(({ hash }) => equalBytes(hash, opened.hash))) return chain;
+  const both = [...atSeq, opened].sort((a, b) => compareBytes(a.hash, b.hash));
   return new Map(chain).set(seq, both);
 }
 
-/** The beginning of a chain, up to the first gap, fork or wrong hash. */
+/** Returns the valid prefix of a chain, which ends at the first gap, fork or hash mismatch. */
 export function chainPrefix(chain: Chain): readonly OpenedEvent[] {
   const prefix: OpenedEvent[] = [];
   for (let seq = 1; ; seq++) {
-    const here = chain.get(seq) ?? [];
-    const [next] = here;
-    if (next === undefined || here.length > 1) return prefix;
-    const before = prefix.at(-1);
+    const atSeq = chain.get(seq) ?? [];
+    const [next] = atSeq;
+    if (next === undefined || atSeq.length > 1) return prefix;
+    const previous = prefix.at(-1);
     const { prev } = next.event;
     const linked =
-      before === undefined ? prev === null : prev !== null && equalBytes(prev, before.hash);
+      previous === undefined ? prev === null : prev !== null && equalBytes(prev, previous.hash);
     if (!linked) return prefix;
     prefix.push(next);
   }
 }
 
-/** Whether the author signed two events with the same number. */
+/** True if the author signed two events with the same sequence number. */
 export const isForked = (chain: Chain): boolean => [...chain.values()].some((e) => e.length > 1);
 
 /**
- * The event that the author's next one has to follow. In a forked chain this is the newest: the
- * number after the unforked beginning may already have two events, and a late report of the end
- * still counts.
+ * Returns the event that the author's next event must follow. In a forked chain this is the event
+ * with the highest number rather than the end of the valid prefix. The number after the prefix may
+ * already have two events, so a late final event with that number would be dropped.
  */
-export function lastOf(chain: Chain): OpenedEvent | undefined {
+export function chainHead(chain: Chain): OpenedEvent | undefined {
   return isForked(chain) ? chain.get(Math.max(...chain.keys()))?.[0] : chainPrefix(chain).at(-1);
 }
 
-/** Part of the storage key of an event. */
+/** Returns the suffix of an event's storage key. */
 export const eventKey = ({ event, hash }: OpenedEvent): string =>
   `${event.author}/${String(event.seq).padStart(4, '0')}/${toHex(hash.subarray(0, 8))}`;

@@ -1,21 +1,23 @@
 /**
- * Computes the state of a session from the event chains of its participants. The same events give
- * the same state, whatever their order of arrival. The session store calls it after each change.
+ * Derives the state of a session by folding over the signed event chains of its participants (event
+ * sourcing). The result does not depend on the order in which events arrive. The session store
+ * calls this after every change.
  *
- * | event                      | state of its author before | state after                      |
- * | -------------------------- | -------------------------- | -------------------------------- |
- * | proposed                   | invited                    | invited                          |
- * | joined                     | invited                    | joined                           |
- * | refused                    | invited, joined, running   | refused                          |
- * | started                    | invited, joined            | running                          |
- * | note                       | any                        | the same                         |
- * | completed                  | any but completed          | completed                        |
- * | failed, expired, cancelled | invited, joined, running   | the same as the event            |
- * | expired                    | refused                    | refused, but the session is over |
+ * | event                      | author's state before    | author's state after             |
+ * | -------------------------- | ------------------------ | -------------------------------- |
+ * | proposed                   | invited                  | invited                          |
+ * | joined                     | invited                  | joined                           |
+ * | refused                    | invited, joined, running | refused                          |
+ * | started                    | invited, joined          | running                          |
+ * | note                       | any                      | unchanged                        |
+ * | completed                  | any except completed     | completed                        |
+ * | failed, expired, cancelled | invited, joined, running | named after the event            |
+ * | expired                    | refused                  | refused, but the session is over |
  *
- * Any other event is invalid, and the chain counts only up to there.
+ * Any other transition is invalid, and the rest of that chain is ignored.
  *
- * Once a session has ended, only evidence changes its state, and only to `completed` (S1).
+ * After a session has ended, only evidence (a verified key certificate or signature) can change its
+ * state, and only to `completed` (S1).
  * @module
  */
 import type { KeyId, PeerId } from '../../base/brands.ts';
@@ -23,7 +25,7 @@ import type { SessionState } from '../types.ts';
 import type { Chain, EventKind, OpenedEvent, SessionEvent } from './events.ts';
 import { chainPrefix, isForked } from './events.ts';
 
-/** The state of one participant, by its own events. */
+/** The states of one participant, derived from its own events. */
 export const PARTY_STATES = [
   'invited',
   'joined',
@@ -36,9 +38,9 @@ export const PARTY_STATES = [
 ] as const;
 export type PartyState = (typeof PARTY_STATES)[number];
 
-type Row = Partial<Readonly<Record<EventKind, PartyState>>>;
+type Transitions = Partial<Readonly<Record<EventKind, PartyState>>>;
 
-const LIVE: Row = {
+const ENDINGS: Transitions = {
   refused: 'refused',
   completed: 'completed',
   failed: 'failed',
@@ -46,20 +48,26 @@ const LIVE: Row = {
   cancelled: 'cancelled',
 };
 
-/** Valid events in each state, and the next state; see the top of the file. */
-export const PARTY_TABLE: Readonly<Record<PartyState, Row>> = {
-  invited: { ...LIVE, proposed: 'invited', joined: 'joined', started: 'running', note: 'invited' },
-  joined: { ...LIVE, started: 'running', note: 'joined' },
-  running: { ...LIVE, note: 'running' },
+/** Maps each state to its valid events and their next states. */
+export const PARTY_TRANSITIONS: Readonly<Record<PartyState, Transitions>> = {
+  invited: {
+    ...ENDINGS,
+    proposed: 'invited',
+    joined: 'joined',
+    started: 'running',
+    note: 'invited',
+  },
+  joined: { ...ENDINGS, started: 'running', note: 'joined' },
+  running: { ...ENDINGS, note: 'running' },
   completed: { note: 'completed' },
-  // `expired` after `refused` reports that this node considers the session over.
+  // `expired` after `refused` means that the author considers the session over.
   refused: { completed: 'completed', note: 'refused', expired: 'refused' },
   failed: { completed: 'completed', note: 'failed' },
   expired: { completed: 'completed', note: 'expired' },
   cancelled: { completed: 'completed', note: 'cancelled' },
 };
 
-/** Ends without success, which need no evidence. */
+/** Unsuccessful endings. Unlike completion, they need no evidence. */
 const FAILURES = ['failed', 'expired', 'cancelled'] as const;
 type FailureKind = (typeof FAILURES)[number];
 
@@ -68,39 +76,39 @@ const isFailure = (kind: EventKind): kind is FailureKind =>
 
 const isEnd = (kind: EventKind): boolean => isFailure(kind) || kind === 'completed';
 
-/** Whether the session has ended, so that only evidence can change its state (S1). */
+/** True if the session has ended, so that only evidence can change its state (S1). */
 export const isTerminal = (state: SessionState): boolean =>
   state === 'completed' || state === 'failed' || state === 'expired' || state === 'cancelled';
 
-/** Data for the computation besides the chains: from the proposal, and from this node. */
+/** The inputs to {@link foldSession} other than the event chains. */
 export interface SessionFacts {
   readonly self: PeerId;
   readonly proposer: PeerId;
   readonly parties: readonly PeerId[];
-  /** Whether it is for a signature. Not all holders are asked, and not all may have the message. */
+  /** True for a signing session, which may skip some holders or not send them the message. */
   readonly isSigning: boolean;
-  /** Number of parties that must join: all for a key, as many as the threshold for a signature. */
+  /** Number of parties that must join: all of them for a key, the threshold for a signature. */
   readonly needed: number;
-  /** Whether this node takes part. Then events of others do not end the session here. */
-  readonly taking: boolean;
-  /** Whether this node has verified a certificate or signature of the session. */
+  /** True if this node participates. Other nodes' events then cannot end the session here. */
+  readonly participating: boolean;
+  /** True if this node has verified the session's key certificate or signature. */
   readonly evidence: boolean;
 }
 
-/** The state of a session, as operators see it. */
+/** The state of a session as shown to operators. */
 export interface SessionView {
   readonly state: SessionState;
-  /** Whether others reported it as completed, and nothing was verified here. */
+  /** True if the session counts as completed only because other nodes say so. */
   readonly reported: boolean;
   readonly parties: ReadonlyMap<PeerId, PartyState>;
-  /** The highest attempt that a participant reported; 0 before the first event. */
+  /** The highest attempt number that any participant reported, or 0 if there are no events. */
   readonly attempt: number;
   readonly keyId: KeyId | undefined;
   readonly error: { readonly code: string; readonly message: string } | undefined;
   readonly culprits: readonly PeerId[];
-  /** Time of the event that ended the session, by its author's wall clock. */
+  /** Time of the event that ended the session, on its author's wall clock. */
   readonly endedAtMs: number | undefined;
-  /** The events of all authors, sorted by time, author and number. */
+  /** All authors' events, sorted by time, author and sequence number. */
   readonly events: readonly OpenedEvent[];
 }
 
@@ -108,18 +116,18 @@ interface AuthorView {
   readonly state: PartyState;
   readonly events: readonly OpenedEvent[];
   readonly end: OpenedEvent | undefined;
-  /** Its first report of an end without success, even if it reported `completed` later. */
+  /** The author's first unsuccessful ending, even if it reported `completed` later. */
   readonly failure: OpenedEvent | undefined;
 }
 
-/** Computes the state of one author from the valid beginning of its chain. */
+/** Derives one author's state from the valid prefix of its chain. */
 export function foldAuthor(chain: Chain): AuthorView {
   let state: PartyState = 'invited';
   let end: OpenedEvent | undefined;
   let failure: OpenedEvent | undefined;
   const events: OpenedEvent[] = [];
   for (const opened of chainPrefix(chain)) {
-    const next: PartyState | undefined = PARTY_TABLE[state][opened.event.kind];
+    const next: PartyState | undefined = PARTY_TRANSITIONS[state][opened.event.kind];
     if (next === undefined) break;
     if (isEnd(opened.event.kind) && opened.event.kind !== end?.event.kind) end = opened;
     if (isFailure(opened.event.kind)) failure = opened;
@@ -130,25 +138,27 @@ export function foldAuthor(chain: Chain): AuthorView {
 }
 
 /**
- * Computes the state of a session as this node sees it.
+ * Derives the state of a session from this node's point of view.
  *
- * If this node takes part, only its own events end the session. If not, its own event counts first
- * (a deadline that passed), then the proposer's. The end of another party concerns only that party.
+ * If this node participates, only its own events can end the session. Otherwise its own event (an
+ * expired deadline) takes precedence, followed by the proposer's. An ending reported by any other
+ * party affects only that party's state.
  *
- * An end stays until this node has evidence of completion (S1). A party that reports `completed`
- * after its own `expired` has such evidence; a node without it keeps the end.
+ * An ending is final until this node has evidence of completion (S1). A party that reports
+ * `completed` after its own `expired` has such evidence, but a node without the evidence keeps the
+ * ending.
  *
- * A node that takes no part in a signature may never get evidence, because it would need the
- * message. For it, the session is completed when the proposer or enough parties report that, and
- * `reported` is true.
+ * A node that does not participate in a signing session may never get evidence, because verifying
+ * the signature requires the message. Such a node treats the session as completed once the proposer
+ * or enough parties report completion, and sets `reported`.
  */
 export function foldSession(facts: SessionFacts, chains: ReadonlyMap<PeerId, Chain>): SessionView {
   const authors = new Map([...chains].map(([peer, chain]) => [peer, foldAuthor(chain)]));
-  // With evidence this node has completed, even if it has not reported that yet.
+  // Evidence completes this node's part even before it has emitted the event.
   const hasEvidence = (peer: PeerId): boolean => facts.evidence && peer === facts.self;
   const stateOf = (peer: PeerId): PartyState =>
     hasEvidence(peer) ? 'completed' : (authors.get(peer)?.state ?? 'invited');
-  const deciders = facts.taking ? [facts.self] : [facts.self, facts.proposer];
+  const deciders = facts.participating ? [facts.self] : [facts.self, facts.proposer];
   const end = deciders
     .map((peer) => authors.get(peer)?.failure?.event ?? forkedEnd(chains.get(peer)))
     .find((event) => event !== undefined);
@@ -156,7 +166,8 @@ export function foldSession(facts: SessionFacts, chains: ReadonlyMap<PeerId, Cha
   const completed = [facts.self, facts.proposer, ...facts.parties].flatMap((peer) =>
     stateOf(peer) === 'completed' ? (authors.get(peer)?.end ?? []) : [],
   )[0]?.event;
-  const report = facts.evidence || end !== undefined ? undefined : reportOf(facts, chains);
+  const report =
+    facts.evidence || end !== undefined ? undefined : reportedCompletion(facts, chains);
   const isCompleted = facts.evidence || report !== undefined;
   const last = facts.evidence ? completed : (report ?? end);
   return {
@@ -172,7 +183,10 @@ export function foldSession(facts: SessionFacts, chains: ReadonlyMap<PeerId, Cha
   };
 }
 
-/** The first end without success in a forked chain. It counts, because an end is final (S1). */
+/**
+ * Returns the earliest unsuccessful ending in a forked chain. It counts because endings are final
+ * (S1).
+ */
 function forkedEnd(chain: Chain | undefined): SessionEvent | undefined {
   if (chain === undefined || !isForked(chain)) return undefined;
   const ends = [...chain.values()].flat().filter(({ event }) => isFailure(event.kind));
@@ -180,15 +194,16 @@ function forkedEnd(chain: Chain | undefined): SessionEvent | undefined {
 }
 
 /**
- * A report of completion for a node that cannot verify it: by the proposer, or by enough parties.
- * Events in a forked chain count too, because a power cut can fork an honest node's chain.
+ * For a node that cannot verify completion itself, returns a `completed` event from the proposer,
+ * or from a party if enough parties sent one. Forked chains count too, because a power cut can fork
+ * an honest node's chain.
  */
-function reportOf(
-  { self, proposer, parties, needed, taking, isSigning }: SessionFacts,
+function reportedCompletion(
+  { self, proposer, parties, needed, participating, isSigning }: SessionFacts,
   chains: ReadonlyMap<PeerId, Chain>,
 ): SessionEvent | undefined {
-  const getsProof = taking || (parties.includes(self) && !isSigning);
-  if (self === proposer || getsProof) return undefined;
+  const expectsEvidence = participating || (parties.includes(self) && !isSigning);
+  if (self === proposer || expectsEvidence) return undefined;
   const completedBy = (peer: PeerId): readonly OpenedEvent[] =>
     [...(chains.get(peer)?.values() ?? [])]
       .flat()

@@ -1,6 +1,7 @@
 /**
- * Proposals of key generations, changes of holders and repairs, as records of the store. Those of
- * signatures are none: there are hundreds a second, and their results say who signed.
+ * The DHT record type that publishes the signed proposals of key generation, reshare and repair
+ * sessions. Signing proposals are not published: there can be hundreds per second, and a
+ * signature's result record already lists the signers.
  * @module
  */
 import type { ClusterId } from '../../base/brands.ts';
@@ -11,23 +12,24 @@ import type { TraceKind } from '../../ucxl/kinds.ts';
 import { parseProtocolAddress } from '../../ucxl/protocol-addresses.ts';
 import { openProposal } from '../proposal.ts';
 
-/** Media type of a proposal record. */
 const PROPOSAL_TYPE = 'application/vnd.bzzz.proposal+cbor';
 
-/** Self-proving: the address is the hash of the proposal. */
+/**
+ * Defines the record type. It is self-certifying, because the address contains the proposal's hash.
+ */
 export function proposalKind(clusterId: ClusterId, cluster: string): TraceKind {
   return {
     name: 'proposal',
     copies: 'trace',
     maxBytes: LIMITS.sessionMessageBytes,
     matches(address) {
-      const fixed = parseProtocolAddress(address);
-      return fixed?.record === 'proposal' && fixed.cluster === cluster;
+      const parsed = parseProtocolAddress(address);
+      return parsed?.record === 'proposal' && parsed.cluster === cluster;
     },
     verify(address, bytes) {
-      const fixed = parseProtocolAddress(address);
+      const parsed = parseProtocolAddress(address);
       const { sid, proposal } = openProposal(bytes, clusterId);
-      if (fixed?.record !== 'proposal' || fixed.sessionId !== sid) {
+      if (parsed?.record !== 'proposal' || parsed.sessionId !== sid) {
         throw new BzzzError(
           'BAD_MESSAGE',
           `${series(address)} is not the address of session ${sid}`,
@@ -41,7 +43,7 @@ export function proposalKind(clusterId: ClusterId, cluster: string): TraceKind {
       }
       return { writer: proposal.proposer, type: PROPOSAL_TYPE };
     },
-    // All valid bytes at one address have one hash.
+    // All valid values at one address have the same hash, so none is newer than another.
     order: () => [0, 0],
   };
 }

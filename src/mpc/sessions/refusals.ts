@@ -1,14 +1,15 @@
 /**
- * Stores this node's refusals: its promises never to attest the key of a session. They must outlive
- * the record of the session, because another party may ask for them much later (K4).
+ * Persistent store of this node's refusals. A refusal is a signed promise never to attest the key
+ * of a DKG session. Refusals must outlive the session record, because another party may ask for one
+ * much later (K4).
  *
- * Refusals have no expiry. Their number is limited in two ways: each proposer can cause only so
- * many here, and those about an epoch that its key has passed are deleted.
+ * Refusals do not expire. Two rules bound their number: each proposer has a quota, and a refusal to
+ * reshare an epoch is deleted once the key has moved past that epoch.
  *
- * | key          | value                                                      |
- * | ------------ | ---------------------------------------------------------- |
- * | `r/<sid>`    | the signed refusal                                         |
- * | `r/<sid>/of` | proposer, key and epoch; missing in rows of older versions |
+ * | key          | value                                                              |
+ * | ------------ | ------------------------------------------------------------------ |
+ * | `r/<sid>`    | the signed refusal                                                 |
+ * | `r/<sid>/of` | proposer, key and epoch; missing if an older release wrote the row |
  * @module
  */
 
@@ -19,23 +20,22 @@ import { decode, encode, field } from '../../base/codec.ts';
 import { BzzzError, textOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, Logger } from '../../base/ports.ts';
-import type { DealtProposal, SealedProposal } from '../types.ts';
+import type { DkgProposal, SignedProposal } from '../types.ts';
 
-const aboutSchema = z.strictObject({
+const infoSchema = z.strictObject({
   v: z.literal(1),
   proposer: field.peerId,
-  /** The key and epoch that the session was to replace; null for a new key. */
+  /** The key and epoch that the session would have replaced, or null for a new key. */
   change: z.strictObject({ keyId: field.hash<KeyId>(), epoch: field.uint }).nullable(),
 });
-type About = Readonly<z.infer<typeof aboutSchema>>;
+type RefusalInfo = Readonly<z.infer<typeof infoSchema>>;
 
-/** Suffix of the row with the data about a refusal. */
-const ABOUT = '/of';
+/** Key suffix of the row that holds a refusal's {@link RefusalInfo}. */
+const INFO_SUFFIX = '/of';
 
-/** The refusals of one node. */
-export class Refusals {
+export class RefusalStore {
   readonly #kv: KeyValue;
-  readonly #known = new Map<SessionId, About | undefined>();
+  readonly #known = new Map<SessionId, RefusalInfo | undefined>();
   readonly #counts = new Map<PeerId, number>();
 
   private constructor(kv: KeyValue) {
@@ -43,19 +43,19 @@ export class Refusals {
   }
 
   /**
-   * Reads all refusals. If the data about one is damaged, that is logged, and the refusal stays.
+   * Loads the index of refusals. A corrupt info row is logged and skipped, but its refusal is kept.
    */
-  static async open(kv: KeyValue, logger: Logger): Promise<Refusals> {
-    const refusals = new Refusals(kv);
+  static async open(kv: KeyValue, logger: Logger): Promise<RefusalStore> {
+    const refusals = new RefusalStore(kv);
     for await (const [key, bytes] of kv.entries('r/')) {
       const row = key.slice(2);
-      if (!row.endsWith(ABOUT)) {
+      if (!row.endsWith(INFO_SUFFIX)) {
         refusals.#known.set(row as SessionId, undefined);
         continue;
       }
       try {
-        const about = decode('refusal', aboutSchema, bytes, 1_024);
-        refusals.#add(row.slice(0, -ABOUT.length) as SessionId, about);
+        const info = decode('refusal', infoSchema, bytes, 1_024);
+        refusals.#add(row.slice(0, -INFO_SUFFIX.length) as SessionId, info);
       } catch (error) {
         logger.warn(
           { key, error: textOf(error), hint: CHECK_DISK },
@@ -74,16 +74,19 @@ export class Refusals {
     return this.#kv.get(`r/${sid}`);
   }
 
-  /** Whether there is room for one more refusal of a session by this proposer. */
-  hasRoom(proposer: PeerId): boolean {
+  /** True if the proposer's quota allows one more refusal. */
+  hasQuota(proposer: PeerId): boolean {
     return (this.#counts.get(proposer) ?? 0) < LIMITS.refusalsPerProposer;
   }
 
-  /** Stores a refusal durably. @throws BUSY when there are too many because of its proposer. */
-  async put({ sid, proposal }: SealedProposal<DealtProposal>, refusal: Uint8Array): Promise<void> {
+  /**
+   * Stores a refusal durably.
+   * @throws BUSY if the proposer's quota is exhausted.
+   */
+  async put({ sid, proposal }: SignedProposal<DkgProposal>, refusal: Uint8Array): Promise<void> {
     const { proposer } = proposal;
     const known = this.#known.has(sid);
-    if (!known && !this.hasRoom(proposer)) {
+    if (!known && !this.hasQuota(proposer)) {
       throw new BzzzError('BUSY', `${proposer} asked for too many keys and changes that failed`, {
         why: `this host has to remember each, and has room for ${LIMITS.refusalsPerProposer}`,
         hint: 'ask on another host',
@@ -91,14 +94,14 @@ export class Refusals {
     }
     const change =
       proposal.kind === 'reshare' ? { keyId: proposal.keyId, epoch: proposal.keyEpoch } : null;
-    const about: About = { v: 1, proposer, change };
-    // Counted before the first await, so that simultaneous calls cannot exceed the limit.
-    if (!known) this.#add(sid, about);
+    const info: RefusalInfo = { v: 1, proposer, change };
+    // Count the refusal before the first await, so that concurrent calls cannot exceed the quota.
+    if (!known) this.#add(sid, info);
     try {
       await this.#kv.batch(
         [
           { type: 'put', key: `r/${sid}`, value: refusal },
-          { type: 'put', key: `r/${sid}${ABOUT}`, value: encode(about) },
+          { type: 'put', key: `r/${sid}${INFO_SUFFIX}`, value: encode(info) },
         ],
         { sync: true },
       );
@@ -109,27 +112,27 @@ export class Refusals {
   }
 
   /**
-   * Deletes refusals about epochs that their key has passed.
-   * @param epochOf the newest epoch of a key; undefined if the key is not known.
+   * Deletes the refusals whose key has moved on to a later epoch.
+   * @param epochOf returns a key's latest epoch, or undefined for an unknown key.
    */
-  async dropPassed(epochOf: (keyId: KeyId) => number | undefined): Promise<void> {
-    const passed = [...this.#known].flatMap(([sid, about]) => {
-      const change = about?.change ?? undefined;
+  async pruneSuperseded(epochOf: (keyId: KeyId) => number | undefined): Promise<void> {
+    const superseded = [...this.#known].flatMap(([sid, info]) => {
+      const change = info?.change ?? undefined;
       return change !== undefined && (epochOf(change.keyId) ?? 0) > change.epoch ? [sid] : [];
     });
-    if (passed.length === 0) return;
+    if (superseded.length === 0) return;
     await this.#kv.batch(
-      passed.flatMap((sid) => [
+      superseded.flatMap((sid) => [
         { type: 'del', key: `r/${sid}` },
-        { type: 'del', key: `r/${sid}${ABOUT}` },
+        { type: 'del', key: `r/${sid}${INFO_SUFFIX}` },
       ]),
     );
-    for (const sid of passed) this.#remove(sid);
+    for (const sid of superseded) this.#remove(sid);
   }
 
-  #add(sid: SessionId, about: About): void {
-    this.#known.set(sid, about);
-    this.#counts.set(about.proposer, (this.#counts.get(about.proposer) ?? 0) + 1);
+  #add(sid: SessionId, info: RefusalInfo): void {
+    this.#known.set(sid, info);
+    this.#counts.set(info.proposer, (this.#counts.get(info.proposer) ?? 0) + 1);
   }
 
   #remove(sid: SessionId): void {

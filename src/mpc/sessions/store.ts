@@ -1,18 +1,18 @@
 /**
- * The store of sessions: all sessions that this node takes part in or knows of, with their
- * event chains. It is in memory, and on disk to be read again at the next start.
+ * Stores every session that this node participates in or has heard of, together with the
+ * participants' signed event chains. Reads are served from memory, and writes also go to disk so
+ * that the history survives a restart.
  *
- * | key                             | value                                 |
- * | ------------------------------- | ------------------------------------- |
- * | `s/<sid>`                       | the session record                    |
- * | `e/<sid>/<author>/<seq>/<hash>` | an event                              |
- * | `k/<sid>`                       | the consent of a seat without a share |
- * | `m/<sid>`                       | the `meta` of a signing session       |
- * | `r/…`                           | refusals, see refusals.ts             |
- * | `a/…`                           | answers of operators, see verdicts.ts |
+ * | key                             | value                                                    |
+ * | ------------------------------- | -------------------------------------------------------- |
+ * | `s/<sid>`                       | the session record                                       |
+ * | `e/<sid>/<author>/<seq>/<hash>` | an event                                                 |
+ * | `k/<sid>`                       | this node's attestation as a witness, which has no share |
+ * | `m/<sid>`                       | the `meta` of a signing session                          |
+ * | `r/…`                           | refusals, see {@link RefusalStore}                       |
+ * | `a/…`                           | approval decisions, see {@link ApprovalStore}            |
  *
- * A node never joins a session twice, so the record of a session that it joins is synced to disk
- * first.
+ * A node must never join a session twice, so the session record is synced to disk before it joins.
  * @module
  */
 
@@ -25,15 +25,15 @@ import { BzzzError, textOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, KeyValue, KeyValueOp, Logger, Signer } from '../../base/ports.ts';
 import { isKeygen, isSigning, metaSchema, openProposal } from '../proposal.ts';
-import type { SealedProposal } from '../types.ts';
+import type { SignedProposal } from '../types.ts';
 import type { Chain, EventData, EventKind, OpenedEvent } from './events.ts';
-import { addToChain, chainPrefix, eventKey, lastOf, openEvent, sealEvent } from './events.ts';
+import { addToChain, chainHead, chainPrefix, eventKey, openEvent, signEvent } from './events.ts';
 import type { SessionFacts, SessionView } from './fold.ts';
-import { foldAuthor, foldSession, isTerminal, PARTY_TABLE } from './fold.ts';
-import { Refusals } from './refusals.ts';
-import { Verdicts } from './verdicts.ts';
+import { foldAuthor, foldSession, isTerminal, PARTY_TRANSITIONS } from './fold.ts';
+import { RefusalStore } from './refusals.ts';
+import { ApprovalStore } from './verdicts.ts';
 
-/** Sessions over the limit before any is deleted, so that one write deletes several. */
+/** Eviction starts only this far above the limit, so that one write deletes many sessions. */
 const EVICTION_BATCH = 32;
 
 const recordSchema = z.strictObject({
@@ -42,20 +42,19 @@ const recordSchema = z.strictObject({
   parties: z.array(field.peerId).max(LIMITS.parties).readonly(),
   needed: field.uint,
   receivedAtMs: field.uint,
-  /** Whether this node takes part, or did. */
+  /** True if this node participates or did. `taking` is the stored name. */
   taking: z.boolean(),
   evidence: z.boolean(),
 });
-type Stored = Readonly<z.infer<typeof recordSchema>>;
+type SessionRecord = Readonly<z.infer<typeof recordSchema>>;
 
-/** A session with its current state. */
 export interface KnownSession {
-  readonly sealed: SealedProposal;
+  readonly signed: SignedProposal;
   readonly parties: readonly PeerId[];
   readonly receivedAtMs: number;
-  readonly taking: boolean;
+  readonly participating: boolean;
   readonly view: SessionView;
-  /** The requester's note. */
+  /** The requester's free-text note. */
   readonly meta?: string | undefined;
 }
 
@@ -68,69 +67,71 @@ export interface SessionStoreDeps {
 }
 
 interface Entry {
-  readonly sealed: SealedProposal;
-  readonly record: Stored;
-  /** Of a signing session. It has a row of its own, because earlier releases refuse new fields. */
+  readonly signed: SignedProposal;
+  readonly record: SessionRecord;
+  /**
+   * The note of a signing session. It has its own row, because older releases reject new fields.
+   */
   readonly meta?: string | undefined;
   readonly chains: ReadonlyMap<PeerId, Chain>;
   readonly view: SessionView;
 }
 
-/** Most events before notes are dropped. The rest of each chain is for changes of state. */
+/** Notes are dropped once a chain has this length, which reserves the rest for state changes. */
 const NOTES_PER_AUTHOR = LIMITS.sessionEventsPerAuthor - 8;
 
 /**
- * How a session is added.
- * @property taking whether this node takes part.
- * @property sync whether the record is synced to disk, as a promise never to join a second time.
- * @property evidence whether it is completed, see {@link SessionStore.markCompleted}.
- * @property meta the note that came beside a signing proposal.
+ * Options for {@link SessionStore.register}.
+ * @property participating whether this node participates.
+ * @property sync sync the record to disk, so that this node cannot join again after a crash.
+ * @property evidence the session is already completed; see {@link SessionStore.markCompleted}.
+ * @property meta the note that accompanied a signing proposal.
  */
-export interface RememberOptions {
-  readonly taking: boolean;
+export interface RegisterOptions {
+  readonly participating: boolean;
   readonly sync: boolean;
   readonly evidence?: boolean;
   readonly meta?: string | undefined;
 }
 
-/** The error for the beginning of an id that several sessions have. */
-export const ambiguous = (id: string, count: number): BzzzError =>
+/** Builds the error for an id prefix that matches several sessions. */
+export const ambiguousSessionId = (id: string, count: number): BzzzError =>
   new BzzzError('CONFLICT', `${count} sessions begin with ${id}`, {
     hint: 'give more of the id; see `bzzz session ls --full`',
   });
 
-/** All known sessions. The caller must not run two calls for one session at the same time. */
+/** Callers must serialize their calls for each session. */
 export class SessionStore {
-  readonly refusals: Refusals;
-  readonly verdicts: Verdicts;
+  readonly refusals: RefusalStore;
+  readonly approvals: ApprovalStore;
   readonly #deps: SessionStoreDeps;
   readonly #entries = new Map<SessionId, Entry>();
   readonly #listeners = new Set<(opened: OpenedEvent) => void>();
 
-  private constructor(deps: SessionStoreDeps, refusals: Refusals, verdicts: Verdicts) {
+  private constructor(deps: SessionStoreDeps, refusals: RefusalStore, approvals: ApprovalStore) {
     this.#deps = deps;
     this.refusals = refusals;
-    this.verdicts = verdicts;
+    this.approvals = approvals;
   }
 
-  /** Reads all sessions from disk. Damaged records are logged and left out. */
+  /** Loads all sessions from disk. Corrupt records are logged and skipped. */
   static async open(deps: SessionStoreDeps): Promise<SessionStore> {
     const { kv, logger } = deps;
-    const refusals = await Refusals.open(kv, logger);
-    const store = new SessionStore(deps, refusals, await Verdicts.open(kv, logger));
+    const refusals = await RefusalStore.open(kv, logger);
+    const store = new SessionStore(deps, refusals, await ApprovalStore.open(kv, logger));
     for await (const [key, bytes] of deps.kv.entries('s/')) {
       store.#tryLoad(key, () => {
         const record = decode('session record', recordSchema, bytes, LIMITS.recordBytes);
-        const sealed = openProposal(record.proposal, deps.clusterId, readStoredEnvelope);
-        checkName(key, `s/${sealed.sid}`);
-        store.#set({ sealed, record, chains: new Map() });
+        const signed = openProposal(record.proposal, deps.clusterId, readStoredEnvelope);
+        checkStorageKey(key, `s/${signed.sid}`);
+        store.#set({ signed, record, chains: new Map() });
       });
     }
     store.#sortByAge();
     for await (const [key, bytes] of deps.kv.entries('e/')) {
       store.#tryLoad(key, () => {
         const opened = openEvent(bytes, deps.clusterId, readStoredEnvelope);
-        checkName(key, nameOf(opened));
+        checkStorageKey(key, storageKey(opened));
         store.#insert(opened);
       });
     }
@@ -141,13 +142,16 @@ export class SessionStore {
 
   get(sid: SessionId): KnownSession | undefined {
     const entry = this.#entries.get(sid);
-    return entry === undefined ? undefined : known(entry);
+    return entry === undefined ? undefined : toKnownSession(entry);
   }
 
-  /** Finds a session. @param id or a unique beginning of it. @throws NOT_FOUND; CONFLICT. */
+  /**
+   * Finds a session by its id or a unique id prefix.
+   * @throws NOT_FOUND; CONFLICT if the prefix is ambiguous.
+   */
   find(id: string): KnownSession {
-    const whole = this.get(id as SessionId);
-    if (whole !== undefined) return whole;
+    const exact = this.get(id as SessionId);
+    if (exact !== undefined) return exact;
     const [found, ...more] = this.startingWith(id);
     if (found === undefined) {
       throw new BzzzError('NOT_FOUND', `there is no session ${id}`, {
@@ -156,83 +160,83 @@ export class SessionStore {
       });
     }
     if (more.length === 0) return found;
-    throw ambiguous(id, more.length + 1);
+    throw ambiguousSessionId(id, more.length + 1);
   }
 
-  /** Sessions whose id begins with a text; none for the empty text. */
+  /** Returns the sessions whose id starts with `id`. An empty prefix matches nothing. */
   startingWith(id: string): readonly KnownSession[] {
     if (id === '') return [];
     return [...this.#entries]
       .filter(([sid]) => sid.startsWith(id))
-      .map(([, entry]) => known(entry));
+      .map(([, entry]) => toKnownSession(entry));
   }
 
-  /** All sessions, the newest first. */
+  /** Returns all sessions, newest first. */
   list(): readonly KnownSession[] {
     return [...this.#entries.values()]
-      .map(known)
-      .sort((a, b) => b.receivedAtMs - a.receivedAtMs || (a.sealed.sid < b.sealed.sid ? -1 : 1));
+      .map(toKnownSession)
+      .sort((a, b) => b.receivedAtMs - a.receivedAtMs || (a.signed.sid < b.signed.sid ? -1 : 1));
   }
 
   /**
-   * Adds a session. If it is known, only `taking` and `evidence` can change, from false to true,
-   * and a missing `meta` can be added.
-   * @param needed number of parties that must join.
+   * Adds a session. For a known session, it can only add a missing `meta` and change
+   * `participating` or `evidence` from false to true.
+   * @param needed the number of parties that must join.
    */
-  async remember(
-    sealed: SealedProposal,
+  async register(
+    signed: SignedProposal,
     parties: readonly PeerId[],
     needed: number,
-    options: RememberOptions,
+    options: RegisterOptions,
   ): Promise<void> {
-    const { sid } = sealed;
+    const { sid } = signed;
     const before = this.#entries.get(sid);
     const meta = before?.meta ?? options.meta;
     const storeMeta = (): Promise<void> | undefined =>
       meta === before?.meta ? undefined : this.#deps.kv.put(`m/${sid}`, encode(meta));
-    if (before !== undefined && (before.record.taking || !options.taking)) {
+    if (before !== undefined && (before.record.taking || !options.participating)) {
       if (meta !== before.meta) this.#set({ ...before, meta });
       const completed = options.evidence === true ? this.markCompleted(sid) : undefined;
       await Promise.all([completed, storeMeta()]);
       return;
     }
-    const record: Stored =
+    const record: SessionRecord =
       before === undefined
         ? {
             v: 1,
-            proposal: new Uint8Array(sealed.envelope),
+            proposal: new Uint8Array(signed.envelope),
             parties,
             needed,
             receivedAtMs: this.#deps.clock.wallMs(),
-            taking: options.taking,
+            taking: options.participating,
             evidence: options.evidence ?? false,
           }
         : { ...before.record, taking: true };
-    this.#set({ sealed, record, meta, chains: before?.chains ?? new Map() });
+    this.#set({ signed, record, meta, chains: before?.chains ?? new Map() });
     try {
       const stored = this.#deps.kv.put(`s/${sid}`, encode(record), { sync: options.sync });
       await Promise.all([stored, storeMeta(), this.#evict()]);
     } catch (error) {
-      this.#undoRemember(sid, before?.record.taking);
+      this.#undoRegister(sid, before?.record.taking);
       throw error;
     }
   }
 
   /**
-   * Undoes {@link remember} after a disk error: the session does not run, so nothing would ever end
-   * it. If it has ended in the meantime, it stays, because its end is final (S1).
-   * @param taking the earlier value; undefined for a session that was not known.
+   * Rolls back {@link register} after a disk error. The session will not run, so nothing would ever
+   * end it. A session that has ended in the meantime is kept, because endings are final (S1).
+   * @param participating the previous value, or undefined if the session was new.
    */
-  #undoRemember(sid: SessionId, taking: boolean | undefined): void {
+  #undoRegister(sid: SessionId, participating: boolean | undefined): void {
     const entry = this.#entries.get(sid);
     if (entry === undefined || isTerminal(entry.view.state)) return;
-    if (taking === undefined) this.#entries.delete(sid);
-    else this.#set({ ...entry, record: { ...entry.record, taking } });
+    if (participating === undefined) this.#entries.delete(sid);
+    else this.#set({ ...entry, record: { ...entry.record, taking: participating } });
   }
 
   /**
-   * Appends an event to this node's own chain, and stores it.
-   * @returns undefined if the state of this node does not allow the event, or the chain is full.
+   * Appends an event to this node's own chain and stores it.
+   * @returns undefined if the event is invalid in this node's state, or the chain is full.
    */
   async append(
     sid: SessionId,
@@ -244,39 +248,39 @@ export class SessionStore {
     if (entry === undefined) throw new BzzzError('INTERNAL', `session ${sid} is not known`);
     const chain = entry.chains.get(signer.peerId) ?? new Map();
     const { state } = foldAuthor(chain);
-    const last = lastOf(chain);
+    const last = chainHead(chain);
     const length = last?.event.seq ?? 0;
-    if (PARTY_TABLE[state][kind] === undefined) return undefined;
-    // A deadline that passes later on this node must not replace an end that others reported (S1).
+    if (PARTY_TRANSITIONS[state][kind] === undefined) return undefined;
+    // A later local timeout must not replace an ending that another node reported (S1).
     if (kind !== 'note' && kind !== 'completed' && isTerminal(entry.view.state)) return undefined;
     if (kind === 'note' && length >= NOTES_PER_AUTHOR) return undefined;
     if (length >= LIMITS.sessionEventsPerAuthor) return undefined;
     const content = { kind, timeMs: clock.wallMs(), data };
-    const opened = sealEvent(clusterId, signer, sid, last, content);
+    const opened = signEvent(clusterId, signer, sid, last, content);
     this.#insert(opened);
     await kv.put(`e/${sid}/${eventKey(opened)}`, opened.envelope);
     for (const listener of this.#listeners) listener(opened);
     return opened;
   }
 
-  /** Calls back when an event of this node is on the disk. */
+  /** Calls `listener` after each of this node's own events has been written to disk. */
   onOwnEvent(listener: (opened: OpenedEvent) => void): Cancel {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }
 
-  /** What this node reported about a session, up to the first gap. */
+  /** Returns the valid prefix of this node's own chain. */
   ownEvents(sid: SessionId): readonly OpenedEvent[] {
     return chainPrefix(this.#entries.get(sid)?.chains.get(this.#deps.signer.peerId) ?? new Map());
   }
 
   /**
-   * Adds an event that another node sent. If this node itself signed it, its disk was restored from
-   * an older copy, or the host was cloned. A `completed` event of its own then proves completion,
-   * because this node signs it only with evidence.
-   * @returns whether the event was new, and its session known.
+   * Adds an event received from another node. If the event is this node's own, its disk was
+   * restored from a backup or the host was cloned. Its own `completed` event then proves
+   * completion, because a node signs that event only when it has evidence.
+   * @returns true if the event is new and its session is known.
    */
-  async add(opened: OpenedEvent): Promise<boolean> {
+  async addEvent(opened: OpenedEvent): Promise<boolean> {
     if (!this.#insert(opened)) return false;
     const { sid, author } = opened.event;
     const stored = this.#deps.kv.put(`e/${sid}/${eventKey(opened)}`, opened.envelope);
@@ -288,16 +292,21 @@ export class SessionStore {
     return true;
   }
 
-  /** Completes a session, whatever its state, because this node has verified evidence (S1). */
+  /**
+   * Marks a session completed, whatever its state, because this node has verified its key
+   * certificate or signature (S1).
+   */
   async markCompleted(sid: SessionId): Promise<void> {
     const entry = this.#entries.get(sid);
     if (entry === undefined || entry.record.evidence) return;
-    const record: Stored = { ...entry.record, evidence: true };
+    const record: SessionRecord = { ...entry.record, evidence: true };
     this.#set({ ...entry, record });
     await this.#deps.kv.put(`s/${sid}`, encode(record));
   }
 
-  /** Stores durably what this node attested in a seat without a share. */
+  /**
+   * Durably stores the attestation that this node signed as a witness, without a share of its own.
+   */
   async putConsent(sid: SessionId, attestation: Uint8Array): Promise<void> {
     await this.#deps.kv.put(`k/${sid}`, attestation, { sync: true });
   }
@@ -306,7 +315,7 @@ export class SessionStore {
     return this.#deps.kv.get(`k/${sid}`);
   }
 
-  /** Sessions that this node agreed to without a share, and that have not ended. */
+  /** Returns the unfinished sessions that this node attested as a witness. */
   async consents(): Promise<readonly SessionId[]> {
     const sids: SessionId[] = [];
     for await (const [key] of this.#deps.kv.entries('k/')) sids.push(key.slice(2) as SessionId);
@@ -319,11 +328,9 @@ export class SessionStore {
 
   /**
    * Repairs this node's own chains after a crash between two writes:
-   *
-   * - events after a gap are deleted, because new events would get the same numbers and look like a
-   *   fork;
-   * - a session with a `completed` event of this node has evidence, even if the record does not say
-   *   so.
+   * - Events after a gap are deleted. New events would reuse their numbers and look like a fork.
+   * - A session with this node's own `completed` event gets `evidence`, even if its record lacks
+   *   it.
    */
   async #repairOwnChains(): Promise<void> {
     const { kv, signer } = this.#deps;
@@ -333,16 +340,19 @@ export class SessionStore {
       const own = entry.chains.get(self) ?? new Map();
       const prefix = chainPrefix(own);
       const stranded = [...own.values()].flat().filter((opened) => !prefix.includes(opened));
-      ops.push(...stranded.map(dropEvent));
-      const kept: Chain = new Map(prefix.map((opened) => [opened.event.seq, [opened]]));
-      const evidence = entry.record.evidence || foldAuthor(kept).state === 'completed';
-      const chains = stranded.length === 0 ? entry.chains : new Map(entry.chains).set(self, kept);
+      ops.push(...stranded.map(deleteEventOp));
+      const repaired: Chain = new Map(prefix.map((opened) => [opened.event.seq, [opened]]));
+      const evidence = entry.record.evidence || foldAuthor(repaired).state === 'completed';
+      const chains =
+        stranded.length === 0 ? entry.chains : new Map(entry.chains).set(self, repaired);
       this.#set({ ...entry, chains, record: { ...entry.record, evidence } });
     }
     if (ops.length > 0) await kv.batch(ops);
   }
 
-  /** An earlier release deletes sessions without their `meta`, so such rows are deleted here. */
+  /**
+   * Loads the notes. Also deletes orphaned notes, which older releases leave behind on eviction.
+   */
   async #loadMeta(): Promise<void> {
     const { kv } = this.#deps;
     const orphans: KeyValueOp[] = [];
@@ -363,7 +373,7 @@ export class SessionStore {
     try {
       load();
     } catch (error) {
-      // One damaged record must not keep the node from starting.
+      // One corrupt record must not prevent the node from starting.
       this.#deps.logger.warn(
         { key, error: textOf(error), hint: CHECK_DISK },
         'a session was damaged on the disk, and is left out',
@@ -371,7 +381,7 @@ export class SessionStore {
     }
   }
 
-  /** Sorts the map by age, because sessions are deleted in its order. */
+  /** Sorts the map by age, because eviction follows its iteration order. */
   #sortByAge(): void {
     const byAge = [...this.#entries].sort(
       ([, a], [, b]) => a.record.receivedAtMs - b.record.receivedAtMs,
@@ -381,24 +391,24 @@ export class SessionStore {
   }
 
   #set(parts: Omit<Entry, 'view'>): void {
-    const { sealed, record, chains } = parts;
+    const { signed, record, chains } = parts;
     const facts: SessionFacts = {
       self: this.#deps.signer.peerId,
-      proposer: sealed.proposal.proposer,
+      proposer: signed.proposal.proposer,
       parties: record.parties,
-      isSigning: isSigning(sealed),
+      isSigning: isSigning(signed),
       needed: record.needed,
-      taking: record.taking,
+      participating: record.taking,
       evidence: record.evidence,
     };
-    this.#entries.set(sealed.sid, { ...parts, view: foldSession(facts, chains) });
+    this.#entries.set(signed.sid, { ...parts, view: foldSession(facts, chains) });
   }
 
   #insert(opened: OpenedEvent): boolean {
     const { sid, author } = opened.event;
     const entry = this.#entries.get(sid);
     if (entry === undefined) return false;
-    const { proposer } = entry.sealed.proposal;
+    const { proposer } = entry.signed.proposal;
     const self = this.#deps.signer.peerId;
     if (author !== proposer && author !== self && !entry.record.parties.includes(author)) {
       return false;
@@ -415,21 +425,24 @@ export class SessionStore {
     return own !== undefined && foldAuthor(own).state === 'completed';
   }
 
-  /** The last session of each request that has a yes: by its id the operator takes that back. */
+  /**
+   * Returns the latest session of each approved request. The operator needs that session's id to
+   * revoke the approval.
+   */
   #approved(): ReadonlySet<SessionId> {
     const last = new Map<string, SessionId>();
-    for (const [sid, { sealed }] of this.#entries) {
-      if (!isSigning(sealed)) continue;
-      const { requestId, proposer } = sealed.proposal;
-      const said = this.verdicts.find(sealed.proposal, this.#deps.clock.wallMs());
-      if (said?.answer === 'yes') last.set(`${requestId}/${proposer}`, sid);
+    for (const [sid, { signed }] of this.#entries) {
+      if (!isSigning(signed)) continue;
+      const { requestId, proposer } = signed.proposal;
+      const decision = this.approvals.find(signed.proposal, this.#deps.clock.wallMs());
+      if (decision?.answer === 'yes') last.set(`${requestId}/${proposer}`, sid);
     }
     return new Set(last.values());
   }
 
   /**
-   * Deletes the oldest sessions over the limit. Sessions that this node still runs stay, and those
-   * with a yes that counts.
+   * Deletes the oldest sessions above the limit, except those that this node is still running and
+   * those with a valid approval.
    */
   async #evict(): Promise<void> {
     if (this.#entries.size <= LIMITS.sessionHistory + EVICTION_BATCH) return;
@@ -442,19 +455,25 @@ export class SessionStore {
       ops.push({ type: 'del', key: `s/${sid}` });
       if (meta !== undefined) ops.push({ type: 'del', key: `m/${sid}` });
       for (const chain of chains.values()) {
-        for (const opened of [...chain.values()].flat()) ops.push(dropEvent(opened));
+        for (const opened of [...chain.values()].flat()) ops.push(deleteEventOp(opened));
       }
     }
     if (ops.length > 0) await this.#deps.kv.batch(ops);
   }
 }
 
-const nameOf = (opened: OpenedEvent): string => `e/${opened.event.sid}/${eventKey(opened)}`;
+const storageKey = (opened: OpenedEvent): string => `e/${opened.event.sid}/${eventKey(opened)}`;
 
-const dropEvent = (opened: OpenedEvent): KeyValueOp => ({ type: 'del', key: nameOf(opened) });
+const deleteEventOp = (opened: OpenedEvent): KeyValueOp => ({
+  type: 'del',
+  key: storageKey(opened),
+});
 
-/** A record's key has the hash of its content. @throws BAD_MESSAGE when the content changed. */
-function checkName(key: string, expected: string): void {
+/**
+ * Checks a row against its key, which contains the content hash.
+ * @throws BAD_MESSAGE on a mismatch.
+ */
+function checkStorageKey(key: string, expected: string): void {
   if (key === expected) return;
   throw new BzzzError(
     'BAD_MESSAGE',
@@ -466,11 +485,11 @@ function checkName(key: string, expected: string): void {
   );
 }
 
-const known = ({ sealed, record, view, meta }: Entry): KnownSession => ({
-  sealed,
+const toKnownSession = ({ signed, record, view, meta }: Entry): KnownSession => ({
+  signed,
   parties: record.parties,
   receivedAtMs: record.receivedAtMs,
-  taking: record.taking,
+  participating: record.taking,
   view,
-  meta: isKeygen(sealed) ? sealed.proposal.meta : meta,
+  meta: isKeygen(signed) ? signed.proposal.meta : meta,
 });

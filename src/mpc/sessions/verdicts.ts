@@ -1,27 +1,28 @@
 /**
- * What this node's operator said to requests for signatures of keys with policy `approve`. One
- * request may take many sessions (requests/sign.ts), and a restart of either host: the operator
- * answers once.
+ * Persistent store of the operator's approval decisions on signing requests for keys with the
+ * `approve` policy. A client request can span several sessions and a restart of either host, and
+ * the operator should have to decide only once.
  *
- * | answer | next session of the request | asked again later | signed | after a day |
- * | ------ | --------------------------- | ----------------- | ------ | ----------- |
- * | none   | asks                        | asks              | none   | none        |
- * | yes    | signs at once               | signs at once (1) | none   | none        |
- * | no     | refuses at once             | asks              | none   | none        |
+ * | decision | next session of the request | client repeats the request | once signed, or after a
+ * day |
+ * | -------- | --------------------------- | -------------------------- |
+ * --------------------------- |
+ * | none | ask the operator | ask the operator | - |
+ * | yes | sign without asking | sign without asking (1) | forgotten |
+ * | no | refuse without asking | ask the operator | forgotten |
  *
- * (1) Not with `--fresh`: each such request is for one more signature, so it asks.
+ * (1) Except with `--fresh`. Each such request produces a new signature and needs its own approval.
  *
- * An answer is for one question ({@link isSameQuestion}): one cluster, key, purpose and message,
- * which the request id stands for, one epoch and one requester. A yes is never used for another
- * one, and ends when new rules of the key drop the requester.
+ * A decision has a fixed scope ({@link isSameApprovalScope}): the request id (which covers cluster,
+ * key, purpose and message), the key epoch and the requester. An approval never applies outside its
+ * scope, and it is deleted when a key change removes the requester.
  *
- * A no wins over every yes to its question that has not left the host as a share: the stored one,
- * and those in sessions that run, whichever session's id the operator gave. So who uses a stored
- * yes reads it again after the last await before the session runs, where a no finds it.
+ * A denial overrides every approval in the same scope until a signature share has left this host.
+ * That includes the stored approval and those in running sessions, whichever session id the
+ * operator named. Code that relies on a stored approval must therefore read it again after its last
+ * await before starting the session. From then on, a denial finds the running session.
  *
- * | key                          | value                                   |
- * | ---------------------------- | --------------------------------------- |
- * | `a/<request id>/<requester>` | DAG-CBOR, see `rowSchema`               |
+ * Rows are stored as DAG-CBOR under `a/<request id>/<requester>`.
  * @module
  */
 
@@ -32,32 +33,30 @@ import { decode, encode, field } from '../../base/codec.ts';
 import { textOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, Logger } from '../../base/ports.ts';
-import { askingOf } from '../proposal.ts';
+import { requestTagOf } from '../proposal.ts';
 import type { KeyInfo, SignProposal } from '../types.ts';
 
-/** Answers that are kept. An operator types each; the oldest give way, and are asked for again. */
-const KEPT = 1_024;
+/** Beyond this limit the oldest decisions are evicted, and the operator is asked for them again. */
+const MAX_DECISIONS = 1_024;
 const ROW_BYTES = 2_048;
 
 const rowSchema = z.strictObject({
   v: z.literal(1),
   keyId: field.hash<KeyId>(),
-  /** The request, see `askingOf`. */
+  /** The request tag, see `requestTagOf`. `asking` is the stored name. */
   asking: field.text(32),
   keyEpoch: field.uint,
   fresh: z.boolean(),
   answer: z.enum(['yes', 'no']),
-  /** With a no; may be empty. */
+  /** The reason for a denial. May be empty. */
   reason: z.string().max(LIMITS.policyReasonBytes),
   atMs: field.uint,
 });
 type Row = Readonly<z.infer<typeof rowSchema>>;
 
-/** An answer that counts. */
-export type Verdict = Pick<Row, 'answer' | 'reason'>;
+export type ApprovalDecision = Pick<Row, 'answer' | 'reason'>;
 
-/** The answers of one node's operator. */
-export class Verdicts {
+export class ApprovalStore {
   readonly #kv: KeyValue;
   /** Oldest first. */
   readonly #rows = new Map<string, Row>();
@@ -66,9 +65,9 @@ export class Verdicts {
     this.#kv = kv;
   }
 
-  /** A damaged row is logged and left out: the operator is asked again. */
-  static async open(kv: KeyValue, logger: Logger): Promise<Verdicts> {
-    const verdicts = new Verdicts(kv);
+  /** Loads all decisions. A corrupt row is logged and skipped, so the operator is asked again. */
+  static async open(kv: KeyValue, logger: Logger): Promise<ApprovalStore> {
+    const store = new ApprovalStore(kv);
     const rows: [string, Row][] = [];
     for await (const [key, bytes] of kv.entries('a/')) {
       try {
@@ -85,67 +84,76 @@ export class Verdicts {
       }
     }
     for (const [key, row] of rows.sort(([, a], [, b]) => a.atMs - b.atMs)) {
-      verdicts.#rows.set(key, row);
+      store.#rows.set(key, row);
     }
-    return verdicts;
+    return store;
   }
 
-  /** What the operator said to this request; undefined when the operator has to be asked. */
-  find(proposal: SignProposal, wallMs: number): Verdict | undefined {
+  /**
+   * Returns the decision that applies to a proposal, or undefined if the operator must be asked.
+   */
+  find(proposal: SignProposal, wallMs: number): ApprovalDecision | undefined {
     const row = this.#rows.get(keyOf(proposal));
     if (row === undefined || row.keyEpoch !== proposal.keyEpoch || row.fresh !== proposal.fresh) {
       return undefined;
     }
-    // An answer from the future was given before the clock was set back: its age is not known.
-    const isOld = wallMs < row.atMs || wallMs - row.atMs >= LIMITS.signRequestMs;
-    // Who was told no may settle it with the operator, and ask again.
-    const isOne = row.answer === 'no' || row.fresh;
-    return isOld || (isOne && row.asking !== askingOf(proposal)) ? undefined : row;
+    // A timestamp in the future means that the clock was set back, so the age is unknown.
+    const isExpired = wallMs < row.atMs || wallMs - row.atMs >= LIMITS.signRequestMs;
+    // A denial covers one client request only, so the requester can talk to the operator and retry.
+    const isSingleUse = row.answer === 'no' || row.fresh;
+    return isExpired || (isSingleUse && row.asking !== requestTagOf(proposal)) ? undefined : row;
   }
 
-  /** Stores an answer durably; it replaces an earlier one. @throws DISK_FAILED. */
-  async put(proposal: SignProposal, { answer, reason }: Verdict, wallMs: number): Promise<void> {
+  /**
+   * Stores a decision durably, replacing any earlier one.
+   * @throws DISK_FAILED.
+   */
+  async put(
+    proposal: SignProposal,
+    { answer, reason }: ApprovalDecision,
+    wallMs: number,
+  ): Promise<void> {
     const { keyId, keyEpoch, fresh } = proposal;
-    const asking = askingOf(proposal);
+    const asking = requestTagOf(proposal);
     const row: Row = { v: 1, keyId, asking, keyEpoch, fresh, answer, reason, atMs: wallMs };
     const key = keyOf(proposal);
     this.#rows.delete(key);
     this.#rows.set(key, row);
-    const over = [...this.#rows.keys()].slice(0, Math.max(0, this.#rows.size - KEPT));
-    for (const old of over) this.#rows.delete(old);
+    const evicted = [...this.#rows.keys()].slice(0, Math.max(0, this.#rows.size - MAX_DECISIONS));
+    for (const old of evicted) this.#rows.delete(old);
     await this.#kv.batch(
       [
         { type: 'put', key, value: encode(row) },
-        ...over.map((old) => ({ type: 'del' as const, key: old })),
+        ...evicted.map((old) => ({ type: 'del' as const, key: old })),
       ],
       { sync: true },
     );
   }
 
-  /** The request has its signature: drops the answers to it, whoever asked. */
-  settle(requestId: RequestId): Promise<void> {
-    return this.#drop((key) => key.startsWith(`a/${requestId}/`));
+  /** Deletes the decisions on a request for all requesters. Called once the signature exists. */
+  deleteForRequest(requestId: RequestId): Promise<void> {
+    return this.#deleteWhere((key) => key.startsWith(`a/${requestId}/`));
   }
 
-  /** Drops the answers to hosts that may not ask for signatures of the key any more. */
-  limit({ keyId, requesters }: KeyInfo): Promise<void> {
+  /** Deletes the decisions for hosts that are no longer among the key's requesters. */
+  deleteDisallowed({ keyId, requesters }: KeyInfo): Promise<void> {
     const isAllowed = (key: string): boolean => requesters.some((peer) => key.endsWith(`/${peer}`));
-    return this.#drop((key, row) => row.keyId === keyId && !isAllowed(key));
+    return this.#deleteWhere((key, row) => row.keyId === keyId && !isAllowed(key));
   }
 
-  async #drop(isOver: (key: string, row: Row) => boolean): Promise<void> {
-    const keys = [...this.#rows].flatMap(([key, row]) => (isOver(key, row) ? [key] : []));
+  async #deleteWhere(matches: (key: string, row: Row) => boolean): Promise<void> {
+    const keys = [...this.#rows].flatMap(([key, row]) => (matches(key, row) ? [key] : []));
     for (const key of keys) this.#rows.delete(key);
     if (keys.length > 0) await this.#kv.batch(keys.map((key) => ({ type: 'del', key })));
   }
 }
 
-/** Whether a yes to one proposal is a yes to the other. */
-export const isSameQuestion = (a: SignProposal, b: SignProposal): boolean =>
+/** True if an approval of one proposal also covers the other. */
+export const isSameApprovalScope = (a: SignProposal, b: SignProposal): boolean =>
   keyOf(a) === keyOf(b) &&
   a.keyEpoch === b.keyEpoch &&
   a.fresh === b.fresh &&
-  (!a.fresh || askingOf(a) === askingOf(b));
+  (!a.fresh || requestTagOf(a) === requestTagOf(b));
 
 const keyOf = ({
   requestId,

@@ -8,7 +8,7 @@ import {
   decodeBlockResponse,
   encodeBlockFrame,
 } from '../../../src/dht/blocks/wire.ts';
-import { sealEvent } from '../../../src/mpc/sessions/events.ts';
+import { signEvent } from '../../../src/mpc/sessions/events.ts';
 import { encodeEvents, eventsKind } from '../../../src/mpc/sessions/events-kind.ts';
 import { series, seriesId } from '../../../src/ucxl/address.ts';
 import { eventsAddress } from '../../../src/ucxl/protocol-addresses.ts';
@@ -95,7 +95,7 @@ export const topics: Record<string, Samples> = {
 const kind = eventsKind(clusterId, 'lab');
 const rules = { kinds: [kind], isKnown: () => true };
 const address = eventsAddress('lab', sid, self);
-const event = sealEvent(clusterId, ada, sid, undefined, { kind: 'joined', timeMs, data: {} });
+const event = signEvent(clusterId, ada, sid, undefined, { kind: 'joined', timeMs, data: {} });
 const facts = { type: '', time: null, expires: null, pin };
 
 export const protocols: Record<string, Samples> = {

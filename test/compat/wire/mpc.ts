@@ -16,8 +16,8 @@ import { encodeCertificate, keyIdOf } from '../../../src/mpc/certificate/link.ts
 import { openRetirement, sealRetirement } from '../../../src/mpc/certificate/retirement.ts';
 import { keyStateWire } from '../../../src/mpc/changes/key-state-wire.ts';
 import { decodeChanges, encodeChanges } from '../../../src/mpc/changes/wire.ts';
-import { openToken, sealToken } from '../../../src/mpc/join-token.ts';
-import { openProposal, sealProposal } from '../../../src/mpc/proposal.ts';
+import { openJoinToken, signJoinToken } from '../../../src/mpc/join-token.ts';
+import { openProposal, signProposal } from '../../../src/mpc/proposal.ts';
 import {
   openGatheringToken,
   sealGatheringToken,
@@ -37,9 +37,14 @@ import {
   sealBatch,
 } from '../../../src/mpc/protocols/sign/nonces/batch.ts';
 import { wire } from '../../../src/mpc/runtime/wire.ts';
-import { openEvent, sealEvent } from '../../../src/mpc/sessions/events.ts';
-import { openMeta, sealMeta } from '../../../src/mpc/sessions/meta.ts';
-import type { KeygenProposal, Proposal, ReshareProposal, Terms } from '../../../src/mpc/types.ts';
+import { openEvent, signEvent } from '../../../src/mpc/sessions/events.ts';
+import { openMeta, signMeta } from '../../../src/mpc/sessions/meta.ts';
+import type {
+  KeyConfig,
+  KeygenProposal,
+  Proposal,
+  ReshareProposal,
+} from '../../../src/mpc/types.ts';
 import { ada, ben } from '../../roster/support.ts';
 import { amendCertificate, extendCertificate } from '../../support/certificates.ts';
 import { quietLogger } from '../../support/world.ts';
@@ -97,11 +102,11 @@ const creation: KeygenProposal = {
   purpose: 'tags',
   policy: 'auto',
 };
-const created = sealProposal(creation, ada);
+const created = signProposal(creation, ada);
 const createdId = keyIdOf(created.sid, groupKey);
 
 function linkOf(proposal: KeygenProposal | ReshareProposal, slope: bigint): Uint8Array {
-  const { sid, envelope } = sealProposal(proposal, ada);
+  const { sid, envelope } = signProposal(proposal, ada);
   const statement = {
     v: 1,
     sid,
@@ -134,7 +139,7 @@ const rules = {
   limits: { messageBytes: 4_096, perMinute: 50 },
   allow: [{ form: 'ssh-cert', limits: [['principal', 'deploy']] }],
 } as const;
-const terms: Terms = { ...holding, ...rules, policy: 'approve' };
+const terms: KeyConfig = { ...holding, ...rules, policy: 'approve' };
 const change = planChangeOf(key, 0, terms);
 const changeId = change.id;
 
@@ -318,7 +323,7 @@ export const topics: Record<string, Samples> = {
 const proposal = (value: Proposal) =>
   sample(
     value,
-    () => sealProposal(value, ada).envelope,
+    () => signProposal(value, ada).envelope,
     (sealed) => openProposal(sealed, clusterId).proposal,
   );
 
@@ -356,7 +361,7 @@ const attempt = { boot: 3, counter: 4 };
 const nonces = { hiding: bytes(32, 1), binding: bytes(32, 2) };
 const signed = { clusterId, keyId, purpose: 'tags', messageHash: bytes(32) };
 const requestId = requestIdOf(signed);
-const firstEvent = sealEvent(clusterId, ada, sid, undefined, { kind: 'joined', timeMs, data: {} });
+const firstEvent = signEvent(clusterId, ada, sid, undefined, { kind: 'joined', timeMs, data: {} });
 
 export const payloads: Record<string, Samples> = {
   proposal: {
@@ -389,15 +394,20 @@ export const payloads: Record<string, Samples> = {
   session: {
     meta: sample(
       'ticket 7',
-      (meta) => sealMeta(meta, created, ada),
+      (meta) => signMeta(meta, created, ada),
       (sealed) => openMeta(sealed, created, quietLogger),
     ),
     'list of parties': sample(
       { sid, seats: [{ peerId: peer, index: 1 }], ttlMs: 60_000, jti: bytes(16) },
       ({ seats, ttlMs, jti }) =>
-        sealToken(clusterId, sid, seats, ttlMs, { signer: ada, random: { bytes: () => jti } }),
+        signJoinToken(clusterId, sid, seats, ttlMs, { signer: ada, random: { bytes: () => jti } }),
       (sealed) =>
-        openToken(sealed, { clusterId, sid, proposer: self, party: { peerId: peer, index: 1 } }),
+        openJoinToken(sealed, {
+          clusterId,
+          sid,
+          proposer: self,
+          party: { peerId: peer, index: 1 },
+        }),
     ),
     'join token': sample(
       {
@@ -426,7 +436,7 @@ export const payloads: Record<string, Samples> = {
           silent: [self],
         },
       },
-      (content) => sealEvent(clusterId, ada, sid, firstEvent, content).envelope,
+      (content) => signEvent(clusterId, ada, sid, firstEvent, content).envelope,
       (sealed) => openEvent(sealed, clusterId).event,
     ),
     result: sample(

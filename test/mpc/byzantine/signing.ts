@@ -14,7 +14,7 @@ import {
 } from '../../../src/mpc/protocols/sign/machine/messages.ts';
 import { packageId } from '../../../src/mpc/protocols/sign/machine/package.ts';
 import { sealResult } from '../../../src/mpc/protocols/sign/machine/result.ts';
-import type { SealedProposal, SignProposal } from '../../../src/mpc/types.ts';
+import type { SignedProposal, SignProposal } from '../../../src/mpc/types.ts';
 import { CLUSTER, type Heard, type Net, peer, type Wire } from '../protocols/sign/net.ts';
 import { Pools } from '../protocols/sign/pools.ts';
 import { realNet, signerOf } from '../protocols/sign/real-net.ts';
@@ -29,7 +29,7 @@ interface Scene {
   readonly net: Net;
   readonly pools: Pools;
   readonly all: readonly PeerId[];
-  readonly sealed: SealedProposal<SignProposal>;
+  readonly sealed: SignedProposal<SignProposal>;
 }
 
 /** A session of `size` holders that peer 1 drives; nothing has been said yet. */

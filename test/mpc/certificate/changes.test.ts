@@ -14,8 +14,8 @@ import {
 } from '../../../src/mpc/certificate/consents.ts';
 import { encodeParts, needsVersion3 } from '../../../src/mpc/certificate/encoding.ts';
 import { keyOfLink, openLink } from '../../../src/mpc/certificate/link.ts';
-import { termsOf, withTerms } from '../../../src/mpc/terms.ts';
-import type { KeygenProposal, KeyInfo, Terms } from '../../../src/mpc/types.ts';
+import { keyConfigOf, withKeyConfig } from '../../../src/mpc/terms.ts';
+import type { KeyConfig, KeygenProposal, KeyInfo } from '../../../src/mpc/types.ts';
 import { amendCertificate, extendCertificate } from '../../support/certificates.ts';
 import { CLUSTER, type Network, SIGNERS, toySigner } from '../protocols/dkg/network.ts';
 import { certificateDeps, handOn, makeKey } from '../protocols/dkg/reshare/support.ts';
@@ -31,7 +31,7 @@ const stranger = SIGNERS.find(({ peerId }) => !holders.includes(peerId))!.peerId
 function agreed(
   key: KeyInfo,
   number: number,
-  terms: Terms | null,
+  terms: KeyConfig | null,
   by: readonly PeerId[] = holders.slice(0, 2),
 ): AgreedChange {
   const { id, body } = planChangeOf(key, number, terms);
@@ -43,7 +43,7 @@ const amend = (before: Uint8Array, change: AgreedChange): Certified =>
 const verify = (bytes: Uint8Array): Certified => verifyCertificate(bytes, CLUSTER, certificateDeps);
 const linkOf = (net: Network): Uint8Array =>
   net.nodes.find(({ disk }) => disk.certificate !== undefined)!.disk.certificate!;
-const approve: Terms = { ...termsOf(made), policy: 'approve' };
+const approve: KeyConfig = { ...keyConfigOf(made), policy: 'approve' };
 
 it('a certificate has the permitted forms of messages from the key generation proposal', () => {
   const link = openLink(held.certificate, CLUSTER, certificateDeps);
@@ -52,7 +52,7 @@ it('a certificate has the permitted forms of messages from the key generation pr
   const sealed = { ...link.sealed, proposal: { ...proposal, v: 2, allow } as KeygenProposal };
   const key = keyOfLink({ ...link, sealed });
   expect(key.allow).toEqual(allow);
-  expect(withTerms(key, termsOf(made))).toEqual(made);
+  expect(withKeyConfig(key, keyConfigOf(made))).toEqual(made);
 });
 
 describe('new rules in a certificate', () => {
@@ -60,7 +60,7 @@ describe('new rules in a certificate', () => {
     const first = amend(held.certificate, agreed(made, 0, approve));
     expect(first.keyInfo).toMatchObject({ policy: 'approve', epoch: 0, keyId: made.keyId });
     expect([needsVersion3(first.chain), first.chain.changes.length]).toEqual([true, 1]);
-    const back = amend(encodeParts(first.chain), agreed(first.keyInfo, 1, termsOf(made)));
+    const back = amend(encodeParts(first.chain), agreed(first.keyInfo, 1, keyConfigOf(made)));
     expect(back.keyInfo.policy).toBe('auto');
     expect(orderOf(back.chain)[1]).toBeGreaterThan(orderOf(first.chain)[1]);
     // Consents count once, also when the same terms come back.
@@ -90,7 +90,7 @@ describe('new rules in a certificate', () => {
 
   it('cannot change the holders, because that needs a link with new shares', () => {
     const parties = made.parties.slice(0, 2);
-    const fewer = { ...termsOf(made), parties, requesters: made.requesters };
+    const fewer = { ...keyConfigOf(made), parties, requesters: made.requesters };
     expect(() => amend(held.certificate, agreed(made, 0, fewer))).toThrow(/without shares/);
   });
 
@@ -106,7 +106,7 @@ describe('new rules in a certificate', () => {
     const rules = amend(held.certificate, agreed(made, 0, approve));
     const other = amend(
       held.certificate,
-      agreed(made, 0, { ...termsOf(made), limits: { perMinute: 1 } }, holders.slice(1)),
+      agreed(made, 0, { ...keyConfigOf(made), limits: { perMinute: 1 } }, holders.slice(1)),
     );
     const end = amend(held.certificate, agreed(made, 0, null));
     expect(orderOf(rules.chain)[1]).not.toBe(orderOf(other.chain)[1]);
@@ -123,7 +123,7 @@ describe('new holders in a certificate', () => {
     verify(extendCertificate(held.certificate, link, CLUSTER, certificateDeps, change));
   const taken = extend();
   const { threshold, parties, requesters } = taken.keyInfo;
-  const terms = { ...termsOf(made), threshold, parties, requesters };
+  const terms = { ...keyConfigOf(made), threshold, parties, requesters };
   const outsider = 'somebody else' as PeerId;
 
   it('are read with the consents of the old ones', () => {

@@ -4,11 +4,11 @@ import { LIMITS } from '../../../src/base/limits.ts';
 import { checkReshareFits } from '../../../src/mpc/certificate/certificate.ts';
 import { linkInForce } from '../../../src/mpc/certificate/history.ts';
 import { entryOf, type LocalFacts } from '../../../src/mpc/keys/key-entry.ts';
-import type { SealedProposal } from '../../../src/mpc/types.ts';
+import type { SignedProposal } from '../../../src/mpc/types.ts';
 import type { Network } from '../protocols/dkg/network.ts';
 import { type Held, handOn, makeKey, next, type Wish } from '../protocols/dkg/reshare/support.ts';
 
-const proposalOf = ({ sealed }: Network): SealedProposal<never> => sealed as SealedProposal<never>;
+const proposalOf = ({ sealed }: Network): SignedProposal<never> => sealed as SignedProposal<never>;
 
 const check = (held: Held, net: Network): void => {
   checkReshareFits(entryOf(held.certified.chain, {} as LocalFacts), proposalOf(net));

@@ -16,7 +16,7 @@ import {
   timeAfter,
   withStatements,
 } from '../../../src/mpc/changes/pending-change.ts';
-import { termsOf } from '../../../src/mpc/terms.ts';
+import { keyConfigOf } from '../../../src/mpc/terms.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import { toySigner } from '../protocols/dkg/network.ts';
 import { makeKey } from '../protocols/dkg/reshare/support.ts';
@@ -25,11 +25,11 @@ const { keyInfo: key } = makeKey(2, 3).certified;
 const [a, b, c] = key.parties.map(({ peerId }) => peerId) as [PeerId, PeerId, PeerId];
 const cluster = 'c1'.repeat(32) as ClusterId;
 const signer = (peerId: PeerId) => toySigner({ peerId } as Parameters<typeof toySigner>[0]);
-const terms = { ...termsOf(key), policy: 'approve' as const };
+const terms = { ...keyConfigOf(key), policy: 'approve' as const };
 const change = planChangeOf(key, 0, terms);
 const fresh: PendingChange = {
   change,
-  before: termsOf(key),
+  before: keyConfigOf(key),
   sinceMs: 0,
   opener: a,
   ...noStatements(),

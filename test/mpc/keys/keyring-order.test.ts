@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import type { KeyValue } from '../../../src/base/ports.ts';
 import { planChangeOf, sealConsent } from '../../../src/mpc/certificate/consents.ts';
 import { Keyring } from '../../../src/mpc/keys/keyring.ts';
-import { termsOf } from '../../../src/mpc/terms.ts';
+import { keyConfigOf } from '../../../src/mpc/terms.ts';
 import { memoryKeyValue, quietLogger } from '../../support/world.ts';
 import { CLUSTER, SIGNERS, toySigner } from '../protocols/dkg/network.ts';
 import { certificateDeps, handOn, makeKey } from '../protocols/dkg/reshare/support.ts';
@@ -14,7 +14,7 @@ const refresh = handOn(held, { threshold: 2, parties: [0, 1, 2] })
   .start()
   .run();
 const link = refresh.nodes.find(({ disk }) => disk.certificate)?.disk.certificate as Uint8Array;
-const { id, body } = planChangeOf(key, 0, { ...termsOf(key), policy: 'approve' });
+const { id, body } = planChangeOf(key, 0, { ...keyConfigOf(key), policy: 'approve' });
 const consents = SIGNERS.filter(({ peerId }) => key.parties.some((one) => one.peerId === peerId))
   .slice(0, 2)
   .map((signer) => sealConsent(id, 1_000, CLUSTER, toySigner(signer)).envelope);

@@ -9,8 +9,8 @@ import { planChangeOf, sealConsent } from '../../../src/mpc/certificate/consents
 import { KeyAdmission, type Membership } from '../../../src/mpc/keys/key-admission.ts';
 import { markKeysRestored } from '../../../src/mpc/keys/key-rows.ts';
 import { type KeyEntry, Keyring } from '../../../src/mpc/keys/keyring.ts';
-import { termsOf } from '../../../src/mpc/terms.ts';
-import type { DealtProposal, Terms } from '../../../src/mpc/types.ts';
+import { keyConfigOf } from '../../../src/mpc/terms.ts';
+import type { DkgProposal, KeyConfig } from '../../../src/mpc/types.ts';
 import type { Member, Role } from '../../../src/roster/types.ts';
 import { amendCertificate } from '../../support/certificates.ts';
 import { dealKey, manyCertificates } from '../../support/many-keys.ts';
@@ -49,8 +49,8 @@ const open = (kv: KeyValue, { self = c, wallMs = (): number => 1_000 } = {}) =>
   });
 
 /** The next change of a key, with the consents of a and b at time 1,000. */
-function agreed({ key, changes }: KeyEntry, rules: Partial<Terms>) {
-  const { id, body } = planChangeOf(key, changes, { ...termsOf(key), ...rules });
+function agreed({ key, changes }: KeyEntry, rules: Partial<KeyConfig>) {
+  const { id, body } = planChangeOf(key, changes, { ...keyConfigOf(key), ...rules });
   return { body, consents: [a, b].map((by) => sealConsent(id, 1_000, clusterId, by).envelope) };
 }
 
@@ -266,11 +266,7 @@ describe('an unknown key', () => {
     const check =
       ({ peerId: proposer }: Signer) =>
       () =>
-        admission.check(
-          'aa' as KeyId,
-          { proposer, parties: [] } as unknown as DealtProposal,
-          false,
-        );
+        admission.check('aa' as KeyId, { proposer, parties: [] } as unknown as DkgProposal, false);
     expect(check(a)).toThrow(expect.objectContaining({ code: 'TOO_LARGE' }));
     expect(check(c)).not.toThrow();
   });

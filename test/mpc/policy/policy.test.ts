@@ -12,7 +12,12 @@ import type {
 import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
 import type { Signer } from '../../../src/base/ports.ts';
-import { openToken, sealToken, TOKEN_BYTES, TokenLedger } from '../../../src/mpc/join-token.ts';
+import {
+  openJoinToken,
+  signJoinToken,
+  TOKEN_BYTES,
+  TokenLedger,
+} from '../../../src/mpc/join-token.ts';
 import {
   checkKeygen,
   checkRequester,
@@ -291,7 +296,7 @@ describe('join token', () => {
   const sid = '07'.repeat(32) as SessionId;
   const random = testRandom('token');
   const make = (party: Party, signer = signers[1]!, id = sid) =>
-    sealToken(clusterId, id, [party], 1_000, { signer, random });
+    signJoinToken(clusterId, id, [party], 1_000, { signer, random });
   const expected = (party: Party) => ({ clusterId, sid, proposer: peers[1]!, party });
   const reason = (text: string) =>
     expect.objectContaining({ details: expect.objectContaining({ reason: text }) });
@@ -299,23 +304,24 @@ describe('join token', () => {
 
   it('is bound to session, proposer, peer and seat, each refused with its reason', () => {
     const [one, two] = keygen.parties as [Party, Party];
-    expect(openToken(make(one), expected(one))).toMatchObject({ sid });
-    const both = sealToken(clusterId, sid, [one, two], 1_000, { signer: signers[1]!, random });
-    for (const seat of [one, two]) expect(openToken(both, expected(seat))).toMatchObject({ sid });
-    expect(() => openToken(make(two), expected(one))).toThrow(reason('wrong-peer'));
-    expect(() => openToken(make({ ...one, index: 2 }), expected(one))).toThrow(
+    expect(openJoinToken(make(one), expected(one))).toMatchObject({ sid });
+    const both = signJoinToken(clusterId, sid, [one, two], 1_000, { signer: signers[1]!, random });
+    for (const seat of [one, two])
+      expect(openJoinToken(both, expected(seat))).toMatchObject({ sid });
+    expect(() => openJoinToken(make(two), expected(one))).toThrow(reason('wrong-peer'));
+    expect(() => openJoinToken(make({ ...one, index: 2 }), expected(one))).toThrow(
       reason('wrong-peer'),
     );
     const other = '08'.repeat(32) as SessionId;
-    expect(() => openToken(make(one, signers[1]!, other), expected(one))).toThrow(
+    expect(() => openJoinToken(make(one, signers[1]!, other), expected(one))).toThrow(
       reason('other-session'),
     );
-    expect(() => openToken(make(one, signers[2]!), expected(one))).toThrow(
+    expect(() => openJoinToken(make(one, signers[2]!), expected(one))).toThrow(
       reason('wrong-proposer'),
     );
     const elsewhere = { ...expected(one), clusterId: 'cd'.repeat(32) as ClusterId };
-    expect(() => openToken(make(one), elsewhere)).toThrow(code('BAD_MESSAGE'));
-    expect(() => openToken(new Uint8Array(TOKEN_BYTES + 1), expected(one))).toThrow(
+    expect(() => openJoinToken(make(one), elsewhere)).toThrow(code('BAD_MESSAGE'));
+    expect(() => openJoinToken(new Uint8Array(TOKEN_BYTES + 1), expected(one))).toThrow(
       code('BAD_MESSAGE'),
     );
   });
@@ -323,8 +329,8 @@ describe('join token', () => {
   it('serves once, also as a second token for the same seat', () => {
     const one = keygen.parties[0]!;
     const ledger = new TokenLedger();
-    ledger.redeem(openToken(make(one), expected(one)), at(0));
-    expect(() => ledger.redeem(openToken(make(one), expected(one)), at(1))).toThrow(
+    ledger.redeem(openJoinToken(make(one), expected(one)), at(0));
+    expect(() => ledger.redeem(openJoinToken(make(one), expected(one)), at(1))).toThrow(
       reason('reused'),
     );
   });
@@ -332,7 +338,7 @@ describe('join token', () => {
   it('expires by the monotonic clock of its receiver, from the first receipt', () => {
     const one = keygen.parties[0]!;
     const ledger = new TokenLedger();
-    const token = openToken(make(one), expected(one));
+    const token = openJoinToken(make(one), expected(one));
     ledger.receive(token, at(5_000));
     ledger.receive(token, at(5_900));
     expect(() => ledger.redeem(token, at(6_000))).toThrow(reason('expired'));
@@ -344,16 +350,16 @@ describe('join token', () => {
       peerId: peers[1]!,
       index: i + 1,
     }));
-    const token = sealToken(clusterId, sid, seats, 1_000, { signer: signers[1]!, random });
+    const token = signJoinToken(clusterId, sid, seats, 1_000, { signer: signers[1]!, random });
     expect(
-      openToken(token, { ...expected(keygen.parties[0]!), party: seats.at(-1)! }),
+      openJoinToken(token, { ...expected(keygen.parties[0]!), party: seats.at(-1)! }),
     ).toMatchObject({ sid });
   });
 
   it('remembers a bounded number of sessions', () => {
     const one = keygen.parties[0]!;
     const ledger = new TokenLedger();
-    const token = openToken(make(one), expected(one));
+    const token = openJoinToken(make(one), expected(one));
     ledger.redeem(token, at(0));
     for (let i = 0; i < 2_000; i++) {
       const jti = new Uint8Array(16);

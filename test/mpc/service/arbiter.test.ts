@@ -2,17 +2,17 @@
 import { describe, expect, it } from 'vitest';
 import type { PeerId, RequestId, SessionId } from '../../../src/base/brands.ts';
 import { Arbitration } from '../../../src/mpc/protocols/sign/arbiter.ts';
-import type { SealedProposal, SignProposal } from '../../../src/mpc/types.ts';
+import type { SignedProposal, SignProposal } from '../../../src/mpc/types.ts';
 import { testClock } from '../../support/world.ts';
 
 const driver = 'a driver' as PeerId;
 
 /** As much of a proposal as the arbiter looks at. */
-const session = (n: number, request = 1): SealedProposal<SignProposal> =>
+const session = (n: number, request = 1): SignedProposal<SignProposal> =>
   ({
     sid: `${n}` as SessionId,
     proposal: { fresh: false, requestId: `request ${request}` as RequestId },
-  }) as SealedProposal<SignProposal>;
+  }) as SignedProposal<SignProposal>;
 
 function desk() {
   const clock = testClock();

@@ -7,10 +7,10 @@ import { encodeCertificate, verifyCertificate } from '../../../src/mpc/certifica
 import { planChangeOf, sealConsent, sealDenial } from '../../../src/mpc/certificate/consents.ts';
 import { sealRetirement } from '../../../src/mpc/certificate/retirement.ts';
 import { CHANGE_TOPIC, decodeChanges, encodeChanges } from '../../../src/mpc/changes/wire.ts';
-import { sealProposal } from '../../../src/mpc/proposal.ts';
+import { signProposal } from '../../../src/mpc/proposal.ts';
 import { pack, sealMessage } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
-import { termsOf } from '../../../src/mpc/terms.ts';
+import { keyConfigOf } from '../../../src/mpc/terms.ts';
 import type { KeyInfo, Party, ReshareProposal } from '../../../src/mpc/types.ts';
 import { amendCertificate } from '../../support/certificates.ts';
 import type { SeenFrame } from '../../support/memory-net.ts';
@@ -95,7 +95,7 @@ function forgedLink(
     witnesses: [],
     requesters: idsOf(evil),
   };
-  const sealed = sealProposal(proposal, signer);
+  const sealed = signProposal(proposal, signer);
   const said = { v: 1, sid: sealed.sid, keyId: key.keyId, ...outcome } as const;
   const statement = { ...said, transcript: new Uint8Array(32) } as never;
   const link = encodeCertificate(
@@ -120,7 +120,7 @@ it('former holders cannot replace epochs that they do not know', async () => {
   const parties = partiesOf(evil);
   const link = (keyEpoch: number, previous: Uint8Array, removed: readonly TestNode[]) =>
     forgedLink(evil, key, { keyEpoch, previous, removed: idsOf(removed) }).link;
-  const change = planChangeOf(key, 0, { ...termsOf(key), parties, requesters: idsOf(evil) });
+  const change = planChangeOf(key, 0, { ...keyConfigOf(key), parties, requesters: idsOf(evil) });
   const consents = evil.map(
     ({ signer }) => sealConsent(change.id, Date.now(), clusterId, signer).envelope,
   );
@@ -177,7 +177,7 @@ it('an expired consent to other holders does not let them take the key', async (
   const { certificate, hash, key } = a.deps.keyring.get('release');
   const evil = inOrder([faulty, outsider]);
   const { id, body } = planChangeOf(key, 0, {
-    ...termsOf(key),
+    ...keyConfigOf(key),
     parties: partiesOf(evil),
     requesters: idsOf(evil),
   });
@@ -228,7 +228,7 @@ it('changes that are over on arrival are neither stored nor passed on', async ()
   const [a, b, m] = (await world(4, 3)) as [TestNode, TestNode, TestNode];
   const { key } = m.deps.keyring.get('release');
   const told = (perMinute: number, isOpen: boolean): Uint8Array => {
-    const { id, body } = planChangeOf(key, 0, { ...termsOf(key), limits: { perMinute } });
+    const { id, body } = planChangeOf(key, 0, { ...keyConfigOf(key), limits: { perMinute } });
     const no = { change: id, timeMs: Date.now(), reason: '' };
     const denials = (isOpen ? [] : [m, b]).map(
       ({ signer }) => sealDenial(no, clusterId, signer).envelope,
@@ -246,7 +246,7 @@ it('changes that are over on arrival are neither stored nor passed on', async ()
   // Of those that stay open there are four, and one that is refused hides no other.
   for (let n = 30; n <= 40; n++) await m.deps.direct.request(a.peerId, CHANGE_TOPIC, told(n, true));
   expect(a.party.key('release').changes).toHaveLength(4);
-  const { body, id } = planChangeOf(key, 0, { ...termsOf(key), policy: 'approve' });
+  const { body, id } = planChangeOf(key, 0, { ...keyConfigOf(key), policy: 'approve' });
   const yes = sealConsent(id, Date.now(), clusterId, b.signer).envelope;
   const junk = decodeChanges(told(50, true));
   const mixed = encodeChanges([...junk, { body, consents: [yes], denials: [] }]);
@@ -325,7 +325,7 @@ it('a change that is older than a day is not asked again, even when a host still
   const [a, , m] = (await world(3, 3)) as [TestNode, TestNode, TestNode];
   const { key } = m.deps.keyring.get('release');
   const told = (perMinute: number, timeMs: number): Uint8Array => {
-    const { id, body } = planChangeOf(key, 0, { ...termsOf(key), limits: { perMinute } });
+    const { id, body } = planChangeOf(key, 0, { ...keyConfigOf(key), limits: { perMinute } });
     const yes = sealConsent(id, timeMs, clusterId, m.signer).envelope;
     return encodeChanges([{ body, consents: [yes], denials: [] }]);
   };

@@ -246,7 +246,7 @@ export class TestCluster {
         {
           parties: () => this.announced(),
           watch: () => () => {},
-          trouble: () => this.trouble,
+          discoveryError: () => this.trouble,
         },
         () => this.roster(),
       ),

@@ -5,11 +5,11 @@ import { BzzzError } from '../../../src/base/errors.ts';
 import { planChangeOf } from '../../../src/mpc/certificate/consents.ts';
 import { sealRetirement } from '../../../src/mpc/certificate/retirement.ts';
 import { CHANGE_TOPIC, encodeChanges } from '../../../src/mpc/changes/wire.ts';
-import { sealToken } from '../../../src/mpc/join-token.ts';
-import { seatParties } from '../../../src/mpc/proposal.ts';
+import { signJoinToken } from '../../../src/mpc/join-token.ts';
+import { dkgParticipants } from '../../../src/mpc/proposal.ts';
 import { planChange } from '../../../src/mpc/protocols/dkg/plan-change.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
-import { termsOf } from '../../../src/mpc/terms.ts';
+import { keyConfigOf } from '../../../src/mpc/terms.ts';
 import type { SeenFrame } from '../../support/memory-net.ts';
 import { testRandom } from '../../support/world.ts';
 import {
@@ -109,7 +109,7 @@ describe('a takeover', () => {
       x.deps,
     );
     const random = testRandom('taker');
-    const token = sealToken(clusterId, sealed.sid, seatParties(sealed.proposal), 9_000, {
+    const token = signJoinToken(clusterId, sealed.sid, dkgParticipants(sealed.proposal), 9_000, {
       signer: x.signer,
       random,
     });
@@ -270,7 +270,7 @@ describe('a change that its holders want', () => {
     const [a, b, faulty] = nodes as [TestNode, TestNode, TestNode];
     const { key, changes } = a.deps.keyring.get('release');
     const bare = [1, 2, 3, 4].map((perMinute) => {
-      const { body } = planChangeOf(key, changes, { ...termsOf(key), limits: { perMinute } });
+      const { body } = planChangeOf(key, changes, { ...keyConfigOf(key), limits: { perMinute } });
       return { body, consents: [], denials: [] };
     });
     await faulty.deps.direct.request(a.peerId, CHANGE_TOPIC, encodeChanges(bare));

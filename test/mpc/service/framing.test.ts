@@ -2,7 +2,7 @@
 import { afterEach, expect, it } from 'vitest';
 import type { SessionId } from '../../../src/base/brands.ts';
 import { openEnvelope } from '../../../src/base/envelope.ts';
-import { openProposal, sealProposal } from '../../../src/mpc/proposal.ts';
+import { openProposal, signProposal } from '../../../src/mpc/proposal.ts';
 import {
   type Evidence,
   openAny,
@@ -170,5 +170,5 @@ function strangeProposal(liar: TestNode): Uint8Array {
     requesters: [liar.peerId],
     policy: 'auto' as const,
   };
-  return sealProposal(proposal, liar.signer).envelope;
+  return signProposal(proposal, liar.signer).envelope;
 }

@@ -4,11 +4,11 @@ import type { KeyId, PeerId, RequestId } from '../../../src/base/brands.ts';
 import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
 import type { Direct, Signer } from '../../../src/base/ports.ts';
 import { CHANGE_TOPIC } from '../../../src/mpc/changes/wire.ts';
-import { sealToken } from '../../../src/mpc/join-token.ts';
-import { sealProposal } from '../../../src/mpc/proposal.ts';
+import { signJoinToken } from '../../../src/mpc/join-token.ts';
+import { signProposal } from '../../../src/mpc/proposal.ts';
 import { requestIdOf } from '../../../src/mpc/protocols/sign/machine/result.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
-import type { KeyInfo, Proposal, SealedProposal, SignProposal } from '../../../src/mpc/types.ts';
+import type { KeyInfo, Proposal, SignedProposal, SignProposal } from '../../../src/mpc/types.ts';
 import { testRandom } from '../../support/world.ts';
 import { clusterId, forever, TestCluster, until } from './cluster.ts';
 
@@ -63,16 +63,16 @@ const signing = (change: Partial<SignProposal> = {}): SignProposal => {
   };
   return { ...base, requestId: change.requestId ?? requestIdOf(base) };
 };
-const tokenFor = (sealed: SealedProposal, peerId: PeerId, signer = evil) => {
+const tokenFor = (sealed: SignedProposal, peerId: PeerId, signer = evil) => {
   const index = key.parties.find((party) => party.peerId === peerId)?.index ?? 1;
-  return sealToken(clusterId, sealed.sid, [{ peerId, index }], 10_000, { signer, random });
+  return signJoinToken(clusterId, sealed.sid, [{ peerId, index }], 10_000, { signer, random });
 };
 const propose = async (
   proposal: Proposal,
   parts: Partial<Parameters<typeof wire.propose>[0]> = {},
   signer = evil,
 ) => {
-  const sealed = sealProposal(proposal, signer);
+  const sealed = signProposal(proposal, signer);
   const body = wire.propose({
     proposal: sealed.envelope,
     token: tokenFor(sealed, victim),
@@ -125,21 +125,21 @@ describe('a member that breaks the rules', () => {
 
   it('cannot pass on a proposal of others, nor use a stolen or missing token', async () => {
     const proposer = cluster.node(0).signer;
-    const real = sealProposal(signing({ proposer: proposer.peerId }), proposer);
+    const real = signProposal(signing({ proposer: proposer.peerId }), proposer);
     const frame = (token: Uint8Array) => wire.propose({ proposal: real.envelope, token, message });
     const good = tokenFor(real, victim, proposer);
     // evil is no party: what it brings is refused although everything in it is genuine.
     const brought = wire.readAnswer(await direct.request(victim, TOPICS.propose, frame(good)));
     expect(brought).toMatchObject({ code: 'UNAUTHORISED' });
     const inside = cluster.node(0).deps.direct;
-    const next = () => sealProposal(signing({ proposer: proposer.peerId }), proposer);
-    const ask = async (token: (sealed: SealedProposal) => Uint8Array) => {
+    const next = () => signProposal(signing({ proposer: proposer.peerId }), proposer);
+    const ask = async (token: (sealed: SignedProposal) => Uint8Array) => {
       const sealed = next();
       const body = wire.propose({ proposal: sealed.envelope, token: token(sealed), message });
       return wire.readAnswer(await inside.request(victim, TOPICS.propose, body));
     };
-    const nobody = (sealed: SealedProposal) =>
-      sealToken(clusterId, sealed.sid, [], 10_000, { signer: proposer, random });
+    const nobody = (sealed: SignedProposal) =>
+      signJoinToken(clusterId, sealed.sid, [], 10_000, { signer: proposer, random });
     expect(await ask(nobody)).toMatchObject({ code: 'UNAUTHORISED' });
     expect(await ask(() => new Uint8Array())).toMatchObject({ code: 'BAD_MESSAGE' });
     expect(await ask(() => good)).toMatchObject({ code: 'BAD_MESSAGE' });
@@ -153,7 +153,7 @@ describe('a member that breaks the rules', () => {
 
   it('S2: a message that is not the one that was hashed is refused', async () => {
     const proposer = cluster.node(0).signer;
-    const sealed = sealProposal(signing({ proposer: proposer.peerId }), proposer);
+    const sealed = signProposal(signing({ proposer: proposer.peerId }), proposer);
     const token = tokenFor(sealed, victim, proposer);
     for (const swapped of [utf8Bytes('another'), null]) {
       const body = wire.propose({ proposal: sealed.envelope, token, message: swapped });
@@ -165,7 +165,7 @@ describe('a member that breaks the rules', () => {
 
   it('a refused session stays refused, and the refusing node shows the reason', async () => {
     const proposal = signing();
-    const sealed = sealProposal(proposal, evil);
+    const sealed = signProposal(proposal, evil);
     const body = wire.propose({
       proposal: sealed.envelope,
       token: tokenFor(sealed, victim),

@@ -5,7 +5,7 @@ import type { KeyId, PeerId, SessionId } from '../../../src/base/brands.ts';
 import { fromHex, taggedHash, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
 import type { ImportKeyRequest } from '../../../src/mpc/api/requests.ts';
-import { sealToken } from '../../../src/mpc/join-token.ts';
+import { signJoinToken } from '../../../src/mpc/join-token.ts';
 import { importTermsOf } from '../../../src/mpc/keys/import-terms.ts';
 import {
   keyFromJson,
@@ -16,7 +16,7 @@ import {
   publicToJson,
 } from '../../../src/mpc/keys/key-package.ts';
 import { MemoryShares } from '../../../src/mpc/keys/memory-shares.ts';
-import { sealProposal } from '../../../src/mpc/proposal.ts';
+import { signProposal } from '../../../src/mpc/proposal.ts';
 import { ImportDesk } from '../../../src/mpc/protocols/dkg/imports.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { suiteOf } from '../../../src/mpc/suites/index.ts';
@@ -375,10 +375,10 @@ describe('a key from elsewhere', () => {
       requesters: [evil.peerId],
       imported: { groupKey: key.groupKey, verifyingShares: key.verifyingShares },
     };
-    const sealed = sealProposal(proposal, evil.signer);
+    const sealed = signProposal(proposal, evil.signer);
     const victim = proposal.parties[0]!;
     const deps = { signer: evil.signer, random };
-    const token = sealToken(clusterId, sealed.sid, [victim], 10_000, deps);
+    const token = signJoinToken(clusterId, sealed.sid, [victim], 10_000, deps);
     const body = wire.propose({ proposal: sealed.envelope, token, message: null });
     const answer = await evil.deps.direct.request(victim.peerId, TOPICS.propose, body);
     expect(wire.readAnswer(answer)).toMatchObject({

@@ -1,7 +1,7 @@
 /** Limits on what a member can make others store and do with inquiries and refreshes. */
 import { afterEach, expect, it } from 'vitest';
 import type { Signer } from '../../../src/base/ports.ts';
-import { sealProposal } from '../../../src/mpc/proposal.ts';
+import { signProposal } from '../../../src/mpc/proposal.ts';
 import { pack, sealMessage } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { testRandom, testSigner } from '../../support/world.ts';
@@ -18,7 +18,7 @@ async function inquire(asker: TestNode, victim: TestNode, proposer: Signer): Pro
     index: i + 1,
     role: 'persistent' as const,
   }));
-  const sealed = sealProposal(
+  const sealed = signProposal(
     {
       v: 1,
       kind: 'keygen',

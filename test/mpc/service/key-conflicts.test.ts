@@ -1,31 +1,34 @@
 /** Forks of a key's configuration, and the operator's remedies: resolve, trust and forget. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { encode } from '../../../src/base/codec.ts';
-import { termsOf } from '../../../src/mpc/terms.ts';
-import type { Terms } from '../../../src/mpc/types.ts';
+import { keyConfigOf } from '../../../src/mpc/terms.ts';
+import type { KeyConfig } from '../../../src/mpc/types.ts';
 import { forever, type TestNode, until } from './cluster.ts';
 import { consented, converged, entryAt, idsOf, key, Scene, sign } from './key-scenes.ts';
 
 let scene: Scene;
 afterEach(() => scene.cluster.stop());
 
-const rate = (perMinute: number): Partial<Terms> => ({ limits: { perMinute } });
+const rate = (perMinute: number): Partial<KeyConfig> => ({ limits: { perMinute } });
 const conflictsAt = ({ party }: TestNode) => party.key(key).conflicts ?? [];
 const resolve = ({ party }: TestNode, { peerId }: TestNode) =>
   party.resolveKey({ key, with: peerId });
 
 /** Applies changes at one host only, as a partition would. null retires the key. */
-async function applyAt(node: TestNode, ...changes: readonly (Partial<Terms> | null)[]) {
+async function applyAt(node: TestNode, ...changes: readonly (Partial<KeyConfig> | null)[]) {
   for (const rules of changes) {
     const entry = entryAt(node);
-    const terms = rules && { ...termsOf(entry.key), ...rules };
+    const terms = rules && { ...keyConfigOf(entry.key), ...rules };
     const agreed = consented(entry.key, entry.changes, terms, scene.nodes.slice(0, 2));
     await node.deps.keyring.addChange(entry.key.keyId, agreed);
   }
 }
 
 /** Host a applies `own`, and hosts b and c apply `others`. */
-async function fork(own: readonly (Partial<Terms> | null)[], others: readonly Partial<Terms>[]) {
+async function fork(
+  own: readonly (Partial<KeyConfig> | null)[],
+  others: readonly Partial<KeyConfig>[],
+) {
   scene = await Scene.start(3, {}, { consents: () => false });
   const [a, b, c] = scene.nodes;
   await Promise.all([applyAt(a, ...own), applyAt(b, ...others), applyAt(c, ...others)]);
@@ -133,7 +136,7 @@ it('a new member on a forged branch reports the conflict, and `key trust` rescue
   await converged([x, y, c, d], 1);
 
   // Two of the first three holders tell the newcomer another history, with the same holders.
-  const { limits: _limits, ...loose } = termsOf(entryAt(c).key);
+  const { limits: _limits, ...loose } = keyConfigOf(entryAt(c).key);
   const changes = [consented(first.key, 0, loose, [x, y])];
   const forged = encode({ v: 3, links: [first.newest, entryAt(c).newest], changes });
   scene.cluster.net.tamper = ({ from, to }) =>

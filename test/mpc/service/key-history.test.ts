@@ -6,7 +6,7 @@ import { markKeysRestored } from '../../../src/mpc/keys/key-rows.ts';
 import { pack, sealMessage } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { planChange } from '../../../src/mpc/protocols/dkg/plan-change.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
-import { termsOf, withTerms } from '../../../src/mpc/terms.ts';
+import { keyConfigOf, withKeyConfig } from '../../../src/mpc/terms.ts';
 import { manyCertificates } from '../../support/many-keys.ts';
 import { memoryKeyValue, testRandom, testSigner } from '../../support/world.ts';
 import { clusterId, forever, putBack, type TestNode, until } from './cluster.ts';
@@ -69,11 +69,11 @@ describe('K6: agreed rules stay in force', () => {
     const first = entryAt(a);
     await a.party.changeKey({ key, threshold: 3, participants: idsOf(scene.nodes) }, forever());
     await converged(scene.nodes, 1);
-    const { limits: _limits, ...loose } = termsOf(entryAt(a).key);
-    const detour = { ...termsOf(first.key), policy: 'approve' as const };
+    const { limits: _limits, ...loose } = keyConfigOf(entryAt(a).key);
+    const detour = { ...keyConfigOf(first.key), policy: 'approve' as const };
     const changes = [
       consented(first.key, 0, detour, [x, y]),
-      consented(withTerms(first.key, detour), 1, loose, [x, y]),
+      consented(withKeyConfig(first.key, detour), 1, loose, [x, y]),
     ];
     const forged = encode({ v: 3, links: [first.newest, entryAt(a).newest], changes });
     for (const node of [a, d, e]) {
@@ -143,7 +143,7 @@ describe('a holder that withholds its statement', () => {
 
     const { threshold, parties, requesters } = openLink(link, clusterId).sealed.proposal;
     const changes = [
-      consented(entryAt(a).key, 1, { ...termsOf(first.key), threshold, parties, requesters }, [
+      consented(entryAt(a).key, 1, { ...keyConfigOf(first.key), threshold, parties, requesters }, [
         a,
         b,
       ]),
@@ -313,7 +313,7 @@ describe('a host that was restored from a backup', () => {
     await tighten();
     // A longer history, which makes the others look as if they were merely behind.
     for (const [number, perMinute] of [50, 51].entries()) {
-      const terms = { ...termsOf(first.key), limits: { perMinute } };
+      const terms = { ...keyConfigOf(first.key), limits: { perMinute } };
       await c.deps.keyring.addChange(
         first.key.keyId,
         consented(entryAt(c).key, number, terms, [a, b]),

@@ -5,7 +5,7 @@ import { planChangeOf, sealConsent } from '../../../src/mpc/certificate/consents
 import type { KeyEntry } from '../../../src/mpc/keys/keyring.ts';
 import { pack, unpack } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
-import type { KeyInfo, Terms } from '../../../src/mpc/types.ts';
+import type { KeyConfig, KeyInfo } from '../../../src/mpc/types.ts';
 import {
   type ClusterOptions,
   clusterId,
@@ -91,7 +91,7 @@ export const send = (from: TestNode, to: TestNode, certificate: Uint8Array): Pro
 export function consented(
   before: KeyInfo,
   number: number,
-  terms: Terms | null,
+  terms: KeyConfig | null,
   by: readonly TestNode[],
 ) {
   const { id, body } = planChangeOf(before, number, terms);

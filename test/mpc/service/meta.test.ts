@@ -4,7 +4,7 @@ import { utf8Bytes } from '../../../src/base/bytes.ts';
 import type { Tag } from '../../../src/base/tags.ts';
 import type { PolicyQuestion } from '../../../src/mpc/policy/policy-program.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
-import { openMeta, SEALED_META_BYTES, sealMeta } from '../../../src/mpc/sessions/meta.ts';
+import { openMeta, SIGNED_META_BYTES, signMeta } from '../../../src/mpc/sessions/meta.ts';
 import { quietLogger } from '../../support/world.ts';
 import {
   type ClusterOptions,
@@ -117,18 +117,18 @@ it('counts only if the requester signed it for this session', async () => {
   await start();
   const [requester, relay] = [cluster.node(0), cluster.node(1)];
   const sealedOf = async (text: string) =>
-    requester.deps.sessions.find((await sign(text)).sessionId).sealed;
+    requester.deps.sessions.find((await sign(text)).sessionId).signed;
   const [session, other] = [await sealedOf('a'), await sealedOf('b')];
   const open = (envelope: Uint8Array) => openMeta(envelope, session, quietLogger);
-  expect(open(sealMeta(NOTE, session, requester.signer))).toBe(NOTE);
-  expect(sealMeta('x'.repeat(256), session, requester.signer).length).toBeLessThan(
-    SEALED_META_BYTES,
+  expect(open(signMeta(NOTE, session, requester.signer))).toBe(NOTE);
+  expect(signMeta('x'.repeat(256), session, requester.signer).length).toBeLessThan(
+    SIGNED_META_BYTES,
   );
   const invalid = [
-    sealMeta(NOTE, session, relay.signer),
-    sealMeta(NOTE, other, requester.signer),
-    sealMeta('a\nb', session, requester.signer),
-    sealMeta('x'.repeat(257), session, requester.signer),
+    signMeta(NOTE, session, relay.signer),
+    signMeta(NOTE, other, requester.signer),
+    signMeta('a\nb', session, requester.signer),
+    signMeta('x'.repeat(257), session, requester.signer),
     new Uint8Array(9),
   ];
   expect(invalid.map(open)).toEqual(invalid.map(() => undefined));

@@ -1,8 +1,8 @@
 /** A holder passes on a real proposal with parts that the proposer did not sign. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
-import { sealToken } from '../../../src/mpc/join-token.ts';
-import { sealProposal } from '../../../src/mpc/proposal.ts';
+import { signJoinToken } from '../../../src/mpc/join-token.ts';
+import { signProposal } from '../../../src/mpc/proposal.ts';
 import { requestIdOf } from '../../../src/mpc/protocols/sign/machine/result.ts';
 import { type ProposeBody, TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import type { SignProposal } from '../../../src/mpc/types.ts';
@@ -48,8 +48,8 @@ function request(change: Partial<SignProposal> = {}) {
     fresh: false,
     ...change,
   } as const;
-  const { sid, envelope } = sealProposal({ ...fields, requestId: requestIdOf(fields) }, signer);
-  const token = sealToken(clusterId, sid, parties, 10_000, { signer, random });
+  const { sid, envelope } = signProposal({ ...fields, requestId: requestIdOf(fields) }, signer);
+  const token = signJoinToken(clusterId, sid, parties, 10_000, { signer, random });
   return { sid, body: { proposal: envelope, token, message } };
 }
 

@@ -25,7 +25,7 @@ it('a late repair does not replace a newer share', async () => {
   net.tamper = (frame) => {
     if (frame.topic !== TOPICS.message || frame.to !== loser.peerId) return 'pass';
     const { sid } = wire.readMessage(frame.body);
-    if (a.deps.sessions.get(sid)?.sealed.proposal.kind !== 'repair') return 'pass';
+    if (a.deps.sessions.get(sid)?.signed.proposal.kind !== 'repair') return 'pass';
     held.push(frame);
     return 'drop';
   };

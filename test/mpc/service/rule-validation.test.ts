@@ -2,7 +2,7 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { planChangeOf, sealConsent } from '../../../src/mpc/certificate/consents.ts';
 import { CHANGE_TOPIC, encodeChanges } from '../../../src/mpc/changes/wire.ts';
-import { termsOf } from '../../../src/mpc/terms.ts';
+import { keyConfigOf } from '../../../src/mpc/terms.ts';
 import { clusterId, forever, keyEverywhere, TestCluster } from './cluster.ts';
 
 it('a holder does not ask its operator about a change with malformed rules', async () => {
@@ -18,7 +18,7 @@ it('a holder does not ask its operator about a change with malformed rules', asy
   const { key, changes } = requester.deps.keyring.get('ca');
   const propose = (principal: string) => {
     const rules = [{ form: 'ssh-cert', limits: [['principal', principal] as const] }];
-    const { id, body } = planChangeOf(key, changes, { ...termsOf(key), allow: rules });
+    const { id, body } = planChangeOf(key, changes, { ...keyConfigOf(key), allow: rules });
     const consent = sealConsent(id, Date.now(), clusterId, requester.signer).envelope;
     return { id, message: { body, consents: [consent], denials: [] } };
   };

@@ -5,8 +5,8 @@ import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import type { KeyValue } from '../../../src/base/ports.ts';
-import { sealToken } from '../../../src/mpc/join-token.ts';
-import { proposalDomain, sealProposal } from '../../../src/mpc/proposal.ts';
+import { signJoinToken } from '../../../src/mpc/join-token.ts';
+import { proposalDomain, signProposal } from '../../../src/mpc/proposal.ts';
 import { requestIdOf } from '../../../src/mpc/protocols/sign/machine/result.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { testRandom } from '../../support/world.ts';
@@ -282,7 +282,7 @@ it('a requester gets no second signature for one yes to --fresh by opening two s
   const { keyId, purpose } = key;
   const request = { clusterId, keyId, purpose, messageHash: sha256(message) };
   const propose = async (session: number): Promise<string> => {
-    const { envelope, sid } = sealProposal(
+    const { envelope, sid } = signProposal(
       {
         v: 1,
         kind: 'sign',
@@ -300,7 +300,7 @@ it('a requester gets no second signature for one yes to --fresh by opening two s
       a.signer,
     );
     const deps = { signer: a.signer, random: testRandom('two sessions') };
-    const token = sealToken(clusterId, sid, key.parties, 5_000, deps);
+    const token = signJoinToken(clusterId, sid, key.parties, 5_000, deps);
     const body = wire.propose({ proposal: envelope, token, message });
     for (const { peerId } of [b, c]) await direct.request(peerId, TOPICS.propose, body);
     return sid;

@@ -1,7 +1,7 @@
 /** Sessions that only other hosts run also end here. */
 import { expect, it } from 'vitest';
 import type { ClusterId, Epoch, KeyId } from '../../../src/base/brands.ts';
-import { sealProposal } from '../../../src/mpc/proposal.ts';
+import { signProposal } from '../../../src/mpc/proposal.ts';
 import { requestIdOf } from '../../../src/mpc/protocols/sign/machine/result.ts';
 import type { Live } from '../../../src/mpc/runtime/live.ts';
 import { Watch } from '../../../src/mpc/runtime/watchdog.ts';
@@ -20,7 +20,7 @@ async function watched(live: readonly Live[]) {
   const sessions = await SessionStore.open({ ...deps, kv, clusterId, signer });
   const keyId = '01'.repeat(32) as KeyId;
   const request = { clusterId, keyId, purpose: '', messageHash: new Uint8Array(32) };
-  const sealed = sealProposal(
+  const sealed = signProposal(
     {
       v: 1,
       kind: 'sign',
@@ -38,7 +38,7 @@ async function watched(live: readonly Live[]) {
     proposer,
   );
   const peers = [proposer.peerId, signer.peerId];
-  await sessions.remember(sealed, peers, 2, { taking: false, sync: false });
+  await sessions.register(sealed, peers, 2, { participating: false, sync: false });
   const watch = new Watch({ ...deps, sessions }, 10_000, () => live);
   return { clock, sealed, sessions, watch, state: () => sessions.get(sealed.sid)?.view.state };
 }

@@ -13,14 +13,14 @@ import {
   isForked,
   type OpenedEvent,
   openEvent,
-  sealEvent,
+  signEvent,
 } from '../../../src/mpc/sessions/events.ts';
 import {
   foldAuthor,
   foldSession,
   isTerminal,
   PARTY_STATES,
-  PARTY_TABLE,
+  PARTY_TRANSITIONS,
   type SessionFacts,
 } from '../../../src/mpc/sessions/fold.ts';
 import { testSigner } from '../../support/world.ts';
@@ -40,7 +40,7 @@ beforeAll(async () => {
     parties: peers,
     isSigning: false,
     needed: 2,
-    taking: false,
+    participating: false,
     evidence: false,
   };
 });
@@ -49,7 +49,7 @@ const chainOf = (signer: Signer, ...kinds: EventKind[]): OpenedEvent[] => {
   const events: OpenedEvent[] = [];
   for (const [i, kind] of kinds.entries()) {
     events.push(
-      sealEvent(clusterId, signer, sid, events.at(-1), { kind, timeMs: 1_000 + i, data: {} }),
+      signEvent(clusterId, signer, sid, events.at(-1), { kind, timeMs: 1_000 + i, data: {} }),
     );
   }
   return events;
@@ -86,12 +86,12 @@ describe('session events', () => {
     const chain = (...events: OpenedEvent[]) => collect(events).get(peers[0]!)!;
     expect(chainPrefix(chain(three, one))).toEqual([one]);
     expect(chainPrefix(chain(three, one, two))).toEqual([one, two, three]);
-    const other = sealEvent(clusterId, signers[0]!, sid, one, {
+    const other = signEvent(clusterId, signers[0]!, sid, one, {
       kind: 'refused',
       timeMs: 5,
       data: {},
     });
-    const third = sealEvent(clusterId, signers[0]!, sid, one, {
+    const third = signEvent(clusterId, signers[0]!, sid, one, {
       kind: 'failed',
       timeMs: 6,
       data: {},
@@ -100,7 +100,7 @@ describe('session events', () => {
     expect(isForked(forked)).toBe(true);
     expect(forked.get(2)?.length).toBe(2);
     expect(chainPrefix(forked)).toEqual([one]);
-    const unlinked = sealEvent(clusterId, signers[0]!, sid, two, {
+    const unlinked = signEvent(clusterId, signers[0]!, sid, two, {
       kind: 'note',
       timeMs: 7,
       data: {},
@@ -113,7 +113,7 @@ describe('the state of a session', () => {
   it('changes as in the table, and after its end only with evidence', () => {
     const legal = PARTY_STATES.flatMap((state) =>
       EVENT_KINDS.flatMap((kind) => {
-        const next = PARTY_TABLE[state][kind];
+        const next = PARTY_TRANSITIONS[state][kind];
         return next === undefined ? [] : [`${state} ${kind} ${next}`];
       }),
     );
@@ -166,7 +166,7 @@ describe('the state of a session', () => {
     expect(view(proposer, { evidence: true })).toMatchObject({ reported: false });
     // A power cut took what it had said; it says it once more, at another time.
     const again = { kind: 'completed' as const, timeMs: 9_000, data: {} };
-    const fork = sealEvent(clusterId, signers[0]!, sid, proposer[1], again);
+    const fork = signEvent(clusterId, signers[0]!, sid, proposer[1], again);
     expect(view([...proposer, fork])).toMatchObject({ state: 'completed', reported: true });
     const given = chainOf(signers[0]!, 'proposed', 'cancelled', 'completed');
     expect(view([...given, ...first, ...second]).state).toBe('cancelled');
@@ -175,7 +175,7 @@ describe('the state of a session', () => {
   it('becomes completed by reports for a holder that was not asked to sign', () => {
     const reported = chainOf(signers[0]!, 'joined', 'started', 'completed');
     expect(stateOf(reported, { isSigning: true })).toBe('completed');
-    expect(stateOf(reported, { isSigning: true, taking: true })).toBe('running');
+    expect(stateOf(reported, { isSigning: true, participating: true })).toBe('running');
   });
 
   it('ends by the events of the node itself if it takes part, or else of the proposer', () => {
@@ -184,7 +184,7 @@ describe('the state of a session', () => {
     const other = chainOf(signers[2]!, 'joined', 'failed');
     expect(stateOf(proposer)).toBe('cancelled');
     expect(stateOf([...proposer, ...self])).toBe('expired');
-    expect(stateOf([...proposer, ...self.slice(0, 2)], { taking: true })).toBe('running');
+    expect(stateOf([...proposer, ...self.slice(0, 2)], { participating: true })).toBe('running');
     expect(isTerminal(stateOf(other))).toBe(false);
   });
 
@@ -200,10 +200,10 @@ describe('the state of a session', () => {
   it('S1: stays ended for other hosts when its author forks the chain at the end', () => {
     const ended = chainOf(signers[0]!, 'proposed', 'failed');
     const again = { kind: 'cancelled' as const, timeMs: 9_000, data: {} };
-    const fork = sealEvent(clusterId, signers[0]!, sid, ended[0], again);
+    const fork = signEvent(clusterId, signers[0]!, sid, ended[0], again);
     expect(stateOf(ended)).toBe('failed');
     expect(stateOf([...ended, fork])).toBe('failed');
-    expect(stateOf([...ended, fork], { taking: true })).toBe('proposed');
+    expect(stateOf([...ended, fork], { participating: true })).toBe('proposed');
   });
 
   it('S1: is expired at the deadline for a party that refused and got no further message', () => {
@@ -225,7 +225,7 @@ describe('the state of a session', () => {
     const kinds = fc.array(fc.constantFrom(...EVENT_KINDS), { maxLength: 7 });
     const run = fc
       .tuple(kinds, kinds, kinds, kinds, fc.boolean(), fc.boolean())
-      .chain(([a, b, c, fork, evidence, taking]) => {
+      .chain(([a, b, c, fork, evidence, participating]) => {
         const events = [
           ...chainOf(signers[0]!, ...a),
           ...chainOf(signers[1]!, ...b),
@@ -238,7 +238,7 @@ describe('the state of a session', () => {
         return fc.record({
           events: fc.constant(events),
           order: shuffled,
-          facts: fc.constant({ evidence, taking }),
+          facts: fc.constant({ evidence, participating }),
         });
       });
     fc.assert(

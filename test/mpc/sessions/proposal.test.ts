@@ -3,7 +3,7 @@ import type { ClusterId, Epoch, KeyId, PeerId } from '../../../src/base/brands.t
 import { compareText } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
 import type { Signer } from '../../../src/base/ports.ts';
-import { openProposal, proposalDomain, sealProposal } from '../../../src/mpc/proposal.ts';
+import { openProposal, proposalDomain, signProposal } from '../../../src/mpc/proposal.ts';
 import { requestIdOf } from '../../../src/mpc/protocols/sign/machine/result.ts';
 import type { KeygenProposal, SignProposal } from '../../../src/mpc/types.ts';
 import { testSigner } from '../../support/world.ts';
@@ -57,7 +57,7 @@ const named = (proposal: Omit<SignProposal, 'requestId'>): SignProposal => ({
 describe('a proposal', () => {
   it('has the same session id after it was opened', () => {
     for (const proposal of [keygen, sign]) {
-      const sealed = sealProposal(proposal, signers[0]!);
+      const sealed = signProposal(proposal, signers[0]!);
       const opened = openProposal(sealed.envelope, cluster);
       expect(opened.sid).toBe(sealed.sid);
       expect(opened.proposal).toEqual(proposal);
@@ -74,7 +74,7 @@ describe('a proposal', () => {
       { ...sign, nonce: new Uint8Array(16).fill(1) },
       { ...sign, fresh: true },
     ];
-    const sids = [sign, ...changed].map((p) => sealProposal(named(p), signers[0]!).sid);
+    const sids = [sign, ...changed].map((p) => signProposal(named(p), signers[0]!).sid);
     expect(new Set(sids).size).toBe(sids.length);
   });
 
@@ -93,7 +93,7 @@ describe('a proposal', () => {
   });
 
   it('has the ids that the first release gives it', () => {
-    expect([sealProposal(sign, signers[0]!).sid, sign.requestId]).toEqual([
+    expect([signProposal(sign, signers[0]!).sid, sign.requestId]).toEqual([
       'e6e95ef017654cf1e3b4833a1a6a81132aa77431fa151fd070b5f82b6ae0824f',
       'd48f67a02cfdf1814273fedf4da701302f141ca1504a5addb121c3706afeb63c',
     ]);
@@ -102,12 +102,12 @@ describe('a proposal', () => {
   it('is refused if another peer signed it, or in another cluster', () => {
     const stolen = signers[1]!.seal(proposalDomain(cluster), encode(sign));
     expect(() => openProposal(stolen, cluster)).toThrow(/signed by/);
-    const { envelope } = sealProposal(sign, signers[0]!);
+    const { envelope } = signProposal(sign, signers[0]!);
     expect(() => openProposal(envelope, 'cd'.repeat(32) as ClusterId)).toThrow(/not valid/);
     const foreign = named({ ...sign, clusterId: 'cd'.repeat(32) as ClusterId });
     const crossed = signers[0]!.seal(proposalDomain(cluster), encode(foreign));
     expect(() => openProposal(crossed, cluster)).toThrow(/another cluster/);
-    expect(() => sealProposal(sign, signers[1]!)).toThrow(/was to sign/);
+    expect(() => signProposal(sign, signers[1]!)).toThrow(/was to sign/);
   });
 
   it('that breaks a rule of key generation can neither be signed nor opened', () => {
@@ -137,7 +137,7 @@ describe('a proposal', () => {
     };
     for (const [what, change] of Object.entries(broken)) {
       const bad = { ...keygen, ...change } as KeygenProposal;
-      expect(() => sealProposal(bad, signers[0]!), what).toThrow();
+      expect(() => signProposal(bad, signers[0]!), what).toThrow();
       const envelope = signers[0]!.seal(proposalDomain(cluster), encode(bad));
       expect(() => openProposal(envelope, cluster), what).toThrow(
         expect.objectContaining({ code: 'BAD_MESSAGE' }),

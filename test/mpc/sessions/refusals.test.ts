@@ -1,9 +1,9 @@
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { ClusterId, Epoch, KeyId } from '../../../src/base/brands.ts';
 import type { KeyValue, Signer } from '../../../src/base/ports.ts';
-import { sealProposal } from '../../../src/mpc/proposal.ts';
-import { Refusals } from '../../../src/mpc/sessions/refusals.ts';
-import type { DealtProposal, SealedProposal } from '../../../src/mpc/types.ts';
+import { signProposal } from '../../../src/mpc/proposal.ts';
+import { RefusalStore } from '../../../src/mpc/sessions/refusals.ts';
+import type { DkgProposal, SignedProposal } from '../../../src/mpc/types.ts';
 import { memoryKeyValue, quietLogger, testRandom, testSigner } from '../../support/world.ts';
 
 const clusterId = 'ab'.repeat(32) as ClusterId;
@@ -20,7 +20,7 @@ beforeEach(() => {
   rows = new Map();
 });
 
-const open = (kv: KeyValue = memoryKeyValue(rows)) => Refusals.open(kv, quietLogger);
+const open = (kv: KeyValue = memoryKeyValue(rows)) => RefusalStore.open(kv, quietLogger);
 
 const common = (signer: Signer) => ({
   v: 1 as const,
@@ -37,13 +37,13 @@ const common = (signer: Signer) => ({
 const role = 'persistent' as const;
 
 const newKey = (signer: Signer) =>
-  sealProposal(
+  signProposal(
     { ...common(signer), kind: 'keygen', name: 'k', purpose: '', policy: 'auto' },
     signer,
-  ) as SealedProposal<DealtProposal>;
+  ) as SignedProposal<DkgProposal>;
 
 const refreshOf = (keyId: KeyId, keyEpoch: number) =>
-  sealProposal(
+  signProposal(
     {
       ...common(ann),
       kind: 'reshare',
@@ -55,7 +55,7 @@ const refreshOf = (keyId: KeyId, keyEpoch: number) =>
       removed: [],
     },
     ann,
-  ) as SealedProposal<DealtProposal>;
+  ) as SignedProposal<DkgProposal>;
 
 describe('stored refusals', () => {
   it('are on disk before the call returns', async () => {
@@ -86,7 +86,7 @@ describe('stored refusals', () => {
     const ends = await Promise.allSettled(asked);
     expect(ends.filter(({ status }) => status === 'fulfilled')).toHaveLength(256);
     for (const { hasRoom, put } of [refusals, await open()].map((one) => ({
-      hasRoom: one.hasRoom.bind(one),
+      hasRoom: one.hasQuota.bind(one),
       put: one.put.bind(one),
     }))) {
       expect([hasRoom(ann.peerId), hasRoom(ben.peerId)]).toEqual([false, true]);
@@ -101,7 +101,7 @@ describe('stored refusals', () => {
     const sealed = newKey(ann);
     for (let i = 0; i < 300; i++) await expect(refusals.put(sealed, no)).rejects.toThrow('full');
     expect(refusals.has(sealed.sid)).toBe(false);
-    expect(refusals.hasRoom(ann.peerId)).toBe(true);
+    expect(refusals.hasQuota(ann.peerId)).toBe(true);
   });
 
   it('are deleted when their key has passed the epoch, and no earlier', async () => {
@@ -110,7 +110,7 @@ describe('stored refusals', () => {
     const kept = [newKey(ann), refreshOf(one, 4), refreshOf(two, 1)];
     const passed = refreshOf(one, 3);
     for (const sealed of [...kept, passed]) await refusals.put(sealed, no);
-    await refusals.dropPassed((keyId) => (keyId === one ? 4 : undefined));
+    await refusals.pruneSuperseded((keyId) => (keyId === one ? 4 : undefined));
     for (const here of [refusals, await open()]) {
       expect(kept.map(({ sid }) => here.has(sid))).toEqual([true, true, true]);
       expect(here.has(passed.sid)).toBe(false);

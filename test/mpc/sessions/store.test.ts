@@ -1,11 +1,11 @@
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { ClusterId, Epoch, KeyId, PeerId } from '../../../src/base/brands.ts';
 import type { KeyValue, Signer } from '../../../src/base/ports.ts';
-import { isSigning, sealProposal } from '../../../src/mpc/proposal.ts';
+import { isSigning, signProposal } from '../../../src/mpc/proposal.ts';
 import { requestIdOf } from '../../../src/mpc/protocols/sign/machine/result.ts';
-import { sealEvent } from '../../../src/mpc/sessions/events.ts';
+import { signEvent } from '../../../src/mpc/sessions/events.ts';
 import { SessionStore } from '../../../src/mpc/sessions/store.ts';
-import type { SealedProposal } from '../../../src/mpc/types.ts';
+import type { SignedProposal } from '../../../src/mpc/types.ts';
 import {
   memoryKeyValue,
   quietLogger,
@@ -32,7 +32,7 @@ beforeEach(() => {
 const openStore = (kv: KeyValue = memoryKeyValue(map), signer = signers[1]!) =>
   SessionStore.open({ kv, clusterId, signer, clock, logger: quietLogger });
 
-const proposal = (n: number): SealedProposal => {
+const proposal = (n: number): SignedProposal => {
   const nonce = new Uint8Array(16);
   new DataView(nonce.buffer).setUint32(0, n);
   const request = {
@@ -41,7 +41,7 @@ const proposal = (n: number): SealedProposal => {
     purpose: '',
     messageHash: new Uint8Array(32),
   };
-  return sealProposal(
+  return signProposal(
     {
       ...request,
       v: 1,
@@ -59,23 +59,23 @@ const proposal = (n: number): SealedProposal => {
     signers[0]!,
   );
 };
-const taking = { taking: true, sync: true };
+const participating = { participating: true, sync: true };
 
 describe('the session store', () => {
   it('has the same sessions in the same states after a restart', async () => {
     const store = await openStore();
     const sealed = proposal(1);
-    await store.remember(sealed, peers, 2, taking);
+    await store.register(sealed, peers, 2, participating);
     await store.append(sealed.sid, 'joined');
     await store.append(sealed.sid, 'started');
     clock.advance(5);
-    const theirs = sealEvent(clusterId, signers[2]!, sealed.sid, undefined, {
+    const theirs = signEvent(clusterId, signers[2]!, sealed.sid, undefined, {
       kind: 'joined',
       timeMs: 7,
       data: {},
     });
-    expect(await store.add(theirs)).toBe(true);
-    expect(await store.add(theirs)).toBe(false);
+    expect(await store.addEvent(theirs)).toBe(true);
+    expect(await store.addEvent(theirs)).toBe(false);
     await store.append(sealed.sid, 'failed', { code: 'SESSION_FAILED', culprits: [peers[2]!] });
     const before = store.get(sealed.sid);
     expect(before?.view).toMatchObject({ state: 'failed', culprits: [peers[2]] });
@@ -90,7 +90,7 @@ describe('the session store', () => {
   it('continues its own chain after a restart instead of forking it', async () => {
     const store = await openStore();
     const sealed = proposal(1);
-    await store.remember(sealed, peers, 2, taking);
+    await store.register(sealed, peers, 2, participating);
     const one = await store.append(sealed.sid, 'joined');
     const two = await (await openStore()).append(sealed.sid, 'started');
     expect([one?.event.seq, two?.event.seq]).toEqual([1, 2]);
@@ -106,13 +106,13 @@ describe('the session store', () => {
     };
     const store = await openStore({ ...inner, put });
     const sealed = proposal(1);
-    await expect(store.remember(sealed, peers, 2, taking)).rejects.toThrow('no space left');
+    await expect(store.register(sealed, peers, 2, participating)).rejects.toThrow('no space left');
     expect(store.get(sealed.sid)).toBeUndefined();
     full = false;
-    await store.remember(sealed, peers, 2, { taking: false, sync: false });
+    await store.register(sealed, peers, 2, { participating: false, sync: false });
     full = true;
-    await expect(store.remember(sealed, peers, 2, taking)).rejects.toThrow('no space left');
-    expect(store.get(sealed.sid)?.taking).toBe(false);
+    await expect(store.register(sealed, peers, 2, participating)).rejects.toThrow('no space left');
+    expect(store.get(sealed.sid)?.participating).toBe(false);
   });
 
   it('S1: keeps a session that ended before its write failed', async () => {
@@ -123,7 +123,7 @@ describe('the session store', () => {
     const store = await openStore({ ...inner, put });
     const [proven, failed] = [proposal(1), proposal(2)];
     // Its machine works while the record is written.
-    const remembered = [proven, failed].map((one) => store.remember(one, peers, 2, taking));
+    const remembered = [proven, failed].map((one) => store.register(one, peers, 2, participating));
     const ends = [store.markCompleted(proven.sid), store.append(failed.sid, 'failed')];
     for (const work of [...remembered, ...ends]) await expect(work).rejects.toThrow('no space');
     expect(store.get(proven.sid)?.view.state).toBe('completed');
@@ -134,7 +134,7 @@ describe('the session store', () => {
   it('S1: continues its own chain before a gap that a crash left', async () => {
     const store = await openStore();
     const sealed = proposal(1);
-    await store.remember(sealed, peers, 2, taking);
+    await store.register(sealed, peers, 2, participating);
     await store.append(sealed.sid, 'joined');
     await store.append(sealed.sid, 'started');
     const first = [...map.keys()].find((key) => key.includes('/0001/'));
@@ -149,7 +149,7 @@ describe('the session store', () => {
   it('S1: completes a session after a crash by its own `completed` event', async () => {
     const store = await openStore();
     const sealed = proposal(1);
-    await store.remember(sealed, peers, 2, taking);
+    await store.register(sealed, peers, 2, participating);
     await store.append(sealed.sid, 'joined');
     // The evidence is a write of its own, and did not reach the disk.
     await store.append(sealed.sid, 'completed');
@@ -162,15 +162,15 @@ describe('the session store', () => {
     const [self, other] = [signers[1]!, signers[2]!];
     const said = { kind: 'completed' as const, timeMs: 5, data: {} };
     const store = await openStore();
-    await store.remember(sealed, peers, 2, { taking: false, sync: false });
-    await store.add(sealEvent(clusterId, other, sealed.sid, undefined, said));
+    await store.register(sealed, peers, 2, { participating: false, sync: false });
+    await store.addEvent(signEvent(clusterId, other, sealed.sid, undefined, said));
     expect(store.get(sealed.sid)?.view.state).toBe('running');
-    const own = sealEvent(clusterId, self, sealed.sid, undefined, said);
-    expect(await store.add(own)).toBe(true);
+    const own = signEvent(clusterId, self, sealed.sid, undefined, said);
+    expect(await store.addEvent(own)).toBe(true);
     expect(store.get(sealed.sid)?.view.state).toBe('completed');
     // Nor does a second, other event at the same place take the end back.
     const note = { kind: 'note' as const, timeMs: 6, data: {} };
-    await store.add(sealEvent(clusterId, self, sealed.sid, undefined, note));
+    await store.addEvent(signEvent(clusterId, self, sealed.sid, undefined, note));
     expect(store.get(sealed.sid)?.view.state).toBe('completed');
     expect((await openStore()).get(sealed.sid)?.view.state).toBe('completed');
   });
@@ -178,19 +178,19 @@ describe('the session store', () => {
   it('S1: does so too for sessions that it only proposed', async () => {
     const sealed = proposal(1);
     const store = await openStore(undefined, signers[0]!);
-    await store.remember(sealed, peers.slice(1), 2, { taking: false, sync: false });
+    await store.register(sealed, peers.slice(1), 2, { participating: false, sync: false });
     const said = { kind: 'completed' as const, timeMs: 5, data: {} };
-    await store.add(sealEvent(clusterId, signers[0]!, sealed.sid, undefined, said));
+    await store.addEvent(signEvent(clusterId, signers[0]!, sealed.sid, undefined, said));
     expect(store.get(sealed.sid)?.view.state).toBe('completed');
   });
 
   it('S1: can report an end after a copy of the host has used the next event numbers', async () => {
     const store = await openStore();
     const sealed = proposal(1);
-    await store.remember(sealed, peers, 2, taking);
+    await store.register(sealed, peers, 2, participating);
     await store.append(sealed.sid, 'joined');
     const said = { kind: 'joined' as const, timeMs: 77, data: {} };
-    await store.add(sealEvent(clusterId, signers[1]!, sealed.sid, undefined, said));
+    await store.addEvent(signEvent(clusterId, signers[1]!, sealed.sid, undefined, said));
     await store.append(sealed.sid, 'failed', { code: 'NO_QUORUM', message: 'nobody' });
     expect(store.get(sealed.sid)?.view).toMatchObject({
       state: 'failed',
@@ -201,7 +201,7 @@ describe('the session store', () => {
   it('S1: appends nothing after the end except `completed`', async () => {
     const store = await openStore();
     const sealed = proposal(1);
-    await store.remember(sealed, peers, 2, taking);
+    await store.register(sealed, peers, 2, participating);
     await store.append(sealed.sid, 'joined');
     await store.append(sealed.sid, 'expired');
     for (const kind of ['joined', 'started', 'failed', 'cancelled', 'expired'] as const) {
@@ -213,13 +213,13 @@ describe('the session store', () => {
   it('S1: adds no end of its own after the proposer has ended a session of others', async () => {
     const store = await openStore(undefined, signers[3]!);
     const sealed = proposal(1);
-    await store.remember(sealed, peers, 2, { taking: false, sync: false });
-    const end = sealEvent(clusterId, signers[0]!, sealed.sid, undefined, {
+    await store.register(sealed, peers, 2, { participating: false, sync: false });
+    const end = signEvent(clusterId, signers[0]!, sealed.sid, undefined, {
       kind: 'failed',
       timeMs: 7,
       data: { code: 'NO_QUORUM', message: 'nobody' },
     });
-    await store.add(end);
+    await store.addEvent(end);
     expect(await store.append(sealed.sid, 'expired')).toBeUndefined();
     expect(store.get(sealed.sid)?.view).toMatchObject({
       state: 'failed',
@@ -230,18 +230,18 @@ describe('the session store', () => {
   it('accepts only events of known sessions, by their proposer, their parties or itself', async () => {
     const store = await openStore();
     const sealed = proposal(1);
-    await store.remember(sealed, peers, 2, taking);
+    await store.register(sealed, peers, 2, participating);
     const said = { kind: 'joined' as const, timeMs: 1, data: {} };
-    const stranger = sealEvent(clusterId, signers[3]!, sealed.sid, undefined, said);
-    expect(await store.add(stranger)).toBe(false);
-    const unknown = sealEvent(clusterId, signers[0]!, proposal(2).sid, undefined, said);
-    expect(await store.add(unknown)).toBe(false);
+    const stranger = signEvent(clusterId, signers[3]!, sealed.sid, undefined, said);
+    expect(await store.addEvent(stranger)).toBe(false);
+    const unknown = signEvent(clusterId, signers[0]!, proposal(2).sid, undefined, said);
+    expect(await store.addEvent(unknown)).toBe(false);
   });
 
   it('P3: limits notes, chains and sessions, but always has room for the end', async () => {
     const store = await openStore();
     const sealed = proposal(0);
-    await store.remember(sealed, peers, 2, taking);
+    await store.register(sealed, peers, 2, participating);
     await store.append(sealed.sid, 'joined');
     let notes = 0;
     for (let i = 0; i < 200; i++) {
@@ -250,9 +250,9 @@ describe('the session store', () => {
     expect(notes).toBe(55);
     expect(await store.append(sealed.sid, 'failed')).toBeDefined();
     const live = proposal(1);
-    await store.remember(live, peers, 2, taking);
+    await store.register(live, peers, 2, participating);
     for (let i = 2; i < 1_120; i++) {
-      await store.remember(proposal(i), peers, 2, { taking: false, sync: false });
+      await store.register(proposal(i), peers, 2, { participating: false, sync: false });
     }
     expect(store.get(sealed.sid)).toBeUndefined();
     expect(store.get(live.sid)).toBeDefined();
@@ -265,11 +265,11 @@ describe('the session store', () => {
 
   it('deletes the meta of a session with it, also after an earlier release has', async () => {
     const store = await openStore();
-    const options = { taking: false, sync: false, meta: 'note' };
-    for (let n = 0; n < 1_100; n++) await store.remember(proposal(n), peers, 2, options);
+    const options = { participating: false, sync: false, meta: 'note' };
+    for (let n = 0; n < 1_100; n++) await store.register(proposal(n), peers, 2, options);
     const notes = () => [...map.keys()].filter((key) => key.startsWith('m/'));
     expect(notes()).toHaveLength(store.list().length);
-    for (const { sealed } of store.list().slice(1)) map.delete(`s/${sealed.sid}`);
+    for (const { signed: sealed } of store.list().slice(1)) map.delete(`s/${sealed.sid}`);
     expect((await openStore()).list().map(({ meta }) => meta)).toEqual(['note']);
     expect(notes()).toHaveLength(1);
   });
@@ -277,12 +277,12 @@ describe('the session store', () => {
   it('keeps the last session of a request with a yes, by which that can be taken back', async () => {
     const store = await openStore();
     const [first, last] = [proposal(1), proposal(2)].filter(isSigning);
-    for (const one of [first!, last!]) await store.remember(one, peers, 2, taking);
+    for (const one of [first!, last!]) await store.register(one, peers, 2, participating);
     for (const { sid } of [first!, last!]) await store.append(sid, 'failed');
-    await store.verdicts.put(last!.proposal, { answer: 'yes', reason: '' }, clock.wallMs());
+    await store.approvals.put(last!.proposal, { answer: 'yes', reason: '' }, clock.wallMs());
     for (let i = 3; i < 1_120; i++) {
       const other = { ...proposal(i), proposal: { ...proposal(i).proposal, proposer: peers[1]! } };
-      await store.remember(other, peers, 2, { taking: false, sync: false });
+      await store.register(other, peers, 2, { participating: false, sync: false });
     }
     expect([first, last].map((one) => store.get(one!.sid) !== undefined)).toEqual([false, true]);
   });
@@ -290,8 +290,8 @@ describe('the session store', () => {
   it('starts without a damaged record', async () => {
     const store = await openStore();
     const [one, two] = [proposal(1), proposal(2)];
-    await store.remember(one, peers, 2, taking);
-    await store.remember(two, peers, 2, taking);
+    await store.register(one, peers, 2, participating);
+    await store.register(two, peers, 2, participating);
     await store.append(two.sid, 'joined');
     map.set(`s/${one.sid}`, Uint8Array.of(1, 2, 3));
     const again = await openStore();

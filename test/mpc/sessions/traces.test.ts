@@ -4,13 +4,13 @@ import type { ClusterId, Epoch, PeerId, SessionId } from '../../../src/base/bran
 import { encode } from '../../../src/base/codec.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
 import type { Signer } from '../../../src/base/ports.ts';
-import { proposalDomain, sealProposal } from '../../../src/mpc/proposal.ts';
+import { proposalDomain, signProposal } from '../../../src/mpc/proposal.ts';
 import {
   type EventData,
   type EventKind,
   eventDomain,
   type OpenedEvent,
-  sealEvent,
+  signEvent,
 } from '../../../src/mpc/sessions/events.ts';
 import { encodeEvents, eventsKind } from '../../../src/mpc/sessions/events-kind.ts';
 import { proposalKind } from '../../../src/mpc/sessions/proposal-kind.ts';
@@ -38,7 +38,7 @@ function chain(
 ): OpenedEvent[] {
   const all: OpenedEvent[] = [];
   for (const [i, [kind, data = {}]] of said.entries()) {
-    all.push(sealEvent(clusterId, who, of, all.at(-1), { kind, timeMs: 1_000 * i, data }));
+    all.push(signEvent(clusterId, who, of, all.at(-1), { kind, timeMs: 1_000 * i, data }));
   }
   return all;
 }
@@ -115,7 +115,7 @@ describe('the request', () => {
     nonce: new Uint8Array(16),
   });
   const keygen = () =>
-    sealProposal(
+    signProposal(
       {
         ...base(),
         ...({ kind: 'keygen', suite: 'ed25519', name: 'release', threshold: 2 } as const),

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { KeyId, PeerId, RequestId } from '../../../src/base/brands.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
-import { Verdicts } from '../../../src/mpc/sessions/verdicts.ts';
+import { ApprovalStore } from '../../../src/mpc/sessions/verdicts.ts';
 import type { SignProposal } from '../../../src/mpc/types.ts';
 import { memoryKeyValue, quietLogger } from '../../support/world.ts';
 
@@ -19,7 +19,8 @@ const proposal = {
   nonce: nonce(1),
 } as unknown as SignProposal;
 
-const open = (disk: Map<string, Uint8Array>) => Verdicts.open(memoryKeyValue(disk), quietLogger);
+const open = (disk: Map<string, Uint8Array>) =>
+  ApprovalStore.open(memoryKeyValue(disk), quietLogger);
 
 describe('an operator’s answer', () => {
   it.each([
@@ -59,10 +60,10 @@ describe('an operator’s answer', () => {
     await verdicts.put(proposal, { answer: 'yes', reason: '' }, NOW);
     const { keyId, proposer } = proposal;
     const rules = (id: KeyId, ...requesters: PeerId[]) => ({ keyId: id, requesters }) as never;
-    await verdicts.limit(rules(keyId, proposer));
-    await verdicts.limit(rules('ff'.repeat(32) as KeyId));
+    await verdicts.deleteDisallowed(rules(keyId, proposer));
+    await verdicts.deleteDisallowed(rules('ff'.repeat(32) as KeyId));
     expect(verdicts.find(proposal, NOW)?.answer).toBe('yes');
-    await verdicts.limit(rules(keyId, 'ben' as PeerId));
+    await verdicts.deleteDisallowed(rules(keyId, 'ben' as PeerId));
     expect([verdicts.find(proposal, NOW), disk.size]).toEqual([undefined, 0]);
   });
 
@@ -70,7 +71,7 @@ describe('an operator’s answer', () => {
     const disk = new Map<string, Uint8Array>();
     const verdicts = await open(disk);
     await verdicts.put(proposal, { answer: 'yes', reason: '' }, NOW);
-    await verdicts.settle(proposal.requestId);
+    await verdicts.deleteForRequest(proposal.requestId);
     expect([verdicts.find(proposal, NOW), disk.size]).toEqual([undefined, 0]);
   });
 

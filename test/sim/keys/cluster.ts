@@ -20,8 +20,8 @@ import { CHANGE_TOPIC, encodeChanges } from '../../../src/mpc/changes/wire.ts';
 import { pack } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import type { PartyDeps } from '../../../src/mpc/runtime/ports.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
-import { sameTerms, termsOf, withTerms } from '../../../src/mpc/terms.ts';
-import type { Terms } from '../../../src/mpc/types.ts';
+import { keyConfigOf, sameKeyConfig, withKeyConfig } from '../../../src/mpc/terms.ts';
+import type { KeyConfig } from '../../../src/mpc/types.ts';
 import { forever, type TestNode, until } from '../../mpc/service/cluster.ts';
 import {
   consented,
@@ -59,7 +59,7 @@ class Campaign {
   readonly #rng: Rng;
   #scene!: Scene;
   /** The terms that operators agreed to, in order. This is the judge's record. */
-  readonly #agreed: Terms[] = [];
+  readonly #agreed: KeyConfig[] = [];
   /** Every link that was in force, oldest first. */
   readonly #links: Uint8Array[] = [];
   /** The certificates with which faulty hosts answer, by the host that asks. */
@@ -77,8 +77,8 @@ class Campaign {
     return this.#scene.nodes.filter(({ name }) => FAULTY.includes(name));
   }
 
-  get #terms(): Terms {
-    return this.#agreed.at(-1) as Terms;
+  get #terms(): KeyConfig {
+    return this.#agreed.at(-1) as KeyConfig;
   }
 
   async run(): Promise<void> {
@@ -94,11 +94,11 @@ class Campaign {
     );
     try {
       const [first] = this.#scene.nodes;
-      this.#agreed.push(termsOf(entryAt(first).key));
+      this.#agreed.push(keyConfigOf(entryAt(first).key));
       this.#links.push(entryAt(first).newest);
       const participants = idsOf(this.#scene.nodes);
       await first.party.changeKey({ key, threshold: 3, participants }, forever());
-      this.#agreed.push(termsOf(entryAt(first).key));
+      this.#agreed.push(keyConfigOf(entryAt(first).key));
       await this.#settle(1);
       approves = false;
       await this.#tighten();
@@ -177,9 +177,14 @@ class Campaign {
   }
 
   /** A change of the terms with this number, with the consents of the faulty hosts and `others`. */
-  #change(number: number, before: Terms, after: Terms, ...others: TestNode[]): AgreedChange {
+  #change(
+    number: number,
+    before: KeyConfig,
+    after: KeyConfig,
+    ...others: TestNode[]
+  ): AgreedChange {
     const { key: info } = entryAt(this.#scene.nodes[0]);
-    return consented(withTerms(info, before), number, after, [...this.#faulty, ...others]);
+    return consented(withKeyConfig(info, before), number, after, [...this.#faulty, ...others]);
   }
 
   /** The true links with the beginning of the true history, continued by the faulty hosts. */
@@ -188,7 +193,7 @@ class Campaign {
     const kept = rng.pick([0, 0, 1, 2]);
     const changes = entryAt(this.#scene.nodes[0]).state.changes.slice(0, kept);
     const { limits: _limits, ...loose } = this.#terms;
-    let before = this.#agreed[kept] as Terms;
+    let before = this.#agreed[kept] as KeyConfig;
     for (let left = rng.pick([0, 1, 3, 4]); left > 0; left--) {
       const after = left === 1 ? loose : { ...before, limits: { perMinute: 100 + left } };
       changes.push(this.#change(changes.length, before, after));
@@ -262,7 +267,7 @@ class Campaign {
     const [winner, loser] = rng.shuffled(this.#honest) as [TestNode, TestNode];
     const before = this.#terms;
     const number = this.#agreed.length - 1;
-    const rate = (perMinute: number): Terms => ({
+    const rate = (perMinute: number): KeyConfig => ({
       ...before,
       limits: { ...before.limits, perMinute },
     });
@@ -280,7 +285,7 @@ class Campaign {
     ] as const) {
       const changes = [this.#change(number, before, terms, node)];
       await this.#deliver(node, encode({ v: 3, links: this.#links, changes }), rng.pick(ways));
-      if (!sameTerms(entryAt(node).key, terms)) {
+      if (!sameKeyConfig(entryAt(node).key, terms)) {
         throw new Violation('LIVENESS', `${node.name} ignored an agreed change`);
       }
     }
@@ -309,7 +314,8 @@ class Campaign {
   #checkTerms(): void {
     for (const node of this.#honest) {
       const entry = entryAt(node);
-      if (entry.changes === this.#agreed.length - 1 && sameTerms(entry.key, this.#terms)) continue;
+      if (entry.changes === this.#agreed.length - 1 && sameKeyConfig(entry.key, this.#terms))
+        continue;
       throw new Violation('ROLLBACK', `${node.name} has terms that the operators did not agree to`);
     }
   }

@@ -5,7 +5,7 @@
  * of the result.
  */
 import { registerHooks } from 'node:module';
-import type { Terms } from '../../../src/mpc/types.ts';
+import type { KeyConfig } from '../../../src/mpc/types.ts';
 
 const CACHED_RESULTS = 8_192;
 
@@ -49,8 +49,8 @@ export const WRAPPERS = {
     ),
   },
   'terms.ts': {
-    termsHash: memoizer(
-      (number: number, { threshold, parties, requesters, policy, limits, allow }: Terms) =>
+    keyConfigHash: memoizer(
+      (number: number, { threshold, parties, requesters, policy, limits, allow }: KeyConfig) =>
         JSON.stringify([number, threshold, parties, requesters, policy, limits, allow]),
       copyBytes,
     ),

@@ -19,8 +19,8 @@ import {
 } from '../../../src/mpc/certificate/consents.ts';
 import { encodeCertificate, keyIdOf } from '../../../src/mpc/certificate/link.ts';
 import { keygenDomain, type Statement } from '../../../src/mpc/certificate/statement.ts';
-import { sealProposal } from '../../../src/mpc/proposal.ts';
-import type { DealtProposal, KeyInfo, Terms } from '../../../src/mpc/types.ts';
+import { signProposal } from '../../../src/mpc/proposal.ts';
+import type { DkgProposal, KeyConfig, KeyInfo } from '../../../src/mpc/types.ts';
 import { testKey } from '../../support/world.ts';
 import { createSigner } from '../sessions/envelope.ts';
 
@@ -106,7 +106,7 @@ export const describeLink = (link: Link): string =>
 const partiesOf = ({ holders }: Holders) =>
   holders.map((name, i) => ({ peerId: peerOf(name), index: i + 1, role: 'persistent' as const }));
 
-export const fullTerms = (terms: ShortTerms): Terms => ({
+export const fullTerms = (terms: ShortTerms): KeyConfig => ({
   threshold: terms.threshold,
   parties: partiesOf(terms),
   requesters: terms.holders.map(peerOf),
@@ -114,7 +114,7 @@ export const fullTerms = (terms: ShortTerms): Terms => ({
   ...(terms.rules === 0 ? {} : { limits: { perMinute: terms.rules } }),
 });
 
-export const shortTerms = ({ threshold, parties, limits }: Terms): ShortTerms => ({
+export const shortTerms = ({ threshold, parties, limits }: KeyConfig): ShortTerms => ({
   threshold,
   holders: parties.map(({ peerId }) => nameOf(peerId)),
   rules: limits?.perMinute ?? 0,
@@ -317,11 +317,11 @@ export class Ledger {
   }
 
   #link(
-    proposal: DealtProposal,
+    proposal: DkgProposal,
     place: Holders & Pick<Link, 'epoch' | 'seats' | 'previous' | 'change'>,
   ): Link {
     const signer = signerOf(nameOf(proposal.proposer));
-    const { sid, envelope } = sealProposal(proposal, signer);
+    const { sid, envelope } = signProposal(proposal, signer);
     const polynomial = Array.from({ length: place.threshold }, (_, degree) =>
       degree === 0 ? SECRET : 1 + Number.parseInt(sid.slice(10 * degree, 10 * (degree + 1)), 16),
     );

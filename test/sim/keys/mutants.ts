@@ -70,8 +70,8 @@ export const KEY_MUTANTS: readonly KeyMutant[] = [
   {
     name: 'the configuration hash ignores the number of changes and the rules',
     file: HISTORY,
-    snippet: 'termsHash(changes.length + 1, terms)',
-    replacement: 'termsHash(1, { ...terms, limits: {} })',
+    snippet: 'keyConfigHash(changes.length + 1, terms)',
+    replacement: 'keyConfigHash(1, { ...terms, limits: {} })',
     expects: 'DEALING',
     seed: 6,
   },

@@ -98,7 +98,7 @@ export class Checker {
     const { sid, envelope } = wire.readMessage(body);
     const { host } = process;
     // A repair has refusals of its own; they promise nothing.
-    const sealed = process.deps?.sessions.get(sid)?.sealed;
+    const sealed = process.deps?.sessions.get(sid)?.signed;
     if (sealed?.proposal.kind === 'repair') return;
     if (sealed?.proposal.kind === 'reshare') {
       const { keyId, keyEpoch, parties } = sealed.proposal;

@@ -157,7 +157,7 @@ function openSessions(world: World, there: readonly Host[]): readonly Owed[] {
 
 /** Its machine began in this process, and was not given up because the disk took no record of it. */
 const runsMachine = ({ machines, deps }: Process, sid: string): boolean =>
-  machines.has(sid) && deps?.sessions.get(sid as SessionId)?.taking === true;
+  machines.has(sid) && deps?.sessions.get(sid as SessionId)?.participating === true;
 
 /** It has its share of every key: sessions name theirs only by its id. */
 const holdsShare = ({ checker }: World, host: Host, keys: readonly KeyInfo[]): boolean =>
@@ -317,7 +317,7 @@ function ended(world: World, there: readonly Host[]): void {
 
 /** Whether another session made the epoch that this session was for. */
 function isRival(sid: SessionId, deps: PartyDeps | undefined): boolean {
-  const proposal = deps?.sessions.get(sid)?.sealed.proposal;
+  const proposal = deps?.sessions.get(sid)?.signed.proposal;
   if (proposal?.kind !== 'reshare') return false;
   const key = deps?.keyring.byId(proposal.keyId)?.key;
   return key?.epoch === proposal.keyEpoch + 1 && key.sid !== sid;

@@ -6,7 +6,7 @@ import { TAGS, type Tag } from '../../../base/tags.ts';
 import { FORMS, type Form, type Reading } from '../../formats/types.ts';
 import { list } from '../../formats/words.ts';
 import { DEFAULT_EXTENSIONS, DEFAULT_PURPOSES, PURPOSES } from '../../formats/x509-ids.ts';
-import type { FormRule } from '../../types.ts';
+import type { FormatRule } from '../../types.ts';
 
 /** A message, the values of one limit, which are alternatives, and the holder's clock. */
 interface Case {
@@ -247,7 +247,7 @@ export const LIMITS_OF: Readonly<Record<Form, ReadonlyMap<string, Limit>>> = {
 };
 
 /** The newest tag that a holder needs to apply these rules. It implies the earlier ones. */
-export function tagForRules(rules: readonly FormRule[]): FormsTag {
+export function tagForRules(rules: readonly FormatRule[]): FormsTag {
   const tags = FORMS.flatMap((form) =>
     rules
       .filter((rule) => rule.form === form)
@@ -263,5 +263,5 @@ export function tagForRules(rules: readonly FormRule[]): FormsTag {
 const VAGUE_FORMS: readonly string[] = ['openpgp', 'minisign', 'raw'] satisfies Form[];
 
 /** The vague forms in rules; see {@link VAGUE_FORMS}. */
-export const vagueForms = (rules: readonly FormRule[]): readonly string[] =>
+export const vagueForms = (rules: readonly FormatRule[]): readonly string[] =>
   VAGUE_FORMS.filter((form) => rules.some((rule) => rule.form === form));

@@ -6,7 +6,7 @@ import { BzzzError } from '../../../base/errors.ts';
 import { quoted } from '../../../base/escape.ts';
 import { FORMS, type Form } from '../../formats/types.ts';
 import { prose, quote } from '../../formats/words.ts';
-import type { FormRule } from '../../types.ts';
+import type { FormatRule } from '../../types.ts';
 import { LIMITS_OF, vagueForms } from './limits.ts';
 
 const EXAMPLE = 'write for instance ssh-cert:principal=deploy,max=8h';
@@ -37,7 +37,7 @@ const valueText = (value: string): string =>
  * could be misread is quoted: different rules never have the same text.
  * @param format formats the value of a limit, for callers that quote more strictly.
  */
-export function ruleText({ form, limits }: FormRule, format = valueText): string {
+export function ruleText({ form, limits }: FormatRule, format = valueText): string {
   const texts = limits.map(([name, value]) => `${nameText(name)}=${format(value)}`);
   return texts.length === 0 ? nameText(form) : `${nameText(form)}:${texts.join(',')}`;
 }
@@ -84,8 +84,8 @@ function validateLimit(form: string, name: string, value: string): void {
  * @throws BAD_REQUEST
  */
 export function validateRules(
-  rules: readonly FormRule[] = [],
-  current: readonly FormRule[] = [],
+  rules: readonly FormatRule[] = [],
+  current: readonly FormatRule[] = [],
 ): void {
   if (sameRules(rules, current)) return;
   for (const { form, limits } of rules) {
@@ -102,10 +102,10 @@ export function validateRules(
   }
 }
 
-const structureOf = (rules: readonly FormRule[]): string =>
+const structureOf = (rules: readonly FormatRule[]): string =>
   JSON.stringify(rules.map(({ form, limits }) => [form, limits]));
 
-const sameRules = (a: readonly FormRule[], b: readonly FormRule[]): boolean =>
+const sameRules = (a: readonly FormatRule[], b: readonly FormatRule[]): boolean =>
   structureOf(a) === structureOf(b);
 
 /**
@@ -113,7 +113,7 @@ const sameRules = (a: readonly FormRule[], b: readonly FormRule[]): boolean =>
  * @param text `FORM[:LIMIT=VALUE,…]`
  * @throws BAD_REQUEST
  */
-export function parseRule(text: string): FormRule {
+export function parseRule(text: string): FormatRule {
   const colon = text.indexOf(':');
   const form = (colon < 0 ? text : text.slice(0, colon)).trim();
   if (form !== 'ssh' && !isForm(form)) {
@@ -131,7 +131,7 @@ export function parseRule(text: string): FormRule {
  * Reads all rules of a key.
  * @throws BAD_REQUEST for a wrong rule, and for forms that cannot be told apart
  */
-export function parseRules(texts: readonly string[]): readonly FormRule[] {
+export function parseRules(texts: readonly string[]): readonly FormatRule[] {
   const rules = texts.map(parseRule);
   validateRules(rules);
   return rules;

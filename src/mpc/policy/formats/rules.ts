@@ -4,11 +4,11 @@
  */
 
 import type { Form, Reading } from '../../formats/types.ts';
-import type { FormRule } from '../../types.ts';
+import type { FormatRule } from '../../types.ts';
 import { LIMITS_OF, textsOf, vagueForms } from './limits.ts';
 
 /** `ssh` in a rule stands for the three forms that begin so. */
-const covers = (rule: FormRule, form: Form): boolean =>
+const covers = (rule: FormatRule, form: Form): boolean =>
   rule.form === form || (rule.form === 'ssh' && form.startsWith('ssh-'));
 
 /** This output meets none of the conditions in resemblance.ts. */
@@ -17,7 +17,7 @@ const SIGN_CHECKSUM = 'sign the output of `sha256sum < FILE` instead';
 /** What no key with rules signs, whatever they are. */
 function whyNever(
   { form, fields }: Reading,
-  rules: readonly FormRule[],
+  rules: readonly FormatRule[],
   userId: string | undefined,
 ): string | undefined {
   const alike = textsOf(fields.resembles).join(' and ');
@@ -53,7 +53,7 @@ function whyNever(
 }
 
 /** Why one rule, which covers the form of the message, does not allow it. */
-function whyNotBy(rule: FormRule, { form, fields }: Reading, now: number): string | undefined {
+function whyNotBy(rule: FormatRule, { form, fields }: Reading, now: number): string | undefined {
   const known = rule.form === form ? LIMITS_OF[form] : new Map<string, never>();
   const defaults = [...known].flatMap(([name, { hasDefault }]) => (hasDefault ? [name] : []));
   for (const name of new Set([...rule.limits.map(([limit]) => limit), ...defaults])) {
@@ -73,7 +73,7 @@ function whyNotBy(rule: FormRule, { form, fields }: Reading, now: number): strin
  * @param userId the key's OpenPGP user id. If it is given, the key certifies no other.
  */
 export function whyNotAllowed(
-  rules: readonly FormRule[],
+  rules: readonly FormatRule[],
   reading: Reading,
   now: number,
   userId?: string,

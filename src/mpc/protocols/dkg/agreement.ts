@@ -5,7 +5,7 @@
  */
 import { toBzzzError } from '../../../base/errors.ts';
 import { checkInUse } from '../../certificate/retirement.ts';
-import { seatPeers } from '../../proposal.ts';
+import { dkgPeers } from '../../proposal.ts';
 import type { Host } from '../../runtime/host.ts';
 import type { ReshareProposal } from '../../types.ts';
 import { changedDuringReshare, checkNotOvertaking, isRefresh } from './machine/reshare-rules.ts';
@@ -48,7 +48,7 @@ export class Agreement {
     const { deps, states } = this.#host;
     const { keyId } = this.#proposal;
     const { configHash } = deps.keyring.get(keyId);
-    await states.requireAgreement(keyId, seatPeers(this.#proposal), this.#proposal.ttlMs);
+    await states.requireAgreement(keyId, dkgPeers(this.#proposal), this.#proposal.ttlMs);
     return configHash;
   }
 }

@@ -46,7 +46,7 @@ export async function createKey(
   // Where discovery itself fails, the operator learns that at once, and the key waits for longer.
   const mayCome = (): boolean =>
     hasMembersFor(request, deps) &&
-    (request.participants !== undefined || deps.pool.trouble() === undefined);
+    (request.participants !== undefined || deps.pool.discoveryError() === undefined);
   let plan: Plan<KeygenProposal>;
   try {
     plan = await planPatiently(() => planKey(request, taken, options, deps), mayCome, deps, signal);

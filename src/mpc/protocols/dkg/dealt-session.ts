@@ -8,12 +8,12 @@ import type { PeerId } from '../../../base/brands.ts';
 import { openEnvelope } from '../../../base/envelope.ts';
 import { type ErrorShape, toBzzzError } from '../../../base/errors.ts';
 import { isInMemoryOnly } from '../../keys/memory-shares.ts';
-import { seatPeers } from '../../proposal.ts';
+import { dkgPeers } from '../../proposal.ts';
 import type { Host } from '../../runtime/host.ts';
 import { type KindOf, Session } from '../../runtime/session.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import { suiteOf } from '../../suites/index.ts';
-import type { DealtProposal, KeyInfo, KeyShare, SealedProposal } from '../../types.ts';
+import type { DkgProposal, KeyInfo, KeyShare, SignedProposal } from '../../types.ts';
 import { encodeAttestation } from './attestation.ts';
 import {
   type Attestation,
@@ -45,7 +45,7 @@ export interface DealtKind {
   certified(certificate: Uint8Array, key: KeyInfo): Promise<void>;
 }
 
-type Dealt<P extends DealtProposal> = KindOf<
+type Dealt<P extends DkgProposal> = KindOf<
   P,
   KeygenState,
   KeygenInput,
@@ -54,7 +54,7 @@ type Dealt<P extends DealtProposal> = KindOf<
 >;
 
 /** One running session. */
-export abstract class DealtSession<P extends DealtProposal> extends Session<Dealt<P>> {
+export abstract class DealtSession<P extends DkgProposal> extends Session<Dealt<P>> {
   readonly #kind: DealtKind;
   readonly #deps: KeygenDeps;
   #pending = false;
@@ -65,7 +65,7 @@ export abstract class DealtSession<P extends DealtProposal> extends Session<Deal
 
   constructor(
     host: Host,
-    sealed: SealedProposal<P>,
+    sealed: SignedProposal<P>,
     body: ProposeBody | undefined,
     kind: DealtKind,
   ) {
@@ -73,7 +73,7 @@ export abstract class DealtSession<P extends DealtProposal> extends Session<Deal
     super(host, {
       sealed,
       body,
-      parties: seatPeers(sealed.proposal),
+      parties: dkgPeers(sealed.proposal),
       state: createKeygen(sealed, deps),
       step: (state, input) => stepKeygen(state, input, deps),
     });
@@ -211,15 +211,15 @@ export abstract class DealtSession<P extends DealtProposal> extends Session<Deal
 
   /** Stores the promise never to start this session a second time. */
   async #storeAccepted(): Promise<void> {
-    const options = { taking: true, sync: true };
-    await this.host.deps.sessions.remember(this.sealed, this.parties, this.parties.length, options);
+    const options = { participating: true, sync: true };
+    await this.host.deps.sessions.register(this.sealed, this.parties, this.parties.length, options);
     this.host.reports.add(this.sid, 'joined');
     this.host.reports.add(this.sid, 'started');
   }
 
   async #storeShare(share: KeyShare, attestation: Attestation): Promise<void> {
     const { suite } = this.#deps;
-    const proposal: DealtProposal = this.sealed.proposal;
+    const proposal: DkgProposal = this.sealed.proposal;
     if (isInMemoryOnly(proposal.parties.find(({ peerId }) => peerId === this.host.self)?.role)) {
       // The share stays in memory, but the fact that this party attested must outlive the process
       // (K4).
@@ -245,7 +245,7 @@ export abstract class DealtSession<P extends DealtProposal> extends Session<Deal
   }
 }
 
-function machineDeps(host: Host, { suite: name }: DealtProposal, kind: DealtKind): KeygenDeps {
+function machineDeps(host: Host, { suite: name }: DkgProposal, kind: DealtKind): KeygenDeps {
   const { self, clusterId, deps } = host;
   const { random, signer, suites } = deps;
   const suite = suiteOf(name, suites);

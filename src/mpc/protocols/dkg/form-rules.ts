@@ -6,14 +6,14 @@ import { counted } from '../../../base/counted.ts';
 import { parseRules } from '../../policy/formats/rule-text.ts';
 import { badRequest } from '../../runtime/plan.ts';
 import { allow } from '../../terms.ts';
-import type { FormRule, SuiteName } from '../../types.ts';
+import type { FormatRule, SuiteName } from '../../types.ts';
 
 /**
  * @param asked as `key create --allow` takes them.
  * @throws BAD_REQUEST for rules that cannot be read, are too many, cannot be told apart, or are for
  * messages that no key of the suite signs.
  */
-export function checkRules(asked: readonly string[], suite: SuiteName): readonly FormRule[] {
+export function checkRules(asked: readonly string[], suite: SuiteName): readonly FormatRule[] {
   const rules = parseRules(asked);
   const other = rules.find(({ form }) => form !== 'raw');
   if (suite !== 'ed25519' && other !== undefined) {

@@ -89,7 +89,7 @@ export function gatheringWish(
   options: PartyOptions,
   deps: Pick<PartyDeps, 'pool' | 'roster' | 'suites'>,
 ): GatheringWish | undefined {
-  const trouble = deps.pool.trouble();
+  const trouble = deps.pool.discoveryError();
   if (trouble === undefined || request.participants !== undefined) return undefined;
   if (!isShortage(thrown) || !hasMembersFor(request, deps)) return undefined;
   const composition = checkComposition(request);

@@ -28,7 +28,7 @@ import type { ShareBook } from '../../keys/share-book.ts';
 import { copyShare, wipe } from '../../keys/sharefile.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
 import { TOPICS, wire } from '../../runtime/wire.ts';
-import type { KeygenProposal, SealedProposal } from '../../types.ts';
+import type { KeygenProposal, SignedProposal } from '../../types.ts';
 import type { ImportedShare } from './machine/index.ts';
 
 const LIFE_MS = 3_600_000;
@@ -123,7 +123,7 @@ export class ImportDesk {
    * complete every attempt that has one, and each would be a key with rules of its own.
    * @throws as {@link check}.
    */
-  async spend({ sid, proposal }: SealedProposal<KeygenProposal>): Promise<void> {
+  async spend({ sid, proposal }: SignedProposal<KeygenProposal>): Promise<void> {
     this.check(proposal);
     if (proposal.imported === undefined) return;
     const { groupKey } = proposal.imported;

@@ -5,13 +5,13 @@
 import { equalBytes } from '../../../base/bytes.ts';
 import type { Host } from '../../runtime/host.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
-import type { KeygenProposal, KeyInfo, SealedProposal } from '../../types.ts';
+import type { KeygenProposal, KeyInfo, SignedProposal } from '../../types.ts';
 import { DealtSession } from './dealt-session.ts';
 import { importDealing } from './machine/index.ts';
 
 /** One running key generation. */
 export class KeygenSession extends DealtSession<KeygenProposal> {
-  constructor(host: Host, sealed: SealedProposal<KeygenProposal>, body: ProposeBody | undefined) {
+  constructor(host: Host, sealed: SignedProposal<KeygenProposal>, body: ProposeBody | undefined) {
     const { proposal } = sealed;
     const { imported } = proposal;
     super(host, sealed, body, {
@@ -37,7 +37,7 @@ export class KeygenSession extends DealtSession<KeygenProposal> {
 
 async function keep(
   host: Host,
-  { sid, proposal }: SealedProposal<KeygenProposal>,
+  { sid, proposal }: SignedProposal<KeygenProposal>,
   certificate: Uint8Array,
   { keyId, name }: KeyInfo,
 ): Promise<void> {

@@ -6,10 +6,10 @@
 import type { PeerId } from '../../../base/brands.ts';
 import { openEnvelope } from '../../../base/envelope.ts';
 import { isBadMessage } from '../../../base/errors.ts';
-import { isSigning, seatPeers } from '../../proposal.ts';
+import { dkgPeers, isSigning } from '../../proposal.ts';
 import type { Services } from '../../runtime/services.ts';
 import type { Sessions } from '../../runtime/sessions.ts';
-import type { DealtProposal, SealedProposal } from '../../types.ts';
+import type { DkgProposal, SignedProposal } from '../../types.ts';
 import { isDriving } from '../sign/machine/machine.ts';
 import { NO_PART, openMessage, packResult, sealMessage } from '../sign/machine/messages.ts';
 import { readInquiry } from './machine/index.ts';
@@ -30,9 +30,9 @@ function attempt<T>(read: () => T): T | undefined {
 export const readLateInquiry = (
   envelope: Uint8Array,
   { clusterId, self }: Pick<Services, 'clusterId' | 'self'>,
-): SealedProposal<DealtProposal> | undefined => {
+): SignedProposal<DkgProposal> | undefined => {
   const sealed = attempt(() => readInquiry(envelope, clusterId));
-  return sealed !== undefined && seatPeers(sealed.proposal).includes(self) ? sealed : undefined;
+  return sealed !== undefined && dkgPeers(sealed.proposal).includes(self) ? sealed : undefined;
 };
 
 /** The certificate that was sent about a session that is over here, if the message is one. */
@@ -44,7 +44,7 @@ export const readLateCertificate = (envelope: Uint8Array): Uint8Array | undefine
 /** Answers an inquiry about a change that is certified, with its certificate. */
 export function answerInquiry(
   from: PeerId,
-  { sid, proposal }: SealedProposal<DealtProposal>,
+  { sid, proposal }: SignedProposal<DkgProposal>,
   { deps }: Pick<Services, 'deps'>,
   registry: Pick<Sessions, 'send'>,
 ): void {
@@ -62,7 +62,7 @@ export function answerInquiry(
 export async function answerLate(
   from: PeerId,
   envelope: Uint8Array,
-  sealed: SealedProposal,
+  sealed: SignedProposal,
   refused: boolean,
   { results, clusterId, deps }: Pick<Services, 'results' | 'clusterId' | 'deps'>,
   registry: Pick<Sessions, 'send'>,

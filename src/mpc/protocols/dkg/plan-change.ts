@@ -9,7 +9,7 @@ import { BzzzError } from '../../../base/errors.ts';
 import type { ChangeKeyRequest, RepairKeyRequest } from '../../api/requests.ts';
 import { reshareCommand, WITHOUT_REPAIR } from '../../keys/key-age.ts';
 import type { KeyEntry } from '../../keys/keyring.ts';
-import { seatParties } from '../../proposal.ts';
+import { dkgParticipants } from '../../proposal.ts';
 import { tooFewHolders } from '../../request-errors.ts';
 import {
   keyTerms,
@@ -66,7 +66,7 @@ export function planChange(
     previous: hash,
     ...planReshare(key, { threshold, parties }, present, without.unfit, member),
   };
-  return withLink(sealPlan(proposal, seatParties(proposal), null, deps), key);
+  return withLink(sealPlan(proposal, dkgParticipants(proposal), null, deps), key);
 }
 
 /**

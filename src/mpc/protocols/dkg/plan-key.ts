@@ -20,7 +20,7 @@ import {
 import { checkComposition } from '../../composition.ts';
 import type { ImportTerms, ReadPackages } from '../../keys/import-terms.ts';
 import { KEY_NAME } from '../../proposal.ts';
-import { OTHER_NAME } from '../../request-errors.ts';
+import { NAME_TAKEN_HINT } from '../../request-errors.ts';
 import { badRequest, membership, type Plan, proposalHead, sealPlan } from '../../runtime/plan.ts';
 import type { PartyDeps, PartyOptions } from '../../runtime/ports.ts';
 import { checkMember, checkParticipants, selectParties } from '../../selection.ts';
@@ -157,7 +157,7 @@ function checkName(name: string, nameTaken: (name: string) => boolean): void {
     );
   }
   if (nameTaken(name)) {
-    throw new BzzzError('CONFLICT', `key name ${name} is in use`, { hint: OTHER_NAME });
+    throw new BzzzError('CONFLICT', `key name ${name} is in use`, { hint: NAME_TAKEN_HINT });
   }
 }
 

@@ -8,12 +8,12 @@ import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { firstLink } from '../../certificate/history.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import { checkCommon } from '../../policy/policy.ts';
-import { isDealt, isKeygen, isReshare } from '../../proposal.ts';
+import { isDkg, isKeygen, isReshare } from '../../proposal.ts';
 import type { Host } from '../../runtime/host.ts';
 import type { Sessions } from '../../runtime/sessions.ts';
 import { isTerminal } from '../../sessions/fold.ts';
 import { suiteOf } from '../../suites/index.ts';
-import type { DealtProposal, SealedProposal } from '../../types.ts';
+import type { DkgProposal, SignedProposal } from '../../types.ts';
 import { decodeAttestation } from './attestation.ts';
 import { KeygenSession } from './keygen-session.ts';
 import { type Attestation, checkPending, type PersistedKeygen } from './machine/index.ts';
@@ -27,7 +27,7 @@ import { dropPassedRefusals, ReshareSession } from './reshare-session.ts';
  * more made-up sessions of its proposer.
  */
 export async function readPersisted(
-  sealed: SealedProposal<DealtProposal>,
+  sealed: SignedProposal<DkgProposal>,
   host: Host,
   registry: Pick<Sessions, 'policy'>,
 ): Promise<PersistedKeygen | undefined> {
@@ -58,7 +58,7 @@ export async function readPersisted(
   try {
     const attestation = await attested(sealed, host);
     if (attestation !== undefined) return { sealed, attestation };
-    const takesPart = sessions.get(sid)?.taking === true;
+    const takesPart = sessions.get(sid)?.participating === true;
     return takesPart || mayRefuse(proposal, host, registry) ? { sealed } : undefined;
   } catch (thrown) {
     const { code, message } = toBzzzError(thrown);
@@ -79,7 +79,7 @@ export async function readPersisted(
  * Silence only delays the proposer's own sessions.
  */
 function mayRefuse(
-  proposal: DealtProposal,
+  proposal: DkgProposal,
   { deps }: Pick<Host, 'deps'>,
   registry: Pick<Sessions, 'policy'>,
 ): boolean {
@@ -90,12 +90,12 @@ function mayRefuse(
     deps.logger.debug({ proposer: proposal.proposer, code }, `no answer to an inquiry: ${message}`);
     return false;
   }
-  return deps.sessions.refusals.hasRoom(proposal.proposer);
+  return deps.sessions.refusals.hasQuota(proposal.proposer);
 }
 
 /** The machine that continues from the result of {@link readPersisted}. */
 export function dealtSession(
-  sealed: SealedProposal<DealtProposal>,
+  sealed: SignedProposal<DkgProposal>,
   host: Host,
 ): KeygenSession | ReshareSession {
   if (isKeygen(sealed)) return new KeygenSession(host, sealed, undefined);
@@ -129,7 +129,7 @@ export async function hasAttested(sid: SessionId, { deps }: Pick<Host, 'deps'>):
 
 /** @throws SHARE_CORRUPT, BAD_MESSAGE. */
 async function attested(
-  { sid, proposal }: SealedProposal<DealtProposal>,
+  { sid, proposal }: SignedProposal<DkgProposal>,
   { deps: { keystore, sessions, suites } }: Pick<Host, 'deps'>,
 ): Promise<Attestation | undefined> {
   const consent = await sessions.consent(sid);
@@ -152,8 +152,9 @@ export async function recoverSessions(
 ): Promise<void> {
   const { sessions, keystore, keyring, logger } = deps;
   await dropPassedRefusals(deps);
-  for (const { sealed, taking, view } of sessions.list()) {
-    if (isDealt(sealed) && taking && !isTerminal(view.state)) await registry.resumeDealt(sealed);
+  for (const { signed: sealed, participating, view } of sessions.list()) {
+    if (isDkg(sealed) && participating && !isTerminal(view.state))
+      await registry.resumeDealt(sealed);
   }
   // The share of a rival link in the current epoch stays on disk, but waits for nothing.
   const rivals = (await shares.pending.list())
@@ -161,8 +162,8 @@ export async function recoverSessions(
     .map(({ id }) => id);
   const awaited = (await keystore.pendingSessions()).filter((sid) => !rivals.includes(sid));
   for (const sid of [...awaited, ...(await sessions.consents())]) {
-    const sealed = sessions.get(sid)?.sealed;
-    if (sealed !== undefined && isDealt(sealed)) await registry.resumeDealt(sealed);
+    const sealed = sessions.get(sid)?.signed;
+    if (sealed !== undefined && isDkg(sealed)) await registry.resumeDealt(sealed);
     // Kept, because the certificate may still arrive, or an inquiry that contains the proposal.
     else if (!sessions.refusals.has(sid))
       logger.error(

@@ -15,7 +15,7 @@ import type { KeyEntry } from '../../keys/keyring.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import { checkCommon } from '../../policy/policy.ts';
 import { checkRefreshes } from '../../policy/rate.ts';
-import { seatPeers } from '../../proposal.ts';
+import { dkgPeers } from '../../proposal.ts';
 import { dealersShare } from '../../runtime/admit.ts';
 import { type Plan, timeoutOf } from '../../runtime/plan.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
@@ -23,8 +23,8 @@ import { planPatiently } from '../../runtime/presence.ts';
 import type { Services } from '../../runtime/services.ts';
 import type { Sessions } from '../../runtime/sessions.ts';
 import { failureError } from '../../runtime/wait.ts';
-import { samePeers, termsOf } from '../../terms.ts';
-import type { Failure, Party, ReshareProposal, Terms } from '../../types.ts';
+import { keyConfigOf, samePeers } from '../../terms.ts';
+import type { Failure, KeyConfig, Party, ReshareProposal } from '../../types.ts';
 import { proposeToAll, untilClientGoes } from './create-key.ts';
 import {
   changedDuringReshare,
@@ -74,8 +74,8 @@ export async function changeKey(
   const { proposal } = sealed;
   registry.checkUnlocked(proposal);
   const { parties, requesters } = proposal;
-  const terms: Terms = { ...termsOf(entry.key), threshold, parties, requesters };
-  requireTerms(seatPeers(proposal), terms, deps);
+  const terms: KeyConfig = { ...keyConfigOf(entry.key), threshold, parties, requesters };
+  requireTerms(dkgPeers(proposal), terms, deps);
   return askTerms(entry, terms, untilMs, signal, services);
 }
 
@@ -99,7 +99,7 @@ const peersOf = (parties: readonly Party[]): readonly PeerId[] =>
 /** Deals the shares of agreed terms. @throws as {@link changeKey}. */
 export async function dealTerms(
   keyId: KeyId,
-  { threshold, parties }: Terms,
+  { threshold, parties }: KeyConfig,
   timeoutMs: number,
   signal: AbortSignal,
   services: ReshareServices,

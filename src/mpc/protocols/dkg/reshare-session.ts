@@ -7,12 +7,12 @@ import { BzzzError } from '../../../base/errors.ts';
 import { isHolder } from '../../keys/key-entry.ts';
 import type { KeyEntry } from '../../keys/keyring.ts';
 import { wipe } from '../../keys/sharefile.ts';
-import { seatPeers } from '../../proposal.ts';
+import { dkgPeers } from '../../proposal.ts';
 import type { Host } from '../../runtime/host.ts';
 import type { Live } from '../../runtime/live.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
-import type { KeyInfo, ReshareProposal, SealedProposal } from '../../types.ts';
+import type { KeyInfo, ReshareProposal, SignedProposal } from '../../types.ts';
 import { Agreement } from './agreement.ts';
 import { DealtSession } from './dealt-session.ts';
 import { type OldEpoch, reshareDealing } from './machine/reshare-dealing.ts';
@@ -26,7 +26,7 @@ export class ReshareSession extends DealtSession<ReshareProposal> {
   /** @param old its share is wiped when it was dealt, and at the latest when the session closes. */
   constructor(
     host: Host,
-    sealed: SealedProposal<ReshareProposal>,
+    sealed: SignedProposal<ReshareProposal>,
     body: ProposeBody | undefined,
     old: OldEpoch,
   ) {
@@ -87,7 +87,7 @@ export async function offerLink(
 /** Stores the new state, then switches the share. The next start repairs a crash in between. */
 async function keep(
   host: Host,
-  { sid, proposal }: SealedProposal<ReshareProposal>,
+  { sid, proposal }: SignedProposal<ReshareProposal>,
   link: Uint8Array,
   { keyId, name, epoch, threshold, parties }: KeyInfo,
 ): Promise<void> {
@@ -99,7 +99,7 @@ async function keep(
   if (keyring.bySession(sid) === undefined) {
     // A rival link ranks higher, or the change is missing here. The other participants may have it.
     logger.info({ sessionId: sid, keyId, name }, 'the new shares of a key are not in force here');
-    for (const peer of seatPeers(proposal)) {
+    for (const peer of dkgPeers(proposal)) {
       if (peer !== host.self) host.background('learn keys', host.certificates.pull(peer));
     }
     return;
@@ -118,7 +118,7 @@ export const dropPassedRefusals = ({
   keyring,
   sessions,
 }: Pick<PartyDeps, 'keyring' | 'sessions'>): Promise<void> =>
-  sessions.refusals.dropPassed((keyId) => (keyring.byId(keyId)?.key.epoch ?? 0) - 1);
+  sessions.refusals.pruneSuperseded((keyId) => (keyring.byId(keyId)?.key.epoch ?? 0) - 1);
 
 /**
  * One session per epoch at a time. A participant that has attested joins no other session, because
@@ -140,7 +140,7 @@ export function requireUnlocked(
 ): void {
   const { members } = roster();
   const { key } = keyring.get(wanted.keyId);
-  const asked = seatPeers(wanted);
+  const asked = dkgPeers(wanted);
   const overrides = !isRefresh(wanted, key) && asked.every((peer) => tags.supports(peer, 'keys/3'));
   for (const one of live) {
     if (!(one instanceof ReshareSession) || (one.ended && !one.pending)) continue;

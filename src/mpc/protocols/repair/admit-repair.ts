@@ -19,7 +19,7 @@ import {
 } from '../../runtime/admit.ts';
 import type { Services } from '../../runtime/services.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
-import type { KeyInfo, RepairProposal, SealedProposal } from '../../types.ts';
+import type { KeyInfo, RepairProposal, SignedProposal } from '../../types.ts';
 import { checkEpoch } from '../dkg/machine/reshare-rules.ts';
 import type { RepairStart } from './machine/types.ts';
 import { repairSeats } from './repair-session.ts';
@@ -84,7 +84,7 @@ async function intact(entry: KeyEntry, shares: ShareBook): ReturnType<ShareBook[
 
 /** The start of the session, for a helper or for the party that lost its share. */
 export async function startOfRepair(
-  sealed: SealedProposal<RepairProposal>,
+  sealed: SignedProposal<RepairProposal>,
   key: KeyInfo,
   { deps, shares, states, self }: Pick<Services, 'deps' | 'shares' | 'states' | 'self'>,
 ): Promise<RepairStart> {
@@ -109,7 +109,7 @@ export async function startOfRepair(
  */
 export async function admitRepair(
   from: PeerId,
-  sealed: SealedProposal<RepairProposal>,
+  sealed: SignedProposal<RepairProposal>,
   body: ProposeBody,
   context: AdmissionContext,
 ): Promise<RepairStart> {

@@ -17,7 +17,7 @@ import { toHex } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import type { ApprovalDocument } from '../../api/documents.ts';
 import type { SigningRequest } from '../../policy/request.ts';
-import type { SealedProposal, SignProposal } from '../../types.ts';
+import type { SignedProposal, SignProposal } from '../../types.ts';
 
 /** One question to the operator of this node. */
 export class Approval {
@@ -32,7 +32,7 @@ export class Approval {
    * @param changed is called with every state but the first.
    */
   constructor(
-    { proposal }: SealedProposal<SignProposal>,
+    { proposal }: SignedProposal<SignProposal>,
     { key, message, what, meta }: SigningRequest,
     isApproved: boolean,
     changed: (document: ApprovalDocument) => void,

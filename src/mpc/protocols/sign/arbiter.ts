@@ -4,7 +4,7 @@
  */
 import type { PeerId, RequestId, SessionId } from '../../../base/brands.ts';
 import type { Cancel, Clock } from '../../../base/ports.ts';
-import type { SealedProposal, SignProposal } from '../../types.ts';
+import type { SignedProposal, SignProposal } from '../../types.ts';
 import { type ArbiterEvent, NO_SESSIONS, type Ruling, stepArbiter } from './machine/arbiter.ts';
 
 /** Decides for all requests of this node which of their sessions works. */
@@ -25,7 +25,7 @@ export class Arbitration {
   }
 
   /** An event of a session. Sessions that asked for a fresh signature are left out. */
-  step(event: ArbiterEvent, { sid, proposal }: SealedProposal<SignProposal>): void {
+  step(event: ArbiterEvent, { sid, proposal }: SignedProposal<SignProposal>): void {
     const { fresh, requestId, keyEpoch } = proposal;
     if (!fresh) this.#step(event, requestId, sid, keyEpoch);
   }

@@ -11,7 +11,7 @@ import type { Services } from '../../runtime/services.ts';
 import type { Sessions } from '../../runtime/sessions.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import { suiteOf } from '../../suites/index.ts';
-import type { SealedProposal } from '../../types.ts';
+import type { SignedProposal } from '../../types.ts';
 import { unpackResult } from './machine/messages.ts';
 import { openResult, verifyResultOfAny } from './machine/result.ts';
 
@@ -22,7 +22,7 @@ import { openResult, verifyResultOfAny } from './machine/result.ts';
  * @throws BAD_MESSAGE when the result is not one of this proposal.
  */
 export async function acceptFinishedResult(
-  sealed: SealedProposal,
+  sealed: SignedProposal,
   { message, shown }: ProposeBody,
   first: Uint8Array,
   { deps, clusterId }: Pick<Services, 'deps' | 'clusterId'>,
@@ -44,7 +44,7 @@ export async function acceptFinishedResult(
   const result = verifyResultOfAny(opened, epochs, { ...request, suite });
   registry.learnResult(sealed, result, request);
   const parties = key.parties.map(({ peerId }) => peerId);
-  const options = { taking: false, sync: false, evidence: true };
-  await deps.sessions.remember(sealed, parties, key.threshold, options);
+  const options = { participating: false, sync: false, evidence: true };
+  await deps.sessions.register(sealed, parties, key.threshold, options);
   return true;
 }

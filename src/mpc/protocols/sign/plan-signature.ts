@@ -9,7 +9,7 @@ import type { SignRequest } from '../../api/requests.ts';
 import { checkMessage, checkRequester } from '../../policy/policy.ts';
 import { isPrivate } from '../../policy/private-results.ts';
 import { hashRequest, type SigningRequest } from '../../policy/request.ts';
-import { ASKING_BYTES } from '../../proposal.ts';
+import { REQUEST_TAG_BYTES } from '../../proposal.ts';
 import {
   keyTerms,
   type Plan,
@@ -20,7 +20,7 @@ import {
 } from '../../runtime/plan.ts';
 import type { PartyDeps, PartyOptions } from '../../runtime/ports.ts';
 import type { Services } from '../../runtime/services.ts';
-import { sealMeta } from '../../sessions/meta.ts';
+import { signMeta } from '../../sessions/meta.ts';
 import type { KeyInfo, SignProposal } from '../../types.ts';
 import type { HandOut } from './hand-out.ts';
 
@@ -95,7 +95,7 @@ export function planSignature(
   const ttlMs = sessionMs(until - deps.clock.now(), options.longestSigningMs);
   const head = proposalHead(ttlMs, options, deps);
   const nonce = new Uint8Array(head.nonce);
-  asking.name ??= nonce.slice(0, ASKING_BYTES);
+  asking.name ??= nonce.slice(0, REQUEST_TAG_BYTES);
   nonce.set(asking.name);
   const proposal: SignProposal = {
     ...head,
@@ -113,7 +113,7 @@ export function planSignature(
   const beside = {
     ...(shown && { shown }),
     ...(handOut && { pieces: handOut.pieces }),
-    ...(meta === undefined ? {} : { meta: sealMeta(meta, sealed, deps.signer) }),
+    ...(meta === undefined ? {} : { meta: signMeta(meta, sealed, deps.signer) }),
   };
   return withLink({ sealed, body: { ...body, ...beside } }, key);
 }

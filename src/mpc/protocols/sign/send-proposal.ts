@@ -9,12 +9,12 @@ import type { Live } from '../../runtime/live.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
 import type { Services } from '../../runtime/services.ts';
 import { type ProposeBody, TOPICS, wire } from '../../runtime/wire.ts';
-import type { SealedProposal, SignProposal } from '../../types.ts';
+import type { SignedProposal, SignProposal } from '../../types.ts';
 import type { Refusal } from './machine/messages.ts';
 
 /** The session whose proposal is sent. */
 interface Proposed extends Pick<Live, 'sid' | 'ended' | 'cancel'> {
-  readonly sealed: SealedProposal<SignProposal>;
+  readonly sealed: SignedProposal<SignProposal>;
   readonly body: ProposeBody;
   refused(from: PeerId, refusal: Refusal): void;
 }

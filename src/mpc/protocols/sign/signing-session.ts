@@ -211,7 +211,7 @@ export class SigningSession extends Session<Signing> {
   #rememberYes(): void {
     const { sessions, clock } = this.#host.deps;
     const yes = { answer: 'yes', reason: '' } as const;
-    const stored = sessions.verdicts.put(this.sealed.proposal, yes, clock.wallMs());
+    const stored = sessions.approvals.put(this.sealed.proposal, yes, clock.wallMs());
     this.#host.background('store the operator’s answer', stored);
   }
 

@@ -2,9 +2,9 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ruleText, validateRules } from '../../../../src/mpc/policy/formats/rule-text.ts';
-import type { FormRule } from '../../../../src/mpc/types.ts';
+import type { FormatRule } from '../../../../src/mpc/types.ts';
 
-const rule = (form: string, ...limits: (readonly [string, string])[]): FormRule => ({
+const rule = (form: string, ...limits: (readonly [string, string])[]): FormatRule => ({
   form,
   limits,
 });

@@ -10,7 +10,7 @@ import { decode, encode, field } from '../../../../src/base/codec.ts';
 import { createSigner, type Opened, openEnvelope } from '../../../../src/base/envelope.ts';
 import { BzzzError } from '../../../../src/base/errors.ts';
 import type { Signer } from '../../../../src/base/ports.ts';
-import { sealProposal } from '../../../../src/mpc/proposal.ts';
+import { signProposal } from '../../../../src/mpc/proposal.ts';
 import {
   type Attestation,
   checkPending,
@@ -29,11 +29,11 @@ import {
 import { openMessage } from '../../../../src/mpc/protocols/dkg/machine/messages.ts';
 import type { Suite } from '../../../../src/mpc/suites/types.ts';
 import type {
-  DealtProposal,
+  DkgProposal,
   KeygenProposal,
   KeyInfo,
   KeyShare,
-  SealedProposal,
+  SignedProposal,
 } from '../../../../src/mpc/types.ts';
 import { Lines } from '../../../sim/lines.ts';
 import { createRng } from '../../../sim/random.ts';
@@ -73,7 +73,7 @@ export function toyOpen(domain: string, envelope: Uint8Array): Opened {
 }
 
 interface Disk {
-  sealed?: SealedProposal<DealtProposal>;
+  sealed?: SignedProposal<DkgProposal>;
   /** Of a seat without a share. */
   consent?: Attestation;
   share?: { readonly share: KeyShare; readonly attestation: Attestation };
@@ -116,14 +116,14 @@ export interface Options {
   readonly ttlMs?: number;
   /** Another session than a key generation: its proposal, and what each seat deals. */
   readonly other?: (used: readonly Signer[]) => {
-    readonly sealed: SealedProposal<DealtProposal>;
+    readonly sealed: SignedProposal<DkgProposal>;
     readonly dealing: (seat: number, deps: DealingDeps) => Dealing;
   };
 }
 
 export class Network {
   readonly nodes: readonly Node[];
-  readonly sealed: SealedProposal<DealtProposal>;
+  readonly sealed: SignedProposal<DkgProposal>;
   readonly down = new Set<Node>();
   readonly frames: Uint8Array[] = [];
   /** Effects executed so far; a crash is placed by this number. */
@@ -146,7 +146,7 @@ export class Network {
     const other = options.other?.(used);
     this.sealed =
       other?.sealed ??
-      sealProposal(
+      signProposal(
         proposalOf(
           used.map(({ peerId }) => peerId),
           { ...options, proposer },

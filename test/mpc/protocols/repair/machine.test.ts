@@ -4,7 +4,7 @@ import type { ClusterId, Epoch, KeyId, SessionId } from '../../../../src/base/br
 import { equalBytes, sha256, toHex, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { openEnvelope } from '../../../../src/base/envelope.ts';
 import { BzzzError } from '../../../../src/base/errors.ts';
-import { sealProposal } from '../../../../src/mpc/proposal.ts';
+import { signProposal } from '../../../../src/mpc/proposal.ts';
 import { createRepair, stepRepair } from '../../../../src/mpc/protocols/repair/machine/machine.ts';
 import {
   openRepair,
@@ -81,7 +81,7 @@ function session(
 ) {
   const { key, shares } = dealKey();
   const [proposer] = signers as [(typeof signers)[0]];
-  const sealed = sealProposal(
+  const sealed = signProposal(
     {
       v: 1,
       kind: 'repair',
@@ -308,9 +308,9 @@ describe('a repair', () => {
     second.member(3).twist = () => undefined;
     second.run();
     const other = { ...second.sealed.proposal, nonce: new Uint8Array(16).fill(9) };
-    expect(sealProposal(other, signers[0]!).sid).not.toBe(first.sealed.sid);
+    expect(signProposal(other, signers[0]!).sid).not.toBe(first.sealed.sid);
     const third = session();
-    const sealed = sealProposal(other, signers[0]!);
+    const sealed = signProposal(other, signers[0]!);
     const receiver = third.member(4);
     let state = createRepair({ sealed, key: third.key }, receiver.deps);
     for (const envelope of taken) {

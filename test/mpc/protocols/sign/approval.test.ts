@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
-import type { SealedProposal, SignProposal } from '../../../../src/mpc/types.ts';
+import type { SignedProposal, SignProposal } from '../../../../src/mpc/types.ts';
 import { Net, peer } from './net.ts';
 
 const message = utf8Bytes('ask first');
@@ -15,7 +15,7 @@ function session(waiting: readonly PeerId[], ttlMs = 60_000) {
   const { startOf } = net;
   net.startOf = function withheld(
     peerId: PeerId,
-    proposal: SealedProposal<SignProposal>,
+    proposal: SignedProposal<SignProposal>,
     bytes: Uint8Array,
   ) {
     const { share, ...open } = startOf.call(net, peerId, proposal, bytes);

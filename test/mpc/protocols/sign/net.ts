@@ -18,7 +18,7 @@ import type { Opened } from '../../../../src/base/envelope.ts';
 import { BzzzError } from '../../../../src/base/errors.ts';
 import type { Random, Signer } from '../../../../src/base/ports.ts';
 import { hashRequest } from '../../../../src/mpc/policy/request.ts';
-import { sealProposal } from '../../../../src/mpc/proposal.ts';
+import { signProposal } from '../../../../src/mpc/proposal.ts';
 import {
   type ArbiterEvent,
   type ArbiterState,
@@ -47,7 +47,7 @@ import type {
 } from '../../../../src/mpc/protocols/sign/machine/types.ts';
 import type { NoncePort } from '../../../../src/mpc/protocols/sign/nonces/types.ts';
 import type { HashedMessage, Suite } from '../../../../src/mpc/suites/types.ts';
-import type { KeyInfo, KeyShare, SealedProposal, SignProposal } from '../../../../src/mpc/types.ts';
+import type { KeyInfo, KeyShare, SignedProposal, SignProposal } from '../../../../src/mpc/types.ts';
 import { Lines, type Weather } from '../../../sim/lines.ts';
 import type { Rng } from '../../../sim/random.ts';
 import { Timers, VirtualTime } from '../../../sim/time.ts';
@@ -266,14 +266,14 @@ export class Net extends VirtualTime {
     proposer: PeerId,
     message: Uint8Array,
     extra: Partial<SignProposal> & { readonly salt?: number } = {},
-  ): SealedProposal<SignProposal> {
+  ): SignedProposal<SignProposal> {
     const { key } = this.dealt;
     const { salt = 0, ...rest } = extra;
     const { keyId, suite, threshold, purpose } = key;
     const messageHash = sha256(message);
     const signer = (this.#options.signerOf ?? toySigner)(proposer);
     const request = { clusterId: CLUSTER, keyId, purpose, messageHash, ...rest };
-    return sealProposal<SignProposal>(
+    return signProposal<SignProposal>(
       {
         v: 1,
         clusterId: CLUSTER,
@@ -297,7 +297,7 @@ export class Net extends VirtualTime {
   }
 
   /** What a node begins a session with. */
-  startOf(peerId: PeerId, sealed: SealedProposal<SignProposal>, message: Uint8Array): SigningStart {
+  startOf(peerId: PeerId, sealed: SignedProposal<SignProposal>, message: Uint8Array): SigningStart {
     const share = this.dealt.shares.get(peerId);
     const { boot } = this.node(peerId);
     this.#messages.set(sealed.sid, message);
@@ -319,7 +319,7 @@ export class Net extends VirtualTime {
   /** Opens a session on one node after a delay, as the proposal arrives. */
   begin(
     peerId: PeerId,
-    sealed: SealedProposal<SignProposal>,
+    sealed: SignedProposal<SignProposal>,
     message: Uint8Array,
     delayMs = 0,
     extra: Partial<SigningStart> = {},
@@ -346,7 +346,7 @@ export class Net extends VirtualTime {
   }
 
   /** Opens a session on its proposer and all holders. */
-  beginAll(sealed: SealedProposal<SignProposal>, message: Uint8Array, delayMs = 1): void {
+  beginAll(sealed: SignedProposal<SignProposal>, message: Uint8Array, delayMs = 1): void {
     const { proposer } = sealed.proposal;
     this.begin(proposer, sealed, message);
     for (const { peerId } of this.dealt.key.parties) {

@@ -8,7 +8,7 @@ import type { PeerId, SessionId } from '../../../../src/base/brands.ts';
 import { toHex, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { withLatency } from '../../../../src/mpc/protocols/sign/machine/latency.ts';
 import { SIGNING_TIMING } from '../../../../src/mpc/protocols/sign/machine/timing.ts';
-import type { SealedProposal, SignProposal } from '../../../../src/mpc/types.ts';
+import type { SignedProposal, SignProposal } from '../../../../src/mpc/types.ts';
 import { createRng } from '../../../sim/random.ts';
 import { Net, peer } from './net.ts';
 import { Pools } from './pools.ts';
@@ -35,7 +35,7 @@ function resultOf(net: Net, one: PeerId): { readonly result?: Uint8Array } {
 }
 
 /** Opens a session as the shell does: with the result, if the node has one by then. */
-function open(net: Net, one: PeerId, sealed: SealedProposal<SignProposal>, delayMs = 0): void {
+function open(net: Net, one: PeerId, sealed: SignedProposal<SignProposal>, delayMs = 0): void {
   net.at(delayMs, () => void net.begin(one, sealed, message, 0, resultOf(net, one)));
 }
 
@@ -52,7 +52,7 @@ function pairedNet(threshold = 3, n = 5): Net {
 function run({ seed, victim, silentAt, askedAt }: Case) {
   const rng = createRng(seed);
   const net = pairedNet();
-  const known = new Map<SessionId, SealedProposal<SignProposal>>();
+  const known = new Map<SessionId, SignedProposal<SignProposal>>();
   const silent = peer(victim);
   net.wire = ({ from, to, sid, envelope, now }) => {
     if ((from === silent || to === silent) && now >= silentAt) return [];

@@ -7,7 +7,7 @@ import type { PeerId, SessionId } from '../../../../src/base/brands.ts';
 import { toHex, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { withLatency } from '../../../../src/mpc/protocols/sign/machine/latency.ts';
 import { SIGNING_TIMING } from '../../../../src/mpc/protocols/sign/machine/timing.ts';
-import type { SealedProposal, SignProposal } from '../../../../src/mpc/types.ts';
+import type { SignedProposal, SignProposal } from '../../../../src/mpc/types.ts';
 import { createRng, type Rng } from '../../../sim/random.ts';
 import { Net, peer } from './net.ts';
 import { Pools } from './pools.ts';
@@ -54,8 +54,8 @@ function answersOf(seed: number, { n, threshold, pooled, longestMs }: Case): rea
   );
   const doneAt = (one: PeerId, time: number): number => still.get(one)?.after(time) ?? time;
 
-  const known = new Map<SessionId, SealedProposal<SignProposal>>();
-  const begin = (one: PeerId, sealed: SealedProposal<SignProposal>, delayMs = 0): void => {
+  const known = new Map<SessionId, SignedProposal<SignProposal>>();
+  const begin = (one: PeerId, sealed: SignedProposal<SignProposal>, delayMs = 0): void => {
     net.at(delayMs, () => {
       const ends = [...net.node(one).sessions.values()].flatMap(({ outcomes }) => outcomes);
       const end = ends.find(({ state }) => state === 'completed');

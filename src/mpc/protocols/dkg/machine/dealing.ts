@@ -16,7 +16,7 @@ import type {
   KeyInfo,
   KeyShare,
   MachineDeps,
-  SealedProposal,
+  SignedProposal,
 } from '../../../types.ts';
 
 /** First-round messages by their dealer's seat. */
@@ -68,7 +68,7 @@ export const inOrder = (dealers: readonly number[], rounds: Rounds): readonly Dk
 
 /** A new key: every party deals and gets a share (Pedersen's DKG; eprint 2020/852, figure 1). */
 export function keygenDealing(
-  { sid, proposal }: SealedProposal<KeygenProposal>,
+  { sid, proposal }: SignedProposal<KeygenProposal>,
   { clusterId, open, suite }: DealingDeps,
 ): Dealing {
   const { parties, threshold } = proposal;

@@ -7,7 +7,7 @@
 import { assert, BzzzError } from '../../../../base/errors.ts';
 import { isImport } from '../../../certificate/link.ts';
 import type { DkgPublic } from '../../../suites/types.ts';
-import type { KeygenProposal, KeyShare, SealedProposal } from '../../../types.ts';
+import type { KeygenProposal, KeyShare, SignedProposal } from '../../../types.ts';
 import { type Dealing, type DealingDeps, keygenDealing } from './dealing.ts';
 
 /** A share that an operator imported, checked against the public half of its key. */
@@ -23,7 +23,7 @@ export interface ImportedShare {
  * undefined if it was never imported here, or is gone.
  */
 export function importDealing(
-  sealed: SealedProposal<KeygenProposal>,
+  sealed: SignedProposal<KeygenProposal>,
   deps: DealingDeps,
   take: () => ImportedShare | undefined = () => undefined,
 ): Dealing {

@@ -7,8 +7,8 @@
 import type { ClusterId, PeerId } from '../../../../base/brands.ts';
 import { type Opened, openEnvelope } from '../../../../base/envelope.ts';
 import { BzzzError } from '../../../../base/errors.ts';
-import { isDealt, openProposal, seatPeers } from '../../../proposal.ts';
-import type { DealtProposal, SealedProposal } from '../../../types.ts';
+import { dkgPeers, isDkg, openProposal } from '../../../proposal.ts';
+import type { DkgProposal, SignedProposal } from '../../../types.ts';
 import { type Draft, head, indexOf, seal, sendParties, sendTo } from './draft.ts';
 import { INQUIRE_MAX_MS } from './finish.ts';
 import { type OpenedMessage, openMessage, pack, unpack } from './messages.ts';
@@ -70,18 +70,18 @@ export function readInquiry(
   packet: Uint8Array,
   clusterId: ClusterId,
   open: (domain: string, envelope: Uint8Array) => Opened = openEnvelope,
-): SealedProposal<DealtProposal> | undefined {
+): SignedProposal<DkgProposal> | undefined {
   const { kind, body } = unpack(packet);
   if (kind !== 'inquiry') return undefined;
   const { author, payload } = openMessage(clusterId, open, 'inquiry', body);
   const sealed = openProposal(payload.proposal, clusterId, open);
-  if (!isDealt(sealed) || sealed.sid !== payload.sid) {
+  if (!isDkg(sealed) || sealed.sid !== payload.sid) {
     throw new BzzzError(
       'BAD_MESSAGE',
       'a question about a session came with the request of another one',
     );
   }
-  if (author !== sealed.proposal.proposer && !seatPeers(sealed.proposal).includes(author)) {
+  if (author !== sealed.proposal.proposer && !dkgPeers(sealed.proposal).includes(author)) {
     throw new BzzzError('BAD_MESSAGE', `${author} asks about a session in which it has no part`);
   }
   return sealed;

@@ -8,7 +8,7 @@
 import { BzzzError, type ErrorShape } from '../../../../base/errors.ts';
 import type { Step } from '../../../../base/machine-runner.ts';
 import { isKeygen } from '../../../proposal.ts';
-import type { DealtProposal, SealedProposal } from '../../../types.ts';
+import type { DkgProposal, SignedProposal } from '../../../types.ts';
 import { onComplaint } from './complaint.ts';
 import { type Dealing, keygenDealing } from './dealing.ts';
 import {
@@ -65,7 +65,7 @@ type KeygenStep = Step<KeygenState, KeygenEffect>;
  * that started twice would sign two first-round messages, and others would name it as a culprit.
  */
 export const createKeygen = (
-  sealed: SealedProposal<DealtProposal>,
+  sealed: SignedProposal<DkgProposal>,
   deps: KeygenDeps,
 ): KeygenState => {
   const { self, suite } = deps;
@@ -99,7 +99,7 @@ export const createKeygen = (
   };
 };
 
-function dealingOf(sealed: SealedProposal<DealtProposal>, deps: KeygenDeps): Dealing {
+function dealingOf(sealed: SignedProposal<DkgProposal>, deps: KeygenDeps): Dealing {
   if (deps.dealing !== undefined) return deps.dealing;
   if (isKeygen(sealed)) {
     const { imported } = sealed.proposal;

@@ -17,9 +17,9 @@
 import { BzzzError } from '../../../../base/errors.ts';
 import { keyOfLink, openLink } from '../../../certificate/link.ts';
 import { wipe } from '../../../keys/sharefile.ts';
-import { seatPeers } from '../../../proposal.ts';
+import { dkgPeers } from '../../../proposal.ts';
 import type { Deal, DkgSecret } from '../../../suites/types.ts';
-import type { KeyInfo, KeyShare, ReshareProposal, SealedProposal } from '../../../types.ts';
+import type { KeyInfo, KeyShare, ReshareProposal, SignedProposal } from '../../../types.ts';
 import { type Dealing, type DealingDeps, inOrder } from './dealing.ts';
 
 /** The epoch whose shares are replaced. */
@@ -35,13 +35,13 @@ const NO_PROOF = new Uint8Array(0);
 
 /** Creates the dealing of a refresh or reshare. The caller has checked the proposal (rules.ts). */
 export function reshareDealing(
-  { proposal }: SealedProposal<ReshareProposal>,
+  { proposal }: SignedProposal<ReshareProposal>,
   old: OldEpoch,
   { clusterId, open, suite }: DealingDeps,
 ): Dealing {
   const { key } = old;
   const { threshold, parties } = proposal;
-  const seats = seatPeers(proposal);
+  const seats = dkgPeers(proposal);
   const held = new Map(key.parties.map(({ peerId, index }) => [peerId, index]));
   /** Old index of each dealer, by seat. Lagrange coefficients are those of the old indices. */
   const indexAt = new Map(

@@ -33,13 +33,13 @@ import type { ErrorShape } from '../../../../base/errors.ts';
 import type { DkgPublic, DkgRound1, DkgSecret, Suite } from '../../../suites/types.ts';
 import type {
   CommonEffect,
-  DealtProposal,
+  DkgProposal,
   Failure,
   KeyInfo,
   KeyShare,
   MachineDeps,
-  SealedProposal,
   SessionInput,
+  SignedProposal,
 } from '../../../types.ts';
 import type { Dealing } from './dealing.ts';
 import type { OpenedMessage } from './messages.ts';
@@ -101,7 +101,7 @@ export type KeygenEffect =
   | {
       readonly type: 'store';
       readonly name: 'accepted';
-      readonly sealed: SealedProposal<DealtProposal>;
+      readonly sealed: SignedProposal<DkgProposal>;
     }
   /**
    * Write, sync, read back and `checkPending`; then answer `stored`. The machine wipes the share's
@@ -134,7 +134,7 @@ export type KeygenEffect =
 
 /** The records of a session that were on disk when the process ended. */
 export interface PersistedKeygen {
-  readonly sealed: SealedProposal<DealtProposal>;
+  readonly sealed: SignedProposal<DkgProposal>;
   /** Present only if the pending share itself was read and passed `checkPending`. */
   readonly attestation?: Attestation;
   readonly refusal?: Uint8Array;
@@ -151,7 +151,7 @@ export interface Round1Entry extends DkgRound1 {
 
 /** One party's view of the session. Map keys are seats. It holds secrets: never print it. */
 export interface KeygenState {
-  readonly sealed: SealedProposal<DealtProposal>;
+  readonly sealed: SignedProposal<DkgProposal>;
   readonly dealing: Dealing;
   /** This party's seat; 0 for a proposer without one. */
   readonly index: number;

@@ -33,7 +33,7 @@ import type {
   KeyShare,
   MachineDeps,
   RepairProposal,
-  SealedProposal,
+  SignedProposal,
 } from '../../../types.ts';
 import type { OpenedMessage } from './messages.ts';
 
@@ -46,7 +46,7 @@ export interface RepairDeps extends MachineDeps {
 
 /** The data that a session begins with. */
 export interface RepairStart {
-  readonly sealed: SealedProposal<RepairProposal>;
+  readonly sealed: SignedProposal<RepairProposal>;
   readonly key: KeyInfo;
   /** A helper's own share. Its bytes are wiped as soon as the deltas are computed. */
   readonly share?: KeyShare;

@@ -32,9 +32,9 @@ import type {
   KeyInfo,
   KeyShare,
   MachineDeps,
-  SealedProposal,
   SessionInput,
   SignatureResult,
+  SignedProposal,
   SignProposal,
 } from '../../../types.ts';
 import type { NoncePort } from '../nonces/types.ts';
@@ -46,7 +46,7 @@ import type { NonceVault, Slot } from './vault.ts';
 
 /** What a session begins with: the proposal, and the request that it is for. */
 export interface SigningStart extends SigningRequest {
-  readonly sealed: SealedProposal<SignProposal>;
+  readonly sealed: SignedProposal<SignProposal>;
   /**
    * Absent on a proposer that holds none, and on a holder that waits for its operator. The shell
    * owns and wipes it.

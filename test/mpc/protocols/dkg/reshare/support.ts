@@ -5,7 +5,7 @@ import {
   type Certified,
   verifyCertificate,
 } from '../../../../../src/mpc/certificate/certificate.ts';
-import { sealProposal } from '../../../../../src/mpc/proposal.ts';
+import { signProposal } from '../../../../../src/mpc/proposal.ts';
 import { reshareDealing } from '../../../../../src/mpc/protocols/dkg/machine/reshare-dealing.ts';
 import { planReshare } from '../../../../../src/mpc/protocols/dkg/machine/reshare-plan.ts';
 import type { KeyShare, ReshareProposal } from '../../../../../src/mpc/types.ts';
@@ -91,7 +91,7 @@ export function handOn(held: Held, wish: Wish, more: Partial<Options> = {}): Net
         suite: suite.name,
         ...planReshare(key, { threshold: wish.threshold, parties }, here),
       };
-      const sealed = sealProposal(change(proposal), used[0]!);
+      const sealed = signProposal(change(proposal), used[0]!);
       return {
         sealed,
         dealing(seat, deps) {
