@@ -49,7 +49,7 @@ export const CI: readonly string[] = [
   'mpc/service/long-request',
   'mpc/service/one-share',
   'mpc/service/roles',
-  'mpc/service/verdicts',
+  'mpc/service/approval-decisions',
   'mpc/protocols/dkg/reshare/crash',
   'mpc/protocols/sign/rivals',
   'auth/borders',

@@ -18,8 +18,6 @@ import { openEnvelope } from '../base/envelope.ts';
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Signer } from '../base/ports.ts';
-import { requestIdOf } from './protocols/sign/machine/result.ts';
-import { ELEMENT_BYTES } from './suites/sizes.ts';
 import {
   allow,
   checkParties,
@@ -30,7 +28,9 @@ import {
   requesters,
   sortedUnique,
   threshold,
-} from './terms.ts';
+} from './key-config.ts';
+import { requestIdOf } from './protocols/sign/machine/result.ts';
+import { ELEMENT_BYTES } from './suites/sizes.ts';
 import type {
   DkgProposal,
   KeygenProposal,

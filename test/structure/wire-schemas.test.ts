@@ -24,7 +24,7 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
     'src/mpc/certificate/',
     'src/mpc/keys/',
     'src/mpc/proposal.ts',
-    'src/mpc/terms.ts',
+    'src/mpc/key-config.ts',
     'src/roster/entry.ts',
     'src/roster/genesis.ts',
     'src/roster/join-wire.ts proofSchema',

@@ -15,7 +15,7 @@
  * | -                           | retire the key            | retired; nothing may follow |
  * @module
  */
-import { keyConfigOf, sameHolders, samePeers, withKeyConfig } from '../terms.ts';
+import { keyConfigOf, sameHolders, samePeers, withKeyConfig } from '../key-config.ts';
 import type { KeyConfig, KeyInfo } from '../types.ts';
 import { type Consent, openChange, quorumOf, replacesTerms } from './consents.ts';
 import type { OpenedParts } from './encoding.ts';

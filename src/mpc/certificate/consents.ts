@@ -20,7 +20,7 @@ import { decode, encode, field } from '../../base/codec.ts';
 import { type Opened, openEnvelope } from '../../base/envelope.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Signer } from '../../base/ports.ts';
-import { keyConfigHash, keyConfigOf, keyConfigSchema } from '../terms.ts';
+import { keyConfigHash, keyConfigOf, keyConfigSchema } from '../key-config.ts';
 import type { KeyConfig, KeyInfo } from '../types.ts';
 
 /** Longest encoded change, in bytes; enough for 16 parties and 64 requesters. */

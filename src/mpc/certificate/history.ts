@@ -16,8 +16,8 @@ import type { ClusterId, KeyId } from '../../base/brands.ts';
 import { compareText, equalBytes, taggedHash, toHex } from '../../base/bytes.ts';
 import { assert } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { keyConfigHash, keyConfigOf, sameHolders, withKeyConfig } from '../key-config.ts';
 import { dkgPeers } from '../proposal.ts';
-import { keyConfigHash, keyConfigOf, sameHolders, withKeyConfig } from '../terms.ts';
 import type { KeyConfig, KeyInfo } from '../types.ts';
 import {
   type Consent,

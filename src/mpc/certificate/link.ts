@@ -14,10 +14,10 @@ import { decode, encode, field } from '../../base/codec.ts';
 import { type Opened, openEnvelope } from '../../base/envelope.ts';
 import { assert, BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { keyConfigOf, sameHolders } from '../key-config.ts';
 import { dkgPeers, isDkg, openProposal } from '../proposal.ts';
 import { SUITE_TABLE, suiteOf } from '../suites/index.ts';
 import type { Suites } from '../suites/types.ts';
-import { keyConfigOf, sameHolders } from '../terms.ts';
 import type { DkgProposal, ImportedKey, KeyConfig, KeyInfo, SignedProposal } from '../types.ts';
 import { openStatement, type Statement } from './statement.ts';
 

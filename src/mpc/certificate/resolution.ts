@@ -5,7 +5,7 @@
  * configuration hash. `advance` needs no special case for them.
  * @module
  */
-import { sameHolders, sameKeyConfig, withKeyConfig } from '../terms.ts';
+import { sameHolders, sameKeyConfig, withKeyConfig } from '../key-config.ts';
 import type { KeyConfig } from '../types.ts';
 import { type OpenChange, planChangeOf } from './consents.ts';
 import { type KeyHistory, keyOf, linkInForce } from './history.ts';

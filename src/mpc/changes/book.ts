@@ -23,8 +23,8 @@ import {
   openConsent,
   openDenial,
 } from '../certificate/consents.ts';
+import { keyConfigOf } from '../key-config.ts';
 import type { Keyring } from '../keys/keyring.ts';
-import { keyConfigOf } from '../terms.ts';
 import { noStatements, type PendingChange, withStatements } from './pending-change.ts';
 import type { ChangeMessage } from './wire.ts';
 

@@ -26,9 +26,9 @@ import {
   sealDenial,
 } from '../certificate/consents.ts';
 import { checkConfirmed } from '../certificate/retirement.ts';
+import { keyConfigOf, sameHolders } from '../key-config.ts';
 import type { KeyEntry, Keyring } from '../keys/keyring.ts';
 import { validateRules } from '../policy/formats/rule-text.ts';
-import { keyConfigOf, sameHolders } from '../terms.ts';
 import type { KeyConfig } from '../types.ts';
 import { ChangeBook, messageOf } from './book.ts';
 import { type ChangeSession, changeSession } from './document.ts';

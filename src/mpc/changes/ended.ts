@@ -4,7 +4,7 @@
  * @module
  */
 import type { ChangeId } from '../../base/brands.ts';
-import { sameHolders } from '../terms.ts';
+import { sameHolders } from '../key-config.ts';
 import type { KeyConfig, KeyInfo } from '../types.ts';
 import type { ChangeSession } from './document.ts';
 import type { PendingChange } from './pending-change.ts';

@@ -25,8 +25,8 @@ import {
   type OpenChange,
   replacesTerms,
 } from '../certificate/consents.ts';
+import { sameHolders, sameKeyConfig, samePeers } from '../key-config.ts';
 import type { KeyEntry } from '../keys/keyring.ts';
-import { sameHolders, sameKeyConfig, samePeers } from '../terms.ts';
 import type { KeyConfig } from '../types.ts';
 
 /** A change with the consents and denials of operators. */

@@ -17,8 +17,8 @@ import { encodeParts } from '../certificate/encoding.ts';
 import { configHash, firstLink, type KeyHistory, linkInForce } from '../certificate/history.ts';
 import { obstacle, type PlannedChange, planResolution } from '../certificate/resolution.ts';
 import { checkConfirmed } from '../certificate/retirement.ts';
+import { sameKeyConfig } from '../key-config.ts';
 import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
-import { sameKeyConfig } from '../terms.ts';
 import { compareWithAll, type Parts } from './key-conflicts.ts';
 import type { Comparison } from './key-states.ts';
 

@@ -16,7 +16,7 @@ import {
 } from '../certificate/history.ts';
 import { keyAtLink } from '../certificate/link.ts';
 import type { Retirement } from '../certificate/retirement.ts';
-import { sameHolders } from '../terms.ts';
+import { sameHolders } from '../key-config.ts';
 import type { KeyInfo } from '../types.ts';
 
 /** What this host stores beside the state of a key. Times are by its own wall clock. */

@@ -31,7 +31,7 @@ import {
 } from '../certificate/history.ts';
 import { compactLinks, epochOf, refuseCertificate } from '../certificate/link.ts';
 import { openRetirement, RETIREMENT_BYTES } from '../certificate/retirement.ts';
-import { keyConfigSchema } from '../terms.ts';
+import { keyConfigSchema } from '../key-config.ts';
 import { entryOf, factsFor, isHolder, type KeyEntry } from './key-entry.ts';
 
 const STATE = 'h/';

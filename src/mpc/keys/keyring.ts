@@ -34,7 +34,7 @@ import {
   refuseCertificate,
 } from '../certificate/link.ts';
 import { openRetirement } from '../certificate/retirement.ts';
-import { sameHolders } from '../terms.ts';
+import { sameHolders } from '../key-config.ts';
 import type { KeyInfo } from '../types.ts';
 import { KeyAdmission, type Membership } from './key-admission.ts';
 import { entryOf, factsFor, isHolder, type KeyEntry, type LocalFacts } from './key-entry.ts';

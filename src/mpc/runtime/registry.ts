@@ -23,8 +23,8 @@ import { Arbitration } from '../protocols/sign/arbiter.ts';
 import type { VerifiedResult } from '../protocols/sign/machine/result.ts';
 import type { SigningStart } from '../protocols/sign/machine/types.ts';
 import { type SigningHost, SigningSession } from '../protocols/sign/signing-session.ts';
+import { isSameApprovalScope } from '../sessions/approvals.ts';
 import type { RegisterOptions } from '../sessions/store.ts';
-import { isSameApprovalScope } from '../sessions/verdicts.ts';
 import type {
   DkgProposal,
   KeygenProposal,

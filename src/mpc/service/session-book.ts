@@ -16,8 +16,8 @@ import { SigningSession } from '../protocols/sign/signing-session.ts';
 import { requestDetails } from '../review/message.ts';
 import type { Services } from '../runtime/services.ts';
 import type { Sessions } from '../runtime/sessions.ts';
+import { isSameApprovalScope } from '../sessions/approvals.ts';
 import { ambiguousSessionId, type KnownSession } from '../sessions/store.ts';
-import { isSameApprovalScope } from '../sessions/verdicts.ts';
 import type { KeyInfo, Proposal, SignedProposal, SignProposal } from '../types.ts';
 import { sessionDocument } from './documents.ts';
 

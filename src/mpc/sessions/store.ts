@@ -26,12 +26,12 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, KeyValue, KeyValueOp, Logger, Signer } from '../../base/ports.ts';
 import { isKeygen, isSigning, metaSchema, openProposal } from '../proposal.ts';
 import type { SignedProposal } from '../types.ts';
+import { ApprovalStore } from './approvals.ts';
 import type { Chain, EventData, EventKind, OpenedEvent } from './events.ts';
 import { addToChain, chainHead, chainPrefix, eventKey, openEvent, signEvent } from './events.ts';
 import type { SessionFacts, SessionView } from './fold.ts';
 import { foldAuthor, foldSession, isTerminal, PARTY_TRANSITIONS } from './fold.ts';
 import { RefusalStore } from './refusals.ts';
-import { ApprovalStore } from './verdicts.ts';
 
 /** Eviction starts only this far above the limit, so that one write deletes many sessions. */
 const EVICTION_BATCH = 32;

@@ -14,7 +14,7 @@ import {
 } from '../../../src/mpc/certificate/consents.ts';
 import { encodeParts, needsVersion3 } from '../../../src/mpc/certificate/encoding.ts';
 import { keyOfLink, openLink } from '../../../src/mpc/certificate/link.ts';
-import { keyConfigOf, withKeyConfig } from '../../../src/mpc/terms.ts';
+import { keyConfigOf, withKeyConfig } from '../../../src/mpc/key-config.ts';
 import type { KeyConfig, KeygenProposal, KeyInfo } from '../../../src/mpc/types.ts';
 import { amendCertificate, extendCertificate } from '../../support/certificates.ts';
 import { CLUSTER, type Network, SIGNERS, toySigner } from '../protocols/dkg/network.ts';

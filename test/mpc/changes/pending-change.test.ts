@@ -16,7 +16,7 @@ import {
   timeAfter,
   withStatements,
 } from '../../../src/mpc/changes/pending-change.ts';
-import { keyConfigOf } from '../../../src/mpc/terms.ts';
+import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import { toySigner } from '../protocols/dkg/network.ts';
 import { makeKey } from '../protocols/dkg/reshare/support.ts';

@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest';
 import type { KeyValue } from '../../../src/base/ports.ts';
 import { planChangeOf, sealConsent } from '../../../src/mpc/certificate/consents.ts';
+import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import { Keyring } from '../../../src/mpc/keys/keyring.ts';
-import { keyConfigOf } from '../../../src/mpc/terms.ts';
 import { memoryKeyValue, quietLogger } from '../../support/world.ts';
 import { CLUSTER, SIGNERS, toySigner } from '../protocols/dkg/network.ts';
 import { certificateDeps, handOn, makeKey } from '../protocols/dkg/reshare/support.ts';

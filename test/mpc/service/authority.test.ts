@@ -7,10 +7,10 @@ import { encodeCertificate, verifyCertificate } from '../../../src/mpc/certifica
 import { planChangeOf, sealConsent, sealDenial } from '../../../src/mpc/certificate/consents.ts';
 import { sealRetirement } from '../../../src/mpc/certificate/retirement.ts';
 import { CHANGE_TOPIC, decodeChanges, encodeChanges } from '../../../src/mpc/changes/wire.ts';
+import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
 import { pack, sealMessage } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
-import { keyConfigOf } from '../../../src/mpc/terms.ts';
 import type { KeyInfo, Party, ReshareProposal } from '../../../src/mpc/types.ts';
 import { amendCertificate } from '../../support/certificates.ts';
 import type { SeenFrame } from '../../support/memory-net.ts';

@@ -6,10 +6,10 @@ import { planChangeOf } from '../../../src/mpc/certificate/consents.ts';
 import { sealRetirement } from '../../../src/mpc/certificate/retirement.ts';
 import { CHANGE_TOPIC, encodeChanges } from '../../../src/mpc/changes/wire.ts';
 import { signJoinToken } from '../../../src/mpc/join-token.ts';
+import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import { dkgParticipants } from '../../../src/mpc/proposal.ts';
 import { planChange } from '../../../src/mpc/protocols/dkg/plan-change.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
-import { keyConfigOf } from '../../../src/mpc/terms.ts';
 import type { SeenFrame } from '../../support/memory-net.ts';
 import { testRandom } from '../../support/world.ts';
 import {

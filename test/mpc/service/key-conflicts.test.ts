@@ -1,7 +1,7 @@
 /** Forks of a key's configuration, and the operator's remedies: resolve, trust and forget. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { encode } from '../../../src/base/codec.ts';
-import { keyConfigOf } from '../../../src/mpc/terms.ts';
+import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import type { KeyConfig } from '../../../src/mpc/types.ts';
 import { forever, type TestNode, until } from './cluster.ts';
 import { consented, converged, entryAt, idsOf, key, Scene, sign } from './key-scenes.ts';

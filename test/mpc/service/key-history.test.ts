@@ -2,11 +2,11 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { encode } from '../../../src/base/codec.ts';
 import { openLink } from '../../../src/mpc/certificate/link.ts';
+import { keyConfigOf, withKeyConfig } from '../../../src/mpc/key-config.ts';
 import { markKeysRestored } from '../../../src/mpc/keys/key-rows.ts';
 import { pack, sealMessage } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { planChange } from '../../../src/mpc/protocols/dkg/plan-change.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
-import { keyConfigOf, withKeyConfig } from '../../../src/mpc/terms.ts';
 import { manyCertificates } from '../../support/many-keys.ts';
 import { memoryKeyValue, testRandom, testSigner } from '../../support/world.ts';
 import { clusterId, forever, putBack, type TestNode, until } from './cluster.ts';

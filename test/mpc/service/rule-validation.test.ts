@@ -2,7 +2,7 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { planChangeOf, sealConsent } from '../../../src/mpc/certificate/consents.ts';
 import { CHANGE_TOPIC, encodeChanges } from '../../../src/mpc/changes/wire.ts';
-import { keyConfigOf } from '../../../src/mpc/terms.ts';
+import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import { clusterId, forever, keyEverywhere, TestCluster } from './cluster.ts';
 
 it('a holder does not ask its operator about a change with malformed rules', async () => {

@@ -17,10 +17,10 @@ import type { Direct } from '../../../src/base/ports.ts';
 import type { AgreedChange } from '../../../src/mpc/certificate/consents.ts';
 import { keyStateWire } from '../../../src/mpc/changes/key-state-wire.ts';
 import { CHANGE_TOPIC, encodeChanges } from '../../../src/mpc/changes/wire.ts';
+import { keyConfigOf, sameKeyConfig, withKeyConfig } from '../../../src/mpc/key-config.ts';
 import { pack } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import type { PartyDeps } from '../../../src/mpc/runtime/ports.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
-import { keyConfigOf, sameKeyConfig, withKeyConfig } from '../../../src/mpc/terms.ts';
 import type { KeyConfig } from '../../../src/mpc/types.ts';
 import { forever, type TestNode, until } from '../../mpc/service/cluster.ts';
 import {

@@ -48,7 +48,7 @@ export const WRAPPERS = {
       copyBytes,
     ),
   },
-  'terms.ts': {
+  'key-config.ts': {
     keyConfigHash: memoizer(
       (number: number, { threshold, parties, requesters, policy, limits, allow }: KeyConfig) =>
         JSON.stringify([number, threshold, parties, requesters, policy, limits, allow]),

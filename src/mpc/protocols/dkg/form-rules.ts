@@ -3,9 +3,9 @@
  * @module
  */
 import { counted } from '../../../base/counted.ts';
+import { allow } from '../../key-config.ts';
 import { parseRules } from '../../policy/formats/rule-text.ts';
 import { badRequest } from '../../runtime/plan.ts';
-import { allow } from '../../terms.ts';
 import type { FormatRule, SuiteName } from '../../types.ts';
 
 /**

@@ -11,6 +11,7 @@ import { checkReshareFits } from '../../certificate/certificate.ts';
 import { checkInUse } from '../../certificate/retirement.ts';
 import { askTerms } from '../../changes/change-rules.ts';
 import { requireTerms } from '../../changes/holder-versions.ts';
+import { keyConfigOf, samePeers } from '../../key-config.ts';
 import type { KeyEntry } from '../../keys/keyring.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import { checkCommon } from '../../policy/policy.ts';
@@ -23,7 +24,6 @@ import { planPatiently } from '../../runtime/presence.ts';
 import type { Services } from '../../runtime/services.ts';
 import type { Sessions } from '../../runtime/sessions.ts';
 import { failureError } from '../../runtime/wait.ts';
-import { keyConfigOf, samePeers } from '../../terms.ts';
 import type { Failure, KeyConfig, Party, ReshareProposal } from '../../types.ts';
 import { proposeToAll, untilClientGoes } from './create-key.ts';
 import {

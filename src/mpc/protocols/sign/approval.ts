@@ -1,6 +1,6 @@
 /**
  * An operator's decision about a signing session of a key with policy `approve`, for this node
- * alone. `sessions/verdicts.ts` keeps the answer for the next session of the same request, which
+ * alone. `sessions/approvals.ts` keeps the answer for the next session of the same request, which
  * begins with it.
  *
  * | state    | approve  | deny     | the session ends |

@@ -19,8 +19,8 @@ import type { PeerId, SessionId } from '../../../../base/brands.ts';
 import { compareText, equalBytes } from '../../../../base/bytes.ts';
 import { BzzzError } from '../../../../base/errors.ts';
 import type { RosterView } from '../../../../roster/types.ts';
+import { sameHolders, samePeers } from '../../../key-config.ts';
 import { refusalHint } from '../../../request-errors.ts';
-import { sameHolders, samePeers } from '../../../terms.ts';
 import type { KeyInfo, Party, ReshareProposal } from '../../../types.ts';
 
 const refuse = (message: string, rule: string): never => {

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { KeyId, PeerId, RequestId } from '../../../src/base/brands.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
-import { ApprovalStore } from '../../../src/mpc/sessions/verdicts.ts';
+import { ApprovalStore } from '../../../src/mpc/sessions/approvals.ts';
 import type { SignProposal } from '../../../src/mpc/types.ts';
 import { memoryKeyValue, quietLogger } from '../../support/world.ts';
 
