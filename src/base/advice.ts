@@ -1,5 +1,5 @@
 /**
- * Advice that several errors and lines of the log give.
+ * Hints for operators that are shared by several errors and log messages.
  * @module
  */
 
@@ -8,14 +8,17 @@ export const REPORT_IT = 'if it comes again, report this line';
 export const CHECK_VERSIONS =
   'nothing to do once; if it comes again, run the same version on all hosts ' +
   '(`bzzz peers --json` shows them), then look at the host that sent it';
-/** Two rosters can only exclude each other after a recovery while the old voters went on. */
+/** For a roster fork, which can only follow a recovery during which the old voters kept running. */
 export const SETTLE_FORK =
   'compare `bzzz roster` on all hosts; on the one that differs from most, move the data ' +
   'directory away, but keep it (it has shares); `bzzz join STRING` there, then ' +
   '`bzzz key reshare` on a holder';
-/** With a new data directory a host is a new member, and no former share is rebuilt for it. */
+/**
+ * For a damaged data directory. A host with a new one is a new member, and its former shares cannot
+ * be repaired.
+ */
 export const RESTORE_OR_JOIN =
   'keep the folder (it has shares): `bzzz restore FILE --passphrase-file F --force`; without a ' +
   'backup move it away, `bzzz join STRING`, then `bzzz key reshare` on another holder';
-/** For what comes late, twice or in vain, and is made up for. */
+/** For late, duplicate or failed work from which the daemon recovers on its own. */
 export const NOTHING_LOST = 'nothing to do';

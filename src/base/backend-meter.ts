@@ -1,6 +1,7 @@
 /**
- * Request counts and latencies of a component that has several backends (record store, discovery),
- * under the names that `bzzz backend` and the metrics document. Pure.
+ * Counts requests, errors and latency per backend, for components that have several backends (the
+ * record store and peer discovery). `bzzz backend` shows the results. The backends are `mock`
+ * (local), `real` (the network) and `hybrid` (the network, with the local backend as a fallback).
  * @module
  */
 import type { BackendMetrics } from './backend-metrics.ts';
@@ -11,7 +12,7 @@ export type { BackendMetrics } from './backend-metrics.ts';
 /** The backend that served a request. `hybrid` is not listed: it forwards to one of these. */
 export type ServingBackend = Exclude<Backend, 'hybrid'>;
 
-/** Requests that one backend served since the start of the node. */
+/** Totals for one backend since the node started. */
 export interface RequestCount {
   readonly requests: number;
   readonly errors: number;
@@ -19,9 +20,14 @@ export interface RequestCount {
   readonly totalMs: number;
 }
 
-/** Counted by the `hybrid` backend itself, because only it knows where it forwarded a request. */
+/**
+ * Counters that the `hybrid` backend keeps itself, because only it knows where it sent a request.
+ */
 export interface HybridCounts {
-  /** Undefined if the meter already counts every request. */
+  /**
+   * Requests by the backend that `hybrid` chose. Undefined if the meter already counts every
+   * request.
+   */
   readonly arms?: RequestCounts;
   readonly fallbacks: number;
   readonly recoveries: number;
@@ -29,7 +35,7 @@ export interface HybridCounts {
 
 const NOTHING: RequestCount = { requests: 0, errors: 0, totalMs: 0 };
 
-/** Requests by the backend that served them. */
+/** Request totals, keyed by the backend that served them. */
 export class RequestCounts {
   readonly #counts = new Map<ServingBackend, RequestCount>();
 
@@ -42,24 +48,27 @@ export class RequestCounts {
   }
 }
 
-/** All requests of one component. */
+/** The request totals of one component. */
 export class BackendMeter extends RequestCounts {
   readonly component: string;
   readonly #hybrid: () => HybridCounts;
 
-  /** @param hybrid reads the counts of the `hybrid` backend, which are added to those here. */
+  /**
+   * @param hybrid returns the counters of the `hybrid` backend, which are added to this meter's
+   * own.
+   */
   constructor(component: string, hybrid: () => HybridCounts) {
     super();
     this.component = component;
     this.#hybrid = hybrid;
   }
 
-  /** Failed requests to the network since the start. */
+  /** Returns the number of failed network requests since the node started. */
   networkErrors(): number {
     return this.count('real').errors + (this.#hybrid().arms?.count('real').errors ?? 0);
   }
 
-  /** The current figures. Averages and rates cover all requests since the start. */
+  /** Returns the current metrics. Averages and rates cover all requests since the node started. */
   metrics(): BackendMetrics {
     const { arms, fallbacks, recoveries } = this.#hybrid();
     const mock = sum(this.count('mock'), arms?.count('mock') ?? NOTHING);
@@ -84,6 +93,6 @@ const sum = (a: RequestCount, b: RequestCount): RequestCount => ({
   totalMs: a.totalMs + b.totalMs,
 });
 
-/** Rounded to a thousandth. */
+/** Returns the mean, rounded to three decimal places. */
 const mean = (total: number, n: number): number =>
   n === 0 ? 0 : Math.round((total / n) * 1_000) / 1_000;

@@ -1,6 +1,6 @@
 /**
- * The documented figures of a component with several backends. backend-meter.ts counts them, also
- * in browsers, which do without the schema.
+ * The API schema for the metrics of a component with several backends. It is separate from
+ * backend-meter.ts, which counts them, so that the browser client does not have to bundle zod.
  * @module
  */
 import { z } from 'zod';
@@ -8,14 +8,13 @@ import { count, type DocumentOf } from './documents.ts';
 
 const rate = z.number().min(0).max(1);
 
-/** The documented figures of one component. */
 export const backendMetrics = z.strictObject({
   component: z.string(),
   mock_requests: count,
   real_requests: count,
   /** How often `hybrid` switched from the network to the local backend. */
   fallback_events: count,
-  /** How often it switched back. */
+  /** How often `hybrid` switched back to the network. */
   recovery_events: count,
   avg_latency_mock: z.number().meta({ description: 'ms' }),
   avg_latency_real: z.number().meta({ description: 'ms' }),

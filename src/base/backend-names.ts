@@ -1,17 +1,20 @@
 /**
- * The names of backends (switch.ts). They have a file of their own because the command line needs
- * only the names, and has to start fast.
+ * The names of the backends that switch.ts selects between. They are in their own file so that the
+ * command line can import them without slowing its start.
  * @module
  */
 
 export const BACKENDS = ['mock', 'real', 'hybrid'] as const;
 
-/** The documented name of a backend: embedded local, network, network with a fallback. */
+/**
+ * `mock` is the embedded local backend, `real` is the network, and `hybrid` is the network with a
+ * fallback to the local backend.
+ */
 export type Backend = (typeof BACKENDS)[number];
 
-/** Clearer names that settings and commands accept as well. */
+/** Aliases that settings and commands also accept. */
 export const BACKEND_SYNONYMS = { local: 'mock', dht: 'real' } as const;
 
-/** The clearer name of a backend, for people; other text as it is. */
+/** Returns the alias of a backend for display, or `name` unchanged if it has none. */
 export const plainBackend = (name: string): string =>
   Object.entries(BACKEND_SYNONYMS).find(([, documented]) => documented === name)?.[0] ?? name;

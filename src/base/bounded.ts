@@ -1,6 +1,6 @@
 /**
- * A cache with a fixed number of entries: above `limit`, the entry set longest ago is evicted. Only
- * for values that can be computed or fetched again.
+ * A size-limited cache. When it is full, the least recently written entry is evicted, so use it
+ * only for values that can be recomputed or fetched again.
  * @module
  */
 export class BoundedMap<K, V> {

@@ -1,29 +1,35 @@
 /**
- * Branded strings and numbers, so that the compiler refuses, say, a session id where a key id is
- * expected.
+ * Branded types for ids and counters. The compiler rejects, for example, a session id where a key
+ * id is expected, although both are strings.
  * @module
  */
 
 declare const brand: unique symbol;
 type Brand<T, B extends string> = T & { readonly [brand]: B };
 
-/** A libp2p peer id in its base58 text form. It is also the party id. */
+/** A libp2p peer id in base58. It also identifies a participant in a threshold protocol. */
 export type PeerId = Brand<string, 'PeerId'>;
-/** Lower-case hex of a 32-byte hash: cluster id. */
+/** Identifies a cluster: a 32-byte hash in lower-case hex. */
 export type ClusterId = Brand<string, 'ClusterId'>;
-/** Lower-case hex of SHA-256 over the proposal. */
+/** The SHA-256 hash of a session's proposal, in lower-case hex. */
 export type SessionId = Brand<string, 'SessionId'>;
-/** Lower-case hex of SHA-256 over the body of a change of a key's terms. */
+/** The SHA-256 hash of the body of a key configuration change, in lower-case hex. */
 export type ChangeId = Brand<string, 'ChangeId'>;
-/** Lower-case hex of SHA-256(sid, group key). */
+/** SHA-256(session id, group public key), in lower-case hex. */
 export type KeyId = Brand<string, 'KeyId'>;
-/** Lower-case hex of SHA-256(tag, clusterId, keyId, purpose, SHA-256(message)). */
+/**
+ * Identifies a signing request: SHA-256(tag, cluster id, key id, purpose, SHA-256(message)), in
+ * lower-case hex.
+ */
 export type RequestId = Brand<string, 'RequestId'>;
-/** Lower-case hex of a hash over author and payload of a version at an address. */
+/**
+ * Identifies a version of the content at an address: the hash of its author and payload, in
+ * lower-case hex.
+ */
 export type VersionId = Brand<string, 'VersionId'>;
-/** Position of an entry in the roster chain; the genesis is epoch 0. */
+/** The index of an entry in the roster chain (the membership log). The genesis entry is epoch 0. */
 export type Epoch = Brand<number, 'Epoch'>;
-/** Election term; 0 before the first election. */
+/** The election term, as in Raft. It is 0 before the first election. */
 export type Term = Brand<number, 'Term'>;
 /** A duration or a monotonic instant, in milliseconds. */
 export type Millis = Brand<number, 'Millis'>;

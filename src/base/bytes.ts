@@ -1,6 +1,6 @@
 /**
- * Bytes: text encodings, hashes, comparison. Every module uses these, so that a value has one
- * encoding and one order everywhere.
+ * Helpers to encode, hash and compare byte arrays. All modules use these, so a value has the same
+ * encoding and sort order everywhere.
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -9,10 +9,10 @@ import { base32 } from 'multiformats/bases/base32';
 
 const utf8 = new TextEncoder();
 
-/** Lower-case hex. */
+/** Encodes bytes as lower-case hex. */
 export const toHex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 
-/** @returns undefined unless `text` is lower- or upper-case hex of whole bytes. */
+/** Decodes hex in either case. Returns undefined for an odd length or an invalid digit. */
 export function fromHex(text: string): Uint8Array | undefined {
   if (text.length % 2 !== 0 || !/^[0-9a-fA-F]*$/.test(text)) return undefined;
   return new Uint8Array(Buffer.from(text, 'hex'));
@@ -22,12 +22,12 @@ export function fromHex(text: string): Uint8Array | undefined {
 export const toBase32 = (bytes: Uint8Array): string => flatText(base32.baseEncode(bytes));
 
 /**
- * The same ASCII text in one piece. V8 keeps a text that was built character by character as a
- * chain of 30 bytes for each one, also as the key of a map, where there are thousands.
+ * Copies ASCII text into a flat string. V8 stores a string that was built one character at a time
+ * as a rope, at about 30 bytes per character. That adds up when thousands of them are map keys.
  */
 export const flatText = (text: string): string => Buffer.from(text, 'latin1').toString('latin1');
 
-/** @throws SyntaxError for text that {@link toBase32} cannot have produced. */
+/** @throws SyntaxError if the text is not valid output of {@link toBase32}. */
 export const fromBase32 = (text: string): Uint8Array => base32.baseDecode(text);
 
 export const utf8Bytes = (text: string): Uint8Array => utf8.encode(text);
@@ -40,8 +40,8 @@ export const sha256 = (bytes: Uint8Array): Uint8Array =>
   new Uint8Array(createHash('sha256').update(bytes).digest());
 
 /**
- * SHA-256 over a domain tag and parts. Each has its length in front, as a 32-bit big-endian number,
- * so that two different lists of parts never form the same input.
+ * A domain-separated SHA-256 hash. The tag and each part are prefixed with their 32-bit big-endian
+ * length, so two different lists of parts never produce the same input.
  */
 export function taggedHash(tag: string, ...parts: readonly Uint8Array[]): Uint8Array {
   const hash = createHash('sha256');
@@ -53,13 +53,15 @@ export function taggedHash(tag: string, ...parts: readonly Uint8Array[]): Uint8A
   return new Uint8Array(hash.digest());
 }
 
-/** Not constant in time: never for secrets. */
+/** Does not run in constant time. Never use it to compare secrets. */
 export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
   return a.length === b.length && Buffer.compare(a, b) === 0;
 }
 
-/** Lexicographic order; for sorting only. */
+/** Compares in lexicographic order, for sorting. */
 export const compareBytes = (a: Uint8Array, b: Uint8Array): number => Buffer.compare(a, b);
 
-/** Lexicographic order of text by code unit: the same on every host, unlike `localeCompare`. */
+/**
+ * Compares by UTF-16 code unit. Unlike `localeCompare`, this gives the same order on every host.
+ */
 export const compareText = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);

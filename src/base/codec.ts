@@ -1,7 +1,7 @@
 /**
- * DAG-CBOR, the one encoding on the wire, on disk and under signatures. Bytes from outside must
- * pass `decode` before any other code uses them: it bounds their size, accepts only canonical
- * encodings and checks the value against a schema.
+ * Encodes and validates DAG-CBOR, the format of peer messages, stored rows and signed data.
+ * Untrusted bytes must go through `decode` before any other code uses them. It limits their size,
+ * accepts only the canonical encoding, and checks the value against a schema.
  * @module
  */
 import * as dagCbor from '@ipld/dag-cbor';
@@ -15,12 +15,14 @@ import { BzzzError } from './errors.ts';
 
 const SHA2_256 = 0x12;
 
-/** Deterministic bytes of a plain value (no `undefined` inside). */
+/** Encodes a value deterministically. The value must not contain `undefined`. */
 export const encode = (value: unknown): Uint8Array => dagCbor.encode(value);
 
 /**
- * Decodes and checks.
- * @throws BAD_MESSAGE naming `what`: too large, not canonical DAG-CBOR, or not of the schema.
+ * Decodes and validates untrusted bytes.
+ * @param name identifies the message in errors.
+ * @throws BAD_MESSAGE if the bytes are too long, are not canonical DAG-CBOR, or do not match the
+ * schema.
  */
 export function decode<T>(
   what: string,
@@ -45,7 +47,10 @@ export function decode<T>(
   return check(what, schema, value);
 }
 
-/** Checks a value of unknown origin. @throws BAD_MESSAGE with the first offending path. */
+/**
+ * Validates an untrusted value.
+ * @throws BAD_MESSAGE with the path of the first invalid field.
+ */
 export function check<T>(what: string, schema: z.ZodType<T>, value: unknown): T {
   const result = schema.safeParse(value);
   if (result.success) return result.data;
@@ -62,12 +67,12 @@ export function check<T>(what: string, schema: z.ZodType<T>, value: unknown): T 
 const UPDATE = 'update bzzz on the host that refuses the message';
 
 /**
- * The schema of a message between hosts, which may run different versions. Unknown fields are
- * skipped. If skipping a field would change the meaning of the message, the sender lists it in
- * `must`, and hosts that do not know the field refuse the message.
+ * A forward-compatible schema for a peer message. Unknown fields are ignored, because the sender
+ * may run a newer version. If ignoring a field would change the meaning of the message, the sender
+ * lists it in `must`, and hosts that do not know the field reject the message.
  *
- * Use `z.strictObject` instead for bytes that are hashed again after parsing or that grant rights:
- * all versions have to read those alike.
+ * Use `z.strictObject` instead for data that is hashed again after parsing or that grants rights,
+ * because all versions must interpret it identically.
  */
 export function wireObject<Shape extends z.core.$ZodLooseShape>(shape: Shape) {
   const must = z
@@ -82,22 +87,24 @@ export function wireObject<Shape extends z.core.$ZodLooseShape>(shape: Shape) {
   return z.object({ ...shape, must: must.exactOptional() }).transform(withoutMust);
 }
 
-/** `must` is only for the schema; callers that pass the message on must not include it. */
+/** Removes `must` after validation, so that callers do not forward it. */
 function withoutMust<T extends object>(message: T): Omit<T, 'must'> {
   if ('must' in message) Reflect.deleteProperty(message, 'must');
   return message;
 }
 
-/** The CID of content as IPFS computes it for a raw block: `bafkrei...`. */
+/** Returns the CID that IPFS computes for a raw block (`bafkrei...`). */
 export const contentCid = (bytes: Uint8Array): CID =>
   CID.createV1(raw.code, createDigest(SHA2_256, sha256(bytes)));
 
-/** Its text, which maps have as keys. */
+/** Returns the CID as a string, for use as a map key. */
 export const contentPin = (bytes: Uint8Array): string => flatText(contentCid(bytes).toString());
 
-/** Schemas of field types that many messages share. */
+/** Schemas for field types that many messages share. */
 export const field = {
-  /** Exactly `length` bytes, copied: received bytes are views into network buffers. */
+  /**
+   * Exactly `length` bytes. They are copied, because received bytes are views into network buffers.
+   */
   bytes: (length: number) =>
     z
       .instanceof(Uint8Array)

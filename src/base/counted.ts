@@ -1,8 +1,11 @@
 /**
- * Counts things in messages for people.
+ * Formats a number with a singular or plural noun.
  * @module
  */
 
-/** `1 holder`, `2 holders`. @param many for words that take more than an `s`. */
+/**
+ * Returns, for example, `1 holder` or `2 holders`.
+ * @param plural is needed only for irregular nouns.
+ */
 export const counted = (n: number, one: string, many = `${one}s`): string =>
   `${n} ${n === 1 ? one : many}`;

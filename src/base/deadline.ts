@@ -1,19 +1,22 @@
 /**
- * Time limits as abort signals. They use the clock of the node, so that tests can control them.
+ * Timeouts as abort signals. They use the injected clock, so that tests can control them.
  * @module
  */
 import { setMaxListeners } from 'node:events';
 import { BzzzError } from './errors.ts';
 import type { Clock } from './ports.ts';
 
-/** Makes a signal that aborts after `ms`, or with `outer`. `end` must be called after the work. */
+/**
+ * Creates a signal that aborts after `ms`, or when `outer` aborts. Call `end` when the work is
+ * done, to release the timer and the listener.
+ */
 export function deadline(
   clock: Clock,
   ms: number,
   outer?: AbortSignal,
 ): { readonly signal: AbortSignal; abort(): void; end(): void } {
   const controller = new AbortController();
-  // Each stream of a query adds a listener. Node would warn about more than ten.
+  // Each stream of a DHT query adds a listener, and Node would warn about more than ten.
   setMaxListeners(0, controller.signal);
   const abort = (): void => controller.abort(new BzzzError('TIMEOUT', 'it was not done in time'));
   const cancel = clock.after(ms, abort);

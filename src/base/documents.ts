@@ -1,6 +1,7 @@
 /**
- * What the JSON documents of the control API are made of. A document has one definition, its
- * schema, in the layer that produces it: the types come from it, and so does /openapi.json.
+ * Building blocks for the JSON schemas of the control API. Each response is defined once, by a zod
+ * schema in the layer that produces it. Its TypeScript type and /openapi.json are derived from that
+ * schema.
  * @module
  */
 import { z } from 'zod';
@@ -8,7 +9,7 @@ import { LIMITS } from './limits.ts';
 
 type ReadonlyDeep<T> = unknown extends T ? T : { readonly [K in keyof T]: ReadonlyDeep<T[K]> };
 
-/** The type of a document, from its schema. Nobody changes a document that was made. */
+/** The deeply read-only type of a response, derived from its schema. */
 export type DocumentOf<S extends z.ZodType> = ReadonlyDeep<z.output<S>>;
 
 export const text = (max: number) => z.string().min(1).max(max);
@@ -20,11 +21,11 @@ export const hex = z
 export const time = z.string().meta({ description: 'ISO 8601, UTC' });
 export const count = z.int().min(0);
 
-/** A number of milliseconds that a request may take. */
+/** The timeout of a request. */
 export const timeoutMs = z.int().min(1).max(LIMITS.sessionTtlMs);
 
-/** A name, an id or a prefix of one, before the node has looked it up. */
+/** A name, an id or an id prefix that the node has yet to look up. */
 export const reference = text(128);
 
-/** How bytes stand in a JSON request. */
+/** The encoding of bytes in a JSON request. */
 export const encoding = z.enum(['hex', 'base64', 'utf8']).default('hex');

@@ -1,10 +1,11 @@
 /**
- * Changes of a key-value store that are made one after the other, and written at once.
+ * A write batch with read-your-writes semantics. It buffers changes to a key-value store so that
+ * they can be committed atomically.
  * @module
  */
 import type { KeyValue, KeyValueOp } from './ports.ts';
 
-/** Reads rows as they will be after its changes, which become operations of one batch. */
+/** Reads see the buffered changes. To commit them, pass `ops` to `KeyValue.batch`. */
 export class Draft {
   readonly #kv: Pick<KeyValue, 'get' | 'entries'>;
   readonly #changed = new Map<string, Uint8Array | undefined>();
@@ -25,7 +26,7 @@ export class Draft {
     this.#changed.set(key, undefined);
   }
 
-  /** In key order. */
+  /** Yields the rows whose key starts with `prefix`, in key order. */
   async *entries(prefix: string): AsyncGenerator<readonly [string, Uint8Array]> {
     const added: (readonly [string, Uint8Array])[] = [];
     for (const [key, value] of this.#changed) {

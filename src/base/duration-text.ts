@@ -1,5 +1,5 @@
 /**
- * Formats durations for people.
+ * Formats durations for display.
  * @module
  */
 
@@ -22,6 +22,6 @@ export function durationText(ms: number): string {
   return parts.join(' ');
 }
 
-/** Says where a clock stands: `3h ahead of` or `3h behind` another one. */
+/** Describes a clock offset, such as `3h ahead of` or `3h behind`. */
 export const apart = (aheadMs: number): string =>
   `${durationText(Math.abs(aheadMs))} ${aheadMs > 0 ? 'ahead of' : 'behind'}`;

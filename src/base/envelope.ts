@@ -1,16 +1,16 @@
 /**
- * Signed envelopes, in the format of libp2p
- * (https://github.com/libp2p/specs/blob/master/RFC/0002-signed-envelopes.md). Everything that one
- * host signs and another verifies is in one. The domain says what the payload is for: an envelope
- * must never be accepted under another domain than the one it was signed for.
+ * libp2p signed envelopes
+ * (https://github.com/libp2p/specs/blob/master/RFC/0002-signed-envelopes.md). All data that one
+ * host signs and another verifies is wrapped in an envelope. Its domain string states the purpose
+ * of the payload, and an envelope is valid only for the domain that it was signed for.
  *
- * js-libp2p seals and opens envelopes asynchronously. The pure state machines need a synchronous
- * form, so this file encodes them itself; a test opens its envelopes with the library and the
- * library's envelopes with this file.
+ * js-libp2p signs and verifies envelopes asynchronously, but the pure state machines need
+ * synchronous calls, so this file implements the format itself. A test checks interoperability in
+ * both directions.
  *
- * Signing and verifying frames takes most of the time of a failover or a signature. Two caches
- * reduce it: of imported keys (the library imports a key at each use, which doubles or triples the
- * time), and of the hashes of envelopes that were already verified.
+ * Signing and verifying envelopes dominates the time of a failover or a threshold signature. Two
+ * caches reduce it. One holds imported keys, because importing a key for each use doubles or
+ * triples the cost. The other holds the hashes of envelopes that have already been verified.
  * @module
  */
 import { createPrivateKey, createPublicKey, type KeyObject, sign, verify } from 'node:crypto';
@@ -22,7 +22,7 @@ import { equalBytes, taggedHash, toHex, utf8Bytes, varintBytes } from './bytes.t
 import { BzzzError } from './errors.ts';
 import type { Signer } from './ports.ts';
 
-/** The same for all envelopes of this project; only the domain distinguishes them. */
+/** All envelopes have this payload type. Only the domain distinguishes them. */
 const PAYLOAD_TYPE = utf8Bytes('/bzzz/dag-cbor');
 
 /** A verified envelope: `signer` signed `payload` for the requested domain. */
@@ -31,7 +31,7 @@ export interface Opened {
   readonly payload: Uint8Array;
 }
 
-/** Signs with `key`, the identity key of this node. */
+/** Creates a signer for this node's identity key. */
 export function createSigner(key: Ed25519PrivateKey): Signer {
   const { publicKey } = key;
   const peerId = publicKey.toString() as PeerId;
@@ -48,8 +48,9 @@ export function createSigner(key: Ed25519PrivateKey): Signer {
 }
 
 /**
- * Verifies an envelope.
- * @throws BAD_MESSAGE: malformed, another payload type, not canonical, not signed for `domain`.
+ * Verifies an envelope and returns its signer and payload.
+ * @throws BAD_MESSAGE if it is malformed or not canonical, has another payload type, or was not
+ * signed for `domain`.
  */
 export function openEnvelope(domain: string, bytes: Uint8Array): Opened {
   const parts = partsOf(bytes);
@@ -57,8 +58,8 @@ export function openEnvelope(domain: string, bytes: Uint8Array): Opened {
 }
 
 /**
- * Verifies many envelopes on other threads, so that {@link openEnvelope} then knows their signers.
- * Says nothing of those that are not valid.
+ * Verifies envelopes on the thread pool and caches the results, so that later calls to
+ * {@link openEnvelope} are fast. Invalid envelopes are ignored here.
  */
 export async function verifyAhead(domain: string, envelopes: readonly Uint8Array[]): Promise<void> {
   await Promise.all(
@@ -79,27 +80,31 @@ const verifyOnThread = (
   signature: Uint8Array,
 ): Promise<boolean> =>
   new Promise((done) => {
-    // An error is for whoever opens the envelope.
+    // `openEnvelope` reports the error later.
     verify(null, data, key, signature, (error, isValid) => done(error === null && isValid));
   });
 
 /**
- * Reads an envelope of this node's own store, which has only verified ones. The signature is not
- * verified again: that would be half of the work of a start.
- * @throws BAD_MESSAGE: malformed, another payload type, not canonical.
+ * Parses an envelope without verifying its signature. Use it only for this node's own store, which
+ * contains only verified envelopes. Verifying them again would double the work at startup.
+ * @throws BAD_MESSAGE if it is malformed or not canonical, or has another payload type.
  */
 export function readStoredEnvelope(_domain: string, bytes: Uint8Array): Opened {
   const { publicKey, payload } = partsOf(bytes);
   return { signer: importKey(publicKey).peerId, payload: new Uint8Array(payload) };
 }
 
-/** The signature of an envelope. @throws BAD_MESSAGE: malformed. */
+/**
+ * Returns the signature of an envelope.
+ * @throws BAD_MESSAGE if the envelope is malformed.
+ */
 export const signatureOf = (envelope: Uint8Array): Uint8Array =>
   new Uint8Array(partsOf(envelope).signature);
 
 /**
- * Puts an envelope together whose signature arrived without it. Nothing is verified.
- * @param like an envelope of the same signer. @throws BAD_MESSAGE: it is malformed.
+ * Builds an envelope from a payload and a detached signature, without verifying it.
+ * @param template another envelope from the same signer, which supplies the public key.
+ * @throws BAD_MESSAGE if `template` is malformed.
  */
 export const envelopeLike = (
   like: Uint8Array,
@@ -118,16 +123,19 @@ interface Parts {
   readonly signature: Uint8Array;
 }
 
-/** Field 1, a public key: type Ed25519 and 32 bytes. */
+/** The start of protobuf field 1, the public key: type Ed25519, 32 bytes. */
 const KEY_HEAD = Uint8Array.of(0x0a, 36, 0x08, 0x01, 0x12, 32);
-/** Field 2. */
+/** Protobuf field 2, the payload type. */
 const TYPE_FIELD = Uint8Array.of(0x12, PAYLOAD_TYPE.length, ...PAYLOAD_TYPE);
 const PAYLOAD_TAG = 0x1a;
-/** Field 5. */
+/** The start of protobuf field 5, the signature. */
 const SIGNATURE_HEAD = Uint8Array.of(0x2a, 64);
 const HEAD_BYTES = KEY_HEAD.length + 32 + TYPE_FIELD.length;
 
-/** Canonical protobuf: fields in order, each at most once, empty ones omitted. */
+/**
+ * Encodes canonical protobuf: fields are in order and appear at most once, and empty ones are
+ * omitted.
+ */
 function marshal({ publicKey, payload, signature }: Parts): Uint8Array {
   const { length } = payload;
   const field = length === 0 ? [] : [Uint8Array.of(PAYLOAD_TAG), varintBytes(length), payload];
@@ -136,8 +144,8 @@ function marshal({ publicKey, payload, signature }: Parts): Uint8Array {
 }
 
 /**
- * The parts of an envelope, or undefined unless its bytes are exactly what `marshal` produces. So
- * one signature has one envelope, and nobody can make a second one with another hash.
+ * Parses an envelope. Returns undefined unless the bytes are exactly what `marshal` produces.
+ * Envelopes are therefore not malleable: nobody can re-encode a signature to get a different hash.
  */
 function unmarshal(bytes: Uint8Array): Parts | undefined {
   const publicKey = bytes.subarray(KEY_HEAD.length, KEY_HEAD.length + 32);
@@ -147,7 +155,7 @@ function unmarshal(bytes: Uint8Array): Parts | undefined {
   return equalBytes(marshal(parts), bytes) ? parts : undefined;
 }
 
-/** Offset of the payload, after its tag and length; `end` if the field is missing. */
+/** Returns the offset of the payload, after its tag and length, or `end` if there is no payload. */
 function payloadStart(bytes: Uint8Array, end: number): number {
   if (end <= HEAD_BYTES) return end;
   let at = HEAD_BYTES + 1;
@@ -155,7 +163,7 @@ function payloadStart(bytes: Uint8Array, end: number): number {
   return at + 1;
 }
 
-/** @throws BAD_MESSAGE: not signed for `domain`. */
+/** @throws BAD_MESSAGE if the signature is not valid for `domain`. */
 function signerOf(domain: string, bytes: Uint8Array, parts: Parts): PeerId {
   const name = hashOf(domain, bytes);
   const known = signers.get(name);
@@ -174,7 +182,10 @@ function signerOf(domain: string, bytes: Uint8Array, parts: Parts): PeerId {
 const hashOf = (domain: string, envelope: Uint8Array): string =>
   toHex(taggedHash(domain, envelope));
 
-/** Signers of envelopes that were verified or made here, by the hash of domain and envelope. */
+/**
+ * Caches the signers of envelopes that were verified or created here, by the hash of domain and
+ * envelope.
+ */
 const signers = new BoundedMap<string, PeerId>(4_096);
 const keys = new BoundedMap<string, Imported>(1_024);
 
@@ -193,7 +204,10 @@ function importKey(raw: Uint8Array): Imported {
   return imported;
 }
 
-/** RFC 8037. In libp2p's raw private key, the public key follows the 32 bytes of the seed. */
+/**
+ * An Ed25519 JWK (RFC 8037). A raw libp2p private key is the 32-byte seed followed by the public
+ * key.
+ */
 const JWK = { kty: 'OKP', crv: 'Ed25519' };
 
 function importPrivateKey({ raw, publicKey }: Ed25519PrivateKey): KeyObject {
@@ -203,7 +217,10 @@ function importPrivateKey({ raw, publicKey }: Ed25519PrivateKey): KeyObject {
 
 const base64url = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64url');
 
-/** RFC 0002: domain, payload type and payload, each after its length as an unsigned varint. */
+/**
+ * Returns the bytes to sign (RFC 0002): the domain, the payload type and the payload, each prefixed
+ * with its length as an unsigned varint.
+ */
 function signedBytes(domain: string, payload: Uint8Array): Uint8Array {
   const parts = [utf8Bytes(domain), PAYLOAD_TYPE, payload];
   return new Uint8Array(Buffer.concat(parts.flatMap((part) => [varintBytes(part.length), part])));

@@ -1,7 +1,6 @@
 /**
- * The catalogue of all errors that a component throws to another one, to a peer or to an operator.
- * Scripts, tests and other hosts match on the code, so a code must never change its meaning or
- * disappear; texts may change.
+ * The catalogue of error codes, and `BzzzError`, which carries them. Scripts, tests and other hosts
+ * match on the code, so a code must never be removed or change its meaning. The texts may change.
  * @module
  */
 import { CHECK_VERSIONS, SETTLE_FORK } from './advice.ts';
@@ -9,10 +8,9 @@ import { LIMITS } from './limits.ts';
 import { systemAdvice, systemReason } from './system-reason.ts';
 
 /**
- * `exit` is the exit code of the command line, `http` the status of the control API. `means` is the
- * reason of a thrown error that has none of its own: it holds for every one with this code. `hint`
- * tells the operator what to do, unless the thrown error has a hint of its own.
- * docs/messages.md is made from both.
+ * One entry of the catalogue. `exit` is the CLI exit code and `http` the status code of the control
+ * API. `means` and `hint` are the default reason and advice for an error that does not bring its
+ * own. docs/messages.md is generated from them.
  */
 interface ErrorKind {
   readonly exit: number;
@@ -29,9 +27,9 @@ const kind = (exit: number, http: number, [means, hint]: Texts): ErrorKind => ({
   hint,
 });
 
-/** The groups are the exit codes of docs/cli.md. */
+/** Grouped by exit code, as in docs/cli.md. */
 export const ERRORS = {
-  // -- 1: anything else
+  // Exit code 1: other failures
   INTERNAL: kind(1, 500, [
     'bzzz reached a state that it should never be in: this is a fault of the program',
     'try again; if it comes back, report it with the log of the daemon',
@@ -94,7 +92,7 @@ export const ERRORS = {
     'bzzz runs on another Node.js than the one that it brings',
     'run `npm ci` in the checkout, or install the package of bzzz',
   ]),
-  // -- 2: usage
+  // Exit code 2: invalid usage or input
   BAD_USAGE: kind(2, 400, ['the command cannot be carried out as it was typed', 'see `bzzz help`']),
   BAD_CONFIG: kind(2, 400, [
     'settings come from flags, else variables (env), else the configuration file',
@@ -145,7 +143,7 @@ export const ERRORS = {
     'an invitation is one string that begins with bzzz1',
     'copy the whole string that `bzzz invite` printed',
   ]),
-  // -- 3: daemon
+  // Exit code 3: the daemon is not available
   DAEMON_UNREACHABLE: kind(3, 503, [
     'no daemon runs there',
     'start it with `bzzz daemon`, or name its socket with --socket',
@@ -154,7 +152,7 @@ export const ERRORS = {
     'this host belongs to no cluster yet',
     'run `bzzz init --cluster NAME` on the first host, `bzzz join STRING` on the others',
   ]),
-  // -- 4: not found
+  // Exit code 4: not found
   NOT_FOUND: kind(4, 404, [
     'this host knows nothing of that name',
     'check the spelling; `bzzz key ls` and `bzzz session ls` list names',
@@ -167,7 +165,7 @@ export const ERRORS = {
     'there are fewer versions',
     'ask for a version that exists',
   ]),
-  // -- 5: too few
+  // Exit code 5: too few hosts
   INSUFFICIENT_PARTIES: kind(5, 503, [
     'only members that are connected and ready can take part',
     'start more members, or ask for fewer parties; `bzzz peers` shows who is there',
@@ -185,7 +183,7 @@ export const ERRORS = {
     'start the voters of `bzzz roster` that are away; if most are gone for good: `bzzz ' +
       'roster recover --voters P,...`',
   ]),
-  // -- 6: time
+  // Exit code 6: timeout
   TIMEOUT: kind(6, 504, [
     'no answer came in time',
     'try again; `bzzz peers` shows who is connected',
@@ -198,7 +196,7 @@ export const ERRORS = {
     'too few of the hosts answered in time',
     'see `bzzz session show ID` for who was silent',
   ]),
-  // -- 7: refused
+  // Exit code 7: permission denied
   REFUSED_BY_POLICY: kind(7, 403, [
     'the rules of the key or the cluster forbid it',
     '`bzzz key show NAME` has the rules of a key, `bzzz roster` those who vote',
@@ -251,7 +249,7 @@ export const ERRORS = {
     'over the network a request needs a token that this host made',
     'on the host: `bzzz token create --may read`; tokens end when they are revoked, or in time',
   ]),
-  // -- 8: conflict
+  // Exit code 8: conflict
   CONFLICT: kind(8, 409, [
     'it does not go together with what is there already',
     'nothing was changed; compare with what is there',
@@ -264,17 +262,17 @@ export const ERRORS = {
     'the host that asked for it withdrew it',
     'ask again if it is still wanted',
   ]),
-  // -- 130
+  // Exit code 130: interrupted
   INTERRUPTED: kind(130, 499, ['it was stopped before its end', '']),
 } as const satisfies Record<string, ErrorKind>;
 
 /** A stable error code. */
 export type ErrorCode = keyof typeof ERRORS;
 
-/** Plain data that helps a script: numbers, names, lists. Never secrets. */
+/** Machine-readable details, such as numbers, names and lists. They must never contain secrets. */
 export type ErrorDetails = Readonly<Record<string, unknown>>;
 
-/** The form of an error in messages between hosts and on the control socket. */
+/** The serialized form of an error, used in peer messages and in the control API. */
 export interface ErrorShape {
   readonly code: ErrorCode;
   readonly message: string;
@@ -292,9 +290,9 @@ export class BzzzError extends Error {
   readonly details: ErrorDetails;
 
   /**
-   * @param message one line that names the wrong input.
-   * @param options.why what was found or expected.
-   * @param options.hint replaces the hint of the catalogue.
+   * @param message one line that names the invalid input.
+   * @param options.why the reason, such as what was found and what was expected.
+   * @param options.hint replaces the default hint from the catalogue.
    */
   constructor(
     code: ErrorCode,
@@ -309,7 +307,9 @@ export class BzzzError extends Error {
     this.details = options.details ?? {};
   }
 
-  /** Never empty: the error's own reason, else that of its cause, else what its code means. */
+  /**
+   * The explicit reason if there is one, then the cause, then the catalogue's default. Never empty.
+   */
   get reason(): string {
     return this.why ?? causeOf(this) ?? ERRORS[this.code].means;
   }
@@ -332,7 +332,7 @@ export class BzzzError extends Error {
     };
   }
 
-  /** Rebuilds an error from another host or the daemon; an unknown code becomes INTERNAL. */
+  /** Deserializes an error from a peer or the daemon. An unknown code becomes INTERNAL. */
   static fromShape(shape: Omit<ErrorShape, 'code'> & { readonly code: string }): BzzzError {
     return new BzzzError(knownCode(shape.code), shape.message, {
       ...(shape.why === undefined ? {} : { why: shape.why }),
@@ -342,18 +342,21 @@ export class BzzzError extends Error {
   }
 }
 
-/** What the cause adds to the message, for people: no name of a class and no stack. */
+/**
+ * Describes the error's cause. Returns undefined if that would repeat the message or show a stack
+ * trace.
+ */
 function causeOf({ cause, message }: BzzzError): string | undefined {
   if (!(cause instanceof Error) || cause.message === '') return undefined;
   const text = systemReason(cause, message) ?? cause.message;
   return message.includes(text) || /\n\s+at |^\[/.test(text) ? undefined : text;
 }
 
-/** `code`, or `INTERNAL` if only a newer version has it. */
+/** Returns `code`, or `INTERNAL` if this version does not know it. */
 export const knownCode = (code: string): ErrorCode =>
   Object.hasOwn(ERRORS, code) ? (code as ErrorCode) : 'INTERNAL';
 
-/** What any thrown value says, for people: with its reason if it has one. */
+/** Formats any thrown value for display, including its reason if it has one. */
 export function textOf(thrown: unknown): string {
   if (!(thrown instanceof Error)) return String(thrown);
   const why = thrown instanceof BzzzError ? (thrown.why ?? causeOf(thrown)) : undefined;
@@ -365,21 +368,26 @@ export function textOf(thrown: unknown): string {
 export const toBzzzError = (thrown: unknown, code: ErrorCode = 'INTERNAL'): BzzzError =>
   thrown instanceof BzzzError ? thrown : new BzzzError(code, textOf(thrown), { cause: thrown });
 
-/** The code of a system error, such as `ENOENT`; `''` for any other value. */
+/** Returns the code of a system error, such as `ENOENT`, or `''` for any other value. */
 export const systemCode = (thrown: unknown): string =>
   thrown instanceof Error && 'code' in thrown ? String(thrown.code) : '';
 
-/** Whether input from outside was malformed, as opposed to a failure of this node. */
+/** Whether the error reports malformed input rather than a failure of this node. */
 export const isBadMessage = (thrown: unknown): thrown is BzzzError =>
   thrown instanceof BzzzError && thrown.code === 'BAD_MESSAGE';
 
-/** The one error for content above the limit. @param what names the content in the message. */
+/**
+ * The error for content above the size limit.
+ * @param what names the content in the message.
+ */
 export const contentTooLarge = (what = 'the content'): BzzzError =>
   new BzzzError('TOO_LARGE', `${what} is larger than ${LIMITS.chunkedBytes} bytes`, {
     hint: 'keep it elsewhere, and put its digest here',
   });
 
-/** Throws INTERNAL for a state that only a bug can produce. Also active in production. */
+/**
+ * Throws INTERNAL for a state that only a bug can produce. Assertions stay enabled in production.
+ */
 export function assert(condition: unknown, message: string): asserts condition {
   if (!condition) throw new BzzzError('INTERNAL', `assertion failed: ${message}`);
 }

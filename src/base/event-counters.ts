@@ -4,11 +4,10 @@
  * @module
  */
 
-/** Counters that start at 0 and only grow. */
+/** A set of monotonic counters that start at 0. */
 export class EventCounters<Name extends string> {
   readonly #values: Map<Name, number>;
 
-  /** @param names all names that are ever counted. */
   constructor(names: readonly Name[]) {
     this.#values = new Map(names.map((name) => [name, 0]));
   }
@@ -21,7 +20,7 @@ export class EventCounters<Name extends string> {
     return this.#values.get(name) ?? 0;
   }
 
-  /** Every counter, including those at 0. */
+  /** Returns a copy of all counters, including those at 0. */
   snapshot(): ReadonlyMap<Name, number> {
     return new Map(this.#values);
   }

@@ -1,17 +1,17 @@
 /**
- * Finds the oldest of many rows on disk, so that a table can evict it when it is full. Stores the
- * names of the rows in the order in which they were added; memory holds only the next number.
+ * A persistent FIFO queue of row names. A size-limited table on disk uses it to find the oldest row
+ * to evict. Only the next sequence number is kept in memory.
  *
- * | key               | value                           |
- * | ----------------- | ------------------------------- |
- * | number, 12 digits | name, UTF-8                     |
- * | `next`            | the next number, decimal, UTF-8 |
+ * | key                        | value                                  |
+ * | -------------------------- | -------------------------------------- |
+ * | sequence number, 12 digits | the row's name, in UTF-8               |
+ * | `next`                     | the next sequence number, as a decimal |
  * @module
  */
 import { utf8Bytes } from './bytes.ts';
 import type { KeyValue } from './ports.ts';
 
-/** Callers add each name once, when its row is new. */
+/** Add each name only once, when its row is created. */
 export class EvictionOrder {
   readonly #kv: KeyValue;
   readonly #limit: number;
@@ -29,14 +29,14 @@ export class EvictionOrder {
     return new EvictionOrder(kv, limit, next === undefined ? 0 : Number(textOf(next)));
   }
 
-  /** Whether nothing was ever added. */
+  /** True if no name has ever been added. */
   get isNew(): boolean {
     return this.#next === 0;
   }
 
   /**
-   * Adds a name.
-   * @returns the name whose row the caller has to delete, if there are now more than `limit`.
+   * Appends a name.
+   * @returns the name of the row that the caller must evict, if there are now more than `limit`.
    * @throws DISK_FAILED.
    */
   async add(name: string): Promise<string | undefined> {

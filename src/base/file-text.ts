@@ -1,6 +1,6 @@
 /**
- * Reads the text of files that people write, as Windows editors and shells save them: with a byte
- * order mark, in UTF-16, or in the code page of western Windows. Pure.
+ * Detects the encoding of a text file and decodes it. Besides UTF-8, it accepts what Windows
+ * editors and shells write: byte order marks, UTF-16 and Windows-1252.
  * @module
  */
 
@@ -9,7 +9,8 @@ export function fileText(bytes: Uint8Array): string {
   const [first, second] = bytes;
   if (first === 0xff && second === 0xfe) return new TextDecoder('utf-16le').decode(bytes);
   if (first === 0xfe && second === 0xff) return new TextDecoder('utf-16be').decode(bytes);
-  // No text has a NUL; in UTF-16 every other byte of plain letters is one.
+  // Without a byte order mark, a zero byte indicates UTF-16, where it is half of every ASCII
+  // character.
   if (bytes.length > 1 && first !== 0 && second === 0) {
     return new TextDecoder('utf-16le').decode(bytes);
   }

@@ -1,6 +1,5 @@
 /**
- * Matches paths against a pattern, in which `*` stands for one segment and `**` for any number of
- * them, including none. Pure.
+ * Glob matching for slash-separated paths. `*` matches one segment, and `**` matches zero or more.
  * @module
  */
 
@@ -10,8 +9,8 @@ const SOME = '**';
 const splitPath = (path: string): readonly string[] => (path === '' ? [] : path.split('/'));
 
 /**
- * Greedy, and backtracks only to the last `**`, because an earlier one never gives another result.
- * The time is at most proportional to the product of both lengths, also for a hostile pattern.
+ * Matches greedily and backtracks only to the most recent `**`, because an earlier one cannot
+ * change the result. The time is O(pattern length × path length), even for a hostile pattern.
  */
 export function matchesPath(pattern: string, text: string): boolean {
   const glob = splitPath(pattern);

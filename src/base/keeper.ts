@@ -1,6 +1,6 @@
 /**
- * Keeps what took long to derive. @returns a function that makes a value anew only when one of the
- * things that it is made from is another than the last time.
+ * Creates a single-entry memoization cache. The returned function calls `compute` only if one of
+ * the `inputs` differs, by identity, from the previous call.
  */
 export function keeper<T>(): (from: readonly unknown[], make: () => T) => T {
   let last: { readonly from: readonly unknown[]; readonly value: T } | undefined;
@@ -12,7 +12,10 @@ export function keeper<T>(): (from: readonly unknown[], make: () => T) => T {
   };
 }
 
-/** A map that counts its changes, for what is derived from all of it. */
+/**
+ * A map that counts its modifications. Use `changes` as a memoization input for values derived from
+ * the whole map.
+ */
 export class CountingMap<K, V> extends Map<K, V> {
   changes = 0;
 

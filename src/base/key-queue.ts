@@ -1,10 +1,10 @@
 /**
- * Serialises asynchronous work by key: tasks of the same key run one after the other, tasks of
- * different keys at the same time. For read-modify-write on a stored row.
+ * A per-key mutex. Tasks with the same key run one at a time, and tasks with different keys run
+ * concurrently. Use it for read-modify-write on a stored row.
  * @module
  */
 
-/** Has no limit of its own; callers must limit how many tasks they start. */
+/** The queues are unbounded, so callers must limit how many tasks they add. */
 export class KeyQueue {
   /** The last task of each key that has unfinished tasks. */
   readonly #tails = new Map<string, Promise<unknown>>();

@@ -1,159 +1,174 @@
 /**
- * Limits that several modules, or other hosts, depend on. A limit that only one module uses stands
- * in that module. Names ending in `Bytes` are sizes, names ending in `Ms` are milliseconds, all
- * others are counts. A limit on messages between hosts must not shrink: hosts of other versions
- * still send up to it.
+ * Limits that several modules, or other hosts, depend on. A limit that only one module uses is
+ * defined in that module. Names that end in `Bytes` are maximum sizes, names that end in `Ms` are
+ * durations, and all others are maximum counts. Never lower a limit on peer messages: hosts that
+ * run other versions still send up to the old one.
  * @module
  */
 
-/** Latest time that a JavaScript `Date` can represent, in ms (ECMA-262, time values). */
+/** The latest time that a JavaScript `Date` can represent, in ms (ECMA-262, "Time Values"). */
 export const LAST_INSTANT_MS = 8.64e15;
 
-/** Other limits have room for such messages. Hosts of the first release take none above this. */
+/**
+ * The frame and body limits below are derived from this. The first release signs nothing larger.
+ */
 const SIGN_MESSAGE_BYTES = 1_048_576;
-/** Such messages travel in pieces. For 200 MiB, the list of them would exceed `contentBytes`. */
+/** Large messages are sent as blocks. At 200 MiB, the block list would exceed `contentBytes`. */
 const TERM_MESSAGE_BYTES = 134_217_728;
 
 export const LIMITS = {
   /** A UCXL address; see docs/addresses.md. */
   addressBytes: 1_024,
-  /** Parties of one key. A certificate has a statement of each, so this bounds its size too. */
+  /**
+   * Participants per key. This also bounds the size of a key certificate, which has a statement
+   * from each.
+   */
   parties: 16,
   rosterMembers: 256,
   /** One roster entry with its signatures. */
   rosterEntryBytes: 16_384,
   /** Entries in one frame of the roster exchange. */
   rosterEntriesPerFrame: 64,
-  /** A frame of the roster exchange, and a join request or its answer. */
+  /** A frame of the roster exchange, a join request, or a join response. */
   rosterFrameBytes: 262_144,
-  /** Frames of entries that one roster exchange requests: 65,536 entries. */
+  /** Frames that one roster exchange may request, which allows 65,536 entries. */
   rosterRounds: 1_024,
-  /** Entries a node names at the start of a roster exchange, at distances of powers of two. */
+  /**
+   * Entries that a node lists at the start of a roster exchange, at exponentially growing
+   * distances.
+   */
   rosterSamples: 40,
   genesisBytes: 1_024,
   invitationBytes: 8_192,
   /** Hosts that one invitation string may admit. */
   invitationHosts: 32,
-  /** Changes of the roster that wait for their turn. */
+  /** Queued roster changes. */
   rosterQueue: 1_024,
-  /** Invitations that one voter remembers. */
+  /** Invitations that one voter stores. */
   invitations: 1_024,
   invitationTtlMs: 30 * 24 * 3_600_000,
-  /** Life of a token for the control API, and the number of them on one host. */
+  /** The maximum lifetime of an API token. */
   tokenTtlMs: 10 * 365 * 24 * 3_600_000,
   tokens: 1_024,
   invitationAddresses: 8,
-  /** Highest valid election term. At one election per ms it is reached after 9,000 years. */
+  /**
+   * The highest valid election term. At one election per ms, it would be reached after 9,000 years.
+   */
   term: 2 ** 48,
-  /** A single voter's message raises the term of a node by at most this; see machine/terms.ts. */
+  /** The most by which one voter's message can raise a node's term. */
   termStep: 16,
-  /** Terms above this need proof. Above it there is still room for 4,000 years of elections. */
+  /**
+   * Higher terms need proof. The range above this still lasts 4,000 years at one election per ms.
+   */
   unprovenTerm: 2 ** 47,
-  /** A voter's sealed vote. */
+  /** One signed vote. */
   voteBytes: 512,
-  /** The votes of a majority of 16 voters, and what they are for. */
+  /** A leader certificate with the votes of a majority of 16 voters. */
   leaderCertificateBytes: 3_072,
-  /** Validity of the record that names the leader. The leader renews it after a quarter of that. */
+  /**
+   * The lifetime of the DHT record that names the leader. The leader renews it after a quarter of
+   * this time.
+   */
   leaderHeadLifeMs: 24 * 3_600_000,
-  /** Time that a host which is not a member has to join, from its first connection. */
+  /** The time within which a non-member must join, counted from its first connection. */
   strangerMs: 10_000,
-  /** Open connections of hosts that are not members, and of hosts not yet identified. */
+  /** Open connections from non-members and from peers that have not been identified yet. */
   strangers: 64,
-  /** A frame of a long-lived direct stream: a message to sign and its envelope. */
+  /** A frame on a direct stream. It must fit a message to sign and its envelope. */
   directFrameBytes: SIGN_MESSAGE_BYTES + 65_536,
-  /** Frames that wait for one peer. */
+  /** Queued frames per peer. */
   directQueue: 1_024,
-  /** Default time for a direct message to be acknowledged. */
+  /** The default timeout for the acknowledgement of a direct message. */
   directTtlMs: 10_000,
-  /** Default time for a direct request to be answered. */
+  /** The default timeout for a direct request. */
   directRequestMs: 5_000,
-  /** Wait for a missing peer, which may be connecting at this moment. */
+  /** The grace period for a disconnected peer, which may be about to connect. */
   connectingMs: 2_000,
-  /** A note: an unacknowledged direct message. */
+  /** A note, which is an unacknowledged direct message. */
   noteBytes: 32_768,
   streamIdleMs: 30_000,
   streamFirstByteMs: 10_000,
   /** A session message, except for a proposal that carries the message to sign. */
   sessionMessageBytes: 65_536,
-  /** A message to sign, or what is shown for it, that travels whole and that holders read. */
+  /** A message to sign, or its preimage, that is sent inline and parsed by the holders. */
   signMessageBytes: SIGN_MESSAGE_BYTES,
-  /** Highest message size that the terms of a key can allow. */
+  /** The largest message that a key configuration can allow. */
   termMessageBytes: TERM_MESSAGE_BYTES,
-  /** Messages above `signMessageBytes` that one host keeps while they are signed. */
+  /** Disk space per host for messages above `signMessageBytes` while they are being signed. */
   spoolBytes: 2 * TERM_MESSAGE_BYTES,
-  /** Such messages that a host fetches for one member at a time. Each takes 1 MiB of memory. */
+  /** Concurrent downloads of such messages per member. Each uses 1 MiB of memory. */
   spoolFetchesPerMember: 16,
   /** Free text that a requester attaches to a session. */
   metaBytes: 256,
-  /** Highest request rate that the terms of a key can allow. */
+  /** The highest request rate that a key configuration can allow. */
   requestsPerMinute: 60_000,
-  /** Pairs of key and requester whose rate one node counts; the least recent is evicted first. */
+  /** Pairs of key and requester for which a node tracks the request rate (LRU). */
   ratedRequesters: 16_384,
   /** Messages up to this size are passed to an external policy program. */
   policyMessageBytes: 65_536,
   policyReasonBytes: 200,
-  /** Largest backup that is one encrypted value; larger ones are written in chunks. */
+  /** The largest backup in the single-value format. Larger backups are written in chunks. */
   backupBytes: 64 * 1_048_576,
   purposeBytes: 128,
   nameBytes: 63,
   requesters: 64,
   liveSessions: 256,
   sessionEventsPerAuthor: 64,
-  /** Sessions kept in the history; those that ended first are evicted first. */
+  /** Sessions in the history. The oldest finished session is evicted first. */
   sessionHistory: 1_024,
-  /** Stored refusals of one member's proposals. Its further proposals are not answered. */
+  /** Stored refusals per proposer. Further proposals from that member get no response. */
   refusalsPerProposer: 256,
-  /** Keys of one creator, and keys in one `mpc/certs` message. A host stores twice as many. */
+  /** Keys per creator, and keys per `mpc/certs` message. A host stores up to twice as many. */
   keys: 4_096,
   sessionTtlMs: 600_000,
-  /** How long a client may wait for a signature, in as many sessions as that takes. */
+  /** The longest that a client may wait for a signature, across all retried sessions. */
   signRequestMs: 24 * 3_600_000,
   /** The subject of a job, as UTF-8. */
   jobSubjectBytes: 1_024,
   jobResultBytes: 1_024,
-  /** Jobs in the leader's table; those that ended first are evicted first. */
+  /** Jobs in the leader's table. The oldest finished job is evicted first. */
   jobs: 4_096,
-  /** Part of `jobs` that is reserved for the leader's own jobs. */
+  /** The part of `jobs` that is reserved for the leader's own jobs. */
   jobsOfLeader: 1_024,
-  /** Jobs that one owner has at a time, and jobs named in one message. */
+  /** Concurrent jobs per owner, and jobs per message. */
   jobsPerOwner: 64,
-  /** Earlier owners recorded for a job. */
+  /** Previous owners that are recorded for a job. */
   jobOwners: 8,
   /** Failed or lost attempts after which a job counts as failed. */
   jobFailures: 5,
-  /** Changes of the job table that wait for the next write. */
+  /** Job table changes that are queued for the next write. */
   jobQueue: 4_096,
-  /** Ended jobs that one executor remembers. */
+  /** Finished jobs that one executor remembers. */
   jobRecords: 8_192,
   snapshotChunkBytes: 32_768,
   snapshotChunks: 4_096,
-  /** All snapshot chunks in one message between voters. */
+  /** The total size of the snapshot chunks in one message between voters. */
   snapshotFrameBytes: 524_288,
   gossipBytes: 65_536,
   announcementBytes: 4_096,
   announceAgeMs: 30_000,
   addressesPerPeer: 16,
-  /** Content stored inside its record. */
+  /** Content that is stored inline in its record. */
   contentBytes: 32_768,
   /** Larger content is split into blocks of this size. */
   chunkBytes: 262_144,
-  /** Content stored as blocks; the list of its blocks must fit into `contentBytes`. */
+  /** Content that is stored as blocks. Its block list must fit into `contentBytes`. */
   chunkedBytes: 64 * 1_048_576,
-  /** Blocks on one node's disk, of which `blockShareBytes` for one other member. */
+  /** All blocks on one node's disk. Any single other member may use `blockShareBytes` of this. */
   blockStoreBytes: 2 * 1_024 * 1_048_576,
   blockShareBytes: 512 * 1_048_576,
-  /** Contents whose blocks one node holds; other members get at most half of the free places. */
+  /** Pinned contents per node. Other members get at most half of the free slots. */
   blockPins: 32_768,
-  /** A member's signed statement on whether it wants a content kept. */
+  /** A member's signed statement that pins or unpins a content. */
   keepStatementBytes: 256,
-  /** Remembered statements of one member that a content may be deleted. */
+  /** Stored unpin statements per member. */
   removalStatements: 4_096,
-  /** Members' statements sent along with one content. */
+  /** Pin and unpin statements that accompany one content. */
   statementsPerContent: 64,
   blockFrameBytes: 65_536,
-  /** Blocks in one request, which is what a reader holds in memory. */
+  /** Blocks per request. This bounds the memory that a reader uses. */
   blockWants: 4,
-  /** A stored value: candidates of up to 16 authors, or a certificate. */
+  /** A DHT value: either the candidate records of up to 16 authors, or a certificate. */
   recordBytes: 131_072,
   candidateBytes: 4_096,
   /** The record that names the leader. */
@@ -161,40 +176,49 @@ export const LIMITS = {
   candidates: 16,
   recordStoreBytes: 256 * 1_048_576,
   recordStoreRecords: 262_144,
-  /** Extra room for key certificates, roster entries and heads, which no other record can take. */
+  /** Extra capacity that is reserved for key certificates, roster entries and leader records. */
   reservedStoreBytes: 64 * 1_048_576,
   reservedStoreRecords: 65_536,
-  /** Signatures that a holder can repeat after their records were evicted from the store. */
+  /**
+   * Signatures that a holder keeps, so that it can return them after their DHT records were
+   * evicted.
+   */
   answers: 1_048_576,
   /** The signed record of one version at an address. */
   versionBytes: 4_096,
-  /** Versions that one host writes at once, and then one each so many ms. */
+  /**
+   * The rate limit for one host's writes: a burst of this many versions, then one per
+   * `versionEveryMs`.
+   */
   versionBurst: 10_000,
   versionEveryMs: 5,
-  /** Open versions that one version merges. */
+  /** Concurrent heads that one version can merge. */
   versionParents: 64,
-  /** All version records of a cluster, on each host. */
+  /** All version records of the cluster. Every host stores them all. */
   versionStoreBytes: 4 * 1_024 * 1_048_576,
-  /** Contents of versions up to `contentBytes` each, on each host. */
+  /** The total size per host of version contents that are at most `contentBytes` each. */
   versionContentBytes: 8 * 1_024 * 1_048_576,
-  /** Copies of a record in the cluster. */
+  /** The replication factor of DHT records. */
   replication: 5,
-  /** Room for a message to sign in hex. */
+  /** A JSON request body. It must fit a hex-encoded message to sign. */
   controlBodyBytes: 2 * SIGN_MESSAGE_BYTES + 65_536,
-  /** A JSON answer. 1,024 sessions of 16 parties with all their events take half of it. */
+  /**
+   * A JSON response. The largest, 1,024 sessions of 16 participants with all events, needs half of
+   * it.
+   */
   controlAnswerBytes: 256 * 1_048_576,
   controlHeaderMs: 5_000,
   controlBodyMs: 15_000,
-  /** Longest timer of Node.js, 24.8 days; it fires at once for a longer one. */
+  /** The longest timeout that Node.js supports (24.8 days). A longer one fires immediately. */
   timerMs: 2 ** 31 - 1,
-  /** Content inside a JSON answer, where it takes twice its size. */
+  /** Content that is returned inside a JSON response, where its encoding doubles its size. */
   jsonContentBytes: 4 * 1_048_576,
-  /** Log lines that standard error has not accepted yet. */
+  /** Buffered log output that has not been written to standard error yet. */
   logWaitingBytes: 1_048_576,
   subscriberQueue: 1_024,
   eventHistory: 4_096,
-  /** Longest path of a Unix socket on Linux. */
+  /** The longest path of a Unix socket on Linux. */
   socketPathBytes: 107,
-  /** Earlier backends that `bzzz backend` can go back to. */
+  /** Previous backend selections that `bzzz backend` can roll back to. */
   switchHistory: 16,
 } as const;

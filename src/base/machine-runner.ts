@@ -1,32 +1,32 @@
 /**
- * Runs a pure machine of an election or a session: one input at a time, with its effects in order.
- * The next effect must not start before the one before has finished, so that nothing is sent before
- * it is on disk.
+ * The event loop for a pure state machine, such as the election or a signing session. It feeds the
+ * machine one input at a time and performs the resulting effects in order. An effect starts only
+ * after the previous one has finished, so a message is never sent before the state behind it is on
+ * disk.
  * @module
  */
 
-/** What a machine returns for an input. */
+/** The result of one transition. */
 export interface Step<S, E> {
   readonly state: S;
   readonly effects: readonly E[];
 }
 
-/** Inputs that may wait, unless the caller of {@link MachineRunner.feed} says otherwise. */
+/** The default limit on queued inputs. */
 const QUEUE = 1_024;
 
-/** The machine, and how its effects are carried out. */
 export interface RunnerDeps<S, I, E> {
   readonly step: (state: S, input: I) => Step<S, E>;
-  /** Carries out one effect. If it returns an input, the machine gets that before all that wait. */
+  /** Performs one effect. If it returns an input, that input is handled before any queued ones. */
   readonly perform: (effect: E) => I | undefined | Promise<I | undefined>;
-  /** Called if the machine or an effect throws. The runner is closed then. */
+  /** Called if the machine or an effect throws. By then the runner has been closed. */
   readonly onCrash: (error: unknown) => void;
 }
 
 /** Owns the state of one machine. */
 export class MachineRunner<S, I extends object, E> {
   readonly #deps: RunnerDeps<S, I, E>;
-  /** Inputs that effects returned, and those of {@link feedFirst}. */
+  /** Priority inputs, which come from effects and from {@link feedFirst}. */
   readonly #urgent: I[] = [];
   readonly #queue: I[] = [];
   #state: S;
@@ -35,7 +35,7 @@ export class MachineRunner<S, I extends object, E> {
   #work: Promise<void> | undefined;
   #dropped = 0;
 
-  /** @param held inputs wait until {@link begin} is called. */
+  /** @param held if true, inputs are queued until {@link begin} is called. */
   constructor(state: S, deps: RunnerDeps<S, I, E>, held = false) {
     this.#state = state;
     this.#deps = deps;
@@ -50,24 +50,27 @@ export class MachineRunner<S, I extends object, E> {
     return this.#closed;
   }
 
-  /** Number of inputs dropped because too many were waiting (P3). */
+  /** The number of inputs that were dropped because the queue was full (P3). */
   get dropped(): number {
     return this.#dropped;
   }
 
-  /** Number of waiting inputs. */
+  /** The number of queued inputs. */
   get waiting(): number {
     return this.#queue.length;
   }
 
-  /** Continues from a step that was taken elsewhere, such as a state read from disk. */
+  /** Starts from a step that was computed elsewhere, such as a state restored from disk. */
   begin({ state, effects }: Step<S, E>): void {
     this.#state = state;
     this.#run(() => effects);
     this.drain();
   }
 
-  /** Handles an input, at once if none is being handled. @returns false if it was dropped. */
+  /**
+   * Queues an input, and handles it immediately if the runner is idle.
+   * @returns false if it was dropped.
+   */
   feed(input: I, limit: number = QUEUE): boolean {
     if (this.#closed) return false;
     if (this.#queue.length >= limit) {
@@ -79,24 +82,23 @@ export class MachineRunner<S, I extends object, E> {
     return true;
   }
 
-  /** Handles an input before all that wait. */
+  /** Handles an input before all queued ones. */
   feedFirst(input: I): void {
     if (this.#closed) return;
     this.#urgent.unshift(input);
     this.drain();
   }
 
-  /** Takes the next input, if there is one. */
   protected next(): I | undefined {
     return this.#urgent.shift() ?? this.#queue.shift();
   }
 
-  /** Called when no more can be done now: no input waits, or an effect is not finished yet. */
+  /** A hook for subclasses. Called when the queue is empty or an asynchronous effect is pending. */
   protected paused(): void {}
 
-  /** Handles all that {@link next} has. */
+  /** Handles inputs until {@link next} returns none or an effect has to be awaited. */
   protected drain(): void {
-    // If no effect has to be awaited, a whole exchange runs without leaving this loop.
+    // If all effects are synchronous, a complete exchange runs without leaving this loop.
     while (!this.#busy && !this.#closed) {
       const input = this.next();
       if (input === undefined) break;
@@ -109,7 +111,7 @@ export class MachineRunner<S, I extends object, E> {
     if (!this.#closed) this.paused();
   }
 
-  /** Drops waiting inputs. Resolves when the running effect has ended. */
+  /** Drops all queued inputs. Resolves when the current effect has finished. */
   async close(): Promise<void> {
     this.#closed = true;
     this.#queue.length = 0;
@@ -118,7 +120,7 @@ export class MachineRunner<S, I extends object, E> {
   }
 
   protected crash(error: unknown): void {
-    // After the end, a failure of work that was still running has no effect.
+    // Ignore failures of effects that were still running when the runner was closed.
     if (this.#closed) return;
     this.#work = undefined;
     void this.close();
@@ -148,7 +150,7 @@ export class MachineRunner<S, I extends object, E> {
     this.drain();
   }
 
-  /** @returns undefined if there was nothing to await. */
+  /** @returns undefined if all effects completed synchronously. */
   #perform(effects: readonly E[], from: number): Promise<void> | undefined {
     for (let i = from; i < effects.length && !this.#closed; i++) {
       const done = this.#deps.perform(effects[i] as E);

@@ -1,12 +1,13 @@
 /**
- * Takes a stream apart into portions of a wanted size, whatever the size of its parts.
+ * A buffered reader. It returns chunks of a requested size from a byte stream, whatever the sizes
+ * in which the stream delivers them.
  * @module
  */
 
-/** Reads the stream once, and only as far as it is asked for. */
+/** Consumes the stream lazily. Errors from the stream propagate to the caller of each method. */
 export class Portions {
   readonly #parts: AsyncIterator<Uint8Array>;
-  /** Read, and not taken yet. */
+  /** Bytes that were read from the stream but not consumed yet. */
   #waiting: Uint8Array[] = [];
   #length = 0;
 
@@ -14,12 +15,12 @@ export class Portions {
     this.#parts = parts[Symbol.asyncIterator]();
   }
 
-  /** The next `size` bytes, which stay; fewer at the end. @throws what the stream throws. */
+  /** Returns the next `size` bytes without consuming them, or fewer at the end of the stream. */
   async peek(size: number): Promise<Uint8Array> {
     while (this.#length < size) {
       const { value, done } = await this.#parts.next();
       if (done === true) break;
-      // Copied, because a stream may reuse its buffer for the next part.
+      // Copy the bytes, because a stream may reuse its buffer for the next part.
       this.#waiting.push(new Uint8Array(value));
       this.#length += value.length;
     }
@@ -29,7 +30,7 @@ export class Portions {
     return (this.#waiting[0] ?? first).subarray(0, size);
   }
 
-  /** The next `size` bytes; fewer at the end. @throws what the stream throws. */
+  /** Consumes and returns the next `size` bytes, or fewer at the end of the stream. */
   async take(size: number): Promise<Uint8Array> {
     const taken = await this.peek(size);
     this.#length -= taken.length;
@@ -38,12 +39,11 @@ export class Portions {
     return taken;
   }
 
-  /** Whether everything was taken. @throws what the stream throws. */
   async isAtEnd(): Promise<boolean> {
     return (await this.peek(1)).length === 0;
   }
 
-  /** What was not taken, in parts as they come. */
+  /** Yields all remaining bytes as they arrive, and then closes the stream. */
   async *rest(): AsyncGenerator<Uint8Array> {
     try {
       for (let part = this.#waiting.shift(); part !== undefined; part = this.#waiting.shift()) {
@@ -60,7 +60,7 @@ export class Portions {
     }
   }
 
-  /** To be called by whoever reads no further. */
+  /** Closes the stream. Call it if you stop reading before the end. */
   async close(): Promise<void> {
     await this.#parts.return?.();
   }

@@ -1,20 +1,21 @@
 /**
- * The interfaces through which components reach the outside: clock, randomness, disk, network, log.
- * `src/node` implements them, tests and the simulators replace them. Pure state machines use none
- * of them except `Signer`.
+ * The interfaces through which components reach the outside world: clock, randomness, disk, network
+ * and log (the ports of a hexagonal architecture). `src/system`, `src/storage` and `src/net`
+ * implement them, and tests and simulators substitute their own. Pure state machines use only
+ * `Signer`.
  * @module
  */
 import type { Millis, PeerId } from './brands.ts';
 import type { Topic } from './budgets.ts';
 
-/** Stops a timer; harmless when it has fired. */
+/** Cancels a timer or removes a listener. It is safe to call after the timer has fired. */
 export type Cancel = () => void;
 
-/** Time. No safety property may depend on it. */
+/** The source of time. No safety property may depend on it. */
 export interface Clock {
-  /** Wall clock in ms since 1970; for display and records only. */
+  /** Wall-clock time in ms since 1970. Use it only for display and timestamps. */
   wallMs(): number;
-  /** Monotonic time in ms; for all durations and deadlines. */
+  /** Monotonic time in ms. Use it for all durations and deadlines. */
   now(): Millis;
   /** Calls `fn` once after `ms`. The timer does not keep the process alive. */
   after(ms: number, fn: () => void): Cancel;
@@ -25,7 +26,7 @@ export interface Random {
   bytes(length: number): Uint8Array;
 }
 
-/** With `sync`, a write resolves only after the bytes are on the disk. */
+/** With `sync`, a write resolves only after the data has been flushed to disk (fsync). */
 export interface WriteOptions {
   readonly sync?: boolean;
 }
@@ -35,27 +36,29 @@ export type KeyValueOp =
   | { readonly type: 'del'; readonly key: string };
 
 /**
- * A namespace of the embedded store. Keys are text without `!`. Writes take effect in the order of
- * the calls.
+ * A namespace of the embedded key-value store. Keys must not contain `!`. Writes take effect in
+ * call order.
  */
 export interface KeyValue {
   get(key: string): Promise<Uint8Array | undefined>;
   put(key: string, value: Uint8Array, options?: WriteOptions): Promise<void>;
   del(key: string, options?: WriteOptions): Promise<void>;
-  /** Atomic: after a crash either all operations took effect or none. */
+  /**
+   * Applies the operations atomically: after a crash, either all of them took effect or none did.
+   */
   batch(ops: readonly KeyValueOp[], options?: WriteOptions): Promise<void>;
   /**
-   * Pairs in key order, of all keys that begin with `prefix`.
-   * @param from leaves out those that sort before it.
+   * Yields the entries whose key starts with `prefix`, in key order.
+   * @param from skips keys that sort before it.
    */
   entries(prefix?: string, from?: string): AsyncIterable<readonly [string, Uint8Array]>;
-  /** A namespace below this one. */
+  /** Returns a nested namespace. */
   sub(name: string): KeyValue;
 }
 
 /**
- * Signs and opens envelopes with the node's identity key. Synchronous, so that a pure machine may
- * hold one as an injected function.
+ * Signs with the node's identity key. Signing is synchronous, so that pure state machines can use
+ * it.
  */
 export interface Signer {
   readonly peerId: PeerId;
@@ -63,19 +66,19 @@ export interface Signer {
   seal(domain: string, payload: Uint8Array): Uint8Array;
 }
 
-/** Handles a direct message. If it was a `request`, the returned bytes are the answer. */
+/** Handles a direct message. For a `request`, the returned bytes are the response. */
 export type DirectHandler = (from: PeerId, body: Uint8Array) => Promise<Uint8Array | undefined>;
 
 /**
- * Handles a note. Runs synchronously, before any frame that arrived later. It must be quick, and
- * may throw nothing but BAD_MESSAGE, which resets the stream.
+ * Handles a note (see {@link Direct.note}). It runs synchronously, before any frame that arrived
+ * later, so it must be fast. It may throw only BAD_MESSAGE, which resets the stream.
  */
 export type NoteHandler = (from: PeerId, body: Uint8Array) => void;
 
 /**
- * Messages between two members over one long-lived stream. They are acknowledged, sent again after
- * a reconnect, delivered once, and queued up to a limit. Notes use the same stream without any of
- * these guarantees.
+ * Point-to-point messaging between members, over one long-lived stream per peer. Messages are
+ * acknowledged, retransmitted after a reconnect, deduplicated, and queued up to a limit. Notes are
+ * best-effort messages on the same stream, with none of these guarantees.
  */
 export interface Direct {
   /**
@@ -85,27 +88,34 @@ export interface Direct {
   send(to: PeerId, topic: string, body: Uint8Array, ttlMs?: number): Promise<void>;
   /** @throws PEER_UNREACHABLE, TIMEOUT, or the error that the peer's handler threw. */
   request(to: PeerId, topic: Topic, body: Uint8Array, timeoutMs?: number): Promise<Uint8Array>;
-  /** Sets the only handler of a topic. It gets only messages within the topic's budget. */
+  /**
+   * Registers the only handler of a topic. It receives only messages within the topic's size and
+   * rate limits.
+   */
   handle(topic: Topic, handler: DirectHandler): void;
   /**
-   * Sends a message that is useless when late, such as a heartbeat or a vote. It is written to the
-   * open stream or dropped; never queued and never sent again. At most `LIMITS.noteBytes`. May
-   * arrive before a message that was sent earlier.
+   * Sends a best-effort message that is useless if late, such as a heartbeat or a vote. It is
+   * written to the open stream or dropped, and never queued or retransmitted. It may overtake
+   * earlier messages, and is limited to `LIMITS.noteBytes`.
    * @returns false if it was dropped.
    */
   note(to: PeerId, topic: string, body: Uint8Array): boolean;
-  /** Sets the only handler of a topic. Notes of topics without a handler are ignored. */
+  /** Registers the only note handler of a topic. Notes for topics without a handler are ignored. */
   onNote(topic: Topic, handler: NoteHandler): void;
-  /** Members with an open stream. */
+  /** Returns the members to which a stream is open. */
   connected(): readonly PeerId[];
   /**
-   * Calls back when the first stream to a member opens and, without delay, when the last one is
-   * lost. The kernel of a killed process closes its sockets at once, so its peers learn of it here.
+   * Calls `listener` when the first stream to a member opens, and immediately when the last one
+   * closes. The kernel closes the sockets of a killed process, so this detects a crash without a
+   * timeout.
    */
   onPeer(listener: (peer: PeerId, live: boolean) => void): Cancel;
 }
 
-/** Messages to all members. They may be lost, reordered or repeated: use them only as hints. */
+/**
+ * Broadcast to all members. Messages may be lost, reordered or duplicated, so use them only as
+ * hints.
+ */
 export interface Gossip {
   publish(topic: string, body: Uint8Array): Promise<void>;
   /** `accept` decides whether this node forwards the message to others; it must be fast. */
@@ -116,7 +126,10 @@ export interface Gossip {
   ): void;
 }
 
-/** Log levels: error = an operator has to act; warn = degraded; info = life cycle; debug = rest. */
+/**
+ * Structured logging. `error` means that an operator must act, `warn` that service is degraded, and
+ * `info` marks lifecycle events. Everything else is `debug`.
+ */
 export interface Logger {
   error(fields: object, message: string): void;
   warn(fields: object, message: string): void;
@@ -132,7 +145,7 @@ export interface Env {
   readonly log: Logger;
 }
 
-/** A part of the daemon that is started and stopped in a fixed order. */
+/** A component that the daemon starts and stops in a fixed order. */
 export interface Service {
   readonly name: string;
   start(): Promise<void>;

@@ -9,7 +9,7 @@ export type QueueItem<T> =
   | { readonly kind: 'item'; readonly value: T }
   | { readonly kind: 'lagged'; readonly missed: number };
 
-/** First in, first out; iterate to consume, `close` to end. */
+/** A FIFO queue. Iterate over it to consume items, and call `close` to end the iteration. */
 export class BoundedQueue<T> implements AsyncIterable<QueueItem<T>> {
   readonly #limit: number;
   #items: T[] = [];

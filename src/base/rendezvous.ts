@@ -1,22 +1,28 @@
 /**
- * Rendezvous hashing (Thaler and Ravishankar, 1998). All hosts compute the same order of the same
- * peers for a subject, so they agree without a message on who stores a block, runs a job or drives
- * a signature. The order differs from subject to subject, and when one peer leaves, the others keep
- * theirs. Pure.
+ * Rendezvous hashing (Thaler and Ravishankar, 1998). Every host computes the same ranking of peers
+ * for a given subject, so hosts agree without messages on who stores a block, runs a job or
+ * coordinates a signature. Each subject has a different ranking, and removing a peer does not
+ * reorder the others.
  * @module
  */
 import type { PeerId } from './brands.ts';
 import { compareBytes, taggedHash, utf8Bytes } from './bytes.ts';
 
-/** The parameters of one purpose. They must never change, or hosts of two versions disagree. */
+/**
+ * The parameters of one use of the ranking. They must never change, or hosts that run different
+ * versions would disagree.
+ */
 export interface Ranking {
-  /** Domain tag of the hash. Each purpose has its own, so that no peer is first for all of them. */
+  /**
+   * The domain tag of the hash. Each use has its own, so that the same peer does not rank first in
+   * all of them.
+   */
   readonly tag: string;
   /** Whether the smallest or the greatest hash comes first. */
   readonly first: 'smallest' | 'greatest';
 }
 
-/** `peers` in their order for `subject`. */
+/** Returns `peers` in rank order for `subject`. */
 export function rankPeers(
   { tag, first }: Ranking,
   subject: Uint8Array,

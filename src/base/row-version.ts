@@ -1,14 +1,14 @@
 /**
- * Recognises rows of the embedded store that another version of bzzz wrote. A table must not
- * delete them as damaged: the version that wrote them may run on this data directory again.
+ * Distinguishes corrupt rows in the embedded store from rows that another version of bzzz wrote.
+ * The latter must not be deleted, because that version may run on this data directory again.
  * @module
  */
 import * as dagCbor from '@ipld/dag-cbor';
 
 /**
- * Whether `row`, which the caller failed to read, is intact and of a version other than `known`. If
- * not, it is damaged.
- * @param row DAG-CBOR of a document whose field `v` is its version.
+ * Call this for a row that failed to decode. Returns true if the row is intact and has a version
+ * other than `known`, and false if it is corrupt.
+ * @param row a DAG-CBOR map whose field `v` is its version.
  */
 export function isOfOtherVersion(row: Uint8Array, known: number): boolean {
   let document: unknown;

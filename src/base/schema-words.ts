@@ -1,5 +1,5 @@
 /**
- * Says in words what a schema expects where a value does not fit it. Pure.
+ * Turns a zod validation issue into a short phrase that says what was expected.
  * @module
  */
 import type { z } from 'zod';
@@ -22,13 +22,13 @@ const UNITS: Readonly<Record<string, string>> = {
   string: ' characters',
 };
 
-/** `a`, `a or b`, `a, b or c`. */
+/** Joins words as in `a, b or c`. */
 function orList(words: readonly string[]): string {
   const [last = '', ...before] = [...words].reverse();
   return before.length === 0 ? last : `${before.reverse().join(', ')} or ${last}`;
 }
 
-/** @returns such as `at most 32`, `pem or ssh`, `a whole number`. */
+/** @returns a phrase such as `at most 32`, `pem or ssh` or `a whole number`. */
 export function wantedBy(issue: Issue): string {
   switch (issue.code) {
     case 'invalid_value':

@@ -6,6 +6,6 @@
 
 const PLAIN = /^[\w@%+=:,./-]+$/;
 
-/** `text` as one word of a POSIX shell command, quoted only if necessary. */
+/** Returns `text` as a single POSIX shell argument, quoted only if necessary. */
 export const shellWord = (text: string): string =>
   PLAIN.test(text) ? text : `'${text.replaceAll("'", String.raw`'\''`)}'`;

@@ -1,13 +1,12 @@
 /**
- * Limits concurrent work: a fixed number of tasks run, a fixed number wait, and any further one is
- * turned away.
+ * A counting semaphore with a bounded FIFO queue. A fixed number of tasks run, a fixed number wait,
+ * and further ones are rejected.
  * @module
  */
 
-/** The result of `enter`. A caller that got `in` must call `leave` when its work has ended. */
+/** The result of `acquire`. After `acquired`, the caller must call `release`. */
 export type Entry = 'in' | 'full' | 'gone';
 
-/** A semaphore with a bounded queue; first come, first served. */
 export class Slots {
   readonly #parallel: number;
   readonly #maxWaiting: number;
@@ -19,7 +18,6 @@ export class Slots {
     this.#maxWaiting = maxWaiting;
   }
 
-  /** Number of tasks that run. */
   get inside(): number {
     return this.#inside;
   }
@@ -28,7 +26,10 @@ export class Slots {
     return this.#waiting.size;
   }
 
-  /** Waits for a slot. @param signal ends the wait, with the result `gone`. */
+  /**
+   * Waits for a permit. Returns `aborted` if `signal` aborts first, and `full` if the queue is
+   * full.
+   */
   async enter(signal: AbortSignal): Promise<Entry> {
     if (signal.aborted) return 'gone';
     if (this.#inside < this.#parallel) {
@@ -50,7 +51,7 @@ export class Slots {
     });
   }
 
-  /** Gives the slot to the task that has waited longest, if there is one. */
+  /** Releases a permit, and passes it to the task that has waited longest. */
   leave(): void {
     const [next] = this.#waiting;
     if (next === undefined) {

@@ -1,11 +1,11 @@
 /**
- * Decides which backend serves a component, and lets operators change that while the node runs
- * (`bzzz backend`). Pure. Used by every component with backends: the record store and discovery.
+ * Selects the backend of a component (the record store or peer discovery), and lets operators
+ * change it at run time with `bzzz backend`. `mock` is the embedded local backend, `real` is the
+ * network, and `hybrid` is the network with a fallback to the local backend.
  *
- * An operator sets a backend for all keys or for a percentage of them, undoes the last change, or
- * isolates the component. A request must ask for its backend once and finish on that one, even if
- * the switch changes meanwhile. `mock` is the embedded local backend, `real` the network, `hybrid`
- * the network with a fallback to the local backend.
+ * An operator can select a backend for all keys or for a percentage of them (a gradual rollout),
+ * roll back the last change, or isolate the component from the network. A request must look up its
+ * backend once and finish on it, even if the selection changes in the meantime.
  * @module
  */
 import type { Backend } from './backend-names.ts';
@@ -16,20 +16,19 @@ import type { Cancel } from './ports.ts';
 
 export { BACKENDS, type Backend } from './backend-names.ts';
 
-/** @property percent percentage of the keys that use `backend`, 0 to 100; the others use `mock`. */
+/** A backend selection. `percent` (0 to 100) of the keys use `backend`, and the rest use `mock`. */
 export interface Choice {
   readonly backend: Backend;
   readonly percent: number;
 }
 
-/** The state of a switch. */
 export interface SwitchState {
   readonly chosen: Choice;
   /** Earlier choices, oldest first; at most `LIMITS.switchHistory`. */
   readonly previous: readonly Choice[];
-  /** If true, `mock` serves everything, whatever is chosen. */
+  /** If true, `mock` serves every request, regardless of `chosen`. */
   readonly isolated: boolean;
-  /** Grows by one with every change. */
+  /** Incremented on every change. */
   readonly generation: number;
 }
 
@@ -38,7 +37,6 @@ export type SwitchCommand =
   | { readonly kind: 'rollback' }
   | { readonly kind: 'isolate' };
 
-/** The state before the first command. */
 export const initialState = (chosen: Choice): SwitchState => ({
   chosen,
   previous: [],
@@ -50,15 +48,13 @@ const sameChoice = (a: Choice, b: Choice): boolean =>
   a.backend === b.backend && a.percent === b.percent;
 
 /**
- * The state after a command; the same object if nothing changes.
+ * Applies a command. Returns the same state object if nothing changes.
  *
- * | command  | effect                                                        |
- * | -------- | ------------------------------------------------------------- |
- * | set      | chooses a backend and ends an isolation                       |
- * | isolate  | `mock` serves everything until the next `set` or `rollback`   |
- * | rollback | ends an isolation; without one, undoes the last `set` in force |
+ * - `set` selects a backend and ends isolation.
+ * - `isolate` sends every request to `mock` until the next `set` or `rollback`.
+ * - `rollback` ends isolation or, if the component is not isolated, undoes the last `set`.
  *
- * @throws BAD_REQUEST for a percentage outside 0 to 100, CONFLICT when nothing is left to undo.
+ * @throws BAD_REQUEST for a percentage outside 0 to 100, and CONFLICT if there is nothing to undo.
  */
 export function step(state: SwitchState, command: SwitchCommand): SwitchState {
   const generation = state.generation + 1;
@@ -94,15 +90,15 @@ function requirePercent(percent: number): void {
 
 const BUCKETS = 100;
 
-/** The bucket of a key, 0 to 99. It depends only on the key, so it is the same on every host. */
+/** Hashes a key to a bucket from 0 to 99. The result is the same on every host. */
 export function bucketOf(key: string): number {
   const hash = sha256(utf8Bytes(key));
   return new DataView(hash.buffer, hash.byteOffset).getUint32(0) % BUCKETS;
 }
 
 /**
- * The backend that serves `key`. A higher percentage only moves keys to the chosen backend, a lower
- * one only moves them away.
+ * Returns the backend that serves `key`. Raising the percentage only moves keys to the chosen
+ * backend, and lowering it only moves them away.
  */
 export function backendFor(state: SwitchState, key: string): Backend {
   const { backend, percent } = state.chosen;
@@ -110,11 +106,11 @@ export function backendFor(state: SwitchState, key: string): Backend {
   return percent === 100 || bucketOf(key) < percent ? backend : 'mock';
 }
 
-/** The backend of requests without a key. */
+/** Returns the backend for requests that have no key. */
 export const mainBackend = ({ isolated, chosen }: SwitchState): Backend =>
   isolated || chosen.percent === 0 ? 'mock' : chosen.backend;
 
-/** A change of a switch, for the event log. */
+/** Describes a state change, for the event log. */
 export interface SwitchChange {
   readonly component: string;
   readonly command: SwitchCommand['kind'];
@@ -122,7 +118,7 @@ export interface SwitchChange {
   readonly after: SwitchState;
 }
 
-/** The switch of one component: its state, and listeners for changes. */
+/** Holds the backend selection of one component and notifies listeners of changes. */
 export class Switch {
   readonly component: string;
   readonly #listeners = new Set<(change: SwitchChange) => void>();
@@ -138,12 +134,15 @@ export class Switch {
     return this.#state;
   }
 
-  /** The backend that serves `key`. Call it once per request. */
+  /** Returns the backend that serves `key`. Call it once per request. */
   backendFor(key: string): Backend {
     return backendFor(this.#state, key);
   }
 
-  /** Takes effect for all requests that begin after it returns. @throws as {@link step}. */
+  /**
+   * Applies a command, which affects all requests that start afterwards. Throws the same errors as
+   * {@link step}.
+   */
   apply(command: SwitchCommand): SwitchState {
     const before = this.#state;
     const after = step(before, command);
@@ -154,7 +153,7 @@ export class Switch {
     return after;
   }
 
-  /** Calls back on each change, before `apply` returns. The listener must not throw. */
+  /** Calls `listener` on each change, before `apply` returns. The listener must not throw. */
   onChange(listener: (change: SwitchChange) => void): Cancel {
     const own = (change: SwitchChange): void => listener(change);
     this.#listeners.add(own);

@@ -1,5 +1,5 @@
 /**
- * Says in words what a system error means, such as `ENOSPC`. Pure.
+ * Translates system error codes, such as `ENOSPC`, into explanations and hints for operators.
  * @module
  */
 
@@ -31,7 +31,7 @@ const WORDS: Readonly<Record<string, string>> = {
   ETIMEDOUT: 'no answer came',
 };
 
-/** What helps against errors of disks and files, where it does not depend on the place. */
+/** Hints for file system errors that apply to any path. */
 const ADVICE: Readonly<Record<string, string>> = {
   EACCES: 'run it as a user who may do that, or name another path',
   EDQUOT: 'make room, or name another path',
@@ -58,8 +58,9 @@ const isKnown = (thrown: unknown): thrown is SystemError =>
   Object.hasOwn(WORDS, thrown.code);
 
 /**
- * @param said what the reader knows already: a path or address in it is not repeated.
- * @returns such as `/srv/x: the disk is full`; undefined for anything but a known system error.
+ * Explains a system error, as in `/srv/x: the disk is full`. Returns undefined for unknown errors.
+ * @param context text that is shown with the result. A path or address that it contains is not
+ * repeated.
  */
 export function systemReason(thrown: unknown, said = ''): string | undefined {
   if (!isKnown(thrown)) return undefined;

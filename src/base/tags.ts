@@ -1,33 +1,31 @@
 /**
- * Feature tags, which let hosts of different versions work in one cluster. Each host announces a
- * tag for every message format that was added after the first release. A host must not send a
- * format to a peer that did not announce its tag.
+ * Feature negotiation, which lets hosts that run different versions work in one cluster. Each host
+ * announces a tag for every message format that was added after the first release. A host must not
+ * send a format to a peer that has not announced its tag.
  *
- * | tag       | a host that announces it                                                 |
- * | --------- | ------------------------------------------------------------------------ |
- * | `wire/2`  | skips unknown fields in messages, except for those listed in `must`      |
- * | `keys/2`  | reads certificates of form 3 and key proposals `v: 2`, and answers the   |
- * |           | topic `mpc/change`                                                       |
- * | `jobs/2`  | answers, as the leader, whether a member owns a job (`jobs/owner`)       |
- * | `rm/1`    | accepts members' statements on whether they want a large content kept,   |
- * |           | and deletes content that no member wants                                 |
- * | `relay/1` | passes on connections between two members that cannot dial each other,   |
- * |           | and takes such connections                                               |
- * | `audit/1` | remembers the seals of members' audit logs (`audit/seal`), and gives     |
- * |           | each member its own back (`audit/seals`)                                 |
- * | `dial/1`  | dials a member that asks for it, to tell it whether it can be reached    |
- * | `echo/1`  | answers announcements that name it (`announce/heard`)                    |
- * | `versions/1` | keeps the versions at addresses, and exchanges them (`versions/…`)    |
- * | `registry/1` | says what it heard last of a member (`announce/ask`)                  |
- * | `sessions/1` | stores what parties left of key sessions (records `/ucxl/t/…`)        |
- * | `forms/1` | reads what it signs, also from `shown` in proposals, and checks which    |
- * |           | forms of messages a key may sign; gets messages above 1 MiB in pieces    |
- * | `forms/2` | knows the rule limits `purpose`, `extension`, `sub`, `command`, `source` |
- * | `keys/3`  | follows the key history rule: answers `mpc/key-state`, pages `mpc/certs` |
- * |           | by key id, and checks the `link` that a proposal names                   |
- * | `checkpoints/1` | signs and returns checkpoints of version feeds (`versions/follow`) |
- * | `meta/1`  | reads the requester's note (`meta`) beside a signing proposal            |
+ * A host that announces a tag does the following:
  *
+ * - `wire/2`: ignores unknown message fields, except those listed in `must`.
+ * - `keys/2`: reads version 3 key certificates and `v: 2` key proposals, and serves `mpc/change`.
+ * - `jobs/2`: as leader, confirms whether a member owns a job (`jobs/owner`).
+ * - `rm/1`: accepts members' pin and unpin statements for large content, and deletes content that
+ *   no member has pinned.
+ * - `relay/1`: relays connections between two members that cannot dial each other, and accepts
+ *   relayed connections.
+ * - `audit/1`: stores other members' audit log checkpoints (`audit/seal`) and returns them on
+ *   request (`audit/seals`).
+ * - `dial/1`: dials a member back on request, to test whether that member is reachable.
+ * - `echo/1`: acknowledges gossip announcements that name it (`announce/heard`).
+ * - `versions/1`: stores and replicates versioned content (`versions/…`).
+ * - `registry/1`: returns the last announcement that it received from a member (`announce/ask`).
+ * - `sessions/1`: stores the participants' traces of key sessions (records under `/ucxl/t/…`).
+ * - `forms/1`: parses the messages that it signs, including a preimage (`shown`) in the proposal,
+ *   enforces a key's allowed message formats, and receives messages above 1 MiB in chunks.
+ * - `forms/2`: knows the rule constraints `purpose`, `extension`, `sub`, `command` and `source`.
+ * - `keys/3`: follows the key history rule. It serves `mpc/key-state`, pages `mpc/certs` by key id,
+ *   and checks the `link` that a proposal names.
+ * - `checkpoints/1`: signs and returns checkpoints of version feeds (`versions/follow`).
+ * - `meta/1`: reads the requester's note (`meta`) that accompanies a signing proposal.
  * @module
  */
 import type { PeerId } from './brands.ts';
@@ -54,23 +52,25 @@ export const TAGS = [
 
 export type Tag = (typeof TAGS)[number];
 
-/** Which members support a tag, by their newest announcements. */
+/** Reports which members support a tag, according to their latest announcements. */
 export interface TagSupport {
-  /** Always true for this host; false for a host without an announcement. */
+  /** Always true for this host, and false for a host that has not announced itself. */
   supports(peer: PeerId, tag: Tag): boolean;
-  /** Whether every member does. To be asked before sending over gossip, which reaches all. */
+  /**
+   * Whether every member supports the tag. Check this before publishing over gossip, which reaches
+   * all members.
+   */
   allSupport(tag: Tag): boolean;
 }
 
-/** The dependencies of {@link tagSupport}. */
 export interface TagSupportDeps {
   readonly self: PeerId;
   readonly members: () => Iterable<PeerId>;
-  /** The tags in a member's newest announcement; undefined if there is none. */
+  /** Returns the tags in a member's latest announcement, or undefined if there is none. */
   readonly announced: (peer: PeerId) => readonly string[] | undefined;
 }
 
-/** Reads the announcements at every call, because a host may restart with another version. */
+/** Reads the announcements on every call, because a host may restart with a different version. */
 export function tagSupport({ self, members, announced }: TagSupportDeps): TagSupport {
   const supports = (peer: PeerId, tag: Tag): boolean =>
     peer === self || (announced(peer)?.includes(tag) ?? false);

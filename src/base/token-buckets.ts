@@ -1,6 +1,6 @@
 /**
- * Limits how often something may happen, for each name: `burst` times at once, then once each
- * `everyMs`. Time is monotonic.
+ * Token bucket rate limiting, with one bucket per name. A bucket holds up to `burst` tokens and
+ * gains one every `everyMs` of monotonic time.
  * @module
  */
 import { BoundedMap } from './bounded.ts';
@@ -16,19 +16,18 @@ interface Bucket {
   readonly at: Millis;
 }
 
-/** One bucket for each name. */
 export class TokenBuckets {
-  /** The name whose last request is oldest is forgotten first. */
+  /** When there are too many buckets, the least recently used one is dropped. */
   readonly #buckets: BoundedMap<string, Bucket>;
 
-  /** @param limit most names. */
+  /** @param limit the maximum number of buckets. */
   constructor(limit: number) {
     this.#buckets = new BoundedMap(limit);
   }
 
   /**
-   * Takes one token, or `count` of them, `burst` at most.
-   * @returns 0 when they were there, else the ms until they are.
+   * Takes `count` tokens if they are available. `count` must not exceed `burst`.
+   * @returns 0 on success, or else the time in ms until enough tokens are available.
    */
   take(name: string, rate: Rate, now: Millis, count = 1): number {
     const tokens = this.#tokens(name, rate, now);
@@ -37,8 +36,8 @@ export class TokenBuckets {
   }
 
   /**
-   * Takes tokens whether they are there or not, which may leave the bucket in debt.
-   * @returns the ms until the debt is paid.
+   * Takes `count` tokens unconditionally, which may leave a negative balance.
+   * @returns the time in ms until the balance is back at zero.
    */
   spend(name: string, rate: Rate, now: Millis, count: number): number {
     const tokens = this.#tokens(name, rate, now) - count;

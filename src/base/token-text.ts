@@ -1,13 +1,13 @@
 /**
- * The string that gives a program access to a host's control API:
+ * Formats and parses access tokens for a host's control API:
  *
  * ```
  * bzzz-token1.<id>.<secret>.<pin>.<host:port,...>
  * ```
  *
- * `<id>.<secret>` is what a request carries behind `Authorization: Bearer`. The pin is the SHA-256
- * of the host's public TLS key in base64, as `curl --pinnedpubkey` takes it: a client compares it
- * before it sends anything, so it needs no certificate authority. Runs in browsers too.
+ * A request sends `<id>.<secret>` as its bearer credential. The pin is the base64 SHA-256 hash of
+ * the host's TLS public key, in the format of `curl --pinnedpubkey`. A client checks the pin before
+ * it sends anything, so it needs no certificate authority. This file also runs in browsers.
  * @module
  */
 import { BzzzError } from './errors.ts';
@@ -16,7 +16,7 @@ export interface TokenText {
   readonly id: string;
   readonly secret: string;
   readonly pin: string;
-  /** Where the host that made it listens, as `host:port`. */
+  /** The addresses of the issuing host, each as `host:port`. */
   readonly endpoints: readonly string[];
 }
 
@@ -27,7 +27,7 @@ const BEARER = /^([0-9a-f]{16})\.([A-Za-z0-9_-]{43})$/;
 export const formatToken = ({ id, secret, pin, endpoints }: TokenText): string =>
   [PREFIX, id, secret, pin, endpoints.join(',')].join('.');
 
-/** @throws BAD_REQUEST that does not repeat the text. */
+/** @throws BAD_REQUEST. The error does not include the text, which may contain a secret. */
 export function parseToken(text: string): TokenText {
   const [first = '', ...others] = text.trim().split(',');
   const [, id = '', secret = '', pin = '', endpoint = ''] = PARTS.exec(first) ?? [];
@@ -40,20 +40,20 @@ export function parseToken(text: string): TokenText {
   return { id, secret, pin, endpoints: [endpoint, ...others] };
 }
 
-/** What a request carries. */
+/** Returns the credential for the `Authorization: Bearer` header. */
 export const bearerOf = ({ id, secret }: Pick<TokenText, 'id' | 'secret'>): string =>
   `${id}.${secret}`;
 
-/** The part of a bearer that is not secret. */
+/** Returns the token id, which is not secret, from a bearer credential. */
 export const idOfBearer = (bearer: string): string => bearer.slice(0, bearer.indexOf('.'));
 
 /**
- * Request header with the comma-separated ids of the tokens under which a write was queued, sent by
- * a program that delivers the write with another token.
+ * The request header that a client sends when it delivers a queued write with a different token. It
+ * lists the ids of the tokens under which the write was queued, separated by commas.
  */
 export const QUEUED_BY_HEADER = 'x-bzzz-queued-by';
 
-/** Undefined for what is no bearer. */
+/** Returns undefined if `text` is not a well-formed bearer credential. */
 export function parseBearer(text: string): Pick<TokenText, 'id' | 'secret'> | undefined {
   const [, id, secret] = BEARER.exec(text) ?? [];
   return id === undefined || secret === undefined ? undefined : { id, secret };

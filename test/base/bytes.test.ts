@@ -1,4 +1,4 @@
-/** Encodings of bytes that other programs have to read. */
+/** Tests byte encodings that other programs must be able to read. */
 import { describe, expect, it } from 'vitest';
 import { toHex, varintBytes } from '../../src/base/bytes.ts';
 
@@ -12,7 +12,7 @@ describe('an unsigned varint', () => {
     [300, 'ac02'],
     [16_384, '808001'],
     [2 ** 31, '8080808008'],
-  ])('of %i has the bytes that the specification gives', (n, hex) => {
+  ])('encodes %i as in the specification', (n, hex) => {
     expect(toHex(varintBytes(n))).toBe(hex);
   });
 });

@@ -1,3 +1,4 @@
+/** Tests the DAG-CBOR codec, the byte helpers and forward-compatible message schemas. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
@@ -9,12 +10,12 @@ const good = { v: 1 as const, n: 7, b: Uint8Array.of(1, 2, 3, 4) };
 const badMessage = expect.objectContaining({ code: 'BAD_MESSAGE' });
 
 describe('the DAG-CBOR codec', () => {
-  it('decodes what it encoded, and encodes equal objects alike, whatever the order of keys', () => {
+  it('round-trips a value, and ignores key order when encoding', () => {
     expect(decode('x', schema, encode(good), 100)).toEqual(good);
     expect(encode({ b: good.b, n: 7, v: 1 })).toEqual(encode(good));
   });
 
-  it('refuses excess size, unknown fields, wrong lengths and wrong types, and names the field', () => {
+  it('rejects oversized input, unknown fields, wrong lengths and wrong types, naming the field', () => {
     expect(() => decode('thing', schema, encode(good), 5)).toThrow(
       /thing: too large \(\d+ bytes, at most 5\)/,
     );
@@ -25,7 +26,7 @@ describe('the DAG-CBOR codec', () => {
     expect(() => decode('x', schema, encode({ ...good, n: -1 }), 100)).toThrow(/x: n: /);
   });
 
-  it('refuses non-canonical CBOR, so that a value has only one encoding', () => {
+  it('rejects non-canonical CBOR, so that a value has only one encoding', () => {
     // {"v":1} with the integer in two bytes (0x18 0x01).
     const loose = Uint8Array.of(0xa1, 0x61, 0x76, 0x18, 0x01);
     expect(() => decode('x', z.strictObject({ v: z.literal(1) }), loose, 100)).toThrow(badMessage);
@@ -60,14 +61,14 @@ describe('the DAG-CBOR codec', () => {
   });
 });
 
-describe('helpers for bytes', () => {
-  it('hash two different lists of parts differently, even if their concatenations are equal', () => {
+describe('byte helpers', () => {
+  it('hash different lists of parts differently, even if their concatenations are equal', () => {
     const hash = (...parts: string[]) => toHex(taggedHash('t', ...parts.map(utf8Bytes)));
     expect(hash('ab', 'c')).not.toBe(hash('a', 'bc'));
     expect(hash('a', '')).not.toBe(hash('a'));
   });
 
-  it('decode the hex they encoded, and refuse text that is not hex', () => {
+  it('round-trip hex, and reject invalid hex', () => {
     fc.assert(
       fc.property(fc.uint8Array(), (bytes) =>
         equalBytes(fromHex(toHex(bytes)) ?? Uint8Array.of(1), bytes),
@@ -77,16 +78,16 @@ describe('helpers for bytes', () => {
   });
 });
 
-describe('messages between hosts of different versions', () => {
+describe('a message from a newer version', () => {
   const message = wireObject({ v: z.literal(1), n: field.uint });
   const read = (value: object) => decode('beat', message, encode(value), 1_000);
 
-  it('are read without the fields that the reader does not know', () => {
+  it('is decoded without its unknown fields', () => {
     expect(read({ v: 1, n: 7, mood: 'good' })).toEqual({ v: 1, n: 7 });
     expect(read({ v: 1, n: 7, must: ['n'] })).toEqual({ v: 1, n: 7 });
   });
 
-  it('are refused, naming the unknown field, if the sender lists it in `must`', () => {
+  it('is rejected if an unknown field is listed in `must`', () => {
     const refusal = expect.objectContaining({
       code: 'BAD_MESSAGE',
       message: 'beat: must: this version does not know the field "mood"',
@@ -97,7 +98,7 @@ describe('messages between hosts of different versions', () => {
     expect(() => read({ v: 1, n: 7, must: 'mood' })).toThrow(/beat: must: /);
   });
 
-  it('can form a discriminated union', () => {
+  it('can be part of a discriminated union', () => {
     const either = z.discriminatedUnion('t', [
       wireObject({ t: z.literal('a'), x: field.uint }),
       wireObject({ t: z.literal('b') }),

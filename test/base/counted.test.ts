@@ -1,4 +1,4 @@
-/** Counted things in messages. */
+/** Tests singular and plural forms. */
 import { expect, it } from 'vitest';
 import { counted } from '../../src/base/counted.ts';
 

@@ -1,3 +1,4 @@
+/** Tests signed envelopes, including interoperability with js-libp2p. */
 import { RecordEnvelope } from '@libp2p/peer-record';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -8,14 +9,14 @@ import { testKey, testSigner } from '../support/world.ts';
 const payload = utf8Bytes('something to sign');
 
 describe('signed envelope (libp2p RFC 0002)', () => {
-  it('opens what it sealed and names the signer', async () => {
+  it('returns the payload and the signer', async () => {
     const signer = await testSigner('a');
     const opened = openEnvelope('bzzz/test', signer.seal('bzzz/test', payload));
     expect(opened.signer).toBe(signer.peerId);
     expect(opened.payload).toEqual(payload);
   });
 
-  it("is libp2p's: the library opens ours, and ours opens the library's", async () => {
+  it('interoperates with js-libp2p in both directions', async () => {
     const key = await testKey('a');
     const ours = createSigner(key).seal('bzzz/test', payload);
     await expect(RecordEnvelope.openAndCertify(ours, 'bzzz/test')).resolves.toMatchObject({
@@ -35,12 +36,12 @@ describe('signed envelope (libp2p RFC 0002)', () => {
     await expect(RecordEnvelope.openAndCertify(sealed, 'bzzz/test')).resolves.toBeDefined();
   });
 
-  it('is not valid for another domain than the one it was signed for', async () => {
+  it('is valid only for the domain that it was signed for', async () => {
     const sealed = (await testSigner('a')).seal('bzzz/one', payload);
     expect(() => openEnvelope('bzzz/two', sealed)).toThrow(/signature of a message is not valid/);
   });
 
-  it('is refused with BAD_MESSAGE after a change of any byte, and so are random bytes', async () => {
+  it('is rejected with BAD_MESSAGE if any byte changes, as are random bytes', async () => {
     const sealed = (await testSigner('a')).seal('d', payload);
     fc.assert(
       fc.property(fc.nat(sealed.length - 1), fc.integer({ min: 1, max: 255 }), (at, flip) => {
@@ -60,7 +61,7 @@ describe('signed envelope (libp2p RFC 0002)', () => {
     );
   });
 
-  it('is refused with appended bytes, so that one signature has one envelope', async () => {
+  it('is rejected if bytes are appended, so that it is not malleable', async () => {
     const sealed = (await testSigner('a')).seal('d', payload);
     const longer = new Uint8Array([...sealed, 0x28, 0x01]);
     expect(() => openEnvelope('d', longer)).toThrow(/malformed/);

@@ -1,3 +1,4 @@
+/** Tests the error catalogue and the serialization of errors. */
 import { describe, expect, it } from 'vitest';
 import { BzzzError, ERRORS, toBzzzError } from '../../src/base/errors.ts';
 
@@ -10,7 +11,7 @@ describe('the error catalogue', () => {
     }
   });
 
-  it('rebuilds an error from its JSON form with code, message, why, hint and details', () => {
+  it('round-trips an error through JSON with its code, message, reason, hint and details', () => {
     const error = new BzzzError('CONFLICT', 'name in use', { why: 'w', details: { a: 1 } });
     const back = BzzzError.fromShape(JSON.parse(JSON.stringify(error.toShape())));
     expect(back.toShape()).toEqual(error.toShape());

@@ -1,3 +1,4 @@
+/** Tests the escaping of untrusted text for display. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { escapeText, quoted, quoteIfOdd, toAscii } from '../../src/base/escape.ts';

@@ -1,3 +1,4 @@
+/** Tests the bounded queue that drops items for a slow consumer. */
 import { describe, expect, it } from 'vitest';
 import { BoundedQueue } from '../../src/base/queue.ts';
 

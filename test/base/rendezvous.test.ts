@@ -1,6 +1,6 @@
 /**
- * Every use of rendezvous hashing, with fixed expected orders: hosts of different versions must
- * compute the same ones.
+ * Pins the expected order for every use of rendezvous hashing, because hosts of different versions
+ * must agree on it.
  */
 import { describe, expect, it } from 'vitest';
 import type { PeerId, RequestId } from '../../src/base/brands.ts';
@@ -17,17 +17,17 @@ const peers = ['a', 'b', 'c', 'd', 'e', 'f', 'g'] as PeerId[];
 const reversed = peers.toReversed();
 
 describe('rendezvous hashing gives every host the same order', () => {
-  it('of the holders of a content', () => {
+  it('for the replicas of a block', () => {
     expect(holderOrder('content', peers).join('')).toBe('acdgefb');
     expect(holderOrder('content', reversed)).toEqual(holderOrder('content', peers));
   });
 
-  it('of the nodes that repair a record', () => {
+  it('for the nodes that repair a record', () => {
     expect(byRank(utf8Bytes('record'), peers).join('')).toBe('fbgeacd');
     expect(byRank(utf8Bytes('record'), reversed)).toEqual(byRank(utf8Bytes('record'), peers));
   });
 
-  it('of the owners of a job', () => {
+  it('for the owners of a job', () => {
     const owners: PeerId[] = [];
     for (let i = 0; i < 8; i++) owners.push(nextByRank('job', peers, owners.at(-1)) as PeerId);
     expect(owners.join('')).toBe('gbcfdeag');
@@ -42,14 +42,14 @@ describe('rendezvous hashing gives every host the same order', () => {
     expect(after.join('')).toBe('gcfeadb');
   });
 
-  it('of the drivers of a signature', () => {
+  it('for the coordinators of a signature', () => {
     const order = (all: readonly PeerId[]) =>
       rankHolders('request' as RequestId, 'd' as PeerId, all);
     expect(order(peers).join('')).toBe('fabcge');
     expect(order(reversed)).toEqual(order(peers));
   });
 
-  it('of the parties of a new key', () => {
+  it('for the participants in a new key', () => {
     const pool = staticPool(
       peers.map((peerId) => ({
         peerId,

@@ -1,4 +1,4 @@
-/** The switch between backends: its commands, and the percentage of keys that it moves. */
+/** Tests backend selection: its commands and the gradual rollout by key. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
@@ -46,8 +46,8 @@ const command = fc.oneof(
 );
 const keys = Array.from({ length: 10_000 }, (_, i) => `i/${i.toString(36)}`);
 
-describe('the switch between backends', () => {
-  it('uses the backend that was set last, and undoes one change at each rollback', () => {
+describe('the backend switch', () => {
+  it('uses the most recently set backend, and undoes one change per rollback', () => {
     const start = initialState(all('hybrid'));
     const two = run(start, set('mock'), set('real'));
     expect(two.chosen.backend).toBe('real');
@@ -74,7 +74,7 @@ describe('the switch between backends', () => {
     expect(run(state, set('real', 31)).generation).toBe(state.generation + 1);
   });
 
-  it('refuses percentages that are not whole numbers from 0 to 100', () => {
+  it('rejects a percentage that is not an integer from 0 to 100', () => {
     for (const percent of [-1, 101, 0.5, Number.NaN]) {
       expect(codeOf(() => run(initialState(all('mock')), set('real', percent)))).toBe(
         'BAD_REQUEST',
@@ -83,7 +83,7 @@ describe('the switch between backends', () => {
     }
   });
 
-  it('set to 30 %, sends between 27 and 33 % of the keys to the backend', () => {
+  it('sends between 27 and 33 % of the keys to a backend that is set to 30 %', () => {
     const state = initialState({ backend: 'real', percent: 30 });
     const share = keys.filter((key) => backendFor(state, key) === 'real').length / keys.length;
     expect(share).toBeGreaterThan(0.27);
@@ -140,7 +140,7 @@ describe('the switch between backends', () => {
     );
   });
 
-  it('notifies listeners once of each change, and of nothing else', () => {
+  it('notifies listeners exactly once per change', () => {
     const one = new Switch('dht', all('hybrid'));
     const seen: string[] = [];
     const stop = one.onChange(({ component, command: kind, before, after }) => {

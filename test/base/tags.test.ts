@@ -1,4 +1,4 @@
-/** Which features other hosts support, by the tags they announced. */
+/** Tests feature negotiation through announced tags. */
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { TAGS, tagSupport } from '../../src/base/tags.ts';
@@ -15,7 +15,7 @@ function cluster(announcements: Record<string, readonly string[]>) {
   return { tags, announced };
 }
 
-it('goes by the newest announcement of a host, and expects nothing of a host without one', () => {
+it('uses the latest announcement of a host, and assumes no tags without one', () => {
   const { tags, announced } = cluster({ bob: ['mpc/1', 'wire/2'] });
   expect(TAGS.filter((tag) => tags.supports(bob, tag))).toEqual(['wire/2']);
   expect(tags.supports(cyd, 'wire/2')).toBe(false);
@@ -23,12 +23,12 @@ it('goes by the newest announcement of a host, and expects nothing of a host wit
   expect(tags.supports(bob, 'wire/2')).toBe(false);
 });
 
-it('knows that this host supports every tag, without an announcement', () => {
+it('reports that this host supports every tag', () => {
   const { tags } = cluster({});
   expect(TAGS.every((tag) => tags.supports(ada, tag))).toBe(true);
 });
 
-it('finds a tag supported by all only if every member announced it', () => {
+it('reports support by all only if every member announced the tag', () => {
   const { tags, announced } = cluster({ bob: ['wire/2'] });
   expect(tags.allSupport('wire/2')).toBe(false);
   announced.set('cyd', ['wire/2', 'news/9']);

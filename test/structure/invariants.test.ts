@@ -1,4 +1,6 @@
-/** docs/invariants.md, the titles of tests and the comments of the source name the same rules. */
+/**
+ * Checks that docs/invariants.md, test titles and source comments refer to the same invariant ids.
+ */
 import { globSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseAst } from 'rolldown/parseAst';
@@ -9,10 +11,10 @@ const read = (path: string): string => readFileSync(join(root, path), 'utf8');
 
 const page = read('docs/invariants.md');
 const rules = [...page.matchAll(/^\| ([A-Z]\d) \|/gm)].map(([, id = '']) => id);
-/** Whatever looks like the id of a rule, also of one that is not there. */
+/** Matches anything that looks like an invariant id, even an unknown one. */
 const ID = new RegExp(`\\b[${[...new Set(rules.map((id) => id[0]))].join('')}]\\d\\b`, 'g');
 
-/** Ids in a text; `E1 to E4` are four. */
+/** Returns the ids in a text, and expands ranges such as `E1 to E4`. */
 function idsIn(text: string): readonly string[] {
   const ranges = [...text.matchAll(/\b([A-Z])(\d) to \1(\d)\b/g)].flatMap(([, kind, from, to]) =>
     Array.from({ length: Number(to) - Number(from) }, (_, i) => `${kind}${Number(from) + i}`),
@@ -28,7 +30,7 @@ interface Node {
 const isNode = (value: unknown): value is Node =>
   typeof value === 'object' && value !== null && 'type' in value;
 
-/** `it`, `it.skipIf(…)`, `describe.each(…)`. */
+/** Matches calls such as `it`, `it.skipIf(…)` and `describe.each(…)`. */
 function isTest(callee: unknown): boolean {
   if (!isNode(callee)) return false;
   if (callee.type === 'Identifier') return /^(?:it|test|describe)$/.test(String(callee.name));
@@ -69,7 +71,7 @@ it('every invariant has a test with its id in the title', () => {
   expect(rules.filter((id) => !tested.has(id))).toEqual([]);
 });
 
-it('every id in a title or in a comment of the source stands on the page', () => {
+it('every invariant id in a test title or source comment is documented', () => {
   expect(idsOfSource.length).toBeGreaterThan(30);
   const unknown = [...idsOfTests, ...idsOfSource].filter(({ id }) => !rules.includes(id));
   expect(unknown).toEqual([]);

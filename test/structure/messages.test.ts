@@ -1,4 +1,4 @@
-/** docs/messages.md has every message of the source. */
+/** Checks that docs/messages.md lists every message in the source. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-/** Every planted fault of the simulators replaces a text that its file has exactly once. */
+/** Checks that each mutant of the simulators patches text that occurs exactly once in its file. */
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, it } from 'vitest';
@@ -9,7 +9,7 @@ import { VERSION_MUTANTS } from '../sim/versions/mutants.ts';
 const root = resolve(import.meta.dirname, '../..');
 
 it.each([...MUTANTS, ...SESSION_MUTANTS, ...VERSION_MUTANTS])(
-  'can be planted: $name',
+  'the mutant applies: $name',
   ({ edits }) => {
     for (const { file, snippet } of edits) {
       const parts = readFileSync(join(root, file), 'utf8').split(snippet);

@@ -1,4 +1,4 @@
-/** SECURITY.md names every request that one member can make of another, and a test for each. */
+/** Checks that SECURITY.md lists every peer request, and names a test for each. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -18,7 +18,7 @@ it('SECURITY.md lists the current budgets; `npm run budgets` updates it', () => 
   expect(currentPage()).toBe(generatedPage());
 });
 
-describe('what one member can ask of another', () => {
+describe('the table of peer requests', () => {
   it('has a row for every topic', () => {
     const named = rows.map((row) => row.split('|')[1]).join();
     expect(Object.keys(TOPIC_BUDGETS).filter((topic) => !named.includes(`\`${topic}\``))).toEqual(
@@ -26,7 +26,7 @@ describe('what one member can ask of another', () => {
     );
   });
 
-  it('has a test for every row, which is there under that title', () => {
+  it('links each row to an existing test title', () => {
     const broken = rows.filter((row) => {
       const [, title, path] = /\| \[(.+)\]\((test\/[^)]+)\) \|$/.exec(row) ?? [];
       if (title === undefined || path === undefined || !existsSync(join(root, path))) return true;

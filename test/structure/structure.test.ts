@@ -37,18 +37,18 @@ function sources(folder: string): string[] {
     .map((name) => join(folder, name));
 }
 
-/** A field `message`, which no log shows. */
+/** Matches a log field named `message`, which the logger redacts. */
 const NAMED_SO = /(?:^|,)\s*message\s*(?:[,:]|$)/;
 
 const read = (file: string): string => readFileSync(join(root, file), 'utf8');
 
-/** The code without comments and text, so that words in them do not count. */
+/** Strips comments and string literals, so that words in them do not match. */
 const bare = (text: string): string =>
   text.replace(/\/\*[\s\S]*?\*\/|(?<![:'"`])\/\/.*$/gm, '').replace(/'(?:[^'\\\n]|\\.)*'/g, "''");
 
 const all = [...sources('src'), ...sources('bootstrap')];
 
-/** Shells may touch the world; everything else in these layers is a pure core. */
+/** Shells may perform I/O and read the clock. All other files are pure. */
 const isShell = (file: string): boolean =>
   (file.startsWith('src/') && layerOf(file) >= LAYERS.indexOf('system')) ||
   /^src\/client\/(node|browser)\//.test(file) ||
@@ -57,7 +57,7 @@ const isShell = (file: string): boolean =>
   /-shell\.ts$/.test(file) ||
   file === 'src/mpc/keys/keyfile.ts';
 
-describe('the tree', () => {
+describe('the source tree', () => {
   it('has sources to check', () => {
     expect(all.length).toBeGreaterThan(20);
   });
@@ -77,7 +77,7 @@ describe('the tree', () => {
     expect(wrong).toEqual([]);
   });
 
-  it('has no two folders that import each other, directly or through others', () => {
+  it('has no import cycles between folders', () => {
     const imports = new Map<string, Set<string>>();
     for (const file of sources('src')) {
       const folder = dirname(file);
@@ -99,7 +99,7 @@ describe('the tree', () => {
     expect(checked.filter((folder) => reaches(folder).has(folder))).toEqual([]);
   });
 
-  it('imports only direct dependencies, and uses every one of them', () => {
+  it('imports only direct dependencies, and uses all of them', () => {
     const manifest = JSON.parse(read('package.json'));
     // The bundle imports them for a library.
     const used = new Set<string>(manifest.unbundled);
@@ -134,7 +134,7 @@ describe('the tree', () => {
     expect(rows.map(([, name]) => name).sort()).toEqual(direct.sort());
   });
 
-  it('logs a reason under a name that is not hidden, unless the code of the error is there', () => {
+  it('does not log a reason in the redacted field `message` without an error code', () => {
     const hidden = all.flatMap((file) =>
       [...read(file).matchAll(/\.(?:error|warn|info|debug)\(\s*\{([^{}]*)\}/g)]
         .filter(([, fields = '']) => NAMED_SO.test(fields) && !/\bcode\b/.test(fields))
@@ -152,7 +152,7 @@ describe('the tree', () => {
     }
   });
 
-  it('keeps time, chance, environment and files out of the pure cores', () => {
+  it('keeps clocks, randomness, the environment and files out of pure code', () => {
     const banned =
       /\bDate\.now\b|\bnew Date\(\)|\bMath\.random\b|\bset(?:Timeout|Interval|Immediate)\b|\bprocess\.|\bperformance\.now\b|node:(?:fs|net|http|child_process|os)/;
     const found = all
@@ -183,7 +183,7 @@ describe('the tree', () => {
     expect(found).toEqual([]);
   });
 
-  it('links in comments to names that the file has', () => {
+  it('has no {@link} to a name that the file does not contain', () => {
     const gone = all.flatMap((file) => {
       const names = new Set(bare(read(file)).match(/\w+/g));
       return [...read(file).matchAll(/\{@link (\w+)/g)]
@@ -193,7 +193,7 @@ describe('the tree', () => {
     expect(gone).toEqual([]);
   });
 
-  it('holds the minimum versions against known attacks, and has no floodsub', () => {
+  it('uses library versions with known attacks fixed, and no floodsub', () => {
     const version = (name: string): number[] =>
       JSON.parse(read(`node_modules/${name}/package.json`))
         .version.split('.')
@@ -213,7 +213,7 @@ describe('the tree', () => {
     expect(locked.filter((name) => /floodsub|@chainsafe\/libp2p-gossipsub/.test(name))).toEqual([]);
   });
 
-  it('has documents whose relative links all lead somewhere', () => {
+  it('has no broken relative links in the documentation', () => {
     const pages = readdirSync(root).filter((name) => name.endsWith('.md'));
     if (existsSync(join(root, 'docs'))) {
       pages.push(

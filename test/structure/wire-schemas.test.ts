@@ -1,7 +1,7 @@
 /**
- * Hosts of one cluster run different versions, so each schema of what they read from one another
- * is a `wireObject`, which skips fields that a newer version added. A schema that refuses them
- * stands in this list, with the reason.
+ * Checks that peer messages are forward compatible. Hosts in one cluster may run different
+ * versions, so each peer message must use `wireObject`, which ignores unknown fields. Any other
+ * object schema must be listed here with a reason.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -10,9 +10,9 @@ import { expect, it } from 'vitest';
 const src = resolve(import.meta.dirname, '../../src');
 
 /**
- * By reason: folders, files, or single schemas as `file name`. Whoever adds a message between hosts
- * uses `wireObject` and leaves this list alone. A schema called `rowSchema` is one of the host's own
- * disk and needs no place here.
+ * Exempt folders, files or single schemas (`file name`), grouped by reason. New peer messages
+ * should use `wireObject` instead. A schema named `rowSchema` describes a row on the host's own
+ * disk and is always exempt.
  */
 const STRICT: Readonly<Record<string, readonly string[]>> = {
   'gives rights, or is hashed again after parsing: two versions must read the same': [
@@ -74,7 +74,10 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-/** `file name` of each schema that refuses or silently drops fields, by its outermost constant. */
+/**
+ * Returns `file name` for each schema in a file that does not use `wireObject`. The name is that of
+ * the enclosing top-level declaration.
+ */
 function schemasOf(file: string): readonly string[] {
   const found = new Set<string>();
   let name = '';
@@ -92,17 +95,19 @@ const found = readdirSync(src, { recursive: true, encoding: 'utf8' })
   .flatMap(schemasOf)
   .filter((schema) => !schema.endsWith(' rowSchema'));
 
-/** A folder or the beginning of a path, a file, or one schema. */
+/**
+ * Whether a schema is covered by an exemption, which is a path prefix, a file or a single schema.
+ */
 const isAt = (schema: string, place: string): boolean =>
   schema === place || schema.startsWith(place.endsWith('.ts') ? `${place} ` : place);
 
-it('reads what other hosts say with wireObject, but for what is listed with a reason', () => {
+it('uses wireObject for all peer messages except those listed with a reason', () => {
   const listed = Object.values(STRICT).flat();
   const others = found.filter((schema) => !listed.some((place) => isAt(schema, place)));
   expect(others, 'use wireObject of src/base/codec.ts, or name a reason here').toEqual([]);
 });
 
-it('lists no schema that is gone', () => {
+it('lists only schemas that exist', () => {
   const files = Object.values(STRICT)
     .flat()
     .filter((place) => place.includes('.ts'));
