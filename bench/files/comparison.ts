@@ -1,7 +1,7 @@
 /** Has subjects write and read the same files in turns, and reports what each took. */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { textOf } from '../../src/base/errors.ts';
+import { errorText } from '../../src/base/errors.ts';
 import { cpuSeconds } from '../../test/support/idle.ts';
 import { quantiles, report, round } from '../stats.ts';
 import { inTurns } from '../turns.ts';
@@ -98,7 +98,7 @@ export class Comparison {
       try {
         return [await work(name, turn)];
       } catch (thrown) {
-        process.stderr.write(`${name} failed: ${textOf(thrown)}\n`);
+        process.stderr.write(`${name} failed: ${errorText(thrown)}\n`);
         return [];
       }
     };

@@ -8,7 +8,7 @@ import type { Detail, Outcome } from '../audit/row.ts';
 import type { Grant, Scope, Target } from '../auth/scope.ts';
 import type { RouteName } from '../base/budgets.ts';
 import { fromHex } from '../base/bytes.ts';
-import type { DocumentOf } from '../base/documents.ts';
+import type { ViewOf } from '../base/documents.ts';
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { NodeServices } from '../node/schemas/services.ts';
@@ -101,7 +101,7 @@ type Scoped<Q extends z.ZodType, B extends z.ZodType> =
 type RouteSpec<Q extends z.ZodType, B extends z.ZodType, R extends z.ZodType> = Scoped<Q, B> & {
   readonly doc: string;
   /** The action alone, or with what else the audit log shall say. */
-  readonly act?: string | RouteAct<Call<z.output<Q>, z.output<B>>, DocumentOf<R>>;
+  readonly act?: string | RouteAct<Call<z.output<Q>, z.output<B>>, ViewOf<R>>;
   readonly query?: Q;
   readonly body?: B;
   readonly octets?: boolean;
@@ -111,7 +111,7 @@ type RouteSpec<Q extends z.ZodType, B extends z.ZodType, R extends z.ZodType> = 
   readonly status?: 200 | 201 | 202;
   readonly wrapping?: Wrapping;
   readonly isWork?: boolean;
-  handle(call: Call<z.output<Q>, z.output<B>>): Promise<DocumentOf<R>> | DocumentOf<R>;
+  handle(call: Call<z.output<Q>, z.output<B>>): Promise<ViewOf<R>> | ViewOf<R>;
   stream?(call: Call<z.output<Q>, z.output<B>>): Promise<AsyncIterable<Uint8Array>>;
 };
 

@@ -7,7 +7,7 @@
 import { z } from 'zod';
 import type { ClusterId, PeerId } from '../base/brands.ts';
 import { encode } from '../base/codec.ts';
-import { type DocumentOf, peerId, time } from '../base/documents.ts';
+import { peerId, time, type ViewOf } from '../base/documents.ts';
 import { BzzzError } from '../base/errors.ts';
 import { ChainCheck } from './chain.ts';
 import type { AuditPart, AuditVerified } from './documents.ts';
@@ -37,14 +37,14 @@ export async function* archiveOf(
   const add = (document: object): void => {
     text += `${JSON.stringify(document)}\n`;
   };
-  add({ archive: 'bzzz audit', v: 1, peerId, clusterId, begin } satisfies DocumentOf<typeof first>);
+  add({ archive: 'bzzz audit', v: 1, peerId, clusterId, begin } satisfies ViewOf<typeof first>);
   for await (const row of rows) {
     add(row);
     if (text.length < PART) continue;
     yield Buffer.from(text);
     text = '';
   }
-  add({ sealedAt, seal } satisfies DocumentOf<typeof end>);
+  add({ sealedAt, seal } satisfies ViewOf<typeof end>);
   yield Buffer.from(text);
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 import { z } from 'zod';
-import { type DocumentOf, time } from '../base/documents.ts';
+import { time, type ViewOf } from '../base/documents.ts';
 import { type AuditRow, decodeRow, type Head, hashOf } from './row.ts';
 
 export const fault = z.strictObject({
@@ -17,7 +17,7 @@ export const fault = z.strictObject({
   /** `rewritten`, `missing`: who remembers the seal; absent if it is this host. */
   witness: z.string().exactOptional(),
 });
-export type Fault = DocumentOf<typeof fault>;
+export type Fault = ViewOf<typeof fault>;
 
 /** A head that was signed once. @property witness the member that remembers it. */
 export interface Proof extends Head {

@@ -3,7 +3,7 @@
  * @module
  */
 import { z } from 'zod';
-import { count, type DocumentOf, peerId, text, time } from '../base/documents.ts';
+import { count, peerId, text, time, type ViewOf } from '../base/documents.ts';
 import { fault } from './chain.ts';
 import { auditRow, hash, head, OUTCOMES } from './row.ts';
 
@@ -33,7 +33,7 @@ export type AuditQuery = z.output<typeof auditQuery>;
 
 /** @property next what `after` takes to go on. */
 export const auditPage = z.strictObject({ rows: z.array(auditRow), next: count });
-export type AuditPage = DocumentOf<typeof auditPage>;
+export type AuditPage = ViewOf<typeof auditPage>;
 
 export const auditVerified = z.strictObject({
   valid: z.boolean(),
@@ -47,7 +47,7 @@ export const auditVerified = z.strictObject({
   /** Members that were asked for the seals that they remember. */
   witnesses: z.array(peerId),
 });
-export type AuditVerified = DocumentOf<typeof auditVerified>;
+export type AuditVerified = ViewOf<typeof auditVerified>;
 
 /** A part of the log from its first line on. @property before of which only older lines count. */
 export const auditPartRequest = z.strictObject({ before: z.iso.datetime() });
@@ -61,7 +61,7 @@ export const auditPart = z.strictObject({
   seal: z.string().meta({ description: 'base64 of the signature on `begin` and `end`' }),
   sealedAt: time,
 });
-export type AuditPart = DocumentOf<typeof auditPart>;
+export type AuditPart = ViewOf<typeof auditPart>;
 
 /** Deletes the lines up to `seq`, which are in an archive. */
 export const auditArchivedRequest = z.strictObject({ seq: z.int().min(1), hash });

@@ -16,7 +16,7 @@
 
 import { REPORT_IT } from '../base/advice.ts';
 import type { PeerId } from '../base/brands.ts';
-import { textOf } from '../base/errors.ts';
+import { errorText } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Clock, Logger } from '../base/ports.ts';
 import { deniedText } from '../mpc/protocols/sign/denied-text.ts';
@@ -210,7 +210,7 @@ export class Recorder {
       this.#target.log.append(withKeyIdentity(act, this.#target.keys), wallMs);
     } catch (thrown) {
       this.#log.error(
-        { action: act.action, error: textOf(thrown), hint: REPORT_IT },
+        { action: act.action, error: errorText(thrown), hint: REPORT_IT },
         'the audit log lacks a line, which could not be written',
       );
     }

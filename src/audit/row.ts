@@ -6,7 +6,7 @@
 import { z } from 'zod';
 import { sha256, toHex, utf8Bytes } from '../base/bytes.ts';
 import { decode, encode } from '../base/codec.ts';
-import { count, type DocumentOf, peerId, time } from '../base/documents.ts';
+import { count, peerId, time, type ViewOf } from '../base/documents.ts';
 import { LIMITS } from '../base/limits.ts';
 import { redactText } from '../system/log/redact.ts';
 
@@ -17,7 +17,7 @@ export type Outcome = (typeof OUTCOMES)[number];
 export const hash = z.string().regex(/^[0-9a-f]{64}$/);
 
 const detail = z.union([z.string(), z.number(), z.boolean(), z.array(z.string())]);
-export type Detail = DocumentOf<typeof detail>;
+export type Detail = ViewOf<typeof detail>;
 
 export const auditRow = z.strictObject({
   /** Number of the line; the first is 1, and none is left out. */
@@ -33,14 +33,14 @@ export const auditRow = z.strictObject({
   outcome: z.enum(OUTCOMES),
   details: z.record(z.string(), detail).exactOptional(),
 });
-export type AuditRow = DocumentOf<typeof auditRow>;
+export type AuditRow = ViewOf<typeof auditRow>;
 
 /** What happened, before it has a place in the log. */
 export type Act = Omit<AuditRow, 'seq' | 'prev' | 'time'>;
 
 /** The end of a chain: the number and the hash of its last row. */
 export const head = z.strictObject({ seq: count, hash });
-export type Head = DocumentOf<typeof head>;
+export type Head = ViewOf<typeof head>;
 
 /** Size of a stored row. */
 const ROW_BYTES = 4_096;

@@ -8,7 +8,7 @@
  */
 import { z } from 'zod';
 import { counted } from '../base/counted.ts';
-import { count, type DocumentOf } from '../base/documents.ts';
+import { count, type ViewOf } from '../base/documents.ts';
 
 export const scoreDocument = z.strictObject({
   score: z.int().min(0).max(100),
@@ -22,7 +22,7 @@ export const scoreDocument = z.strictObject({
     }),
   ),
 });
-export type ScoreDocument = DocumentOf<typeof scoreDocument>;
+export type ScoreDocument = ViewOf<typeof scoreDocument>;
 
 /** What a score depends on. Every field is a number that is better when it is lower. */
 export interface Posture {

@@ -5,7 +5,7 @@
  */
 import { z } from 'zod';
 import type { PeerId } from '../base/brands.ts';
-import { count, type DocumentOf } from '../base/documents.ts';
+import { count, type ViewOf } from '../base/documents.ts';
 
 /** Number of violations since the start of the daemon, by kind. */
 export const violations = z.strictObject({
@@ -22,7 +22,7 @@ export const violations = z.strictObject({
   /** Two votes in one term. */
   votes: count,
 });
-export type ViolationCounts = DocumentOf<typeof violations>;
+export type ViolationCounts = ViewOf<typeof violations>;
 export type ViolationKind = keyof ViolationCounts;
 
 const NONE: ViolationCounts = {

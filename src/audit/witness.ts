@@ -14,7 +14,7 @@ import { BoundedMap } from '../base/bounded.ts';
 import type { ClusterId, PeerId } from '../base/brands.ts';
 import { equalBytes, toHex } from '../base/bytes.ts';
 import { decode, encode, field, wireObject } from '../base/codec.ts';
-import { BzzzError, textOf } from '../base/errors.ts';
+import { BzzzError, errorText } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Clock, Direct, KeyValue, Logger } from '../base/ports.ts';
 import type { TagSupport } from '../base/tags.ts';
@@ -119,7 +119,7 @@ export class Witness {
       .then(() => this.#keep(peer, seal))
       .catch((thrown: unknown) => {
         log.warn(
-          { peer, error: textOf(thrown), hint: CHECK_DISK },
+          { peer, error: errorText(thrown), hint: CHECK_DISK },
           'the seal of an audit log was not remembered',
         );
       });
@@ -152,7 +152,7 @@ export class Witness {
         return signer === self ? [{ seq, hash, timeMs, witness: peer }] : [];
       });
     } catch (thrown) {
-      log.debug({ peer, error: textOf(thrown) }, 'a member told no seals of this audit log');
+      log.debug({ peer, error: errorText(thrown) }, 'a member told no seals of this audit log');
       return undefined;
     }
   }

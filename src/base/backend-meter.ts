@@ -28,23 +28,26 @@ export interface HybridCounts {
    * Requests by the backend that `hybrid` chose. Undefined if the meter already counts every
    * request.
    */
-  readonly arms?: RequestCounts;
+  readonly byBackend?: RequestCounts;
   readonly fallbacks: number;
   readonly recoveries: number;
 }
 
-const NOTHING: RequestCount = { requests: 0, errors: 0, totalMs: 0 };
+const NO_REQUESTS: RequestCount = { requests: 0, errors: 0, totalMs: 0 };
 
 /** Request totals, keyed by the backend that served them. */
 export class RequestCounts {
   readonly #counts = new Map<ServingBackend, RequestCount>();
 
-  add(arm: ServingBackend, ms: number, ok: boolean): void {
-    this.#counts.set(arm, sum(this.count(arm), { requests: 1, errors: ok ? 0 : 1, totalMs: ms }));
+  add(backend: ServingBackend, ms: number, ok: boolean): void {
+    this.#counts.set(
+      backend,
+      sum(this.count(backend), { requests: 1, errors: ok ? 0 : 1, totalMs: ms }),
+    );
   }
 
-  count(arm: ServingBackend): RequestCount {
-    return this.#counts.get(arm) ?? NOTHING;
+  count(backend: ServingBackend): RequestCount {
+    return this.#counts.get(backend) ?? NO_REQUESTS;
   }
 }
 
@@ -65,14 +68,14 @@ export class BackendMeter extends RequestCounts {
 
   /** Returns the number of failed network requests since the node started. */
   networkErrors(): number {
-    return this.count('real').errors + (this.#hybrid().arms?.count('real').errors ?? 0);
+    return this.count('real').errors + (this.#hybrid().byBackend?.count('real').errors ?? 0);
   }
 
   /** Returns the current metrics. Averages and rates cover all requests since the node started. */
   metrics(): BackendMetrics {
-    const { arms, fallbacks, recoveries } = this.#hybrid();
-    const mock = sum(this.count('mock'), arms?.count('mock') ?? NOTHING);
-    const real = sum(this.count('real'), arms?.count('real') ?? NOTHING);
+    const { byBackend: arms, fallbacks, recoveries } = this.#hybrid();
+    const mock = sum(this.count('mock'), arms?.count('mock') ?? NO_REQUESTS);
+    const real = sum(this.count('real'), arms?.count('real') ?? NO_REQUESTS);
     return {
       component: this.component,
       mock_requests: mock.requests,

@@ -4,7 +4,7 @@
  * @module
  */
 import { z } from 'zod';
-import { count, type DocumentOf } from './documents.ts';
+import { count, type ViewOf } from './documents.ts';
 
 const rate = z.number().min(0).max(1);
 
@@ -21,4 +21,4 @@ export const backendMetrics = z.strictObject({
   error_rate_mock: rate,
   error_rate_real: rate,
 });
-export type BackendMetrics = DocumentOf<typeof backendMetrics>;
+export type BackendMetrics = ViewOf<typeof backendMetrics>;

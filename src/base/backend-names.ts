@@ -16,5 +16,5 @@ export type Backend = (typeof BACKENDS)[number];
 export const BACKEND_SYNONYMS = { local: 'mock', dht: 'real' } as const;
 
 /** Returns the alias of a backend for display, or `name` unchanged if it has none. */
-export const plainBackend = (name: string): string =>
+export const backendAlias = (name: string): string =>
   Object.entries(BACKEND_SYNONYMS).find(([, documented]) => documented === name)?.[0] ?? name;

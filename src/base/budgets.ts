@@ -112,7 +112,7 @@ export const isTopic = (name: string): name is Topic => Object.hasOwn(TOPIC_BUDG
 
 /** Applies to JSON bodies. Content and large messages are streamed, up to their own limits. */
 const BODY = size(LIMITS.controlBodyBytes, 16_384);
-const ANSWER = opaque(LIMITS.controlAnswerBytes);
+const ANSWER = opaque(LIMITS.controlResponseBytes);
 
 const READ = row(NONE, ANSWER, BULK);
 /** Reads the whole audit log, or asks every member. */

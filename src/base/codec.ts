@@ -25,7 +25,7 @@ export const encode = (value: unknown): Uint8Array => dagCbor.encode(value);
  * schema.
  */
 export function decode<T>(
-  what: string,
+  name: string,
   schema: z.ZodType<T>,
   bytes: Uint8Array,
   maxBytes: number,
@@ -33,7 +33,7 @@ export function decode<T>(
   if (bytes.length > maxBytes) {
     throw new BzzzError(
       'BAD_MESSAGE',
-      `${what}: too large (${bytes.length} bytes, at most ${maxBytes})`,
+      `${name}: too large (${bytes.length} bytes, at most ${maxBytes})`,
     );
   }
   let value: unknown;
@@ -42,21 +42,21 @@ export function decode<T>(
     // Decoders accept some non-canonical forms; two encodings of one value would have two hashes.
     if (!equalBytes(dagCbor.encode(value), bytes)) throw new Error('not canonical');
   } catch (cause) {
-    throw new BzzzError('BAD_MESSAGE', `${what}: unreadable (not DAG-CBOR)`, { cause });
+    throw new BzzzError('BAD_MESSAGE', `${name}: unreadable (not DAG-CBOR)`, { cause });
   }
-  return check(what, schema, value);
+  return check(name, schema, value);
 }
 
 /**
  * Validates an untrusted value.
  * @throws BAD_MESSAGE with the path of the first invalid field.
  */
-export function check<T>(what: string, schema: z.ZodType<T>, value: unknown): T {
+export function check<T>(name: string, schema: z.ZodType<T>, value: unknown): T {
   const result = schema.safeParse(value);
   if (result.success) return result.data;
   const issue = result.error.issues[0];
   const path = issue?.path.join('.') ?? '';
-  const message = `${what}: ${path === '' ? '' : `${path}: `}${issue?.message}`;
+  const message = `${name}: ${path === '' ? '' : `${path}: `}${issue?.message}`;
   throw new BzzzError(
     'BAD_MESSAGE',
     message,

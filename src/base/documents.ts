@@ -10,7 +10,7 @@ import { LIMITS } from './limits.ts';
 type ReadonlyDeep<T> = unknown extends T ? T : { readonly [K in keyof T]: ReadonlyDeep<T[K]> };
 
 /** The deeply read-only type of a response, derived from its schema. */
-export type DocumentOf<S extends z.ZodType> = ReadonlyDeep<z.output<S>>;
+export type ViewOf<S extends z.ZodType> = ReadonlyDeep<z.output<S>>;
 
 export const text = (max: number) => z.string().min(1).max(max);
 export const peerId = z.string().meta({ description: 'base58 peer id' });

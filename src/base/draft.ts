@@ -6,7 +6,7 @@
 import type { KeyValue, KeyValueOp } from './ports.ts';
 
 /** Reads see the buffered changes. To commit them, pass `ops` to `KeyValue.batch`. */
-export class Draft {
+export class WriteBatch {
   readonly #kv: Pick<KeyValue, 'get' | 'entries'>;
   readonly #changed = new Map<string, Uint8Array | undefined>();
 

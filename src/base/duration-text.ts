@@ -23,5 +23,5 @@ export function durationText(ms: number): string {
 }
 
 /** Describes a clock offset, such as `3h ahead of` or `3h behind`. */
-export const apart = (aheadMs: number): string =>
+export const clockOffsetText = (aheadMs: number): string =>
   `${durationText(Math.abs(aheadMs))} ${aheadMs > 0 ? 'ahead of' : 'behind'}`;

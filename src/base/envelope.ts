@@ -26,7 +26,7 @@ import type { Signer } from './ports.ts';
 const PAYLOAD_TYPE = utf8Bytes('/bzzz/dag-cbor');
 
 /** A verified envelope: `signer` signed `payload` for the requested domain. */
-export interface Opened {
+export interface OpenedEnvelope {
   readonly signer: PeerId;
   readonly payload: Uint8Array;
 }
@@ -52,16 +52,19 @@ export function createSigner(key: Ed25519PrivateKey): Signer {
  * @throws BAD_MESSAGE if it is malformed or not canonical, has another payload type, or was not
  * signed for `domain`.
  */
-export function openEnvelope(domain: string, bytes: Uint8Array): Opened {
-  const parts = partsOf(bytes);
-  return { signer: signerOf(domain, bytes, parts), payload: new Uint8Array(parts.payload) };
+export function openEnvelope(domain: string, bytes: Uint8Array): OpenedEnvelope {
+  const parts = parseEnvelope(bytes);
+  return { signer: verifySigner(domain, bytes, parts), payload: new Uint8Array(parts.payload) };
 }
 
 /**
  * Verifies envelopes on the thread pool and caches the results, so that later calls to
  * {@link openEnvelope} are fast. Invalid envelopes are ignored here.
  */
-export async function verifyAhead(domain: string, envelopes: readonly Uint8Array[]): Promise<void> {
+export async function preverifyEnvelopes(
+  domain: string,
+  envelopes: readonly Uint8Array[],
+): Promise<void> {
   await Promise.all(
     envelopes.map(async (bytes) => {
       const name = hashOf(domain, bytes);
@@ -89,8 +92,8 @@ const verifyOnThread = (
  * contains only verified envelopes. Verifying them again would double the work at startup.
  * @throws BAD_MESSAGE if it is malformed or not canonical, or has another payload type.
  */
-export function readStoredEnvelope(_domain: string, bytes: Uint8Array): Opened {
-  const { publicKey, payload } = partsOf(bytes);
+export function readStoredEnvelope(_domain: string, bytes: Uint8Array): OpenedEnvelope {
+  const { publicKey, payload } = parseEnvelope(bytes);
   return { signer: importKey(publicKey).peerId, payload: new Uint8Array(payload) };
 }
 
@@ -99,19 +102,19 @@ export function readStoredEnvelope(_domain: string, bytes: Uint8Array): Opened {
  * @throws BAD_MESSAGE if the envelope is malformed.
  */
 export const signatureOf = (envelope: Uint8Array): Uint8Array =>
-  new Uint8Array(partsOf(envelope).signature);
+  new Uint8Array(parseEnvelope(envelope).signature);
 
 /**
  * Builds an envelope from a payload and a detached signature, without verifying it.
  * @param template another envelope from the same signer, which supplies the public key.
  * @throws BAD_MESSAGE if `template` is malformed.
  */
-export const envelopeLike = (
-  like: Uint8Array,
+export const assembleEnvelope = (
+  template: Uint8Array,
   parts: { readonly payload: Uint8Array; readonly signature: Uint8Array },
-): Uint8Array => marshal({ ...parts, publicKey: partsOf(like).publicKey });
+): Uint8Array => marshal({ ...parts, publicKey: parseEnvelope(template).publicKey });
 
-function partsOf(bytes: Uint8Array): Parts {
+function parseEnvelope(bytes: Uint8Array): Parts {
   const parts = unmarshal(bytes);
   if (parts !== undefined) return parts;
   throw new BzzzError('BAD_MESSAGE', 'a signed message cannot be read (malformed envelope)');
@@ -164,7 +167,7 @@ function payloadStart(bytes: Uint8Array, end: number): number {
 }
 
 /** @throws BAD_MESSAGE if the signature is not valid for `domain`. */
-function signerOf(domain: string, bytes: Uint8Array, parts: Parts): PeerId {
+function verifySigner(domain: string, bytes: Uint8Array, parts: Parts): PeerId {
   const name = hashOf(domain, bytes);
   const known = signers.get(name);
   if (known !== undefined) return known;

@@ -311,7 +311,7 @@ export class BzzzError extends Error {
    * The explicit reason if there is one, then the cause, then the catalogue's default. Never empty.
    */
   get reason(): string {
-    return this.why ?? causeOf(this) ?? ERRORS[this.code].means;
+    return this.why ?? describeCause(this) ?? ERRORS[this.code].means;
   }
 
   get exit(): number {
@@ -346,7 +346,7 @@ export class BzzzError extends Error {
  * Describes the error's cause. Returns undefined if that would repeat the message or show a stack
  * trace.
  */
-function causeOf({ cause, message }: BzzzError): string | undefined {
+function describeCause({ cause, message }: BzzzError): string | undefined {
   if (!(cause instanceof Error) || cause.message === '') return undefined;
   const text = systemReason(cause, message) ?? cause.message;
   return message.includes(text) || /\n\s+at |^\[/.test(text) ? undefined : text;
@@ -357,16 +357,16 @@ export const knownCode = (code: string): ErrorCode =>
   Object.hasOwn(ERRORS, code) ? (code as ErrorCode) : 'INTERNAL';
 
 /** Formats any thrown value for display, including its reason if it has one. */
-export function textOf(thrown: unknown): string {
+export function errorText(thrown: unknown): string {
   if (!(thrown instanceof Error)) return String(thrown);
-  const why = thrown instanceof BzzzError ? (thrown.why ?? causeOf(thrown)) : undefined;
+  const why = thrown instanceof BzzzError ? (thrown.why ?? describeCause(thrown)) : undefined;
   const text = systemReason(thrown) ?? thrown.message;
   return why === undefined ? text : `${text}: ${why}`;
 }
 
 /** Wraps any thrown value; a `BzzzError` is returned unchanged. */
 export const toBzzzError = (thrown: unknown, code: ErrorCode = 'INTERNAL'): BzzzError =>
-  thrown instanceof BzzzError ? thrown : new BzzzError(code, textOf(thrown), { cause: thrown });
+  thrown instanceof BzzzError ? thrown : new BzzzError(code, errorText(thrown), { cause: thrown });
 
 /** Returns the code of a system error, such as `ENOENT`, or `''` for any other value. */
 export const systemCode = (thrown: unknown): string =>

@@ -40,15 +40,15 @@ export class EvictionOrder {
    * @throws DISK_FAILED.
    */
   async add(name: string): Promise<string | undefined> {
-    const at = this.#next++;
-    const old = keyOf(at - this.#limit);
-    const gone = at < this.#limit ? undefined : await this.#kv.get(old);
+    const sequence = this.#next++;
+    const oldestKey = keyOf(sequence - this.#limit);
+    const evicted = sequence < this.#limit ? undefined : await this.#kv.get(oldestKey);
     await this.#kv.batch([
-      { type: 'put', key: keyOf(at), value: utf8Bytes(name) },
+      { type: 'put', key: keyOf(sequence), value: utf8Bytes(name) },
       { type: 'put', key: 'next', value: utf8Bytes(String(this.#next)) },
-      ...(gone === undefined ? [] : [{ type: 'del' as const, key: old }]),
+      ...(evicted === undefined ? [] : [{ type: 'del' as const, key: oldestKey }]),
     ]);
-    return gone && textOf(gone);
+    return evicted && textOf(evicted);
   }
 }
 

@@ -3,8 +3,8 @@
  * @module
  */
 
-const ONE = '*';
-const SOME = '**';
+const ANY_SEGMENT = '*';
+const ANY_DEPTH = '**';
 
 const splitPath = (path: string): readonly string[] => (path === '' ? [] : path.split('/'));
 
@@ -19,10 +19,10 @@ export function matchesPath(pattern: string, text: string): boolean {
   let p = 0;
   let retry: { readonly glob: number; path: number } | undefined;
   while (p < path.length) {
-    if (glob[g] === SOME) {
+    if (glob[g] === ANY_DEPTH) {
       retry = { glob: g + 1, path: p };
       g++;
-    } else if (glob[g] === ONE || (g < glob.length && glob[g] === path[p])) {
+    } else if (glob[g] === ANY_SEGMENT || (g < glob.length && glob[g] === path[p])) {
       g++;
       p++;
     } else if (retry !== undefined) {
@@ -33,5 +33,5 @@ export function matchesPath(pattern: string, text: string): boolean {
       return false;
     }
   }
-  return glob.slice(g).every((segment) => segment === SOME);
+  return glob.slice(g).every((segment) => segment === ANY_DEPTH);
 }

@@ -2,11 +2,11 @@
  * Creates a single-entry memoization cache. The returned function calls `compute` only if one of
  * the `inputs` differs, by identity, from the previous call.
  */
-export function keeper<T>(): (from: readonly unknown[], make: () => T) => T {
-  let last: { readonly from: readonly unknown[]; readonly value: T } | undefined;
-  return (from, make) => {
-    if (last === undefined || last.from.some((one, i) => !Object.is(one, from[i]))) {
-      last = { from, value: make() };
+export function memoizeLast<T>(): (inputs: readonly unknown[], compute: () => T) => T {
+  let last: { readonly inputs: readonly unknown[]; readonly value: T } | undefined;
+  return (inputs, compute) => {
+    if (last === undefined || last.inputs.some((input, i) => !Object.is(input, inputs[i]))) {
+      last = { inputs, value: compute() };
     }
     return last.value;
   };
@@ -25,8 +25,8 @@ export class CountingMap<K, V> extends Map<K, V> {
   }
 
   override delete(key: K): boolean {
-    const isKnown = super.delete(key);
-    if (isKnown) this.changes++;
-    return isKnown;
+    const existed = super.delete(key);
+    if (existed) this.changes++;
+    return existed;
   }
 }

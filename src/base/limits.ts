@@ -14,7 +14,7 @@ export const LAST_INSTANT_MS = 8.64e15;
  */
 const SIGN_MESSAGE_BYTES = 1_048_576;
 /** Large messages are sent as blocks. At 200 MiB, the block list would exceed `contentBytes`. */
-const TERM_MESSAGE_BYTES = 134_217_728;
+const LARGE_MESSAGE_BYTES = 134_217_728;
 
 export const LIMITS = {
   /** A UCXL address; see docs/addresses.md. */
@@ -69,11 +69,11 @@ export const LIMITS = {
    * The lifetime of the DHT record that names the leader. The leader renews it after a quarter of
    * this time.
    */
-  leaderHeadLifeMs: 24 * 3_600_000,
+  leaderRecordTtlMs: 24 * 3_600_000,
   /** The time within which a non-member must join, counted from its first connection. */
-  strangerMs: 10_000,
+  nonMemberMs: 10_000,
   /** Open connections from non-members and from peers that have not been identified yet. */
-  strangers: 64,
+  nonMembers: 64,
   /** A frame on a direct stream. It must fit a message to sign and its envelope. */
   directFrameBytes: SIGN_MESSAGE_BYTES + 65_536,
   /** Queued frames per peer. */
@@ -93,9 +93,9 @@ export const LIMITS = {
   /** A message to sign, or its preimage, that is sent inline and parsed by the holders. */
   signMessageBytes: SIGN_MESSAGE_BYTES,
   /** The largest message that a key configuration can allow. */
-  termMessageBytes: TERM_MESSAGE_BYTES,
+  largeMessageBytes: LARGE_MESSAGE_BYTES,
   /** Disk space per host for messages above `signMessageBytes` while they are being signed. */
-  spoolBytes: 2 * TERM_MESSAGE_BYTES,
+  spoolBytes: 2 * LARGE_MESSAGE_BYTES,
   /** Concurrent downloads of such messages per member. Each uses 1 MiB of memory. */
   spoolFetchesPerMember: 16,
   /** Free text that a requester attaches to a session. */
@@ -112,7 +112,7 @@ export const LIMITS = {
   purposeBytes: 128,
   nameBytes: 63,
   requesters: 64,
-  liveSessions: 256,
+  activeSessions: 256,
   sessionEventsPerAuthor: 64,
   /** Sessions in the history. The oldest finished session is evicted first. */
   sessionHistory: 1_024,
@@ -160,7 +160,7 @@ export const LIMITS = {
   /** Pinned contents per node. Other members get at most half of the free slots. */
   blockPins: 32_768,
   /** A member's signed statement that pins or unpins a content. */
-  keepStatementBytes: 256,
+  pinStatementBytes: 256,
   /** Stored unpin statements per member. */
   removalStatements: 4_096,
   /** Pin and unpin statements that accompany one content. */
@@ -183,7 +183,7 @@ export const LIMITS = {
    * Signatures that a holder keeps, so that it can return them after their DHT records were
    * evicted.
    */
-  answers: 1_048_576,
+  cachedSignatures: 1_048_576,
   /** The signed record of one version at an address. */
   versionBytes: 4_096,
   /**
@@ -206,7 +206,7 @@ export const LIMITS = {
    * A JSON response. The largest, 1,024 sessions of 16 participants with all events, needs half of
    * it.
    */
-  controlAnswerBytes: 256 * 1_048_576,
+  controlResponseBytes: 256 * 1_048_576,
   controlHeaderMs: 5_000,
   controlBodyMs: 15_000,
   /** The longest timeout that Node.js supports (24.8 days). A longer one fires immediately. */

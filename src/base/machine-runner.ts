@@ -13,7 +13,7 @@ export interface Step<S, E> {
 }
 
 /** The default limit on queued inputs. */
-const QUEUE = 1_024;
+const MAX_QUEUED = 1_024;
 
 export interface RunnerDeps<S, I, E> {
   readonly step: (state: S, input: I) => Step<S, E>;
@@ -71,7 +71,7 @@ export class MachineRunner<S, I extends object, E> {
    * Queues an input, and handles it immediately if the runner is idle.
    * @returns false if it was dropped.
    */
-  feed(input: I, limit: number = QUEUE): boolean {
+  feed(input: I, limit: number = MAX_QUEUED): boolean {
     if (this.#closed) return false;
     if (this.#queue.length >= limit) {
       this.#dropped++;

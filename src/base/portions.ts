@@ -5,10 +5,10 @@
  */
 
 /** Consumes the stream lazily. Errors from the stream propagate to the caller of each method. */
-export class Portions {
+export class ChunkReader {
   readonly #parts: AsyncIterator<Uint8Array>;
   /** Bytes that were read from the stream but not consumed yet. */
-  #waiting: Uint8Array[] = [];
+  #buffered: Uint8Array[] = [];
   #length = 0;
 
   constructor(parts: AsyncIterable<Uint8Array>) {
@@ -21,21 +21,21 @@ export class Portions {
       const { value, done } = await this.#parts.next();
       if (done === true) break;
       // Copy the bytes, because a stream may reuse its buffer for the next part.
-      this.#waiting.push(new Uint8Array(value));
+      this.#buffered.push(new Uint8Array(value));
       this.#length += value.length;
     }
-    const [first] = this.#waiting;
+    const [first] = this.#buffered;
     if (first === undefined) return new Uint8Array();
-    if (first.length < size && this.#waiting.length > 1) this.#waiting = [joined(this.#waiting)];
-    return (this.#waiting[0] ?? first).subarray(0, size);
+    if (first.length < size && this.#buffered.length > 1) this.#buffered = [concat(this.#buffered)];
+    return (this.#buffered[0] ?? first).subarray(0, size);
   }
 
   /** Consumes and returns the next `size` bytes, or fewer at the end of the stream. */
   async take(size: number): Promise<Uint8Array> {
     const taken = await this.peek(size);
     this.#length -= taken.length;
-    const rest = this.#waiting.shift()?.subarray(taken.length);
-    if (rest !== undefined && rest.length > 0) this.#waiting.unshift(rest);
+    const rest = this.#buffered.shift()?.subarray(taken.length);
+    if (rest !== undefined && rest.length > 0) this.#buffered.unshift(rest);
     return taken;
   }
 
@@ -46,7 +46,7 @@ export class Portions {
   /** Yields all remaining bytes as they arrive, and then closes the stream. */
   async *rest(): AsyncGenerator<Uint8Array> {
     try {
-      for (let part = this.#waiting.shift(); part !== undefined; part = this.#waiting.shift()) {
+      for (let part = this.#buffered.shift(); part !== undefined; part = this.#buffered.shift()) {
         this.#length -= part.length;
         yield part;
       }
@@ -66,4 +66,4 @@ export class Portions {
   }
 }
 
-const joined = (parts: readonly Uint8Array[]): Uint8Array => new Uint8Array(Buffer.concat(parts));
+const concat = (parts: readonly Uint8Array[]): Uint8Array => new Uint8Array(Buffer.concat(parts));

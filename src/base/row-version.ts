@@ -10,7 +10,7 @@ import * as dagCbor from '@ipld/dag-cbor';
  * other than `known`, and false if it is corrupt.
  * @param row a DAG-CBOR map whose field `v` is its version.
  */
-export function isOfOtherVersion(row: Uint8Array, known: number): boolean {
+export function hasOtherVersion(row: Uint8Array, known: number): boolean {
   let document: unknown;
   try {
     document = dagCbor.decode(row);

@@ -29,7 +29,7 @@ function orList(words: readonly string[]): string {
 }
 
 /** @returns a phrase such as `at most 32`, `pem or ssh` or `a whole number`. */
-export function wantedBy(issue: Issue): string {
+export function expectedValueText(issue: Issue): string {
   switch (issue.code) {
     case 'invalid_value':
       return orList(issue.values.map(String));

@@ -7,5 +7,5 @@
 const PLAIN = /^[\w@%+=:,./-]+$/;
 
 /** Returns `text` as a single POSIX shell argument, quoted only if necessary. */
-export const shellWord = (text: string): string =>
+export const shellQuote = (text: string): string =>
   PLAIN.test(text) ? text : `'${text.replaceAll("'", String.raw`'\''`)}'`;

@@ -5,21 +5,21 @@
  */
 
 /** The result of `acquire`. After `acquired`, the caller must call `release`. */
-export type Entry = 'in' | 'full' | 'gone';
+export type AcquireResult = 'acquired' | 'full' | 'aborted';
 
-export class Slots {
-  readonly #parallel: number;
+export class Semaphore {
+  readonly #permits: number;
   readonly #maxWaiting: number;
   readonly #waiting = new Set<() => void>();
-  #inside = 0;
+  #running = 0;
 
-  constructor(parallel: number, maxWaiting: number) {
-    this.#parallel = parallel;
+  constructor(permits: number, maxWaiting: number) {
+    this.#permits = permits;
     this.#maxWaiting = maxWaiting;
   }
 
-  get inside(): number {
-    return this.#inside;
+  get running(): number {
+    return this.#running;
   }
 
   get waiting(): number {
@@ -30,32 +30,32 @@ export class Slots {
    * Waits for a permit. Returns `aborted` if `signal` aborts first, and `full` if the queue is
    * full.
    */
-  async enter(signal: AbortSignal): Promise<Entry> {
-    if (signal.aborted) return 'gone';
-    if (this.#inside < this.#parallel) {
-      this.#inside++;
-      return 'in';
+  async acquire(signal: AbortSignal): Promise<AcquireResult> {
+    if (signal.aborted) return 'aborted';
+    if (this.#running < this.#permits) {
+      this.#running++;
+      return 'acquired';
     }
     if (this.#waiting.size >= this.#maxWaiting) return 'full';
     return new Promise((resolve) => {
-      const turn = (): void => {
-        signal.removeEventListener('abort', giveUp);
-        resolve('in');
+      const grant = (): void => {
+        signal.removeEventListener('abort', abort);
+        resolve('acquired');
       };
-      const giveUp = (): void => {
-        this.#waiting.delete(turn);
-        resolve('gone');
+      const abort = (): void => {
+        this.#waiting.delete(grant);
+        resolve('aborted');
       };
-      signal.addEventListener('abort', giveUp, { once: true });
-      this.#waiting.add(turn);
+      signal.addEventListener('abort', abort, { once: true });
+      this.#waiting.add(grant);
     });
   }
 
   /** Releases a permit, and passes it to the task that has waited longest. */
-  leave(): void {
+  release(): void {
     const [next] = this.#waiting;
     if (next === undefined) {
-      this.#inside--;
+      this.#running--;
       return;
     }
     this.#waiting.delete(next);

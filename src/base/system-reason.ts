@@ -3,7 +3,7 @@
  * @module
  */
 
-const WORDS: Readonly<Record<string, string>> = {
+const EXPLANATIONS: Readonly<Record<string, string>> = {
   EACCES: 'the user who runs bzzz has no permission',
   EADDRINUSE: 'another program uses this port',
   EADDRNOTAVAIL: 'this host does not have the address',
@@ -55,20 +55,21 @@ const isKnown = (thrown: unknown): thrown is SystemError =>
   thrown instanceof Error &&
   'code' in thrown &&
   typeof thrown.code === 'string' &&
-  Object.hasOwn(WORDS, thrown.code);
+  Object.hasOwn(EXPLANATIONS, thrown.code);
 
 /**
  * Explains a system error, as in `/srv/x: the disk is full`. Returns undefined for unknown errors.
  * @param context text that is shown with the result. A path or address that it contains is not
  * repeated.
  */
-export function systemReason(thrown: unknown, said = ''): string | undefined {
+export function systemReason(thrown: unknown, context = ''): string | undefined {
   if (!isKnown(thrown)) return undefined;
   const { code, path, address, port } = thrown;
-  const words = WORDS[code] ?? code;
-  const place = address === undefined ? path : [address, port].filter(Boolean).join(' port ');
-  const isNews = typeof place === 'string' && place !== '' && !said.includes(place);
-  return isNews ? `${place}: ${words}` : words;
+  const explanation = EXPLANATIONS[code] ?? code;
+  const location = address === undefined ? path : [address, port].filter(Boolean).join(' port ');
+  const addsLocation =
+    typeof location === 'string' && location !== '' && !context.includes(location);
+  return addsLocation ? `${location}: ${explanation}` : explanation;
 }
 
 export const systemAdvice = (thrown: unknown): string | undefined =>

@@ -4,7 +4,7 @@
  * @module
  */
 import { isIP, isIPv4, isIPv6 } from 'node:net';
-import { BACKEND_SYNONYMS, BACKENDS, type Backend, plainBackend } from '../base/backend-names.ts';
+import { BACKEND_SYNONYMS, BACKENDS, type Backend, backendAlias } from '../base/backend-names.ts';
 import { hostAndPort, isPort } from './host-and-port.ts';
 import { readPlace } from './http-place.ts';
 
@@ -223,7 +223,7 @@ export const oneOf = <T extends string>(
 /** Accepts `local` and `dht` as synonyms of the documented names `mock` and `real`. */
 export const backend: Kind<Backend> = {
   ...oneOf(BACKENDS, BACKEND_SYNONYMS),
-  format: plainBackend,
+  format: backendAlias,
 };
 
 /** Items separated by commas, or a YAML list. `limit` bounds their number. */

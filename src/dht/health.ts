@@ -4,7 +4,7 @@
  */
 import { z } from 'zod';
 import { BACKENDS } from '../base/backend-names.ts';
-import { count, type DocumentOf, time } from '../base/documents.ts';
+import { count, time, type ViewOf } from '../base/documents.ts';
 
 export const healthStatus = z.strictObject({
   component: z.string(),
@@ -15,7 +15,7 @@ export const healthStatus = z.strictObject({
   latency_ms: z.number(),
   reason: z.string().optional(),
 });
-export type HealthStatus = DocumentOf<typeof healthStatus>;
+export type HealthStatus = ViewOf<typeof healthStatus>;
 
 /** The result of a check. */
 export interface HealthCheck {

@@ -112,7 +112,7 @@ export function openJoinToken(envelope: Uint8Array, expected: TokenExpectation):
 }
 
 /** Capacity of each of the ledger's maps. The oldest entries are evicted first. */
-const LEDGER_ENTRIES = 4 * LIMITS.liveSessions;
+const LEDGER_ENTRIES = 4 * LIMITS.activeSessions;
 
 /**
  * Replay protection: lets this node redeem a session's token only once. Sessions that started are

@@ -28,7 +28,7 @@ const perMinute = z.int().min(1).max(LIMITS.requestsPerMinute).exactOptional();
 
 /** Signing limits in a key configuration and in version 2 key generation proposals. */
 export const limits = z.strictObject({
-  messageBytes: messageBytes(LIMITS.termMessageBytes),
+  messageBytes: messageBytes(LIMITS.largeMessageBytes),
   perMinute,
 });
 /** Signing limits in version 1 key generation proposals, which the first release can read. */

@@ -13,7 +13,7 @@ import { z } from 'zod';
 import type { ClusterId, KeyId, PeerId, RequestId, SessionId } from '../base/brands.ts';
 import { taggedHash, toHex } from '../base/bytes.ts';
 import { decode, encode, field } from '../base/codec.ts';
-import type { Opened } from '../base/envelope.ts';
+import type { OpenedEnvelope } from '../base/envelope.ts';
 import { openEnvelope } from '../base/envelope.ts';
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
@@ -231,7 +231,7 @@ export function signProposal<P extends Proposal>(proposal: P, signer: Signer): S
 export function openProposal(
   envelope: Uint8Array,
   clusterId: ClusterId,
-  open: (domain: string, envelope: Uint8Array) => Opened = openEnvelope,
+  open: (domain: string, envelope: Uint8Array) => OpenedEnvelope = openEnvelope,
 ): SignedProposal {
   if (envelope.length > LIMITS.sessionMessageBytes) {
     throw new BzzzError('BAD_MESSAGE', `a request is too long: ${envelope.length} bytes`);

@@ -10,7 +10,7 @@
  * @module
  */
 import type { ClusterId, Epoch, KeyId, PeerId, RequestId, SessionId } from '../base/brands.ts';
-import type { Opened } from '../base/envelope.ts';
+import type { OpenedEnvelope } from '../base/envelope.ts';
 import type { ErrorShape } from '../base/errors.ts';
 import type { Random, Signer } from '../base/ports.ts';
 import type { Role } from '../roster/types.ts';
@@ -244,7 +244,7 @@ export interface MachineDeps {
    * Verifies an envelope: `openEnvelope`, or the simulator's stub.
    * @throws BAD_MESSAGE.
    */
-  readonly open: (domain: string, envelope: Uint8Array) => Opened;
+  readonly open: (domain: string, envelope: Uint8Array) => OpenedEnvelope;
 }
 
 /** Inputs common to all state machines. Each protocol adds its own. */

@@ -9,7 +9,7 @@ import { z } from 'zod';
 import type { PeerId, Term } from '../base/brands.ts';
 import { toHex } from '../base/bytes.ts';
 import { decode, encode, field, wireObject } from '../base/codec.ts';
-import { BzzzError, textOf } from '../base/errors.ts';
+import { BzzzError, errorText } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Cancel, Clock, Direct, Gossip, Logger, Signer } from '../base/ports.ts';
 import type { SharedSetting } from '../config/shared.ts';
@@ -295,7 +295,7 @@ export class Announcer {
     if (!isMember) return;
     this.#deps.gossip.publish(TOPIC, sealed).catch((thrown: unknown) => {
       this.#deps.log.warn(
-        { error: textOf(thrown) },
+        { error: errorText(thrown) },
         'this host could not tell the others what it can do; it is tried again',
       );
     });
@@ -307,7 +307,7 @@ export class Announcer {
     const news = encode([{ age: 0, sealed: (this.#own ?? this.#seal()).sealed }]);
     for (const peer of direct.connected()) {
       direct.send(peer, SYNC, news).catch((thrown: unknown) => {
-        log.debug({ peer, error: textOf(thrown) }, 'could not tell a member of a change');
+        log.debug({ peer, error: errorText(thrown) }, 'could not tell a member of a change');
       });
     }
   }
@@ -338,7 +338,7 @@ export class Announcer {
       }
     } catch (thrown) {
       // Repeated when the stream to this member is open again.
-      log.debug({ peer, error: textOf(thrown) }, 'could not greet a member');
+      log.debug({ peer, error: errorText(thrown) }, 'could not greet a member');
     }
   }
 

@@ -11,7 +11,7 @@ import type { PeerId as LibPeerId } from '@libp2p/interface';
 import { REPORT_IT } from '../base/advice.ts';
 import type { PeerId } from '../base/brands.ts';
 import type { Topic } from '../base/budgets.ts';
-import { BzzzError, isBadMessage, textOf } from '../base/errors.ts';
+import { BzzzError, errorText, isBadMessage } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Clock, Gossip, Logger } from '../base/ports.ts';
 import { checkTopic, type PeerDispatcher } from '../system/limits/peer-dispatcher.ts';
@@ -200,7 +200,7 @@ export class GossipService implements Gossip {
     this.#deps.dispatcher.schedule(from, handle).catch((thrown: unknown) => {
       const { topic } = message;
       this.#deps.log.error(
-        { topic, error: textOf(thrown), hint: REPORT_IT },
+        { topic, error: errorText(thrown), hint: REPORT_IT },
         'a message that is for all hosts could not be handled',
       );
     });

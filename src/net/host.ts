@@ -89,11 +89,11 @@ const GOSSIP_RPC_BYTES = 4 * LIMITS.gossipBytes;
 const GOSSIP_LIST = 512;
 
 /** Connections beyond `maxConnections`, for strangers, second connections and closing ones. */
-const SPARE = 4 * LIMITS.strangers;
+const SPARE = 4 * LIMITS.nonMembers;
 
 /** Limits the connections whose peer has not identified itself yet; the oldest are closed first. */
 function limitUnidentified(): ConnectionGater {
-  const places = new ConnectionLimit<MultiaddrConnection>(LIMITS.strangers);
+  const places = new ConnectionLimit<MultiaddrConnection>(LIMITS.nonMembers);
   return {
     denyInboundConnection(connection) {
       connection.addEventListener('close', () => places.leave(connection));

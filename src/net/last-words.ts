@@ -9,7 +9,7 @@
 import { z } from 'zod';
 import type { PeerId } from '../base/brands.ts';
 import { decode, encode, field, wireObject } from '../base/codec.ts';
-import { BzzzError, textOf } from '../base/errors.ts';
+import { BzzzError, errorText } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Clock, Direct, Logger } from '../base/ports.ts';
 import type { TagSupport } from '../base/tags.ts';
@@ -134,7 +134,10 @@ export class LastWords {
       const entry = { announcement, sealed: new Uint8Array(heard.sealed), receivedAt };
       return { holder, word: this.#word(entry, holder) };
     } catch (thrown) {
-      log.debug({ peer: holder, error: textOf(thrown) }, 'a member said nothing about another one');
+      log.debug(
+        { peer: holder, error: errorText(thrown) },
+        'a member said nothing about another one',
+      );
       return undefined;
     }
   }

@@ -3,7 +3,7 @@
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
-import { apart } from '../base/duration-text.ts';
+import { clockOffsetText } from '../base/duration-text.ts';
 import type { Clocks } from './clocks.ts';
 import type { MemberNames } from './members/names.ts';
 import type { Offender } from './members/offences.ts';
@@ -46,10 +46,12 @@ export function linkWarnings(network: Links): readonly string[] {
   }
   for (const { peerId, clockErrorMs } of peers) {
     if (clockErrorMs === 0) continue;
-    out.push(`the clock of ${called(peerId)} is ${apart(clockErrorMs)} those of most members`);
+    out.push(
+      `the clock of ${called(peerId)} is ${clockOffsetText(clockErrorMs)} those of most members`,
+    );
   }
   for (const [peer, aheadMs] of network.clocks.disputed()) {
-    const what = `the clock of ${called(peer)} is ${apart(aheadMs)} that of this host`;
+    const what = `the clock of ${called(peer)} is ${clockOffsetText(aheadMs)} that of this host`;
     out.push(`${what}, and no majority says which is right: set both`);
   }
   const relayed = network.peering.relayed().map(called);

@@ -9,7 +9,7 @@ import { keyDirectory, sessionFacts } from '../audit/session-facts.ts';
 import type { NetworkAccess } from '../auth/listener/network-access.ts';
 import { TokenBook } from '../auth/token-book.ts';
 import { createSigner } from '../base/envelope.ts';
-import { BzzzError, textOf } from '../base/errors.ts';
+import { BzzzError, errorText } from '../base/errors.ts';
 import type { Clock, Logger, Random } from '../base/ports.ts';
 import { TAGS } from '../base/tags.ts';
 import type { Config, Effective } from '../config/config.ts';
@@ -343,7 +343,7 @@ function forgetInvitationOnceAdmitted(
     stop();
     dropInvitation(paths).catch((error: unknown) => {
       log.warn(
-        { error: textOf(error) },
+        { error: errorText(error) },
         'the used invitation could not be deleted; the next start tries again',
       );
     });

@@ -2,7 +2,7 @@
  * Whether keys can sign with the hosts that are there now, and what may still fail. Pure.
  * @module
  */
-import { keeper } from '../base/keeper.ts';
+import { memoizeLast } from '../base/keeper.ts';
 import type { KeyGlance } from '../mpc/service/all-keys.ts';
 
 /** What a holder does for a key. */
@@ -77,7 +77,7 @@ export function outlooks(): (
   self: string,
   present: Present,
 ) => Outlooks {
-  const keep = keeper<Outlooks>();
+  const keep = memoizeLast<Outlooks>();
   return (glances, self, present) =>
     keep([glances, self, [...present].sort().join()], () => {
       const keys = glances

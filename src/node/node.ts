@@ -8,7 +8,7 @@
 
 import type { Audit } from '../audit/audit.ts';
 import type { TokenBook } from '../auth/token-book.ts';
-import { BzzzError, textOf } from '../base/errors.ts';
+import { BzzzError, errorText } from '../base/errors.ts';
 import type { Cancel } from '../base/ports.ts';
 import type { Party } from '../mpc/service/party.ts';
 import { DialBack } from '../net/diagnostics/dial-back.ts';
@@ -291,7 +291,7 @@ export class Node {
     // A failed probe is a result, not an error; this rejects only while the node stops.
     this.records.backends.probe().then(
       ({ status }) => (status === 'healthy' ? this.#probeEvery() : this.#probeSoon(PROBE_AGAIN_MS)),
-      (error: unknown) => this.deps.log.debug({ error: textOf(error) }, 'probe ended'),
+      (error: unknown) => this.deps.log.debug({ error: errorText(error) }, 'probe ended'),
     );
   }
 }

@@ -21,7 +21,7 @@ export interface ExchangeDeps {
   readonly clock: Clock;
   /** The peer that Noise authenticated. */
   readonly remote: PeerId;
-  /** After this time the exchange fails with TIMEOUT. @default LIMITS.strangerMs */
+  /** After this time the exchange fails with TIMEOUT. @default LIMITS.nonMemberMs */
   readonly timeoutMs?: number;
 }
 
@@ -52,7 +52,7 @@ export async function runExchange(
   stream: FrameStream,
   deps: ExchangeDeps,
 ): Promise<ExchangeOutcome> {
-  const { clock, timeoutMs = LIMITS.strangerMs } = deps;
+  const { clock, timeoutMs = LIMITS.nonMemberMs } = deps;
   let abandoned = false;
   let stopTimer = () => {};
   const late = new Promise<never>((_, reject) => {

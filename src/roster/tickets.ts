@@ -8,7 +8,7 @@
 import type { ClusterId, PeerId } from '../base/brands.ts';
 import { taggedHash, toHex, utf8Bytes } from '../base/bytes.ts';
 import { encode } from '../base/codec.ts';
-import { envelopeLike, signatureOf } from '../base/envelope.ts';
+import { assembleEnvelope, signatureOf } from '../base/envelope.ts';
 import type { Signer } from '../base/ports.ts';
 import { openToken, publicKeyOf, sealToken, type Token } from './invitation-token.ts';
 
@@ -59,7 +59,7 @@ export const openFurther = (
 ): readonly Ticket[] =>
   signatures.map((signature, i) => {
     const { token, secret } = ticketParts(first.token, first.secret, i + 1);
-    const sealedToken = envelopeLike(first.sealedToken, { payload: encode(token), signature });
+    const sealedToken = assembleEnvelope(first.sealedToken, { payload: encode(token), signature });
     return { token: openToken(clusterId, sealedToken).token, sealedToken, secret };
   });
 

@@ -8,7 +8,7 @@ import { constants } from 'node:fs';
 import { chmod, lstat, open, rename, stat, unlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { BzzzError, systemCode } from '../base/errors.ts';
-import { shellWord } from '../base/shell-word.ts';
+import { shellQuote } from '../base/shell-word.ts';
 import { makeDirs } from '../client/node/make-dirs.ts';
 import { closedOnWay, type Lack, lackInDir } from '../system/permission.ts';
 import { renameWithoutReplacing } from '../system/rename-without-replacing.ts';
@@ -74,7 +74,7 @@ export async function checkPrivateDir(dir: string, mode: '700' | '750' = '700'):
     throw diskError(thrown, dir);
   };
   const link = await lstat(dir).catch(failed);
-  const instead = `a new directory, such as ${shellWord(join(dir, 'bzzz'))}`;
+  const instead = `a new directory, such as ${shellQuote(join(dir, 'bzzz'))}`;
   if (link.isSymbolicLink() && link.uid !== 0) refuseForeign(dir, link, 'a directory of your own');
   const info = await stat(dir).catch(failed);
   if (!info.isDirectory()) {

@@ -8,7 +8,7 @@ import { constants, type Stats } from 'node:fs';
 import { access, lstat, open, readlink, stat } from 'node:fs/promises';
 import { basename, isAbsolute, join, resolve } from 'node:path';
 import { BzzzError, systemCode } from '../base/errors.ts';
-import { shellWord } from '../base/shell-word.ts';
+import { shellQuote } from '../base/shell-word.ts';
 
 /**
  * @throws BAD_CONFIG: not an executable file, or a script without its interpreter;
@@ -60,7 +60,7 @@ async function checkInterpreter(path: string): Promise<void> {
   if (line.endsWith('\r')) {
     throw new BzzzError('BAD_CONFIG', `policy program ${path} has Windows line ends (CRLF)`, {
       why: `the system looks for an interpreter whose name ends in CR: ${interpreter}\\r`,
-      hint: `save it with LF line ends: sed -i 's/\\r$//' ${shellWord(path)}`,
+      hint: `save it with LF line ends: sed -i 's/\\r$//' ${shellQuote(path)}`,
     });
   }
   const missing = (what: string, where: string): BzzzError =>

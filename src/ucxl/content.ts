@@ -9,7 +9,7 @@
  */
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import { Portions } from '../base/portions.ts';
+import { ChunkReader } from '../base/portions.ts';
 import type { Added } from '../dht/blocks/blocks.ts';
 import { asBlockList } from '../dht/blocks/list.ts';
 import { meets } from '../dht/quorum.ts';
@@ -36,7 +36,7 @@ export type SizedContent =
 
 /** Reads the source until its form is known. @throws what the source throws. */
 export async function splitBySize(source: Source): Promise<SizedContent> {
-  const parts = new Portions(source instanceof Uint8Array ? streamOf(source) : source);
+  const parts = new ChunkReader(source instanceof Uint8Array ? streamOf(source) : source);
   const bytes = await parts.peek(LIMITS.contentBytes + 1);
   if (bytes.length > LIMITS.contentBytes) return { form: 'large', parts: parts.rest() };
   const isList = asBlockList(bytes) !== undefined;

@@ -15,7 +15,7 @@
  */
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import { shellWord } from '../base/shell-word.ts';
+import { shellQuote } from '../base/shell-word.ts';
 import { type ConcreteAddress, format, series } from './address.ts';
 import { invalidAddress } from './address-error.ts';
 import type { RecordKind } from './kinds.ts';
@@ -127,7 +127,7 @@ export function gone(
   });
   return new BzzzError('GONE', `${format(address)} was removed`, {
     why: `${author} removed it at ${new Date(timeMs).toISOString()}, with version ${seq}`,
-    hint: `the version before is still there; \`bzzz history ${shellWord(back)}\` lists all`,
+    hint: `the version before is still there; \`bzzz history ${shellQuote(back)}\` lists all`,
     details: { version: seq, writer: author, ...(siblings.length === 0 ? {} : { siblings }) },
   });
 }
@@ -150,7 +150,7 @@ export function expired(address: ConcreteAddress, { expires, writer }: Copy): Bz
   const query = { ...address.query, stale: true } as const;
   return new BzzzError('NOT_FOUND', `what stands at ${format(address)} is past its time`, {
     why: `${writer} let it expire at ${expires}`,
-    hint: `to see it all the same: \`bzzz resolve ${shellWord(format({ ...address, query }))}\``,
+    hint: `to see it all the same: \`bzzz resolve ${shellQuote(format({ ...address, query }))}\``,
     details: { writer, expires },
   });
 }

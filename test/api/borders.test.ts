@@ -208,7 +208,7 @@ describe('hostile clients, while others are served', () => {
     const closed = untilClosed(socket);
     socket.write(
       'POST /v1/sign?key=k HTTP/1.1\r\nHost: x\r\nContent-Type: application/octet-stream\r\n' +
-        `Content-Length: ${LIMITS.termMessageBytes + 1}\r\n\r\n`,
+        `Content-Length: ${LIMITS.largeMessageBytes + 1}\r\n\r\n`,
     );
     expect(await closed).toMatch(/^HTTP\/1\.1 413[\s\S]*"code":"TOO_LARGE"/);
   });

@@ -381,7 +381,7 @@ describe('sign and verify', () => {
     expect(await json(['sign', 'release', '--file', file])).toEqual(SIGNED);
     await writeFile(file, new Uint8Array(LIMITS.signMessageBytes + 1));
     expect(await json(['sign', 'release', '--file', file])).toEqual(SIGNED);
-    await truncate(file, LIMITS.termMessageBytes + 1);
+    await truncate(file, LIMITS.largeMessageBytes + 1);
     const ran = await run(['sign', 'release', '--file', file]);
     expect(ran.code).toBe(2);
     expect(ran.stderr).toMatch(/TOO_LARGE[\s\S]*digest/);

@@ -6,7 +6,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { ERRORS } from '../../src/base/errors.ts';
-import { shellWord } from '../../src/base/shell-word.ts';
+import { shellQuote } from '../../src/base/shell-word.ts';
 import { complaint, isBare, NEEDS_MORE } from '../support/complaint.ts';
 
 const root = resolve(import.meta.dirname, '../..');
@@ -87,6 +87,6 @@ describe('a word of a shell line', () => {
     ['$(id)', "'$(id)'"],
     ['', "''"],
   ])('%s', (text, word) => {
-    expect(shellWord(text)).toBe(word);
+    expect(shellQuote(text)).toBe(word);
   });
 });

@@ -37,7 +37,7 @@ describe('while the network answers, the hybrid store', () => {
     at.network.held.get(holder!)?.set(nameOf('b'), content('b').value);
     const far = await at.store.get('c', content('b').suffix);
     expect(far).toEqual({ value: content('b').value, source: 'dht', holders: [holder] });
-    const { arms } = at.store.counts();
+    const { byBackend: arms } = at.store.counts();
     expect(arms?.count('real').requests).toBe(2);
     expect(arms?.count('mock').requests).toBe(1);
     await at.stop();

@@ -1,7 +1,7 @@
 /** What a daemon gives out of content that only some members can read. */
 import { beforeAll, describe, expect, it } from 'vitest';
 import { contentPin } from '../../src/base/codec.ts';
-import { Portions } from '../../src/base/portions.ts';
+import { ChunkReader } from '../../src/base/portions.ts';
 import { addressOf } from '../../src/node/records/content.ts';
 import { Sealed } from '../../src/node/records/sealed.ts';
 import { parseConcrete } from '../../src/ucxl/parse.ts';
@@ -82,7 +82,7 @@ it('takes bytes that look encrypted for what their version says', async () => {
   const { preamble } = sealingFor(CLUSTER, PAGE, [ann.self]);
   const pin = contentPin(preamble);
   const typeOf = (stored: Parameters<typeof daemonOf>[1], at = PAGE, bytes = preamble) =>
-    daemonOf(ann, stored).typeOf(pinned(at, pin), new Portions(inParts(bytes)));
+    daemonOf(ann, stored).typeOf(pinned(at, pin), new ChunkReader(inParts(bytes)));
   const plain = 'application/octet-stream';
   expect(await typeOf([[PAGE, pin, SEALED_TYPE]])).toBe(SEALED_TYPE);
   expect(await typeOf([[PAGE, pin, SEALED_TYPE]], PUBLIC)).toBe(SEALED_TYPE);

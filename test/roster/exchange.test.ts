@@ -411,7 +411,7 @@ describe('a peer that breaks the exchange protocol', () => {
     await new Promise((resolve) => setTimeout(resolve, 50));
     // 8 frames fit into the pipe each way, 4 into the outbox, a few are in hand.
     expect(accepted).toBeLessThan(40);
-    node.clock.advance(LIMITS.strangerMs);
+    node.clock.advance(LIMITS.nonMemberMs);
     expect((await refusalOf(talk.result)).code).toBe('TIMEOUT');
     talk.stream.close();
   });

@@ -38,12 +38,12 @@ function sources(folder: string): string[] {
 }
 
 /** Matches a log field named `message`, which the logger redacts. */
-const NAMED_SO = /(?:^|,)\s*message\s*(?:[,:]|$)/;
+const MESSAGE_FIELD = /(?:^|,)\s*message\s*(?:[,:]|$)/;
 
 const read = (file: string): string => readFileSync(join(root, file), 'utf8');
 
 /** Strips comments and string literals, so that words in them do not match. */
-const bare = (text: string): string =>
+const codeOnly = (text: string): string =>
   text.replace(/\/\*[\s\S]*?\*\/|(?<![:'"`])\/\/.*$/gm, '').replace(/'(?:[^'\\\n]|\\.)*'/g, "''");
 
 const all = [...sources('src'), ...sources('bootstrap')];
@@ -137,7 +137,7 @@ describe('the source tree', () => {
   it('does not log a reason in the redacted field `message` without an error code', () => {
     const hidden = all.flatMap((file) =>
       [...read(file).matchAll(/\.(?:error|warn|info|debug)\(\s*\{([^{}]*)\}/g)]
-        .filter(([, fields = '']) => NAMED_SO.test(fields) && !/\bcode\b/.test(fields))
+        .filter(([, fields = '']) => MESSAGE_FIELD.test(fields) && !/\bcode\b/.test(fields))
         .map(([call]) => `${file}: ${call}`),
     );
     expect(hidden).toEqual([]);
@@ -159,7 +159,7 @@ describe('the source tree', () => {
       .filter((file) => !isShell(file))
       .flatMap((file) => {
         const hit =
-          banned.exec(bare(read(file)).replace(/''/g, '')) ??
+          banned.exec(codeOnly(read(file)).replace(/''/g, '')) ??
           banned.exec(
             read(file)
               .match(/from '[^']+'/g)
@@ -185,7 +185,7 @@ describe('the source tree', () => {
 
   it('has no {@link} to a name that the file does not contain', () => {
     const gone = all.flatMap((file) => {
-      const names = new Set(bare(read(file)).match(/\w+/g));
+      const names = new Set(codeOnly(read(file)).match(/\w+/g));
       return [...read(file).matchAll(/\{@link (\w+)/g)]
         .filter(([, name = '']) => !names.has(name))
         .map(([link]) => `${file}: ${link}}`);

@@ -98,18 +98,21 @@ const found = readdirSync(src, { recursive: true, encoding: 'utf8' })
 /**
  * Whether a schema is covered by an exemption, which is a path prefix, a file or a single schema.
  */
-const isAt = (schema: string, place: string): boolean =>
-  schema === place || schema.startsWith(place.endsWith('.ts') ? `${place} ` : place);
+const isExempt = (schema: string, exemption: string): boolean =>
+  schema === exemption ||
+  schema.startsWith(exemption.endsWith('.ts') ? `${exemption} ` : exemption);
 
 it('uses wireObject for all peer messages except those listed with a reason', () => {
   const listed = Object.values(STRICT).flat();
-  const others = found.filter((schema) => !listed.some((place) => isAt(schema, place)));
+  const others = found.filter((schema) => !listed.some((exemption) => isExempt(schema, exemption)));
   expect(others, 'use wireObject of src/base/codec.ts, or name a reason here').toEqual([]);
 });
 
 it('lists only schemas that exist', () => {
   const files = Object.values(STRICT)
     .flat()
-    .filter((place) => place.includes('.ts'));
-  expect(files.filter((place) => !found.some((schema) => isAt(schema, place)))).toEqual([]);
+    .filter((exemption) => exemption.includes('.ts'));
+  expect(files.filter((exemption) => !found.some((schema) => isExempt(schema, exemption)))).toEqual(
+    [],
+  );
 });

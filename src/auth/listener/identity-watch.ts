@@ -3,7 +3,7 @@
  * runs, so its files are read again and again.
  * @module
  */
-import { textOf } from '../../base/errors.ts';
+import { errorText } from '../../base/errors.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import { loadTlsIdentity, type TlsFiles, type TlsIdentity } from './tls-identity.ts';
 
@@ -76,7 +76,7 @@ export class IdentityWatch {
         log.warn({ hint }, 'BZZZ_HTTP_KEY has a new key: earlier tokens do not know it');
       }
     } catch (thrown) {
-      const trouble = `the certificate before stays in use: ${textOf(thrown)}`;
+      const trouble = `the certificate before stays in use: ${errorText(thrown)}`;
       if (trouble !== this.#trouble) log.warn({}, trouble);
       this.#trouble = trouble;
     }

@@ -5,7 +5,7 @@
  */
 import { createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls';
-import { systemCode, textOf } from '../../base/errors.ts';
+import { errorText, systemCode } from '../../base/errors.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
 import { type HttpPlace, isLoopback } from '../../config/http-place.ts';
 import { connectionPoolSize, LISTEN_BACKLOG } from '../../system/open-files.ts';
@@ -209,7 +209,7 @@ function reasonOf(thrown: unknown, { host, port }: HttpPlace): string {
   const code = systemCode(thrown);
   if (code === 'EADDRINUSE') return `another program has port ${port} (BZZZ_HTTP_LISTEN)`;
   if (code === 'EADDRNOTAVAIL') return `this host does not have the address ${host} yet`;
-  return `${textOf(thrown)} (BZZZ_HTTP_LISTEN)`;
+  return `${errorText(thrown)} (BZZZ_HTTP_LISTEN)`;
 }
 
 const isSameAddress = (local: string, wanted: string): boolean =>

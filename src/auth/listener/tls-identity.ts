@@ -12,7 +12,7 @@ import {
   X509Certificate,
 } from 'node:crypto';
 import { readFile, realpath } from 'node:fs/promises';
-import { BzzzError, textOf } from '../../base/errors.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
 import { readPrivateFile, writePrivateFile } from '../../storage/datadir.ts';
 import { authorityCertificate, hostCertificate, pinOf } from './certificate.ts';
 
@@ -116,7 +116,7 @@ async function readCertificate(path: string) {
     return { chain, leaf: new X509Certificate(chain) };
   } catch (thrown) {
     throw new BzzzError('BAD_CONFIG', `BZZZ_HTTP_CERT names ${path}, which cannot be used`, {
-      why: textOf(thrown),
+      why: errorText(thrown),
       hint: 'name a certificate in PEM, followed by those of its authorities',
     });
   }

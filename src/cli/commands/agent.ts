@@ -5,7 +5,7 @@
 import { basename } from 'node:path';
 import type { Command } from 'commander';
 import { BzzzError } from '../../base/errors.ts';
-import { shellWord } from '../../base/shell-word.ts';
+import { shellQuote } from '../../base/shell-word.ts';
 import { offeredKeys } from '../../frontends/ssh-agent/offered.ts';
 import type { KeyDocument } from '../../mpc/api/documents.ts';
 import { findSocket } from '../../node/control-socket/find-socket.ts';
@@ -69,7 +69,7 @@ async function agent(context: Context, { shell }: AgentOptions): Promise<void> {
   const line = LINES[shell ?? shellOf(context.io.env.SHELL)];
   context.result(
     { socket, keys: offered },
-    () => `${line(shellWord(socket))}\n`,
+    () => `${line(shellQuote(socket))}\n`,
     () => [socket],
   );
   if (context.io.out.isTTY === true) context.chatter('for this shell: eval "$(bzzz agent)"');

@@ -4,7 +4,7 @@
  */
 import type { Command } from 'commander';
 import type { BackendMetrics } from '../../base/backend-meter.ts';
-import { plainBackend } from '../../base/backend-names.ts';
+import { backendAlias } from '../../base/backend-names.ts';
 import type { BackendDocument } from '../../node/schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
@@ -18,12 +18,12 @@ function showText(context: Context, all: readonly BackendDocument[]): string {
     ['COMPONENT', 'BACKEND', 'SHARE', 'ACTIVE', 'ISOLATED', 'BEFORE'],
     all.map((b) => [
       b.component,
-      plainBackend(b.backend),
+      backendAlias(b.backend),
       shareText(b.percent),
-      plainBackend(b.active),
+      backendAlias(b.active),
       b.isolated ? 'yes' : '',
       b.previous
-        .map(({ backend, percent }) => `${plainBackend(backend)} ${shareText(percent)}`.trim())
+        .map(({ backend, percent }) => `${backendAlias(backend)} ${shareText(percent)}`.trim())
         .join(', '),
     ]),
     context.tableWidth,

@@ -6,7 +6,7 @@
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { BzzzError } from '../../base/errors.ts';
-import { shellWord } from '../../base/shell-word.ts';
+import { shellQuote } from '../../base/shell-word.ts';
 import { type Act, settingOptions } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { fields } from '../terminal/text.ts';
@@ -49,7 +49,7 @@ async function passphrase(context: Context, { file, none = false }: Options): Pr
     ]),
   );
   const setting = wanted === undefined ? 'unset' : 'set';
-  const value = wanted === undefined ? '' : `=${shellWord(wanted)}`;
+  const value = wanted === undefined ? '' : `=${shellQuote(wanted)}`;
   context.chatter(`next: ${setting} BZZZ_KEY_PASSPHRASE_FILE${value}, then bzzz daemon`);
 }
 

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import type { Command } from 'commander';
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { shellWord } from '../../base/shell-word.ts';
+import { shellQuote } from '../../base/shell-word.ts';
 import { type Config, describeConfig, type Effective, SETTINGS } from '../../config/config.ts';
 import { productionWarnings } from '../../config/mock-backends.ts';
 import { settingRows } from '../../config/table.ts';
@@ -102,10 +102,10 @@ async function ignoredPeers({
 
 /** What to type now that the cluster stays. */
 function afterDemo(folder: string): string {
-  const host = shellWord(join(folder, 'node1'));
+  const host = shellQuote(join(folder, 'node1'));
   return `the cluster runs on; data and logs are in ${visible(folder)}
   export BZZZ_DATA_DIR=${host}   then bzzz status, bzzz peers, bzzz sign demo --message hello
-  bzzz demo --end ${shellWord(folder)}   stops and removes it`;
+  bzzz demo --end ${shellQuote(folder)}   stops and removes it`;
 }
 
 async function endDemo(context: Context, folder: string): Promise<void> {

@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
-import { plainBackend } from '../../base/backend-names.ts';
+import { backendAlias } from '../../base/backend-names.ts';
 import { durationText } from '../../base/duration-text.ts';
 import type {
   PeerDocument,
@@ -77,7 +77,7 @@ const healthText = (list: readonly Health[]): string =>
     list.map((h) => [
       h.component,
       h.status,
-      SWITCHED.has(h.component) ? plainBackend(h.backend) : '',
+      SWITCHED.has(h.component) ? backendAlias(h.backend) : '',
       String(h.error_count),
       `${Math.round(h.latency_ms)}ms`,
       h.reason ?? '',

@@ -3,7 +3,7 @@
  * @module
  */
 import type { Command } from 'commander';
-import { shellWord } from '../../base/shell-word.ts';
+import { shellQuote } from '../../base/shell-word.ts';
 import { shortNameOf } from '../../net/members/reference.ts';
 import type { RosterDocument } from '../../node/schemas/schemas.ts';
 import type {
@@ -57,7 +57,7 @@ function wayBack({ key, ...before }: ChangedSettingDocument, afterRestart: boole
   const { was, wasDefault, wasInFile } = before;
   const usual = wasDefault ? ', the default' : '';
   const what = was === '' ? 'it had no value' : `it was ${visible(was)}${usual}`;
-  const command = wasInFile ? `set ${key} ${shellWord(was)}` : `unset ${key}`;
+  const command = wasInFile ? `set ${key} ${shellQuote(was)}` : `unset ${key}`;
   const back = `bzzz config ${command}${afterRestart ? ' --after-restart' : ''}`;
   return `before, ${what}; to go back: ${visible(back)}`;
 }

@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events';
 import type { Command } from 'commander';
-import { BzzzError, textOf } from '../../base/errors.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
 import { findSocket } from '../../node/control-socket/find-socket.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
@@ -51,7 +51,7 @@ async function ui(context: Context, { port, open }: UiOptions): Promise<void> {
   const hasScreen = DISPLAY !== undefined || WAYLAND_DISPLAY !== undefined;
   if (open && context.isRead && hasScreen) {
     deleteRedirect = openInBrowser(server.url, context.io.env, (error) =>
-      context.chatter(`could not start a browser (${textOf(error)}); open the link yourself`),
+      context.chatter(`could not start a browser (${errorText(error)}); open the link yourself`),
     );
   }
   if (!context.signal.aborted) await once(context.signal, 'abort');

@@ -14,8 +14,8 @@
  * @module
  */
 import { z } from 'zod';
-import { BzzzError, textOf, toBzzzError } from '../../base/errors.ts';
-import { wantedBy } from '../../base/schema-words.ts';
+import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
+import { expectedValueText } from '../../base/schema-words.ts';
 import { type Line, MAX_LINE_BYTES, toLine } from './lines.ts';
 import type { Tool } from './tools.ts';
 
@@ -94,7 +94,7 @@ interface Response {
 function errorResponse(id: RequestId | null, thrown: unknown): Response {
   const { code, data } =
     thrown instanceof RpcError ? thrown : { code: CODE.internal, data: undefined };
-  return { jsonrpc: '2.0', id, error: { code, message: textOf(thrown), data } };
+  return { jsonrpc: '2.0', id, error: { code, message: errorText(thrown), data } };
 }
 
 /** Serializes a batch. A response that would make the line too long is replaced with an error. */
@@ -293,7 +293,7 @@ async function callTool(params: Params, info: ServerInfo, signal: AbortSignal): 
   const input = tool.input.safeParse(asked.data?.arguments ?? {});
   if (!input.success) {
     const [issue] = input.error.issues;
-    const wants = issue === undefined ? '' : `${issue.path.join('.')}: ${wantedBy(issue)}`;
+    const wants = issue === undefined ? '' : `${issue.path.join('.')}: ${expectedValueText(issue)}`;
     return { isError: true, content: [{ type: 'text', text: `${tool.name}: ${wants}` }] };
   }
   try {

@@ -5,11 +5,11 @@
  * @module
  */
 import { createHash } from 'node:crypto';
-import { BzzzError, textOf } from '../../base/errors.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { pause } from '../../base/pause.ts';
 import type { Clock } from '../../base/ports.ts';
-import { Slots } from '../../base/slots.ts';
+import { Semaphore } from '../../base/slots.ts';
 import type { SessionDocument, SignDocument } from '../../mpc/api/documents.ts';
 import { isWaiting } from '../commands/texts/sessions-text.ts';
 import type { ControlClient } from '../terminal/client.ts';
@@ -63,7 +63,7 @@ export class SignRequests {
   readonly #waitMs: number;
   /** By message hash and key, oldest first. */
   readonly #requests = new Map<string, Request>();
-  readonly #connections = new Slots(MAX_PENDING, MAX_QUEUED);
+  readonly #connections = new Semaphore(MAX_PENDING, MAX_QUEUED);
 
   constructor(client: ControlClient, clock: Clock, waitMs: number) {
     this.#client = client;
@@ -120,8 +120,8 @@ export class SignRequests {
     if (reported.length - uncollected.length >= MAX_PENDING) throw tooMany();
     for (const [old] of uncollected.slice(0, -MAX_UNCOLLECTED)) this.#requests.delete(old);
     const withdraw = new AbortController();
-    const outcome = this.#connections.enter(withdraw.signal).then(async (entry) => {
-      if (entry !== 'in') throw tooMany();
+    const outcome = this.#connections.acquire(withdraw.signal).then(async (entry) => {
+      if (entry !== 'acquired') throw tooMany();
       request.isSent = true;
       try {
         return await this.#client.until(withdraw.signal).call<SignDocument>('POST', '/v1/sign', {
@@ -129,7 +129,7 @@ export class SignRequests {
           timeoutMs: LIMITS.signRequestMs + SLACK_MS,
         });
       } finally {
-        this.#connections.leave();
+        this.#connections.release();
       }
     });
     const request: Request = {
@@ -157,7 +157,7 @@ export class SignRequests {
       sessions = await this.#client.call('GET', '/v1/sessions', { timeoutMs: LOOKUP_MS });
     } catch (thrown) {
       // For example, a token may have the scope `sign` without `read`.
-      return { reason: `no signature yet, and its session cannot be read: ${textOf(thrown)}` };
+      return { reason: `no signature yet, and its session cannot be read: ${errorText(thrown)}` };
     }
     const session = sessions.find(
       (one) =>

@@ -392,8 +392,8 @@ async function readText(response: IncomingMessage): Promise<string> {
   let length = 0;
   for await (const chunk of response) {
     length += chunk.length;
-    if (length > LIMITS.controlAnswerBytes) {
-      const most = LIMITS.controlAnswerBytes;
+    if (length > LIMITS.controlResponseBytes) {
+      const most = LIMITS.controlResponseBytes;
       throw new BzzzError('TOO_LARGE', `the answer of the daemon is larger than ${most} bytes`, {
         hint: 'ask for less; `bzzz help` has the options of each command',
       });

@@ -6,7 +6,7 @@
 import { mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { BzzzError, textOf } from '../../base/errors.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
 import { captureProgram, failureOf, Program } from '../../system/program.ts';
 import type { Io } from './context.ts';
 import { beforeFatalSignal } from './fatal-signals.ts';
@@ -90,7 +90,7 @@ export class Editor {
     const args = ['-c', `${this.#command} "$1"`, this.#command, this.#file];
     this.#isEditorRunning = true;
     // An editor may start a server or a clipboard helper that is meant to stay.
-    const fault = await Program.run('sh', args, { leftovers: 'keep' }).then(failureOf, textOf);
+    const fault = await Program.run('sh', args, { leftovers: 'keep' }).then(failureOf, errorText);
     this.#isEditorRunning = false;
     return fault;
   }
@@ -111,7 +111,7 @@ export class Editor {
       const { exit, stdout, stderr } = await captureProgram('diff3', args, {
         maxBytes: MERGED_BYTES,
       }).catch((cause: unknown) => {
-        throw unmerged(textOf(cause), cause);
+        throw unmerged(errorText(cause), cause);
       });
       if (exit.code === 0 || exit.code === 1) return { text: stdout, hasMarks: exit.code === 1 };
       throw unmerged(stderr.toString().trim() || `diff3: ${failureOf(exit)}`, undefined);

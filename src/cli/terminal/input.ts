@@ -6,7 +6,7 @@
 import { open } from 'node:fs/promises';
 import { BzzzError, type ErrorCode, systemCode } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { shellWord } from '../../base/shell-word.ts';
+import { shellQuote } from '../../base/shell-word.ts';
 import { parseDuration } from '../../config/values.ts';
 
 /** The sources of a message. Exactly one must be given. */
@@ -32,7 +32,7 @@ function sourceOf(
   if (dash !== undefined && dash !== '-') {
     throw usage(
       `unexpected argument ${dash}`,
-      `give a file with --file ${shellWord(dash)}, text with --message, or - for stdin`,
+      `give a file with --file ${shellQuote(dash)}, text with --message, or - for stdin`,
     );
   }
   const sources = [options.file, options.message, options.hex, dash];

@@ -5,7 +5,7 @@
  */
 import { type Command, CommanderError } from 'commander';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import { shellWord } from '../../base/shell-word.ts';
+import { shellQuote } from '../../base/shell-word.ts';
 import { nearest } from '../../config/nearest.ts';
 import { pathOf } from './examples.ts';
 import { inTypedWords } from './typed-error.ts';
@@ -68,7 +68,7 @@ function forOwner(error: BzzzError, argv: readonly string[]): BzzzError {
   const words = argv.filter((word, i) => !wayIn(word) && !WAYS.includes(argv[i - 1] ?? ''));
   const isElsewhere = argv.some((word) => ![undefined, '--socket'].includes(wayIn(word)));
   const where = isElsewhere ? 'on the host itself: ' : '';
-  const hint = `${where}sudo bzzz ${words.map(shellWord).join(' ')}`;
+  const hint = `${where}sudo bzzz ${words.map(shellQuote).join(' ')}`;
   return new BzzzError(code, message, { why, hint, details, cause });
 }
 

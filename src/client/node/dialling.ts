@@ -8,7 +8,7 @@ import { createHash } from 'node:crypto';
 import { lookup } from 'node:dns/promises';
 import { connect, isIP, type Socket } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
-import { BzzzError, systemCode, textOf } from '../../base/errors.ts';
+import { BzzzError, errorText, systemCode } from '../../base/errors.ts';
 import { hostClock } from '../host-clock.ts';
 import { onAbort } from '../signals.ts';
 import type { Endpoint, Way } from './endpoints.ts';
@@ -112,7 +112,7 @@ function unreachable(name: string, causes: readonly unknown[]): BzzzError {
   const [first] = causes;
   if (first instanceof BzzzError && causes.every((one) => one instanceof BzzzError)) return first;
   return new BzzzError('DAEMON_UNREACHABLE', `no daemon answers at ${name}`, {
-    why: causes.map(textOf).join('; '),
+    why: causes.map(errorText).join('; '),
     hint: `check \`bzzz status\` on that host, or try again; for another address, ${SET_ENDPOINTS}`,
     cause: causes.at(-1),
     details: { sent: false, endpoint: name },
@@ -137,7 +137,7 @@ async function dialSockets(
   }
   const isDenied = causes.some((cause) => systemCode(cause) === 'EACCES');
   throw new BzzzError('DAEMON_UNREACHABLE', `no daemon answers at ${name}`, {
-    why: causes.map(textOf).join('; '),
+    why: causes.map(errorText).join('; '),
     hint: isDenied
       ? 'add this user to the group of the socket, or set the option `tokens` or RUSTLE_TOKEN_FILE'
       : 'start the daemon, or name its socket in the option `endpoints` or BZZZ_CONTROL_SOCKET',

@@ -6,7 +6,7 @@ import { setMaxListeners } from 'node:events';
 import { Agent, type ClientRequest, type IncomingMessage, request } from 'node:http';
 import type { Socket } from 'node:net';
 import { dirname } from 'node:path';
-import { BzzzError, textOf } from '../../base/errors.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
 import { idOfBearer } from '../../base/token-text.ts';
 import type { Host, HostAnswer, HostRequest } from '../host.ts';
 import { busyError } from './busy-daemon.ts';
@@ -238,7 +238,7 @@ export class HttpHost implements Host {
 /** The daemon may have got the request. */
 const cut = (name: string, cause: unknown): BzzzError =>
   new BzzzError('DAEMON_UNREACHABLE', `${name} gave no whole answer`, {
-    why: textOf(cause),
+    why: errorText(cause),
     hint: 'try again; `bzzz status` on that host shows whether the daemon is still running',
     cause,
     details: { sent: true, endpoint: name },

@@ -192,7 +192,7 @@ export class HybridStore implements RecordStore, Service {
 
   /** Counts since the start. */
   counts(): HybridCounts {
-    return { arms: this.#arms, fallbacks: this.#fallbacks, recoveries: this.#recoveries };
+    return { byBackend: this.#arms, fallbacks: this.#fallbacks, recoveries: this.#recoveries };
   }
 
   /** Runs and counts a call. @param needsNetwork whether the answer came from the network. */

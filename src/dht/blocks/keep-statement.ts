@@ -62,7 +62,7 @@ export function sealStatement(
 /** @throws BAD_MESSAGE. */
 export function openStatement(clusterId: ClusterId, bytes: Uint8Array): KeepStatement {
   const { signer: by, payload } = openEnvelope(domain(clusterId), bytes);
-  const { root, keep, at } = decode('wish', schema, payload, LIMITS.keepStatementBytes);
+  const { root, keep, at } = decode('wish', schema, payload, LIMITS.pinStatementBytes);
   return { root: root.toString(), by, keep, at, bytes };
 }
 

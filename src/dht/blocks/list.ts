@@ -54,7 +54,7 @@ const schemaUpTo = (maxBytes: number) =>
       message: 'expected as many pieces as the size asks for',
     });
 const contentSchema = schemaUpTo(LIMITS.chunkedBytes);
-const messageSchema = schemaUpTo(LIMITS.termMessageBytes);
+const messageSchema = schemaUpTo(LIMITS.largeMessageBytes);
 
 /**
  * @param list of blocks as {@link splitIntoBlocks} returns them.

@@ -102,7 +102,7 @@ export class Spool {
       const chunks: string[] = [];
       for await (const piece of splitIntoBlocks(source)) {
         size += piece.length;
-        if (size > LIMITS.termMessageBytes) throw tooLarge();
+        if (size > LIMITS.largeMessageBytes) throw tooLarge();
         this.#claim(entry, piece.length);
         const cid = contentPin(piece);
         chunks.push(cid);
@@ -204,7 +204,7 @@ function free({ buffer }: Uint8Array): void {
 }
 
 const tooLarge = (): BzzzError =>
-  new BzzzError('TOO_LARGE', `the message has more than ${LIMITS.termMessageBytes} bytes`, {
+  new BzzzError('TOO_LARGE', `the message has more than ${LIMITS.largeMessageBytes} bytes`, {
     hint: 'sign a digest of it instead, for instance its SHA-256',
   });
 

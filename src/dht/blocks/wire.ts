@@ -44,7 +44,7 @@ const offset = z
   .min(0)
   .max(LIMITS.chunkBytes - 1);
 
-const word = field.bytesUpTo(LIMITS.keepStatementBytes);
+const word = field.bytesUpTo(LIMITS.pinStatementBytes);
 const words = z.array(word).max(LIMITS.statementsPerContent);
 
 const requestSchema = z.discriminatedUnion('t', [

@@ -7,7 +7,7 @@ import { z } from 'zod';
 import type { PeerId, Term } from '../../base/brands.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
 import { field, wireObject } from '../../base/codec.ts';
-import { count, type DocumentOf, peerId, time } from '../../base/documents.ts';
+import { count, peerId, time, type ViewOf } from '../../base/documents.ts';
 import { LIMITS } from '../../base/limits.ts';
 
 export const JOB_KINDS = ['repair', 'refresh', 'index'] as const;
@@ -81,7 +81,7 @@ export const jobShown = z.strictObject({
   endedAt: time.nullable(),
   result: z.string().nullable(),
 });
-export type JobDocument = DocumentOf<typeof jobShown>;
+export type JobDocument = ViewOf<typeof jobShown>;
 
 /** Converts a job for the control API. */
 export const jobDocument = (job: Job): JobDocument => ({

@@ -28,7 +28,7 @@ const schema = wireObject({
   time: z
     .int()
     .min(0)
-    .max(LAST_INSTANT_MS - LIMITS.leaderHeadLifeMs),
+    .max(LAST_INSTANT_MS - LIMITS.leaderRecordTtlMs),
 });
 
 /** The content that the leader signs. */

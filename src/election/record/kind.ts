@@ -48,7 +48,7 @@ export function leaderKind(cluster: string, { chain, ahead }: LeaderKindDeps): H
         writer: verified.leader,
         type: LEADER_TYPE,
         time: new Date(time).toISOString(),
-        expires: new Date(time + LIMITS.leaderHeadLifeMs).toISOString(),
+        expires: new Date(time + LIMITS.leaderRecordTtlMs).toISOString(),
       };
     },
     order: (bytes) => leaderHeadOrder(chain().genesis.clusterId, bytes),

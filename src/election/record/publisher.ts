@@ -6,7 +6,7 @@
 
 import { REPORT_IT } from '../../base/advice.ts';
 import type { Epoch, Term } from '../../base/brands.ts';
-import { textOf } from '../../base/errors.ts';
+import { errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, Logger, Signer } from '../../base/ports.ts';
 import type { Chain } from '../../roster/chain.ts';
@@ -52,7 +52,7 @@ export class LeaderPublisher {
   #timer: Cancel | undefined;
 
   constructor(options: LeaderPublisherOptions, deps: LeaderPublisherDeps) {
-    const { renewMs = LIMITS.leaderHeadLifeMs / 4, retryMs = 10_000 } = options;
+    const { renewMs = LIMITS.leaderRecordTtlMs / 4, retryMs = 10_000 } = options;
     this.#options = { renewMs, retryMs };
     this.#deps = deps;
   }
@@ -102,7 +102,7 @@ export class LeaderPublisher {
     } catch (thrown) {
       nextMs = this.#options.retryMs;
       log.warn(
-        { term, error: textOf(thrown) },
+        { term, error: errorText(thrown) },
         'the record of who leads could not be renewed; it is tried again',
       );
     }

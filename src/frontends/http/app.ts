@@ -32,7 +32,7 @@ import { checkScope, checkTarget, type Grant, type Scope } from '../../auth/scop
 import { type Budget, ROUTE_BUDGETS, type RouteName, UNKNOWN_BUDGET } from '../../base/budgets.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
-import { wantedBy } from '../../base/schema-words.ts';
+import { expectedValueText } from '../../base/schema-words.ts';
 import { IDEMPOTENCY_HEADER } from '../../node/schemas/idempotency-key.ts';
 import type { ReadinessDocument } from '../../node/schemas/schemas.ts';
 import type { NodeServices } from '../../node/schemas/services.ts';
@@ -447,7 +447,7 @@ function checked<T>(what: string, schema: z.ZodType<T>, value: unknown): T {
   if (result.success) return result.data;
   const issue = result.error.issues[0];
   const field = issue?.path.join('.') ?? '';
-  const wants = issue === undefined ? '' : wantedBy(issue);
+  const wants = issue === undefined ? '' : expectedValueText(issue);
   throw new BzzzError('BAD_REQUEST', `${what}${field === '' ? '' : ` ${field}`}: ${wants}`, {
     details: { field, wants },
   });

@@ -7,7 +7,7 @@ import type { IncomingMessage } from 'node:http';
 import { isDiscarded } from '../../auth/listener/lingering-close.ts';
 import { BzzzError, contentTooLarge } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { Portions } from '../../base/portions.ts';
+import { ChunkReader } from '../../base/portions.ts';
 
 /** Response header with the media type of a content. The type of the answer is always octets. */
 export const TYPE_HEADER = 'bzzz-media-type';
@@ -80,13 +80,13 @@ export async function messageBody(
   const most = LIMITS.signMessageBytes;
   const declared = Number(incoming.headers['content-length'] ?? Number.NaN);
   if (declared <= most) return { octets: await readBody(incoming, most) };
-  const parts = new Portions(bodyParts(incoming, LIMITS.termMessageBytes, messageTooLarge));
+  const parts = new ChunkReader(bodyParts(incoming, LIMITS.largeMessageBytes, messageTooLarge));
   const begin = await parts.peek(most + 1);
   return begin.length > most ? { parts: parts.rest() } : { octets: begin };
 }
 
 const messageTooLarge = (): BzzzError =>
-  new BzzzError('TOO_LARGE', `the message has more than ${LIMITS.termMessageBytes} bytes`, {
+  new BzzzError('TOO_LARGE', `the message has more than ${LIMITS.largeMessageBytes} bytes`, {
     hint: 'sign its digest instead, such as its SHA-256',
   });
 

@@ -6,7 +6,7 @@
  */
 import { createServer, type Server, type Socket } from 'node:net';
 import { basename, dirname, extname, join } from 'node:path';
-import { textOf, toBzzzError } from '../../base/errors.ts';
+import { errorText, toBzzzError } from '../../base/errors.ts';
 import type { Clock, Service } from '../../base/ports.ts';
 import { listenAt, type SocketPlace } from '../../node/control-socket/socket.ts';
 import { Meter } from '../../system/limits/meter.ts';
@@ -54,7 +54,10 @@ export function createAgent(controls: readonly SocketPlace[], deps: AgentDepende
       await listenAt(server, { path, access });
     } catch (thrown) {
       const { hint } = toBzzzError(thrown);
-      log.warn({ path, error: textOf(thrown), hint }, 'ssh and git cannot use keys of this node');
+      log.warn(
+        { path, error: errorText(thrown), hint },
+        'ssh and git cannot use keys of this node',
+      );
       return;
     }
     server.on('error', (err) =>

@@ -7,7 +7,7 @@
 import { outcomeOf } from '../../api/call-acts.ts';
 import type { Act } from '../../audit/row.ts';
 import { sha256, toHex } from '../../base/bytes.ts';
-import { type BzzzError, textOf, toBzzzError } from '../../base/errors.ts';
+import { type BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
 import type { Logger } from '../../base/ports.ts';
 import type { NodeServices } from '../../node/schemas/services.ts';
 import { type Asked, type ClientState, type Decision, decide, refusal } from './decide.ts';
@@ -74,7 +74,7 @@ export class Answers {
         server,
       );
     } catch (thrown) {
-      this.#deps.log.debug({ error: textOf(thrown) }, 'the agent has no keys');
+      this.#deps.log.debug({ error: errorText(thrown) }, 'the agent has no keys');
       return [];
     }
   }
@@ -91,7 +91,7 @@ export class Answers {
     } catch (thrown) {
       const error = toBzzzError(thrown);
       this.#record(actor, asked, outcomeOf(error), { code: error.code });
-      if (!gone.aborted) this.#tell(textOf(error), asked, error);
+      if (!gone.aborted) this.#tell(errorText(error), asked, error);
       return undefined;
     }
   }

@@ -4,7 +4,7 @@
  * @module
  */
 import { z } from 'zod';
-import { count, type DocumentOf, hex, peerId, time } from '../../base/documents.ts';
+import { count, hex, peerId, time, type ViewOf } from '../../base/documents.ts';
 import { ROLES } from '../../roster/types.ts';
 import { FORMS } from '../formats/types.ts';
 import { VALIDITIES } from '../keys/key-age.ts';
@@ -35,7 +35,7 @@ const openChange = z.strictObject({
   /** Why the change is not in force though it was agreed. */
   reason: z.string().optional(),
 });
-export type OpenChangeDocument = DocumentOf<typeof openChange>;
+export type OpenChangeDocument = ViewOf<typeof openChange>;
 
 const terms = z.strictObject({
   threshold: count,
@@ -109,7 +109,7 @@ export const key = z.strictObject({
   /** Of a secp256k1-tr key that was made here: BIP 341, with no script path. */
   taproot: z.strictObject({ outputKey: hex, scriptPubKey: hex }).optional(),
 });
-export type KeyDocument = DocumentOf<typeof key>;
+export type KeyDocument = ViewOf<typeof key>;
 
 /** The result of `key resolve` on this host. */
 export const resolution = z.strictObject({
@@ -118,7 +118,7 @@ export const resolution = z.strictObject({
   waitingFor: z.array(peerId),
   key,
 });
-export type ResolutionDocument = DocumentOf<typeof resolution>;
+export type ResolutionDocument = ViewOf<typeof resolution>;
 
 /** The result of `key forget`, as key ids. */
 export const forgotten = z.strictObject({
@@ -126,7 +126,7 @@ export const forgotten = z.strictObject({
   /** Keys of the creator that stay, because this host holds a share of them. */
   kept: z.array(hex),
 });
-export type ForgetDocument = DocumentOf<typeof forgotten>;
+export type ForgetDocument = ViewOf<typeof forgotten>;
 
 /** The result of an import on this host. */
 export const imported = z.strictObject({
@@ -136,7 +136,7 @@ export const imported = z.strictObject({
   /** The key, when it is done. */
   key: key.nullable(),
 });
-export type ImportDocument = DocumentOf<typeof imported>;
+export type ImportDocument = ViewOf<typeof imported>;
 
 const keyFormat = z.enum(['pem', 'ssh', 'zf-json', 'minisign', 'signify']);
 export const exportFormat = keyFormat.default('pem');
@@ -144,12 +144,12 @@ export const exported = z.strictObject({
   format: keyFormat,
   text: z.string(),
 });
-export type ExportDocument = DocumentOf<typeof exported>;
+export type ExportDocument = ViewOf<typeof exported>;
 export const exportedShare = z.strictObject({ format: z.literal('zf-json'), text: z.string() });
-export type ShareDocument = DocumentOf<typeof exportedShare>;
+export type ShareDocument = ViewOf<typeof exportedShare>;
 /** A share that was lent to a delegate; the client settles the loan with the receipt. */
 export const lentShare = exportedShare.extend({ receipt: z.string() });
-export type LentShareDocument = DocumentOf<typeof lentShare>;
+export type LentShareDocument = ViewOf<typeof lentShare>;
 
 export const signature = z.strictObject({
   signature: hex,
@@ -165,10 +165,10 @@ export const signature = z.strictObject({
   cached: z.boolean(),
   elapsedMs: z.number(),
 });
-export type SignDocument = DocumentOf<typeof signature>;
+export type SignDocument = ViewOf<typeof signature>;
 
 export const verified = z.strictObject({ valid: z.boolean() });
-export type VerifyDocument = DocumentOf<typeof verified>;
+export type VerifyDocument = ViewOf<typeof verified>;
 
 /** New terms of a key: the question to operators, and their answers. */
 const keyChange = z.strictObject({
@@ -185,7 +185,7 @@ const keyChange = z.strictObject({
   /** Why the change is over, or not in force yet. */
   reason: z.string().optional(),
 });
-export type ChangeDocument = DocumentOf<typeof keyChange>;
+export type ChangeDocument = ViewOf<typeof keyChange>;
 
 /** What a message is, as this host reads it. Texts from outside are cut. */
 const what = z.strictObject({
@@ -220,14 +220,14 @@ const approval = z.strictObject({
   /** The operator's reason, with `denied`. */
   reason: z.string().optional(),
 });
-export type ApprovalDocument = DocumentOf<typeof approval>;
+export type ApprovalDocument = ViewOf<typeof approval>;
 
 /** The bytes of a request for a signature, for the operator who is asked. */
 export const content = z.strictObject({
   message: hex,
   shown: hex.nullable().meta({ description: 'what the message has the hash of' }),
 });
-export type ContentDocument = DocumentOf<typeof content>;
+export type ContentDocument = ViewOf<typeof content>;
 
 /** Rows for an operator to read. Values are complete, and invisible characters are escaped. */
 export const details = z.array(z.strictObject({ name: z.string(), values: z.array(z.string()) }));
@@ -237,7 +237,7 @@ export const review = z.strictObject({
   sessionId: hex.meta({ description: 'the running session of the request' }),
   details,
 });
-export type ReviewDocument = DocumentOf<typeof review>;
+export type ReviewDocument = ViewOf<typeof review>;
 
 export const session = z.strictObject({
   sessionId: hex,
@@ -296,7 +296,7 @@ export const session = z.strictObject({
   /** Of one session of a key: where its proposal stands, and what each host saw. */
   addresses: z.strictObject({ proposal: z.string(), events: z.array(z.string()) }).optional(),
 });
-export type SessionDocument = DocumentOf<typeof session>;
+export type SessionDocument = ViewOf<typeof session>;
 
 /** A key that waits here for its parties, because discovery fails. */
 export const gathering = z.strictObject({
@@ -312,7 +312,7 @@ export const gathering = z.strictObject({
   token: z.string(),
   expiresAt: time,
 });
-export type GatheringDocument = DocumentOf<typeof gathering>;
+export type GatheringDocument = ViewOf<typeof gathering>;
 
 /** The answer to a host that joined such a key. */
 export const joined = z.strictObject({
@@ -324,4 +324,4 @@ export const joined = z.strictObject({
   need: count,
   have: count,
 });
-export type JoinedDocument = DocumentOf<typeof joined>;
+export type JoinedDocument = ViewOf<typeof joined>;

@@ -4,7 +4,7 @@
  * @module
  */
 import { z } from 'zod';
-import { type DocumentOf, encoding, reference, text, timeoutMs } from '../../base/documents.ts';
+import { encoding, reference, text, timeoutMs, type ViewOf } from '../../base/documents.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Content } from '../policy/request.ts';
 import { POLICIES } from '../types.ts';
@@ -47,7 +47,7 @@ export const createKeyRequest = z.strictObject({
   meta,
   timeoutMs: timeoutMs.optional(),
 });
-export type CreateKeyRequest = DocumentOf<typeof createKeyRequest>;
+export type CreateKeyRequest = ViewOf<typeof createKeyRequest>;
 
 export const refreshRequest = z.strictObject({ timeoutMs: timeoutMs.optional() });
 export const reshareRequest = z.strictObject({
@@ -56,7 +56,7 @@ export const reshareRequest = z.strictObject({
   timeoutMs: timeoutMs.optional(),
 });
 /** Without new holders or a new threshold this is a refresh. */
-export type ChangeKeyRequest = OfKey<Optional<DocumentOf<typeof reshareRequest>>>;
+export type ChangeKeyRequest = OfKey<Optional<ViewOf<typeof reshareRequest>>>;
 
 /** Absent fields stay as they are. */
 export const rulesRequest = z.strictObject({
@@ -78,7 +78,7 @@ export const rulesRequest = z.strictObject({
   allow: rules.nullable().optional().meta({ description: 'null takes the rules away' }),
   timeoutMs: timeoutMs.optional(),
 });
-export type KeyRulesRequest = OfKey<DocumentOf<typeof rulesRequest>>;
+export type KeyRulesRequest = OfKey<ViewOf<typeof rulesRequest>>;
 
 /** A key package is a few hundred bytes, a public one of 16 parties a few thousand. */
 const keyPackage = text(16_384).meta({ description: 'JSON, or hex of the binary form' });
@@ -97,15 +97,15 @@ export const importKeyRequest = z.strictObject({
   limits: limits.optional(),
   timeoutMs: timeoutMs.optional(),
 });
-export type ImportKeyRequest = DocumentOf<typeof importKeyRequest>;
+export type ImportKeyRequest = ViewOf<typeof importKeyRequest>;
 
 /** `peer` is the holder that lost its share. */
 export const repairRequest = z.strictObject({ peer: reference, timeoutMs: timeoutMs.optional() });
-export type RepairKeyRequest = OfKey<DocumentOf<typeof repairRequest>>;
+export type RepairKeyRequest = OfKey<ViewOf<typeof repairRequest>>;
 
 /** `wipe` also destroys the share on this host. */
 export const retireRequest = z.strictObject({ wipe: z.boolean().default(false) });
-export type RetireKeyRequest = OfKey<Optional<DocumentOf<typeof retireRequest>>>;
+export type RetireKeyRequest = OfKey<Optional<ViewOf<typeof retireRequest>>>;
 
 const configHash = z
   .string()
@@ -121,10 +121,10 @@ export const resolveRequest = z.strictObject({
     description: 'refuses the request unless that host still has this configuration',
   }),
 });
-export type ResolveKeyRequest = OfKey<DocumentOf<typeof resolveRequest>>;
+export type ResolveKeyRequest = OfKey<ViewOf<typeof resolveRequest>>;
 
 export const trustRequest = z.strictObject({ configHash });
-export type TrustKeyRequest = OfKey<DocumentOf<typeof trustRequest>>;
+export type TrustKeyRequest = OfKey<ViewOf<typeof trustRequest>>;
 
 /** Names either `key` or `creator`. */
 export const forgetRequest = z.strictObject({
@@ -132,7 +132,7 @@ export const forgetRequest = z.strictObject({
   creator: reference.optional().meta({ description: 'all keys that this member proposed' }),
   undo: z.boolean().optional().meta({ description: 'admits the key id or the creator again' }),
 });
-export type ForgetKeysRequest = DocumentOf<typeof forgetRequest>;
+export type ForgetKeysRequest = ViewOf<typeof forgetRequest>;
 
 export const signRequest = z.strictObject({
   key: reference,
@@ -150,7 +150,7 @@ export const signRequest = z.strictObject({
   timeoutMs: z.int().min(1).max(LIMITS.signRequestMs).optional(),
 });
 /** A request for a signature, with its bytes decoded. */
-export type SignRequest = Omit<DocumentOf<typeof signRequest>, 'message' | 'encoding' | 'shown'> &
+export type SignRequest = Omit<ViewOf<typeof signRequest>, 'message' | 'encoding' | 'shown'> &
   Content;
 
 export const verifyRequest = z.strictObject({

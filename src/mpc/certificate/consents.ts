@@ -17,7 +17,7 @@ import { z } from 'zod';
 import type { ChangeId, ClusterId, KeyId, PeerId } from '../../base/brands.ts';
 import { equalBytes, taggedHash, toHex } from '../../base/bytes.ts';
 import { decode, encode, field } from '../../base/codec.ts';
-import { type Opened, openEnvelope } from '../../base/envelope.ts';
+import { type OpenedEnvelope, openEnvelope } from '../../base/envelope.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Signer } from '../../base/ports.ts';
 import { keyConfigHash, keyConfigOf, keyConfigSchema } from '../key-config.ts';
@@ -163,7 +163,7 @@ export function sealDenial(
   return { ...denial, by: signer.peerId, envelope };
 }
 
-type Open = (domain: string, envelope: Uint8Array) => Opened;
+type Open = (domain: string, envelope: Uint8Array) => OpenedEnvelope;
 
 /** Opens a signed consent. @throws BAD_MESSAGE. */
 export function openConsent(

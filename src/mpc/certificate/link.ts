@@ -11,7 +11,7 @@ import { z } from 'zod';
 import type { ClusterId, KeyId, SessionId } from '../../base/brands.ts';
 import { equalBytes, fromHex, taggedHash, toHex } from '../../base/bytes.ts';
 import { decode, encode, field } from '../../base/codec.ts';
-import { type Opened, openEnvelope } from '../../base/envelope.ts';
+import { type OpenedEnvelope, openEnvelope } from '../../base/envelope.ts';
 import { assert, BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { keyConfigOf, sameHolders } from '../key-config.ts';
@@ -33,7 +33,7 @@ const linkSchema = z.strictObject({
 
 /** Replacements for tests and the simulator. By default the real functions and suites are used. */
 export interface CertificateDeps {
-  readonly open?: (domain: string, envelope: Uint8Array) => Opened;
+  readonly open?: (domain: string, envelope: Uint8Array) => OpenedEnvelope;
   readonly suites?: Suites;
   /** Maximum size of an encoded certificate. @default LIMITS.recordBytes */
   readonly maxBytes?: number;

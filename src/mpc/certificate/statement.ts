@@ -11,7 +11,7 @@
 import { z } from 'zod';
 import type { ClusterId, KeyId, PeerId, SessionId } from '../../base/brands.ts';
 import { decode, field } from '../../base/codec.ts';
-import type { Opened } from '../../base/envelope.ts';
+import type { OpenedEnvelope } from '../../base/envelope.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { ELEMENT_BYTES } from '../suites/sizes.ts';
@@ -59,7 +59,7 @@ export interface Signed<P> {
 /** Opens an envelope as one kind of message. @throws BAD_MESSAGE: signature, domain or schema. */
 export function openSigned<P>(
   clusterId: ClusterId,
-  open: (domain: string, envelope: Uint8Array) => Opened,
+  open: (domain: string, envelope: Uint8Array) => OpenedEnvelope,
   kind: string,
   schema: z.ZodType<P>,
   bytes: Uint8Array,
@@ -87,6 +87,6 @@ export function openSigned<P>(
 /** Opens a signed statement. @throws BAD_MESSAGE. */
 export const openStatement = (
   clusterId: ClusterId,
-  open: (domain: string, envelope: Uint8Array) => Opened,
+  open: (domain: string, envelope: Uint8Array) => OpenedEnvelope,
   bytes: Uint8Array,
 ): Signed<Statement> => openSigned(clusterId, open, 'statement', statementSchema, bytes);

@@ -8,7 +8,7 @@ import { z } from 'zod';
 import { CHECK_DISK } from '../../base/advice.ts';
 import type { ChangeId, ClusterId, KeyId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
-import { textOf } from '../../base/errors.ts';
+import { errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, KeyValue, Logger } from '../../base/ports.ts';
 import {
@@ -155,7 +155,7 @@ export class ChangeBook {
     } catch (error) {
       // The other hosts have the change too, and send it again.
       logger.warn(
-        { row, error: textOf(error), hint: CHECK_DISK },
+        { row, error: errorText(error), hint: CHECK_DISK },
         'a question about a key was damaged on the disk, and is left out',
       );
     }

@@ -17,7 +17,7 @@ import { CHECK_DISK } from '../../base/advice.ts';
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import { equalBytes, sha256 } from '../../base/bytes.ts';
 import { decode, encode, field } from '../../base/codec.ts';
-import { BzzzError, textOf } from '../../base/errors.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, Logger } from '../../base/ports.ts';
 import { isPortable } from '../certificate/certificate.ts';
@@ -156,7 +156,10 @@ export async function loadKeys(deps: RowDeps): Promise<StoredKeys> {
   if (writes.length > 0) {
     await kv.batch(writes, { sync: true }).catch((error: unknown) => {
       // A full disk must not stop the daemon. The next start derives the same entries again.
-      logger.error({ error: textOf(error), hint: CHECK_DISK }, 'could not store the state of keys');
+      logger.error(
+        { error: errorText(error), hint: CHECK_DISK },
+        'could not store the state of keys',
+      );
     });
   }
   const forgotten = new Set<string>();
@@ -170,7 +173,7 @@ function unlessDamaged(row: string, logger: Logger, read: () => KeyEntry): KeyEn
   } catch (error) {
     // Any member can send the certificate again, and the other keys still work.
     logger.error(
-      { row, error: textOf(error), hint: CHECK_DISK },
+      { row, error: errorText(error), hint: CHECK_DISK },
       'what this host knows of a key was damaged on the disk; it asks the other members',
     );
     return undefined;

@@ -11,7 +11,7 @@ import { utf8Bytes } from '../../base/bytes.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Random } from '../../base/ports.ts';
-import { shellWord } from '../../base/shell-word.ts';
+import { shellQuote } from '../../base/shell-word.ts';
 import { deriveKek, KDF, type KdfParameters, PUT_BACKUP_BACK } from './kdf.ts';
 import type { KeySource } from './keyfile.ts';
 import { open, seal, takeKey, wipe } from './sharefile.ts';
@@ -121,7 +121,9 @@ function otherSource(stored: KeySource['kind'], source: KeySource): BzzzError {
     : new BzzzError(
         'KEYSTORE_LOCKED',
         `the shares are encrypted under a key file, not under ${source.path}`,
-        { hint: `\`bzzz key passphrase --file ${shellWord(source.path)}\` encrypts them under it` },
+        {
+          hint: `\`bzzz key passphrase --file ${shellQuote(source.path)}\` encrypts them under it`,
+        },
       );
 }
 

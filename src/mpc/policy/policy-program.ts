@@ -18,7 +18,7 @@ import { toHex } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
-import { Slots } from '../../base/slots.ts';
+import { Semaphore } from '../../base/slots.ts';
 import type { Reading } from '../formats/types.ts';
 import type { PolicyMode, SignedProposal, SignProposal } from '../types.ts';
 import type { SigningRequest } from './request.ts';
@@ -99,19 +99,19 @@ export function policyGate(
   deps: { readonly clock: Clock; readonly logger: Logger },
 ): PolicyJudge {
   const { clock, logger } = deps;
-  const slots = new Slots(RUNS, WAITING);
+  const slots = new Semaphore(RUNS, WAITING);
   const ask = async (question: PolicyQuestion): Promise<PolicyVerdict> => {
     const patience = new AbortController();
     const stop = clock.after(WAIT_MS, () => patience.abort());
-    const entry = await slots.enter(patience.signal);
+    const entry = await slots.acquire(patience.signal);
     stop();
-    if (entry !== 'in') return BUSY;
+    if (entry !== 'acquired') return BUSY;
     try {
       return await judge(question);
     } catch (thrown) {
       return { ok: false, reason: toBzzzError(thrown).message };
     } finally {
-      slots.leave();
+      slots.release();
     }
   };
   return async (question) => {

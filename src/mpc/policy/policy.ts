@@ -65,7 +65,7 @@ const refuse = (
 function checkPlace(proposer: PeerId, { self, running }: PolicyContext, bytes: number): void {
   const own = running.filter((one) => proposer !== self && one.proposer === proposer);
   const size = (all: readonly Running[]): number => all.reduce((sum, one) => sum + one.bytes, 0);
-  const hasPlace = own.length < LIMITS.liveSessions - running.length;
+  const hasPlace = own.length < LIMITS.activeSessions - running.length;
   if (hasPlace && (bytes === 0 || size(own) + bytes <= MESSAGES_BYTES - size(running))) return;
   const what = hasPlace ? `, with messages of ${size(running)} bytes` : '';
   throw new BzzzError('BUSY', `${self} runs ${running.length} sessions already${what}`, {

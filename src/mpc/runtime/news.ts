@@ -4,7 +4,7 @@
  * @module
  */
 import type { ClusterId, PeerId } from '../../base/brands.ts';
-import { isBadMessage, textOf } from '../../base/errors.ts';
+import { errorText, isBadMessage } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { openProposal } from '../proposal.ts';
@@ -69,7 +69,7 @@ export class SessionNewsService {
       (from, body) => roster().standing(from) === 'member' && body.length <= LIMITS.gossipBytes,
       (from, body) => {
         this.#receive(from, body).catch((error: unknown) => {
-          logger.debug({ from, error: textOf(error) }, 'session news were refused');
+          logger.debug({ from, error: errorText(error) }, 'session news were refused');
         });
       },
     );
@@ -118,7 +118,7 @@ export class SessionNewsService {
         batch.filter((item) => item.kind === kind).map(({ bytes }) => bytes);
       const body = wire.news({ proposals: of('proposal'), events: of('event') });
       this.#deps.gossip.publish(TOPICS.session, body).catch((error: unknown) => {
-        this.#deps.logger.debug({ error: textOf(error) }, 'session news were not sent');
+        this.#deps.logger.debug({ error: errorText(error) }, 'session news were not sent');
       });
     }
   }

@@ -6,7 +6,7 @@
  * @module
  */
 import type { ClusterId, PeerId, SessionId } from '../../base/brands.ts';
-import { textOf } from '../../base/errors.ts';
+import { errorText } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { series } from '../../ucxl/address.ts';
@@ -160,7 +160,7 @@ export class SessionTraces {
         const [bytes] = await records.candidates(address, 'anywhere');
         if (bytes !== undefined) chains.push(openEvents(bytes, clusterId).events);
       } catch (thrown) {
-        logger.debug({ sessionId: sid, author, error: textOf(thrown) }, 'a report was not read');
+        logger.debug({ sessionId: sid, author, error: errorText(thrown) }, 'a report was not read');
       }
     });
     const enough = new AbortController();
@@ -199,7 +199,7 @@ export class SessionTraces {
       else await records.publish(proposal, sealed.envelope, role);
     } catch (thrown) {
       logger.warn(
-        { sessionId: sid, error: textOf(thrown) },
+        { sessionId: sid, error: errorText(thrown) },
         'what this host saw of a key’s session was not published; other hosts may have it',
       );
     }

@@ -4,7 +4,7 @@
  * changed.
  * @module
  */
-import { keeper } from '../../base/keeper.ts';
+import { memoizeLast } from '../../base/keeper.ts';
 import type { KeyDocument } from '../api/documents.ts';
 import { type KeyAge, keyAge } from '../keys/key-age.ts';
 import type { ShareStanding } from '../keys/share-book.ts';
@@ -21,8 +21,8 @@ export interface KeyGlance {
 /** Of one node. */
 export class AllKeys {
   readonly #services: Pick<Services, 'deps' | 'shares' | 'self'>;
-  readonly #glances = keeper<readonly KeyGlance[]>();
-  readonly #ages = keeper<readonly KeyAge[]>();
+  readonly #glances = memoizeLast<readonly KeyGlance[]>();
+  readonly #ages = memoizeLast<readonly KeyAge[]>();
 
   constructor(services: Pick<Services, 'deps' | 'shares' | 'self'>) {
     this.#services = services;

@@ -30,7 +30,7 @@ import { z } from 'zod';
 import { CHECK_DISK } from '../../base/advice.ts';
 import type { KeyId, PeerId, RequestId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
-import { textOf } from '../../base/errors.ts';
+import { errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, Logger } from '../../base/ports.ts';
 import { requestTagOf } from '../proposal.ts';
@@ -76,7 +76,7 @@ export class ApprovalStore {
         logger.warn(
           {
             key,
-            error: textOf(error),
+            error: errorText(error),
             hint: `nothing to do: the operator is asked again; ${CHECK_DISK}`,
           },
           'an answer to a request for a signature was damaged on the disk, and is left out',

@@ -10,7 +10,7 @@ import { z } from 'zod';
 import type { ClusterId, KeyId, SessionId } from '../../base/brands.ts';
 import { compareBytes, equalBytes, sha256, toHex } from '../../base/bytes.ts';
 import { decode, encode, field, wireObject } from '../../base/codec.ts';
-import { type Opened, openEnvelope } from '../../base/envelope.ts';
+import { type OpenedEnvelope, openEnvelope } from '../../base/envelope.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Signer } from '../../base/ports.ts';
@@ -102,7 +102,7 @@ export function signEvent(
 export function openEvent(
   envelope: Uint8Array,
   clusterId: ClusterId,
-  open: (domain: string, envelope: Uint8Array) => Opened = openEnvelope,
+  open: (domain: string, envelope: Uint8Array) => OpenedEnvelope = openEnvelope,
 ): OpenedEvent {
   if (envelope.length > EVENT_BYTES) {
     throw new BzzzError(

@@ -10,7 +10,7 @@
 import type { SessionId } from '../../base/brands.ts';
 import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { openEnvelope } from '../../base/envelope.ts';
-import { BzzzError, textOf } from '../../base/errors.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
 import type { Logger, Signer } from '../../base/ports.ts';
 import { metaSchema } from '../proposal.ts';
 import type { SignedProposal } from '../types.ts';
@@ -41,7 +41,7 @@ export function openMeta(
     if (signer === session.proposal.proposer && sid === session.sid) return meta;
     throw new BzzzError('BAD_MESSAGE', 'the note belongs to another host or session');
   } catch (thrown) {
-    logger.info({ sessionId: session.sid, error: textOf(thrown) }, 'ignored an invalid meta');
+    logger.info({ sessionId: session.sid, error: errorText(thrown) }, 'ignored an invalid meta');
     return undefined;
   }
 }

@@ -17,7 +17,7 @@ import { z } from 'zod';
 import { CHECK_DISK } from '../../base/advice.ts';
 import type { KeyId, PeerId, SessionId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
-import { BzzzError, textOf } from '../../base/errors.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, Logger } from '../../base/ports.ts';
 import type { DkgProposal, SignedProposal } from '../types.ts';
@@ -58,7 +58,7 @@ export class RefusalStore {
         refusals.#add(row.slice(0, -INFO_SUFFIX.length) as SessionId, info);
       } catch (error) {
         logger.warn(
-          { key, error: textOf(error), hint: CHECK_DISK },
+          { key, error: errorText(error), hint: CHECK_DISK },
           'a note about a key was damaged on the disk, and is left out',
         );
       }

@@ -21,7 +21,7 @@ import { CHECK_DISK } from '../../base/advice.ts';
 import type { ClusterId, PeerId, SessionId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { readStoredEnvelope } from '../../base/envelope.ts';
-import { BzzzError, textOf } from '../../base/errors.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, KeyValue, KeyValueOp, Logger, Signer } from '../../base/ports.ts';
 import { isKeygen, isSigning, metaSchema, openProposal } from '../proposal.ts';
@@ -375,7 +375,7 @@ export class SessionStore {
     } catch (error) {
       // One corrupt record must not prevent the node from starting.
       this.#deps.logger.warn(
-        { key, error: textOf(error), hint: CHECK_DISK },
+        { key, error: errorText(error), hint: CHECK_DISK },
         'a session was damaged on the disk, and is left out',
       );
     }

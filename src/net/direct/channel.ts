@@ -12,7 +12,7 @@ import type { Stream } from '@libp2p/interface';
 import { NOTHING_LOST } from '../../base/advice.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
-import { BzzzError, textOf } from '../../base/errors.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, NoteHandler } from '../../base/ports.ts';
 import { HandlerCalls, type HandlerCallsDeps, type Request } from './handler-calls.ts';
@@ -461,7 +461,7 @@ export class DirectChannel {
       this.#opening = false;
       this.#failures++;
       const { peer } = this.#options;
-      this.#deps.log.debug({ peer, error: textOf(thrown) }, 'could not open a direct stream');
+      this.#deps.log.debug({ peer, error: errorText(thrown) }, 'could not open a direct stream');
       this.#schedule(this.#pause());
     }
   }

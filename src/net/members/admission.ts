@@ -116,8 +116,8 @@ export class Admission implements Judge {
 
   constructor(options: AdmissionOptions, deps: AdmissionDeps) {
     this.#options = {
-      strangerMs: LIMITS.strangerMs,
-      strangers: LIMITS.strangers,
+      strangerMs: LIMITS.nonMemberMs,
+      strangers: LIMITS.nonMembers,
       removedMs: 1_000,
       exchangeMs: 5_000,
       settleMs: 3_000,

@@ -20,7 +20,7 @@ import type {
 } from '@libp2p/interface';
 import { REPORT_IT } from '../../base/advice.ts';
 import type { PeerId } from '../../base/brands.ts';
-import { BzzzError, textOf } from '../../base/errors.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
 import type { Judge } from './ports.ts';
 
@@ -277,7 +277,7 @@ export class Gate {
   #tell(call: () => void | Promise<void>): void {
     const failed = (error: unknown): void => {
       this.#deps.log.warn(
-        { error: textOf(error), hint: REPORT_IT },
+        { error: errorText(error), hint: REPORT_IT },
         'the daemon could not take note of a connection',
       );
     };

@@ -12,7 +12,7 @@ import { z } from 'zod';
 import { CHECK_DISK } from '../../base/advice.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { decode, encode, field, wireObject } from '../../base/codec.ts';
-import { textOf, toBzzzError } from '../../base/errors.ts';
+import { errorText, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, KeyValue, Logger } from '../../base/ports.ts';
 import { isMemberName, rosterField } from '../../roster/fields.ts';
@@ -116,7 +116,7 @@ export class MemberNames {
     const names = others.map(([peer, name]) => ({ peer, name }));
     this.#saving = store.put(KEY, encode(names)).catch((thrown: unknown) => {
       log.warn(
-        { error: textOf(thrown), hint: CHECK_DISK },
+        { error: errorText(thrown), hint: CHECK_DISK },
         'the names of the other hosts could not be stored',
       );
     });

@@ -24,7 +24,7 @@ import { CHECK_DISK } from '../../base/advice.ts';
 import { BackendMeter, type HybridCounts, type ServingBackend } from '../../base/backend-meter.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
-import { textOf, toBzzzError } from '../../base/errors.ts';
+import { errorText, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, KeyValue, Logger } from '../../base/ports.ts';
 import { type Backend, mainBackend, Switch } from '../../base/switch.ts';
@@ -224,7 +224,7 @@ export class Discovery {
       }
     } catch (thrown) {
       // The other sources continue, and the next search tries the DHT again.
-      log.debug({ error: textOf(thrown) }, 'the search in the DHT failed');
+      log.debug({ error: errorText(thrown) }, 'the search in the DHT failed');
     }
     const ms = clock.now() - started;
     const errors = this.live.errors;
@@ -246,7 +246,7 @@ export class Discovery {
     if (this.#backend !== 'real') {
       this.#load().catch((thrown: unknown) => {
         this.#deps.log.warn(
-          { error: textOf(thrown), hint: CHECK_DISK },
+          { error: errorText(thrown), hint: CHECK_DISK },
           'the stored addresses of the other hosts could not be read; they are looked for anew',
         );
       });
@@ -289,7 +289,7 @@ export class Discovery {
       const signal = AbortSignal.timeout(LOOKUP_MS);
       return this.#seen(await this.#deps.finder.findPeer(peerIdFromString(peer), { signal }));
     } catch (thrown) {
-      this.#deps.log.debug({ peer, error: textOf(thrown) }, 'not found in the DHT');
+      this.#deps.log.debug({ peer, error: errorText(thrown) }, 'not found in the DHT');
       return false;
     }
   }
@@ -337,7 +337,7 @@ export class Discovery {
     if (known.length === 0) return;
     this.#saving = this.#deps.store.put(KEY, encode(known)).catch((thrown: unknown) => {
       this.#deps.log.warn(
-        { error: textOf(thrown), hint: CHECK_DISK },
+        { error: errorText(thrown), hint: CHECK_DISK },
         'the addresses of the other hosts could not be stored',
       );
     });

@@ -10,7 +10,7 @@ import { peerIdFromString } from '@libp2p/peer-id';
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr';
 import type { Entrance } from '../../../bootstrap/entrance.ts';
 import type { PeerId } from '../../base/brands.ts';
-import { textOf, toBzzzError } from '../../base/errors.ts';
+import { errorText, toBzzzError } from '../../base/errors.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
 import type { RosterView, Standing } from '../../roster/types.ts';
 import type { Addresses } from './address-book.ts';
@@ -280,7 +280,10 @@ export class Peering {
       const peer = this.#ownerOf(effect.key);
       if (peer === undefined || this.isConnected(peer)) return;
       this.#deps.evict(peerIdFromString(peer)).catch((error: unknown) => {
-        log.debug({ peer, error: textOf(error) }, 'could not evict a peer from the routing table');
+        log.debug(
+          { peer, error: errorText(error) },
+          'could not evict a peer from the routing table',
+        );
       });
     }
   }

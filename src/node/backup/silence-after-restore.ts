@@ -16,7 +16,7 @@
 import { z } from 'zod';
 import { CHECK_DISK } from '../../base/advice.ts';
 import { decode, encode, field } from '../../base/codec.ts';
-import { BzzzError, type ErrorCode, textOf } from '../../base/errors.ts';
+import { BzzzError, type ErrorCode, errorText } from '../../base/errors.ts';
 import type { KeyValue, Logger } from '../../base/ports.ts';
 import type { RestoreStage } from '../../net/announcement.ts';
 import type { RosterService } from '../../roster/service.ts';
@@ -124,7 +124,7 @@ export async function silenceOf({
       },
       (error: unknown) =>
         logger.error(
-          { error: textOf(error), hint: CHECK_DISK },
+          { error: errorText(error), hint: CHECK_DISK },
           'the note that this host was restored could not be deleted',
         ),
     );

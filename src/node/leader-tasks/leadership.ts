@@ -5,7 +5,7 @@
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
-import { BzzzError, textOf } from '../../base/errors.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel, Clock, KeyValue, Logger, Random, Signer } from '../../base/ports.ts';
 import type { Config } from '../../config/config.ts';
@@ -233,7 +233,7 @@ export class Leadership {
     this.#warmingUp = clock.after(WARM_UP_AFTER_MS, () => {
       warmUp(WARM_UP_RUNS, options).catch((error: unknown) => {
         logOf('election').warn(
-          { error: textOf(error) },
+          { error: errorText(error) },
           'the daemon could not prepare for elections: its first one may take longer',
         );
       });

@@ -13,7 +13,7 @@
 import { z } from 'zod';
 import type { PeerId } from '../../base/brands.ts';
 import { check, decode, encode, field, wireObject } from '../../base/codec.ts';
-import { BzzzError, type ErrorCode, textOf, toBzzzError } from '../../base/errors.ts';
+import { BzzzError, type ErrorCode, errorText, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, Direct, Logger } from '../../base/ports.ts';
 import { REPAIR_TOPIC, type Repairer, type RepairReport } from '../../dht/anti-entropy/repair.ts';
@@ -133,11 +133,14 @@ export class Repairs {
       const subject = subjectOf(changed.slice(i, i + MAX_CHANGED));
       this.#deps.submit(subject).catch((error: unknown) => {
         if (LEADER_CHANGED.has(toBzzzError(error).code)) {
-          this.#deps.log.debug({ error: textOf(error) }, 'no repair was ordered: the term ended');
+          this.#deps.log.debug(
+            { error: errorText(error) },
+            'no repair was ordered: the term ended',
+          );
           return;
         }
         this.#deps.log.warn(
-          { error: textOf(error) },
+          { error: errorText(error) },
           'the copies of some records were not repaired; it is tried again',
         );
       });

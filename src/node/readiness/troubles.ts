@@ -20,7 +20,7 @@
  * signatures work. But a host that hears nobody at all cannot tell a cut cable from that.
  * @module
  */
-import { apart, durationText } from '../../base/duration-text.ts';
+import { clockOffsetText, durationText } from '../../base/duration-text.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { DiskState } from '../../storage/disk-probe.ts';
 import { ROOM_BYTES } from '../../storage/reopen-after-failure.ts';
@@ -115,5 +115,5 @@ function linkTrouble(links: Links): string | undefined {
 
 function clockTrouble(errorMs: number): string | undefined {
   if (errorMs === 0) return undefined;
-  return `the clock of this host is ${apart(errorMs)} those of most members`;
+  return `the clock of this host is ${clockOffsetText(errorMs)} those of most members`;
 }

@@ -6,7 +6,7 @@
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { Portions } from '../../base/portions.ts';
+import { ChunkReader } from '../../base/portions.ts';
 import { requireExactAddress } from '../../base/write-address.ts';
 import { format, series } from '../../ucxl/address.ts';
 import { readAll, streamOf } from '../../ucxl/content.ts';
@@ -48,7 +48,7 @@ export function addressServices(
       const found = await open(address, how);
       const bytes = found.read(signal);
       if (found.version !== null) return typed(found.type, found.size, bytes);
-      const portions = new Portions(bytes);
+      const portions = new ChunkReader(bytes);
       const type = await sealed.typeOf(found.address, portions);
       return typed(type ?? found.type, found.size, portions.rest());
     },
@@ -58,7 +58,7 @@ export function addressServices(
       const bytes = await readAll(found.read(), found.size);
       const meta = metaOf(found);
       if (found.version !== null) return { meta, bytes };
-      const type = await sealed.typeOf(found.address, new Portions(streamOf(bytes)));
+      const type = await sealed.typeOf(found.address, new ChunkReader(streamOf(bytes)));
       return { meta: { ...meta, type: type ?? found.type }, bytes };
     },
     unseal: (address, preamble) => sealed.unseal(addressOf(address, cluster()), preamble),

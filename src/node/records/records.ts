@@ -9,7 +9,7 @@
 
 import type { KadDHT, KadDHTInit } from '@libp2p/kad-dht';
 import type { PeerId } from '../../base/brands.ts';
-import { textOf } from '../../base/errors.ts';
+import { errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, Direct, KeyValue, Logger, Random, Signer } from '../../base/ports.ts';
 import type { Backend, Choice } from '../../base/switch.ts';
@@ -366,7 +366,7 @@ export function publishRoster(
     const address = membershipAddress(roster.view.clusterName, epoch);
     records.resolver.publish(address, bytes).catch((error: unknown) => {
       log.warn(
-        { epoch, error: textOf(error) },
+        { epoch, error: errorText(error) },
         'a change of the roster was not published; members still get it from each other',
       );
     });

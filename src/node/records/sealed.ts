@@ -6,7 +6,7 @@
  */
 import type { ClusterId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { Portions } from '../../base/portions.ts';
+import { ChunkReader } from '../../base/portions.ts';
 import { type ConcreteAddress, format, series } from '../../ucxl/address.ts';
 import { type Source, streamOf } from '../../ucxl/content.ts';
 import { parseConcrete, parseSeries } from '../../ucxl/parse.ts';
@@ -44,7 +44,7 @@ export class Sealed {
    * @param address with the pin. @param content of which nothing is taken.
    * @returns undefined if no version tells. @throws what the content throws.
    */
-  async typeOf(address: string, content: Portions): Promise<string | undefined> {
+  async typeOf(address: string, content: ChunkReader): Promise<string | undefined> {
     const bytes = await peekPreamble(content);
     if (bytes === undefined) return undefined;
     const preamble = preambleIn(bytes);
@@ -108,7 +108,7 @@ export class Sealed {
  * @throws BAD_REQUEST; what the content throws.
  */
 export async function requireSealedFor(at: string, source: Source): Promise<Source> {
-  const content = new Portions(source instanceof Uint8Array ? streamOf(source) : source);
+  const content = new ChunkReader(source instanceof Uint8Array ? streamOf(source) : source);
   const bytes = await peekPreamble(content);
   const preamble = bytes === undefined ? undefined : preambleIn(bytes);
   if (preamble?.at === at) return content.rest();

@@ -3,7 +3,7 @@
  * @module
  */
 import { z } from 'zod';
-import { count, type DocumentOf, peerId } from '../../base/documents.ts';
+import { count, peerId, type ViewOf } from '../../base/documents.ts';
 import { LINK_TYPES } from '../../ucxl/decisions/names.ts';
 import { address, put, version } from './schemas.ts';
 
@@ -16,19 +16,19 @@ export const navigated = z.strictObject({
   atEnd: z.boolean().meta({ description: 'whether it is the newest' }),
   path: z.array(version).meta({ description: 'from the base to this version, both with it' }),
 });
-export type NavigatedDocument = DocumentOf<typeof navigated>;
+export type NavigatedDocument = ViewOf<typeof navigated>;
 
 export const announceRequest = z.strictObject({ address });
 /** This host has the content now, and others find it here. */
 export const announced = put.omit({ version: true, merged: true });
-export type AnnouncedDocument = DocumentOf<typeof announced>;
+export type AnnouncedDocument = ViewOf<typeof announced>;
 
 export const announcers = z.strictObject({
   address: z.string(),
   pin: z.string(),
   holders: z.array(peerId).meta({ description: 'members that announced the content' }),
 });
-export type AnnouncersDocument = DocumentOf<typeof announcers>;
+export type AnnouncersDocument = ViewOf<typeof announcers>;
 
 export const linkType = z.enum(LINK_TYPES);
 
@@ -49,4 +49,4 @@ export const linked = z.strictObject({
   partial: z.boolean().meta({ description: 'whether this host may lack newer decisions' }),
   next: z.string().nullable().meta({ description: '`after` of the next page; null at the end' }),
 });
-export type LinkedDocument = DocumentOf<typeof linked>;
+export type LinkedDocument = ViewOf<typeof linked>;

@@ -4,7 +4,7 @@
  */
 import { z } from 'zod';
 import { backendMetrics } from '../../base/backend-metrics.ts';
-import { count, type DocumentOf, hex, peerId, text, time } from '../../base/documents.ts';
+import { count, hex, peerId, text, time, type ViewOf } from '../../base/documents.ts';
 import { healthStatus } from '../../dht/health.ts';
 import { details } from '../../mpc/api/documents.ts';
 import { FORMS } from '../../mpc/formats/types.ts';
@@ -90,4 +90,4 @@ export const overview = z.strictObject({
   components: z.array(z.strictObject({ health: healthStatus, metrics: backendMetrics.nullable() })),
   changes: z.array(change),
 });
-export type OverviewDocument = DocumentOf<typeof overview>;
+export type OverviewDocument = ViewOf<typeof overview>;

@@ -8,13 +8,13 @@ import { violations } from '../../audit/violations.ts';
 import { BACKEND_SYNONYMS, BACKENDS } from '../../base/backend-names.ts';
 import {
   count,
-  type DocumentOf,
   encoding,
   hex,
   peerId,
   reference,
   text,
   time,
+  type ViewOf,
 } from '../../base/documents.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { healthStatus } from '../../dht/health.ts';
@@ -37,7 +37,7 @@ const backupStatus = z.strictObject({
   /** Members, this one included, whose shares have been newer than their backup for an hour. */
   outdated: z.array(peerId).meta({ description: 'members with a backup older than its shares' }),
 });
-export type BackupStatus = DocumentOf<typeof backupStatus>;
+export type BackupStatus = ViewOf<typeof backupStatus>;
 
 export const status = z.strictObject({
   version: z.string(),
@@ -70,7 +70,7 @@ export const status = z.strictObject({
   /** Conditions that an operator should know about, one sentence each; see warnings.ts. */
   warnings: z.array(z.string()),
 });
-export type StatusDocument = DocumentOf<typeof status>;
+export type StatusDocument = ViewOf<typeof status>;
 
 /** The status of a daemon whose host belongs to no cluster yet. */
 export const statusBefore = status.extend({
@@ -78,7 +78,7 @@ export const statusBefore = status.extend({
   cluster: z.null(),
   clusterId: z.null(),
 });
-export type StatusBeforeDocument = DocumentOf<typeof statusBefore>;
+export type StatusBeforeDocument = ViewOf<typeof statusBefore>;
 
 const reach = z.enum(REACHES);
 
@@ -106,7 +106,7 @@ export const diagnosis = z.strictObject({
     }),
   ),
 });
-export type DiagnosisDocument = DocumentOf<typeof diagnosis>;
+export type DiagnosisDocument = ViewOf<typeof diagnosis>;
 
 export const initRequest = z.strictObject({
   cluster: text(LIMITS.nameBytes).optional(),
@@ -121,7 +121,7 @@ export const founded = z.strictObject({
   /** false if the host had founded this cluster before. */
   created: z.boolean(),
 });
-export type FoundedDocument = DocumentOf<typeof founded>;
+export type FoundedDocument = ViewOf<typeof founded>;
 
 export const joinRequest = z.strictObject({ invitation: z.string().max(65_536) });
 export const accepted = z.strictObject({
@@ -137,7 +137,7 @@ export const accepted = z.strictObject({
    */
   running: z.enum(['member', 'guest']).nullable(),
 });
-export type AcceptedDocument = DocumentOf<typeof accepted>;
+export type AcceptedDocument = ViewOf<typeof accepted>;
 
 /** The leader. Its certificate is at `ucxl://leader:slurp@CLUSTER:election/current`. */
 export const leader = z.strictObject({
@@ -152,7 +152,7 @@ export const leader = z.strictObject({
   /** Whether this node is the leader. */
   self: z.boolean(),
 });
-export type LeaderDocument = DocumentOf<typeof leader>;
+export type LeaderDocument = ViewOf<typeof leader>;
 
 /** A term whose leader this node has seen. */
 export const term = z.strictObject({
@@ -164,15 +164,15 @@ export const term = z.strictObject({
   /** Why the election was held: `start`, `timeout`, `closed`, `transfer`, ... */
   trigger: z.string(),
 });
-export type TermDocument = DocumentOf<typeof term>;
+export type TermDocument = ViewOf<typeof term>;
 
 /** Without `to` the best-ranked other voter becomes leader. */
 export const transferRequest = z.strictObject({ to: reference.optional() });
 export const transferred = z.strictObject({ peerId, term: count });
-export type TransferDocument = DocumentOf<typeof transferred>;
+export type TransferDocument = ViewOf<typeof transferred>;
 /** The term that ended. */
 export const steppedDown = z.strictObject({ term: count });
-export type StepDownDocument = DocumentOf<typeof steppedDown>;
+export type StepDownDocument = ViewOf<typeof steppedDown>;
 
 export const peer = z.strictObject({
   peerId,
@@ -194,7 +194,7 @@ export const peer = z.strictObject({
   sources: z.array(z.enum(['mdns', 'dht', 'bootstrap', 'announce', 'token'])),
   violations,
 });
-export type PeerDocument = DocumentOf<typeof peer>;
+export type PeerDocument = ViewOf<typeof peer>;
 
 export const roster = z.strictObject({
   cluster: z.string(),
@@ -214,15 +214,15 @@ export const roster = z.strictObject({
     }),
   ),
 });
-export type RosterDocument = DocumentOf<typeof roster>;
+export type RosterDocument = ViewOf<typeof roster>;
 
 /** A member by peer id, name, or unambiguous prefix of its id. */
 export const memberRequest = z.strictObject({ peer: reference });
 /** The roster's epoch after the change. */
 export const changed = z.strictObject({ epoch: count });
-export type RosterChangeDocument = DocumentOf<typeof changed>;
+export type RosterChangeDocument = ViewOf<typeof changed>;
 export const removed = z.strictObject({ epoch: count, keysStillHeld: z.array(z.string()) });
-export type MemberRemovedDocument = DocumentOf<typeof removed>;
+export type MemberRemovedDocument = ViewOf<typeof removed>;
 export const recoverRequest = z.strictObject({
   voters: z.array(reference).min(1).max(LIMITS.rosterMembers),
   confirm: text(LIMITS.nameBytes).meta({ description: 'the name of the cluster' }),
@@ -236,7 +236,7 @@ export const recovery = z.strictObject({
   voters: z.array(peerId),
   waitingFor: z.array(peerId),
 });
-export type RecoveryDocument = DocumentOf<typeof recovery>;
+export type RecoveryDocument = ViewOf<typeof recovery>;
 
 export const inviteRequest = z.strictObject({
   role: role.default('persistent'),
@@ -245,13 +245,13 @@ export const inviteRequest = z.strictObject({
   /** How many hosts may join with the string. */
   hosts: z.int().min(1).max(LIMITS.invitationHosts).default(1),
 });
-export type InviteRequest = DocumentOf<typeof inviteRequest>;
+export type InviteRequest = ViewOf<typeof inviteRequest>;
 export const invited = z.strictObject({
   invitation: z.string(),
   expiresAt: time,
   id: z.string().optional(),
 });
-export type InvitedDocument = DocumentOf<typeof invited>;
+export type InvitedDocument = ViewOf<typeof invited>;
 export const invitation = z.strictObject({
   id: z.string(),
   role,
@@ -260,10 +260,10 @@ export const invitation = z.strictObject({
   state: z.enum(['open', 'used', 'expired', 'revoked']),
   usedBy: peerId.optional(),
 });
-export type InvitationDocument = DocumentOf<typeof invitation>;
+export type InvitationDocument = ViewOf<typeof invitation>;
 
 export const revoked = z.strictObject({ revoked: z.string() });
-export type RevokedDocument = DocumentOf<typeof revoked>;
+export type RevokedDocument = ViewOf<typeof revoked>;
 
 /** The passphrase is never kept, logged or answered. */
 export const backupRequest = z.strictObject({ passphrase: text(4_096) });
@@ -274,7 +274,7 @@ export const backup = z.strictObject({
   shares: count,
   backup: z.string().meta({ description: 'base64 of the encrypted file' }),
 });
-export type BackupDocument = DocumentOf<typeof backup>;
+export type BackupDocument = ViewOf<typeof backup>;
 /** Confirms a backup by its `createdAt`, which the file contains as well. */
 export const keptRequest = z.strictObject({ createdAt: z.iso.datetime() });
 export const kept = z.strictObject({ createdAt: time });
@@ -286,7 +286,7 @@ export const jobRequest = z.strictObject({
   /** Submitting the same id again gives the same job. */
   id: jobField.id.optional(),
 });
-export type JobRequest = DocumentOf<typeof jobRequest>;
+export type JobRequest = ViewOf<typeof jobRequest>;
 
 export const version = z.strictObject({
   version: count,
@@ -301,7 +301,7 @@ export const version = z.strictObject({
     .optional()
     .meta({ description: 'whether this host has dropped the content; others may have it' }),
 });
-export type VersionDocument = DocumentOf<typeof version>;
+export type VersionDocument = ViewOf<typeof version>;
 
 /** Daemons before 0.3 omit both fields. */
 const linkedVersion = version.extend({
@@ -311,7 +311,7 @@ const linkedVersion = version.extend({
 
 /** One number of an address, with the others that have it too. */
 export const historyEntry = linkedVersion.extend({ siblings: z.array(linkedVersion) });
-export type HistoryDocument = DocumentOf<typeof historyEntry>;
+export type HistoryDocument = ViewOf<typeof historyEntry>;
 
 /** Newest versions of the addresses that match a pattern. */
 export const discovered = z.strictObject({
@@ -328,7 +328,7 @@ export const discovered = z.strictObject({
   unasked: z.array(peerId).meta({ description: 'members that are away' }),
   next: z.string().nullable().meta({ description: '`after` of the next page; null at the end' }),
 });
-export type DiscoverDocument = DocumentOf<typeof discovered>;
+export type DiscoverDocument = ViewOf<typeof discovered>;
 
 export const resolved = z.strictObject({
   address: z.string(),
@@ -346,10 +346,10 @@ export const resolved = z.strictObject({
     .optional()
     .meta({ description: 'other versions of a conflict, for an address with ?siblings' }),
 });
-export type ResolveDocument = DocumentOf<typeof resolved>;
+export type ResolveDocument = ViewOf<typeof resolved>;
 
 export const record = resolved.extend({ bytes: hex });
-export type RecordDocument = DocumentOf<typeof record>;
+export type RecordDocument = ViewOf<typeof record>;
 
 /** By which a client repeats a write without making two versions. */
 export const writeRequest = z.string().regex(/^[0-9a-f]{32}$/, 'expected 16 bytes in hex');
@@ -385,7 +385,7 @@ export const put = z.strictObject({
     .optional()
     .meta({ description: 'versions that were written elsewhere meanwhile, if there were any' }),
 });
-export type PutDocument = DocumentOf<typeof put>;
+export type PutDocument = ViewOf<typeof put>;
 
 export const acknowledgement = ack;
 
@@ -399,11 +399,11 @@ export const content = z.strictObject({
   holders: z.array(peerId),
   storedBy: z.array(peerId).meta({ description: 'as far as that is known' }),
 });
-export type ContentDocument = DocumentOf<typeof content>;
+export type ContentDocument = ViewOf<typeof content>;
 
 /** A version without content was made. */
 export const versionRemoved = put.omit({ pin: true, merged: true });
-export type VersionRemovedDocument = DocumentOf<typeof versionRemoved>;
+export type VersionRemovedDocument = ViewOf<typeof versionRemoved>;
 
 /** `content` is a pin, or an address that contains one. */
 export const removeRequest = z.strictObject({ content: address });
@@ -417,7 +417,7 @@ export const contentRemoved = z.strictObject({
   away: z.array(peerId).meta({ description: 'members that let it go when they are back' }),
   held: z.array(peerId).meta({ description: 'members where it has to be given up as well' }),
 });
-export type RemovedDocument = DocumentOf<typeof contentRemoved>;
+export type RemovedDocument = ViewOf<typeof contentRemoved>;
 
 const percent = z.int().min(0).max(100);
 
@@ -434,7 +434,7 @@ export const backendState = z.strictObject({
   /** Earlier choices; `rollback` returns to the last one. */
   previous: z.array(z.strictObject({ backend, percent })),
 });
-export type BackendDocument = DocumentOf<typeof backendState>;
+export type BackendDocument = ViewOf<typeof backendState>;
 
 const SYNONYMS: Readonly<Record<string, (typeof BACKENDS)[number]>> = BACKEND_SYNONYMS;
 
@@ -456,7 +456,7 @@ export const readiness = z.strictObject({
   reasons: z.array(z.string()).optional(),
   components: z.array(healthStatus).optional().meta({ description: 'only with `verbose`' }),
 });
-export type ReadinessDocument = DocumentOf<typeof readiness>;
+export type ReadinessDocument = ViewOf<typeof readiness>;
 
 /** The answer to every request that fails. */
 export const failure = z.strictObject({

@@ -3,7 +3,7 @@
  * @module
  */
 import { z } from 'zod';
-import { type DocumentOf, hex } from '../../base/documents.ts';
+import { hex, type ViewOf } from '../../base/documents.ts';
 import { address } from './schemas.ts';
 
 /** Twice the bytes of a list of readers, and what stands around it. */
@@ -19,4 +19,4 @@ export const unsealRequest = z.strictObject({
 export const unsealed = z.strictObject({
   key: hex.meta({ description: 'the key of the stream' }),
 });
-export type UnsealedDocument = DocumentOf<typeof unsealed>;
+export type UnsealedDocument = ViewOf<typeof unsealed>;

@@ -3,14 +3,14 @@
  * @module
  */
 import { z } from 'zod';
-import { type DocumentOf, peerId, text } from '../../base/documents.ts';
+import { peerId, text, type ViewOf } from '../../base/documents.ts';
 
 export const setting = z.strictObject({
   key: z.string(),
   value: z.unknown(),
   origin: z.string(),
 });
-export type SettingDocument = DocumentOf<typeof setting>;
+export type SettingDocument = ViewOf<typeof setting>;
 
 export const settingRequest = z.strictObject({
   key: text(64).meta({ description: 'such as `log.level`, or the name of the variable' }),
@@ -35,7 +35,7 @@ export const changedSetting = z.strictObject({
   wasInFile: z.boolean().meta({ description: 'whether the configuration file had a value' }),
   now: z.string().meta({ description: 'the value as it can be typed' }),
 });
-export type ChangedSettingDocument = DocumentOf<typeof changedSetting>;
+export type ChangedSettingDocument = ViewOf<typeof changedSetting>;
 
 const settingEverywhere = z.strictObject({
   key: z.string(),
@@ -48,4 +48,4 @@ export const settingsEverywhere = z.strictObject({
     .array(peerId)
     .meta({ description: 'members that are away, or do not announce their settings' }),
 });
-export type SettingsEverywhereDocument = DocumentOf<typeof settingsEverywhere>;
+export type SettingsEverywhereDocument = ViewOf<typeof settingsEverywhere>;

@@ -3,7 +3,7 @@
  * @module
  */
 import { z } from 'zod';
-import { type DocumentOf, text, time } from '../../base/documents.ts';
+import { text, time, type ViewOf } from '../../base/documents.ts';
 import { LIMITS } from '../../base/limits.ts';
 
 const permissionWord = text(1_100).meta({
@@ -21,7 +21,7 @@ export const tokenRequest = z.strictObject({
     .max(LIMITS.tokenTtlMs)
     .default(90 * 24 * 3_600_000),
 });
-export type TokenRequest = DocumentOf<typeof tokenRequest>;
+export type TokenRequest = ViewOf<typeof tokenRequest>;
 export const token = z.strictObject({
   id: z.string(),
   name: z.string(),
@@ -30,13 +30,13 @@ export const token = z.strictObject({
   expiresAt: time,
   usedAt: time.nullable(),
 });
-export type TokenDocument = DocumentOf<typeof token>;
+export type TokenDocument = ViewOf<typeof token>;
 export const madeToken = z.strictObject({ ...token.shape, token: z.string() });
-export type MadeTokenDocument = DocumentOf<typeof madeToken>;
+export type MadeTokenDocument = ViewOf<typeof madeToken>;
 
 export const certificate = z.strictObject({
   certificate: z.string().meta({ description: 'PEM, for programs that are told whom to trust' }),
   pin: z.string().meta({ description: 'as `curl --pinnedpubkey` takes it behind `sha256//`' }),
   endpoints: z.array(z.string()).meta({ description: 'host:port' }),
 });
-export type CertificateDocument = DocumentOf<typeof certificate>;
+export type CertificateDocument = ViewOf<typeof certificate>;

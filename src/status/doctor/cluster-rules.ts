@@ -2,7 +2,7 @@
  * Causes that concern the cluster: identities, clocks, names, versions, voters, keys, backups. Pure.
  * @module
  */
-import { apart } from '../../base/duration-text.ts';
+import { clockOffsetText } from '../../base/duration-text.ts';
 import { voterWarnings } from '../../election/status.ts';
 import { commonTime } from '../../net/clocks.ts';
 import type {
@@ -86,11 +86,14 @@ export const IDENTITY_RULES: readonly Rule[] = [
       const { own, isDisputed, others } = clocksOf(node);
       const [other] = others;
       if (isDisputed && other !== undefined) {
-        const text = `the clock of ${other.name} is ${apart(other.ms)} that of this host`;
+        const text = `the clock of ${other.name} is ${clockOffsetText(other.ms)} that of this host`;
         return one(`${text}, and no majority says which is right`, SET_CLOCK);
       }
       if (own === 0) return NONE;
-      return one(`the clock of this host is ${apart(own)} those of most members`, SET_CLOCK);
+      return one(
+        `the clock of this host is ${clockOffsetText(own)} those of most members`,
+        SET_CLOCK,
+      );
     }),
   },
 ];
@@ -128,7 +131,7 @@ export const CLUSTER_RULES: readonly Rule[] = [
     level: 'warning',
     find: ofNode((node) =>
       clocksOf(node).others.map(({ name, ms }) => ({
-        text: `the clock of ${name} is ${apart(ms)} those of most members`,
+        text: `the clock of ${name} is ${clockOffsetText(ms)} those of most members`,
         remedy: `on ${name}: ${SET_CLOCK}`,
       })),
     ),

@@ -3,7 +3,7 @@
  * @module
  */
 import type { ErrorShape } from '../../base/errors.ts';
-import { shellWord } from '../../base/shell-word.ts';
+import { shellQuote } from '../../base/shell-word.ts';
 import type {
   Advice,
   DaemonFacts,
@@ -95,7 +95,7 @@ export const START_RULES: readonly Rule[] = [
       const free = Math.floor(disk.freeBytes / MIB);
       const needed = ROOM_BYTES / MIB;
       const text = `the disk of ${dataDir} is full: ${free} MiB are free, ${needed} are needed`;
-      return one(text, `make room; \`df -h ${shellWord(dataDir)}\` shows how much there is`);
+      return one(text, `make room; \`df -h ${shellQuote(dataDir)}\` shows how much there is`);
     },
   },
   startError('passphrase', isPassphrase),

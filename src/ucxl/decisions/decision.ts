@@ -8,9 +8,9 @@
  */
 import { z } from 'zod';
 import { text } from '../../base/documents.ts';
-import { BzzzError, textOf } from '../../base/errors.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { wantedBy } from '../../base/schema-words.ts';
+import { expectedValueText } from '../../base/schema-words.ts';
 import { type Source, splitBySize } from '../content.ts';
 import { parseConcrete } from '../parse.ts';
 import { LINK_TYPES } from './names.ts';
@@ -23,7 +23,7 @@ const address = z.string().check(({ value, issues }) => {
   try {
     parseConcrete(value);
   } catch (thrown) {
-    issues.push({ code: 'custom', input: value, message: `an address: ${textOf(thrown)}` });
+    issues.push({ code: 'custom', input: value, message: `an address: ${errorText(thrown)}` });
   }
 });
 
@@ -48,7 +48,7 @@ export function parseDecision(bytes: Uint8Array): Decision {
   if (result.success) return result.data;
   const issue = result.error.issues[0];
   const part = issue?.path.join('.') ?? '';
-  const wants = issue === undefined ? '' : wantedBy(issue);
+  const wants = issue === undefined ? '' : expectedValueText(issue);
   const what = part === '' ? 'the decision is no object' : `${part} of the decision is wrong`;
   throw new BzzzError('BAD_REQUEST', what, {
     // Not `field`, which is one of the request: `links.0.type` would be taken for `put --type`.
@@ -86,7 +86,7 @@ function jsonOf(bytes: Uint8Array): unknown {
     return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
   } catch (thrown) {
     throw new BzzzError('BAD_REQUEST', 'the decision is not JSON', {
-      why: textOf(thrown),
+      why: errorText(thrown),
       hint: HINT,
     });
   }

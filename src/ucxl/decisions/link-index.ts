@@ -14,7 +14,7 @@
 import { z } from 'zod';
 import type { VersionId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
-import { Draft } from '../../base/draft.ts';
+import { WriteBatch } from '../../base/draft.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, KeyValueOp } from '../../base/ports.ts';
@@ -151,7 +151,7 @@ export class LinkIndex {
     for (let n = await this.#begin(); n < store.end; ) {
       const block = await readSome(store, n, BLOCK);
       n += Math.max(1, block.length);
-      const draft = new Draft(kv);
+      const draft = new WriteBatch(kv);
       for (const at of new Set(block.map((version) => version.at))) {
         const isOne = block.some((one) => one.at === at && one.type === DECISION_TYPE);
         if (isOne || (await draft.get(keys.decision(at))) !== undefined) {
@@ -181,7 +181,7 @@ export class LinkIndex {
   }
 
   /** @returns whether it has the newest version now. */
-  async #refresh(draft: Draft, at: string, where: 'here' | 'anywhere'): Promise<boolean> {
+  async #refresh(draft: WriteBatch, at: string, where: 'here' | 'anywhere'): Promise<boolean> {
     const head = await this.#deps.store.head(parseSeries(at));
     const before = await this.#row(draft, at);
     if (head === undefined || head.id === before?.version) return true;
@@ -216,7 +216,7 @@ export class LinkIndex {
       if (round === ROUNDS) return true;
       const found = await Promise.all(
         missing.map(async (at) => {
-          const draft = new Draft(kv);
+          const draft = new WriteBatch(kv);
           const isFound = await this.#refresh(draft, at, 'anywhere');
           if (isFound) await kv.batch(draft.ops);
           return isFound;

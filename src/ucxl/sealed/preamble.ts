@@ -24,7 +24,7 @@ import { equalBytes, utf8Bytes } from '../../base/bytes.ts';
 import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Portions } from '../../base/portions.ts';
+import type { ChunkReader } from '../../base/portions.ts';
 
 const MAGIC = utf8Bytes('bzzz/sealed/1\n');
 const BEGIN_BYTES = MAGIC.length + 4;
@@ -80,7 +80,7 @@ export function readPreamble(bytes: Uint8Array): Preamble {
 }
 
 /** The preamble of a stream, which stays in it. @returns undefined if the stream has none. */
-export async function peekPreamble(content: Portions): Promise<Uint8Array | undefined> {
+export async function peekPreamble(content: ChunkReader): Promise<Uint8Array | undefined> {
   const length = lengthOf(await content.peek(BEGIN_BYTES));
   if (length === undefined) return undefined;
   const bytes = await content.peek(length);

@@ -7,7 +7,7 @@
 import sodium from 'libsodium-wrappers-sumo';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { Portions } from '../../base/portions.ts';
+import { ChunkReader } from '../../base/portions.ts';
 import type { Sealing } from './keys.ts';
 
 await sodium.ready;
@@ -35,7 +35,7 @@ export async function* seal(
   yield preamble;
   const { state, header } = sodium.crypto_secretstream_xchacha20poly1305_init_push(key);
   yield header;
-  const content = new Portions(plain);
+  const content = new ChunkReader(plain);
   for (let isEnd = false; !isEnd; ) {
     const chunk = await content.take(CHUNK_BYTES);
     isEnd = await content.isAtEnd();
@@ -49,7 +49,7 @@ export async function* seal(
  * @param sealed what follows the preamble.
  * @throws BAD_MESSAGE as soon as something was altered, moved, left out or added.
  */
-export async function* unseal(key: Uint8Array, sealed: Portions): AsyncGenerator<Uint8Array> {
+export async function* unseal(key: Uint8Array, sealed: ChunkReader): AsyncGenerator<Uint8Array> {
   try {
     const header = await sealed.take(HEADER_BYTES);
     if (header.length < HEADER_BYTES) throw damaged();

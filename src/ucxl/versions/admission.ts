@@ -10,7 +10,7 @@
 import { z } from 'zod';
 import type { PeerId, VersionId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
-import type { Draft } from '../../base/draft.ts';
+import type { WriteBatch } from '../../base/draft.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { type Address, seriesId } from '../address.ts';
 import { parseSeries } from '../parse.ts';
@@ -87,7 +87,7 @@ const readTwins = (row: Uint8Array) => decode('row of twins', twinsRow, row, ROW
  * @param draft takes the changes.
  */
 export async function admit(
-  draft: Draft,
+  draft: WriteBatch,
   version: Version,
   n: number,
   rows: Rows,
@@ -138,7 +138,7 @@ function faultOf({ at, seq }: Version, parents: readonly Version[]): string | un
 }
 
 class Adding {
-  readonly #draft: Draft;
+  readonly #draft: WriteBatch;
   readonly #version: Version;
   readonly #address: Address;
   readonly #rows: Rows;
@@ -146,7 +146,7 @@ class Adding {
   /** Change of the number of open versions. */
   #opened = 0;
 
-  constructor(draft: Draft, version: Version, address: Address, rows: Rows) {
+  constructor(draft: WriteBatch, version: Version, address: Address, rows: Rows) {
     this.#draft = draft;
     this.#version = version;
     this.#address = address;

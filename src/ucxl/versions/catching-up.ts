@@ -16,7 +16,7 @@
  * @module
  */
 import type { PeerId, VersionId } from '../../base/brands.ts';
-import { BzzzError, textOf } from '../../base/errors.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import { majority } from '../../roster/entry.ts';
 import { parseSeries } from '../parse.ts';
@@ -152,7 +152,7 @@ export class CatchingUp {
       const { heard } = await this.#bringNewest(at, others, overlap(others.length), VOTER_MS);
       return heard + 1 >= majority(others.length + 1);
     } catch (thrown) {
-      log.debug({ at, error: textOf(thrown) }, 'a voter lacks versions of an address');
+      log.debug({ at, error: errorText(thrown) }, 'a voter lacks versions of an address');
       return false;
     }
   }
@@ -257,7 +257,7 @@ export class CatchingUp {
       try {
         await ask(new Partner(this.#deps, peer, signal));
       } catch (thrown) {
-        log.debug({ peer, error: textOf(thrown) }, 'a member did not say what it has');
+        log.debug({ peer, error: errorText(thrown) }, 'a member did not say what it has');
       }
       ended++;
       wake();
@@ -307,7 +307,7 @@ export class CatchingUp {
       await buffers.use(peer, (buffer) => bring(partner, ids, { store, buffer, open, add }));
     } catch (thrown) {
       // They come with the feed.
-      log.debug({ peer, error: textOf(thrown) }, 'versions of an address were not fetched');
+      log.debug({ peer, error: errorText(thrown) }, 'versions of an address were not fetched');
     } finally {
       cancel();
     }

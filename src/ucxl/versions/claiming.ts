@@ -7,7 +7,7 @@
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
-import { BzzzError, textOf } from '../../base/errors.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type { Clock, Direct, Logger } from '../../base/ports.ts';
 import { majority } from '../../roster/entry.ts';
@@ -130,7 +130,7 @@ export class Claiming {
       return decodeClaimed(await direct.request(voter, TOPICS.claim, body, patienceMs(voter)));
     } catch (thrown) {
       // It counts as a no; whoever needs it for a majority says so.
-      log.debug({ peer: voter, error: textOf(thrown) }, 'a voter did not answer a claim');
+      log.debug({ peer: voter, error: errorText(thrown) }, 'a voter did not answer a claim');
       return undefined;
     }
   }

@@ -5,7 +5,7 @@
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
-import { textOf } from '../../base/errors.ts';
+import { errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Direct, Signer } from '../../base/ports.ts';
 import type { TagSupport } from '../../base/tags.ts';
@@ -186,7 +186,7 @@ export class Exchange {
     const followMe = encodeNews({ versions: [], contents: [] });
     for (const peer of this.partners()) {
       direct.request(peer, TOPICS.news, followMe).catch((thrown: unknown) => {
-        log.debug({ peer, error: textOf(thrown) }, 'a member was not asked to follow this host');
+        log.debug({ peer, error: errorText(thrown) }, 'a member was not asked to follow this host');
       });
     }
   }
@@ -262,7 +262,7 @@ export class Exchange {
           answered(peer, { isBare, isHeld: taken === 'held' || taken === 'bare held' });
         } catch (thrown) {
           // It follows this host when it is back.
-          log.debug({ peer, error: textOf(thrown) }, 'a member was not told of a version');
+          log.debug({ peer, error: errorText(thrown) }, 'a member was not told of a version');
         }
       }),
     );

@@ -6,7 +6,7 @@
 import type { PeerId } from '../../base/brands.ts';
 import { contentPin } from '../../base/codec.ts';
 import { deadline } from '../../base/deadline.ts';
-import { BzzzError, textOf } from '../../base/errors.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel, Clock, Direct, Logger } from '../../base/ports.ts';
 import { askPeers } from '../../dht/kad/ask-peers.ts';
@@ -77,7 +77,7 @@ export class Fetching {
       const left = new Set(unfound);
       await owed.settle(debts.filter((debt) => !left.has(debt)));
     } catch (thrown) {
-      const error = textOf(thrown);
+      const error = errorText(thrown);
       log.debug({ peer: partner.peer, error }, 'contents of versions were not fetched');
     }
     this.begin();
@@ -89,7 +89,7 @@ export class Fetching {
     this.#work = this.#run()
       .catch((thrown: unknown) => {
         // The disk says more by itself.
-        this.#deps.log.debug({ error: textOf(thrown) }, 'missing contents were not fetched');
+        this.#deps.log.debug({ error: errorText(thrown) }, 'missing contents were not fetched');
         this.#askAgain(SOON_MS);
       })
       .finally(() => {

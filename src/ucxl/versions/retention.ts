@@ -21,7 +21,7 @@ import { z } from 'zod';
 import type { PeerId, VersionId } from '../../base/brands.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
 import { decode, encode, field } from '../../base/codec.ts';
-import { textOf, toBzzzError } from '../../base/errors.ts';
+import { errorText, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, KeyValue, KeyValueOp, Logger } from '../../base/ports.ts';
 import { parseSeries } from '../parse.ts';
@@ -106,7 +106,7 @@ export class Retention {
     const after = (ms: number): Cancel =>
       clock.after(ms, () => {
         this.run()
-          .catch((thrown: unknown) => log.warn({ error: textOf(thrown) }, 'old contents stay'))
+          .catch((thrown: unknown) => log.warn({ error: errorText(thrown) }, 'old contents stay'))
           .finally(() => {
             if (!this.#isStopped) this.#next = after(EVERY_MS);
           });

@@ -12,7 +12,7 @@
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
-import { BzzzError, textOf } from '../../base/errors.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import type { Cancel, Clock, Direct, Logger } from '../../base/ports.ts';
 import { Following, type FollowingDeps } from './following.ts';
@@ -204,7 +204,10 @@ export class Rounds {
       await this.follow(peer);
     } catch (thrown) {
       // What is missing then decides by itself.
-      this.#deps.log.debug({ peer, error: textOf(thrown) }, 'a member was not followed to its end');
+      this.#deps.log.debug(
+        { peer, error: errorText(thrown) },
+        'a member was not followed to its end',
+      );
     }
   }
 }

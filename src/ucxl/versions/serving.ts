@@ -6,7 +6,7 @@
 import type { PeerId, VersionId } from '../../base/brands.ts';
 import type { Topic } from '../../base/budgets.ts';
 import { equalBytes, toHex } from '../../base/bytes.ts';
-import { isBadMessage, textOf } from '../../base/errors.ts';
+import { errorText, isBadMessage } from '../../base/errors.ts';
 import type { Direct, Logger } from '../../base/ports.ts';
 import type { Contents } from './contents.ts';
 import type { FeedCheckpoints } from './feed-checkpoints.ts';
@@ -98,7 +98,7 @@ async function provesRollback(
     return await checkpoints.provesRollback(peer, checkpoint);
   } catch (thrown) {
     if (!isBadMessage(thrown)) throw thrown;
-    log.debug({ peer, error: textOf(thrown) }, 'ignoring an invalid feed checkpoint');
+    log.debug({ peer, error: errorText(thrown) }, 'ignoring an invalid feed checkpoint');
     return false;
   }
 }
@@ -167,7 +167,7 @@ async function readable<T>({ log }: Held, id: VersionId, read: () => Promise<T>)
     return await read();
   } catch (thrown) {
     if (!isDamage(thrown)) throw thrown;
-    log.debug({ id, error: textOf(thrown) }, 'a version on this host cannot be read');
+    log.debug({ id, error: errorText(thrown) }, 'a version on this host cannot be read');
     return undefined;
   }
 }

@@ -8,7 +8,7 @@ import { BoundedMap } from '../../base/bounded.ts';
 import type { ClusterId, PeerId, VersionId } from '../../base/brands.ts';
 import { toHex } from '../../base/bytes.ts';
 import { decode, encode, field } from '../../base/codec.ts';
-import { Draft } from '../../base/draft.ts';
+import { WriteBatch } from '../../base/draft.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, KeyValueOp, Random } from '../../base/ports.ts';
@@ -215,7 +215,7 @@ export class VersionStore {
     const { kv, mayWrite, nextTurn } = this.#deps;
     const limits = this.#limits;
     if (this.#isUncertain) await this.#beginAgain();
-    const draft = new Draft(kv);
+    const draft = new WriteBatch(kv);
     const built = new Map<VersionId, Version>();
     const rows: Rows = {
       mayWrite,
@@ -454,7 +454,7 @@ export class VersionStore {
 }
 
 /** Writes a damaged version anew, at its old place. */
-async function mend(version: Version, draft: Draft): Promise<void> {
+async function mend(version: Version, draft: WriteBatch): Promise<void> {
   const row = await draft.get(rowKeys.id(version.id));
   if (row !== undefined) draft.put(rowKeys.feed(readNumber(row)), encodeArrived(version));
 }

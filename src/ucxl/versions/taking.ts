@@ -3,7 +3,7 @@
  * @module
  */
 import type { ClusterId, PeerId, VersionId } from '../../base/brands.ts';
-import { isBadMessage, textOf } from '../../base/errors.ts';
+import { errorText, isBadMessage } from '../../base/errors.ts';
 import type { Logger } from '../../base/ports.ts';
 import type { Admission } from './admission.ts';
 import type { Contents } from './contents.ts';
@@ -117,7 +117,7 @@ export class Taking {
     try {
       return openVersion(clusterId, envelope);
     } catch (thrown) {
-      const reason = textOf(thrown);
+      const reason = errorText(thrown);
       log.debug({ ...(from && { peer: from }), error: reason }, 'a version cannot be read');
       if (from !== undefined && authorOf(clusterId, envelope) === from) refused(from, reason);
       return undefined;

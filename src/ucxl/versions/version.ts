@@ -16,7 +16,7 @@ import { z } from 'zod';
 import type { ClusterId, PeerId, VersionId } from '../../base/brands.ts';
 import { compareText, fromHex, taggedHash, toHex, utf8Bytes } from '../../base/bytes.ts';
 import { decode, encode, field, wireObject } from '../../base/codec.ts';
-import { openEnvelope, readStoredEnvelope, verifyAhead } from '../../base/envelope.ts';
+import { openEnvelope, preverifyEnvelopes, readStoredEnvelope } from '../../base/envelope.ts';
 import { LAST_INSTANT_MS, LIMITS } from '../../base/limits.ts';
 import type { Signer } from '../../base/ports.ts';
 import { blockLink } from '../../dht/blocks/list.ts';
@@ -108,7 +108,7 @@ export function openVersion(clusterId: ClusterId, envelope: Uint8Array): Version
 export const verifyVersions = (
   clusterId: ClusterId,
   envelopes: readonly Uint8Array[],
-): Promise<void> => verifyAhead(domainOf(clusterId), envelopes);
+): Promise<void> => preverifyEnvelopes(domainOf(clusterId), envelopes);
 
 /** As {@link openVersion}, for versions of this host's store, whose signatures were verified. */
 export function readStoredVersion(clusterId: ClusterId, { id, envelope }: Arrived): Version {

@@ -58,7 +58,7 @@ describe('the publisher of the leader record', () => {
     expect(heads.map(({ seq }) => seq)).toEqual([1, 2, 3, 4, 5]);
     const times = heads.map(({ time }) => time);
     for (const [i, time] of times.slice(1).entries()) {
-      expect(time - times[i]!).toBeLessThanOrEqual(LIMITS.leaderHeadLifeMs / 2);
+      expect(time - times[i]!).toBeLessThanOrEqual(LIMITS.leaderRecordTtlMs / 2);
     }
   });
 

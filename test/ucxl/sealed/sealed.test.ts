@@ -8,7 +8,7 @@ import sodium from 'libsodium-wrappers-sumo';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { ClusterId } from '../../../src/base/brands.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
-import { Portions } from '../../../src/base/portions.ts';
+import { ChunkReader } from '../../../src/base/portions.ts';
 import { type Opener, sealingFor } from '../../../src/ucxl/sealed/keys.ts';
 import { encodeCovered, readPreamble } from '../../../src/ucxl/sealed/preamble.ts';
 import { mostSealedBytes, seal, unseal } from '../../../src/ucxl/sealed/stream.ts';
@@ -196,7 +196,7 @@ it('takes the largest content that there is room for, in little memory', async (
       yield one;
     }
   };
-  const portions = new Portions(counted(seal(sealing, plain())));
+  const portions = new ChunkReader(counted(seal(sealing, plain())));
   await portions.take(sealing.preamble.length);
   setFlagsFromString('--expose-gc');
   const collect: () => void = runInNewContext('gc');
@@ -230,7 +230,7 @@ it('reads portions of any size from parts of any size', async () => {
       async (parts, wanted) => {
         const all = bytes(parts.reduce((sum, size) => sum + size, 0));
         let from = 0;
-        const content = new Portions(
+        const content = new ChunkReader(
           (async function* () {
             for (const size of parts) {
               from += size;
@@ -250,5 +250,5 @@ it('reads portions of any size from parts of any size', async () => {
       },
     ),
   );
-  expect(await gathered(new Portions(inParts(bytes(10), 3)).rest())).toEqual(bytes(10));
+  expect(await gathered(new ChunkReader(inParts(bytes(10), 3)).rest())).toEqual(bytes(10));
 });

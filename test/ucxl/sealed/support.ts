@@ -1,7 +1,7 @@
 /** Members whose identities come from a number, and content that is encrypted for them. */
 import { generateKeyPairFromSeed } from '@libp2p/crypto/keys';
 import type { ClusterId, PeerId } from '../../../src/base/brands.ts';
-import { Portions } from '../../../src/base/portions.ts';
+import { ChunkReader } from '../../../src/base/portions.ts';
 import { type Opener, openerOf, sealingFor } from '../../../src/ucxl/sealed/keys.ts';
 import { peekPreamble, readPreamble } from '../../../src/ucxl/sealed/preamble.ts';
 import { seal, unseal } from '../../../src/ucxl/sealed/stream.ts';
@@ -34,7 +34,7 @@ export async function opened(
   sealed: Uint8Array,
   clusterId = CLUSTER,
 ): Promise<Uint8Array | undefined> {
-  const content = new Portions(inParts(sealed, 10_000));
+  const content = new ChunkReader(inParts(sealed, 10_000));
   const preamble = await peekPreamble(content);
   if (preamble === undefined) return undefined;
   await content.take(preamble.length);

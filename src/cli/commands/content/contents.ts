@@ -3,7 +3,7 @@
  * @module
  */
 import type { PeerId } from '../../../base/brands.ts';
-import { Portions } from '../../../base/portions.ts';
+import { ChunkReader } from '../../../base/portions.ts';
 import { TYPE_HEADER } from '../../../frontends/http/body.ts';
 import type { RecordDocument } from '../../../node/schemas/schemas.ts';
 import { SEALED_TYPE } from '../../../ucxl/sealed/type.ts';
@@ -62,7 +62,7 @@ async function begin(client: ControlClient, query: ContentQuery) {
       type = headers[TYPE_HEADER];
     },
   };
-  const content = new Portions(client.octets('GET', '/v1/records/content', call));
+  const content = new ChunkReader(client.octets('GET', '/v1/records/content', call));
   // The type comes before the first byte.
   await content.peek(1);
   return { content, type };
@@ -106,7 +106,7 @@ export async function readersOf(
 ): Promise<readonly PeerId[] | undefined> {
   const { readersIn } = await loadSealing();
   const query = { address: pin };
-  return readersIn(new Portions(client.octets('GET', '/v1/records/content', { query }))).catch(
+  return readersIn(new ChunkReader(client.octets('GET', '/v1/records/content', { query }))).catch(
     // Its holders may be away. Whoever asks has something else to tell as well.
     () => undefined,
   );

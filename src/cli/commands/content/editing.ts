@@ -8,7 +8,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
-import { shellWord } from '../../../base/shell-word.ts';
+import { shellQuote } from '../../../base/shell-word.ts';
 import { requireExactAddress } from '../../../base/write-address.ts';
 import type {
   HistoryDocument,
@@ -229,7 +229,7 @@ function emptyIfDropped(thrown: unknown): Merged {
 }
 
 const unseen = (address: string): string => `warning: yours took the place of one that came just now
-try: \`bzzz history ${shellWord(address)}\` lists all, and \`bzzz edit\` opens yours again
+try: \`bzzz history ${shellQuote(address)}\` lists all, and \`bzzz edit\` opens yours again
 `;
 
 async function edit(context: Context, given: string): Promise<void> {

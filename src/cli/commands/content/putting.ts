@@ -8,8 +8,8 @@ import type { Command } from 'commander';
 import type { PeerId } from '../../../base/brands.ts';
 import { BzzzError, contentTooLarge, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import { Portions } from '../../../base/portions.ts';
-import { shellWord } from '../../../base/shell-word.ts';
+import { ChunkReader } from '../../../base/portions.ts';
+import { shellQuote } from '../../../base/shell-word.ts';
 import { shortNameOf } from '../../../net/members/reference.ts';
 import type {
   PeerDocument,
@@ -146,7 +146,7 @@ async function sameBefore(
   const before = await readersOf(client, pin);
   if (before?.join() !== readers.join()) return undefined;
   const { opened } = await loadSealing();
-  const now = opened(client, address, new Portions(Readable.from(octets)));
+  const now = opened(client, address, new ChunkReader(Readable.from(octets)));
   const stored = { address: withPin(at, pin) };
   const isSame = (await hashOf(now)) === (await hashOf(partsAt(client, stored)));
   return isSame ? gathered(partsAt(client, stored, true)) : undefined;
@@ -281,7 +281,7 @@ async function namingReaders(
   const names = readers.map((reader) => shortNameOf(members, reader)).join(',');
   return new BzzzError(code, message, {
     why,
-    hint: `for the same readers: --for ${shellWord(names)}; for everybody: --for all`,
+    hint: `for the same readers: --for ${shellQuote(names)}; for everybody: --for all`,
     details: { ...details, readers },
   });
 }

@@ -6,7 +6,7 @@
 import type { ClusterId, PeerId } from '../../../base/brands.ts';
 import { fromHex, toHex } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import { Portions } from '../../../base/portions.ts';
+import { ChunkReader } from '../../../base/portions.ts';
 import type { RecordDocument } from '../../../node/schemas/schemas.ts';
 import type { UnsealedDocument } from '../../../node/schemas/sealed-schemas.ts';
 import { series } from '../../../ucxl/address.ts';
@@ -48,7 +48,7 @@ export function encryptionFor(
 export async function* opened(
   client: ControlClient,
   address: string,
-  content: Portions,
+  content: ChunkReader,
 ): AsyncGenerator<Uint8Array> {
   try {
     const preamble = await preambleOf(content);
@@ -61,7 +61,7 @@ export async function* opened(
   }
 }
 
-async function preambleOf(content: Portions): Promise<Uint8Array> {
+async function preambleOf(content: ChunkReader): Promise<Uint8Array> {
   const preamble = await peekPreamble(content);
   if (preamble !== undefined) return preamble;
   throw new BzzzError('BAD_MESSAGE', 'this is not encrypted as bzzz does it, although it says so', {
@@ -78,7 +78,7 @@ export async function openedRecord(
 ): Promise<RecordDocument & { readonly readers: readonly PeerId[] }> {
   const bytes = fromHex(record.bytes) ?? new Uint8Array();
   const parts: Uint8Array[] = [];
-  const content = new Portions(streamOf(bytes));
+  const content = new ChunkReader(streamOf(bytes));
   for await (const part of opened(client, address, content)) parts.push(part);
   const plain = Buffer.concat(parts);
   return {
@@ -86,12 +86,12 @@ export async function openedRecord(
     type: 'application/octet-stream',
     size: plain.length,
     bytes: plain.toString('hex'),
-    readers: await readersIn(new Portions(streamOf(bytes))),
+    readers: await readersIn(new ChunkReader(streamOf(bytes))),
   };
 }
 
 /** Who can read encrypted content. @throws BAD_MESSAGE. */
-export async function readersIn(content: Portions): Promise<readonly PeerId[]> {
+export async function readersIn(content: ChunkReader): Promise<readonly PeerId[]> {
   try {
     return readPreamble(await preambleOf(content)).readers.map(({ peer }) => peer);
   } finally {

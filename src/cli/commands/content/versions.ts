@@ -4,7 +4,7 @@
  */
 import type { Command } from 'commander';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
-import { shellWord } from '../../../base/shell-word.ts';
+import { shellQuote } from '../../../base/shell-word.ts';
 import { requestIdOf } from '../../../node/schemas/idempotency-key.ts';
 import type {
   HistoryDocument,
@@ -65,7 +65,7 @@ export function afterWrite(
   const { code, message, why = '', details } = toBzzzError(thrown);
   if (code !== 'TIMEOUT') return thrown;
   const again = `the same command with --request ${request} writes it once`;
-  const hint = `see \`bzzz history ${shellWord(address)}\`; ${again}`;
+  const hint = `see \`bzzz history ${shellQuote(address)}\`; ${again}`;
   return new BzzzError(code, message, { why, hint, details });
 }
 

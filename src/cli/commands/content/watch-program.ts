@@ -6,7 +6,7 @@
 
 import { access, constants, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { BzzzError, textOf, toBzzzError } from '../../../base/errors.ts';
+import { BzzzError, errorText, toBzzzError } from '../../../base/errors.ts';
 import type { DiscoverDocument } from '../../../node/schemas/schemas.ts';
 import { failureOf, Program } from '../../../system/program.ts';
 import type { WatchedVersion } from '../../../ucxl/versions/watching.ts';
@@ -93,9 +93,14 @@ export class Follower {
     } catch (thrown) {
       const isClosed = toBzzzError(thrown).code === 'NOT_A_READER';
       const again = isClosed ? undefined : (retryMs ?? CONTENT_RETRY_MS);
-      return this.#failed(address, kind, `its content is not to be had: ${textOf(thrown)}`, again);
+      return this.#failed(
+        address,
+        kind,
+        `its content is not to be had: ${errorText(thrown)}`,
+        again,
+      );
     }
-    const fault = await this.#runWith(newest, kind, content).catch(textOf);
+    const fault = await this.#runWith(newest, kind, content).catch(errorText);
     if (fault === undefined) this.#taken.set(address, nameOf(newest));
     else this.#failed(address, kind, `${this.#program.name}: ${fault}`, retryMs);
   }

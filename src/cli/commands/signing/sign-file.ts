@@ -100,12 +100,12 @@ const KINDS: Readonly<Record<Format, Kind>> = {
     begin: 'untrusted comment: ',
     suffix: '.sig',
     hash: 'sha256',
-    mostBytes: LIMITS.termMessageBytes,
+    mostBytes: LIMITS.largeMessageBytes,
     tooLarge: () =>
       tooLarge(
         'signify needs a signature of the whole file',
         `use --format minisign, or ${LIST}`,
-        LIMITS.termMessageBytes,
+        LIMITS.largeMessageBytes,
       ),
     async write({ o, key, publicKey, whole = new Uint8Array(), sign }) {
       const comment = o.comment ?? `verify with ${key.name}.pub`;

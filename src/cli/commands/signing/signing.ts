@@ -57,7 +57,7 @@ async function sign(
   checkOptions('raw', o);
   if (o.out !== undefined) await mayReplace(context, o.out, isSignature);
   // A share travels in JSON, with the message beside it.
-  const most = o.share === undefined ? LIMITS.termMessageBytes : LIMITS.signMessageBytes;
+  const most = o.share === undefined ? LIMITS.largeMessageBytes : LIMITS.signMessageBytes;
   const octets = await readMessage(o, dash, context.io.stdin, most);
   signTimes(context);
   const client = await context.client({ patient: true });
@@ -163,7 +163,7 @@ async function verify(
     return verifyNamed(context, known, given, dash, o);
   }
   const signature = Buffer.from(given).toString('hex');
-  const octets = await readMessage(o, dash, context.io.stdin, LIMITS.termMessageBytes);
+  const octets = await readMessage(o, dash, context.io.stdin, LIMITS.largeMessageBytes);
   const client = await context.client(KNOWER);
   const path = `/v1/keys/${encodeURIComponent(key)}`;
   const asked =

@@ -173,7 +173,7 @@ function checkPurpose(purpose: string): string {
 /** @returns undefined when nothing is limited. */
 export function checkLimits(
   asked: SigningLimits | undefined,
-  mostBytes: number = LIMITS.termMessageBytes,
+  mostBytes: number = LIMITS.largeMessageBytes,
 ): SigningLimits | undefined {
   const { messageBytes, perMinute } = asked ?? {};
   const check = (what: string, n: number | undefined, most: number): void => {

@@ -19,7 +19,7 @@ import { decode, encode, field } from '../../../base/codec.ts';
 import { EvictionOrder } from '../../../base/eviction-order.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import type { KeyValue, Logger } from '../../../base/ports.ts';
-import { isOfOtherVersion } from '../../../base/row-version.ts';
+import { hasOtherVersion } from '../../../base/row-version.ts';
 import { LONGEST_SIGNATURE_BYTES } from '../../suites/sizes.ts';
 import type { ResultRecord } from './machine/result.ts';
 
@@ -40,7 +40,7 @@ export interface AnswersDeps {
   /** A namespace of its own. */
   readonly kv: KeyValue;
   readonly logger: Logger;
-  /** Signatures that are remembered. @default LIMITS.answers */
+  /** Signatures that are remembered. @default LIMITS.cachedSignatures */
   readonly limit?: number;
 }
 
@@ -51,7 +51,7 @@ export class Answers {
 
   constructor(deps: AnswersDeps) {
     this.#deps = deps;
-    this.#newest = EvictionOrder.open(deps.kv.sub('order'), deps.limit ?? LIMITS.answers);
+    this.#newest = EvictionOrder.open(deps.kv.sub('order'), deps.limit ?? LIMITS.cachedSignatures);
     // The caller of `add` reports its failure.
     this.#newest.catch(() => {});
   }
@@ -84,7 +84,7 @@ export class Answers {
       return decode('answer', rowSchema, row, ROW_BYTES);
     } catch (err) {
       // Without the answer the request is signed again.
-      if (!isOfOtherVersion(row, VERSION))
+      if (!hasOtherVersion(row, VERSION))
         logger.error(
           { err, requestId, hint: CHECK_DISK },
           'a stored signature was damaged on the disk; the same request makes it again',

@@ -18,7 +18,7 @@ import { decode, encode, field } from '../../../base/codec.ts';
 import { toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import type { KeyValue, Logger } from '../../../base/ports.ts';
-import { isOfOtherVersion } from '../../../base/row-version.ts';
+import { hasOtherVersion } from '../../../base/row-version.ts';
 import { seriesId } from '../../../ucxl/address.ts';
 
 const VERSION = 1;
@@ -69,7 +69,7 @@ export class Outbox {
         outbox.#held.set(seriesId(address), held);
         left.push(held);
       } catch (thrown) {
-        if (isOfOtherVersion(value, VERSION)) {
+        if (hasOtherVersion(value, VERSION)) {
           deps.logger.warn(
             { address },
             'a signature that another version of bzzz stored is left as it is',

@@ -6,7 +6,7 @@
  */
 import type { KeyId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import { Slots } from '../../../base/slots.ts';
+import { Semaphore } from '../../../base/slots.ts';
 
 /** @property parallel sessions of a key at once. @property waiting requests behind them. */
 export interface QueueLimits {
@@ -20,7 +20,7 @@ const QUEUE_LIMITS: QueueLimits = { parallel: 8, waiting: 256 };
 /** One queue for each key, dropped when it is empty. */
 export class RequestQueue {
   readonly #limits: QueueLimits;
-  readonly #lines = new Map<KeyId, Slots>();
+  readonly #lines = new Map<KeyId, Semaphore>();
   #dropped = 0;
 
   constructor(limits: QueueLimits = QUEUE_LIMITS) {
@@ -44,10 +44,10 @@ export class RequestQueue {
    */
   async enter(keyId: KeyId, signal: AbortSignal): Promise<() => void> {
     const { parallel, waiting } = this.#limits;
-    const line = this.#lines.get(keyId) ?? new Slots(parallel, waiting);
+    const line = this.#lines.get(keyId) ?? new Semaphore(parallel, waiting);
     this.#lines.set(keyId, line);
-    const entry = await line.enter(signal);
-    if (entry === 'gone') {
+    const entry = await line.acquire(signal);
+    if (entry === 'aborted') {
       this.#forget(keyId, line);
       throw new BzzzError('INTERRUPTED', 'the request was withdrawn');
     }
@@ -62,12 +62,12 @@ export class RequestQueue {
     return () => {
       if (left) return;
       left = true;
-      line.leave();
+      line.release();
       this.#forget(keyId, line);
     };
   }
 
-  #forget(keyId: KeyId, line: Slots): void {
-    if (line.inside === 0 && this.#lines.get(keyId) === line) this.#lines.delete(keyId);
+  #forget(keyId: KeyId, line: Semaphore): void {
+    if (line.running === 0 && this.#lines.get(keyId) === line) this.#lines.delete(keyId);
   }
 }

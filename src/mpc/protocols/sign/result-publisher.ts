@@ -13,7 +13,7 @@
  * hosts that hold its records restore missing copies (src/dht/anti-entropy/repair.ts).
  * @module
  */
-import { textOf } from '../../../base/errors.ts';
+import { errorText } from '../../../base/errors.ts';
 import type { Cancel, Clock, Logger } from '../../../base/ports.ts';
 import { refusalOf } from '../../../dht/rules.ts';
 import type { RecordsPort } from '../../runtime/ports.ts';
@@ -156,7 +156,7 @@ export class ResultPublisher {
 
   #failed(error: unknown): void {
     this.#deps.logger.warn(
-      { error: textOf(error) },
+      { error: errorText(error) },
       'a signature was not published yet; it is tried again',
     );
   }

@@ -7,7 +7,7 @@ import { z } from 'zod';
 import type { ClusterId, Epoch, PeerId } from '../../../../src/base/brands.ts';
 import { equalBytes, sha256, taggedHash, toHex, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { decode, encode, field } from '../../../../src/base/codec.ts';
-import { createSigner, type Opened, openEnvelope } from '../../../../src/base/envelope.ts';
+import { createSigner, type OpenedEnvelope, openEnvelope } from '../../../../src/base/envelope.ts';
 import { BzzzError } from '../../../../src/base/errors.ts';
 import type { Signer } from '../../../../src/base/ports.ts';
 import { signProposal } from '../../../../src/mpc/proposal.ts';
@@ -64,7 +64,7 @@ export const toySigner = ({ peerId }: Signer): Signer => ({
     encode({ p: peerId, d: domain, b: payload, t: toyTag(peerId, domain, payload) }),
 });
 
-export function toyOpen(domain: string, envelope: Uint8Array): Opened {
+export function toyOpen(domain: string, envelope: Uint8Array): OpenedEnvelope {
   const { p, d, b, t } = decode('toy envelope', toySchema, envelope, 200_000);
   if (d !== domain || !equalBytes(t, toyTag(p, d, b))) {
     throw new BzzzError('BAD_MESSAGE', 'toy seal');

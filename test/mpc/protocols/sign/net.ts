@@ -14,7 +14,7 @@ import type {
 } from '../../../../src/base/brands.ts';
 import { equalBytes, sha256, taggedHash, toHex, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { decode, encode, field } from '../../../../src/base/codec.ts';
-import type { Opened } from '../../../../src/base/envelope.ts';
+import type { OpenedEnvelope } from '../../../../src/base/envelope.ts';
 import { BzzzError } from '../../../../src/base/errors.ts';
 import type { Random, Signer } from '../../../../src/base/ports.ts';
 import { hashRequest } from '../../../../src/mpc/policy/request.ts';
@@ -84,7 +84,7 @@ export const toySigner = (peerId: PeerId): Signer => ({
     encode({ signer: peerId, payload, tag: toyTag(peerId, domain, payload) }),
 });
 
-export function toyOpen(domain: string, envelope: Uint8Array): Opened {
+export function toyOpen(domain: string, envelope: Uint8Array): OpenedEnvelope {
   const { signer, payload, tag } = decode('toy envelope', toyEnvelope, envelope, 1_000_000);
   if (!equalBytes(tag, toyTag(signer, domain, payload))) {
     throw new BzzzError('BAD_MESSAGE', 'toy envelope signature is not valid for this domain');
@@ -155,7 +155,7 @@ export interface NetOptions {
   readonly suite?: ToySuite;
   /** Toy envelopes unless a test brings real ones. */
   readonly signerOf?: (peerId: PeerId) => Signer;
-  readonly open?: (domain: string, envelope: Uint8Array) => Opened;
+  readonly open?: (domain: string, envelope: Uint8Array) => OpenedEnvelope;
   /** What a node has exchanged ahead. */
   readonly nonces?: (net: Net, peerId: PeerId) => NoncePort | undefined;
   readonly real?: { readonly suite: Suite; readonly dealt: DealtKey };

@@ -5,7 +5,7 @@
  * @module
  */
 import type { ClusterId, PeerId } from '../../../../base/brands.ts';
-import { type Opened, openEnvelope } from '../../../../base/envelope.ts';
+import { type OpenedEnvelope, openEnvelope } from '../../../../base/envelope.ts';
 import { BzzzError } from '../../../../base/errors.ts';
 import { dkgPeers, isDkg, openProposal } from '../../../proposal.ts';
 import type { DkgProposal, SignedProposal } from '../../../types.ts';
@@ -69,7 +69,7 @@ export function onInquiry(draft: Draft, { author }: OpenedMessage<'inquiry'>): v
 export function readInquiry(
   packet: Uint8Array,
   clusterId: ClusterId,
-  open: (domain: string, envelope: Uint8Array) => Opened = openEnvelope,
+  open: (domain: string, envelope: Uint8Array) => OpenedEnvelope = openEnvelope,
 ): SignedProposal<DkgProposal> | undefined {
   const { kind, body } = unpack(packet);
   if (kind !== 'inquiry') return undefined;

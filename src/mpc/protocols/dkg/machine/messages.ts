@@ -10,7 +10,7 @@
 import { z } from 'zod';
 import type { ClusterId, SessionId } from '../../../../base/brands.ts';
 import { decode, encode, field, wireObject } from '../../../../base/codec.ts';
-import type { Opened } from '../../../../base/envelope.ts';
+import type { OpenedEnvelope } from '../../../../base/envelope.ts';
 import { LIMITS } from '../../../../base/limits.ts';
 import type { Signer } from '../../../../base/ports.ts';
 import {
@@ -155,7 +155,7 @@ export type OpenedMessage<K extends SignedKind> = Signed<Payloads[K]>;
 /** Opens an envelope as one kind of message. @throws BAD_MESSAGE: signature, domain or schema. */
 export const openMessage = <K extends SignedKind>(
   clusterId: ClusterId,
-  open: (domain: string, envelope: Uint8Array) => Opened,
+  open: (domain: string, envelope: Uint8Array) => OpenedEnvelope,
   kind: K,
   bytes: Uint8Array,
 ): OpenedMessage<K> => openSigned(clusterId, open, kind, schemas[kind], bytes);

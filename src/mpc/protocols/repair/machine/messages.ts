@@ -8,7 +8,7 @@
 import { z } from 'zod';
 import type { ClusterId, PeerId, SessionId } from '../../../../base/brands.ts';
 import { decode, encode, field, wireObject } from '../../../../base/codec.ts';
-import type { Opened } from '../../../../base/envelope.ts';
+import type { OpenedEnvelope } from '../../../../base/envelope.ts';
 import { BzzzError } from '../../../../base/errors.ts';
 import { LIMITS } from '../../../../base/limits.ts';
 import type { Signer } from '../../../../base/ports.ts';
@@ -101,7 +101,7 @@ export interface OpenedMessage<K extends RepairKind> {
 /** What {@link openRepair} needs to check signatures. */
 export interface OpenDeps {
   readonly clusterId: ClusterId;
-  readonly open: (domain: string, envelope: Uint8Array) => Opened;
+  readonly open: (domain: string, envelope: Uint8Array) => OpenedEnvelope;
 }
 
 /** Signs a message and encodes it as a packet. */

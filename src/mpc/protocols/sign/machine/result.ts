@@ -21,7 +21,7 @@ import {
   utf8Bytes,
 } from '../../../../base/bytes.ts';
 import { contentCid, decode, encode, field, wireObject } from '../../../../base/codec.ts';
-import { type Opened, openEnvelope } from '../../../../base/envelope.ts';
+import { type OpenedEnvelope, openEnvelope } from '../../../../base/envelope.ts';
 import { BzzzError, isBadMessage } from '../../../../base/errors.ts';
 import { LIMITS } from '../../../../base/limits.ts';
 import type { Signer } from '../../../../base/ports.ts';
@@ -112,7 +112,7 @@ export const sealResult = (record: ResultRecord, signer: Signer): Uint8Array =>
 export function openResult(
   envelope: Uint8Array,
   clusterId: ClusterId,
-  open: (domain: string, envelope: Uint8Array) => Opened = openEnvelope,
+  open: (domain: string, envelope: Uint8Array) => OpenedEnvelope = openEnvelope,
 ): OpenedResult {
   if (envelope.length > LIMITS.candidateBytes) {
     throw new BzzzError(
@@ -241,7 +241,7 @@ export function chooseResult(
   candidates: readonly Uint8Array[],
   clusterId: ClusterId,
   context: ResultContext,
-  open: (domain: string, envelope: Uint8Array) => Opened = openEnvelope,
+  open: (domain: string, envelope: Uint8Array) => OpenedEnvelope = openEnvelope,
 ): VerifiedResult | undefined {
   let best: VerifiedResult | undefined;
   for (const candidate of candidates) {

@@ -13,7 +13,7 @@
 import { z } from 'zod';
 import type { ClusterId, KeyId, PeerId } from '../../../../base/brands.ts';
 import { decode, encode, field, wireObject } from '../../../../base/codec.ts';
-import { type Opened, openEnvelope } from '../../../../base/envelope.ts';
+import { type OpenedEnvelope, openEnvelope } from '../../../../base/envelope.ts';
 import { BzzzError } from '../../../../base/errors.ts';
 import type { Signer } from '../../../../base/ports.ts';
 import { ELEMENT_BYTES } from '../../../suites/sizes.ts';
@@ -75,7 +75,7 @@ export const sealBatch = (
 export function openBatch(
   envelope: Uint8Array,
   { clusterId, holder, driver }: { clusterId: ClusterId; holder: PeerId; driver: PeerId },
-  open: (domain: string, envelope: Uint8Array) => Opened = openEnvelope,
+  open: (domain: string, envelope: Uint8Array) => OpenedEnvelope = openEnvelope,
 ): NonceBatch {
   if (envelope.length > BATCH_BYTES) {
     throw new BzzzError(
