@@ -4,7 +4,7 @@
  */
 import { z } from 'zod';
 import { allows, type Grant } from '../auth/scope.ts';
-import { text } from '../base/documents.ts';
+import { text } from '../base/api-schemas.ts';
 import { ROLES, type Role } from '../roster/types.ts';
 import type { NodeEvent } from '../system/log/events.ts';
 

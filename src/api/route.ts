@@ -6,9 +6,9 @@
 import { z } from 'zod';
 import type { Detail, Outcome } from '../audit/row.ts';
 import type { Grant, Scope, Target } from '../auth/scope.ts';
+import type { ViewOf } from '../base/api-schemas.ts';
 import type { RouteName } from '../base/budgets.ts';
 import { fromHex } from '../base/bytes.ts';
-import type { ViewOf } from '../base/documents.ts';
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { NodeServices } from '../node/schemas/services.ts';

@@ -3,9 +3,9 @@
  * @module
  */
 import { z } from 'zod';
+import { reference } from '../base/api-schemas.ts';
 import type { KeyId } from '../base/brands.ts';
 import { sha256, toHex } from '../base/bytes.ts';
-import { reference } from '../base/documents.ts';
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import * as s from '../mpc/api/documents.ts';

@@ -3,8 +3,8 @@
  * @module
  */
 import { z } from 'zod';
+import { text } from '../base/api-schemas.ts';
 import { utf8Bytes } from '../base/bytes.ts';
-import { text } from '../base/documents.ts';
 import { healthStatus } from '../dht/health.ts';
 import { overview, overviewQuery } from '../node/schemas/overview-schemas.ts';
 import * as s from '../node/schemas/schemas.ts';

@@ -4,8 +4,8 @@
  */
 import { z } from 'zod';
 import { checkScope } from '../auth/scope.ts';
+import { text } from '../base/api-schemas.ts';
 import { toHex } from '../base/bytes.ts';
-import { text } from '../base/documents.ts';
 import * as s from '../mpc/api/documents.ts';
 import { denyRequest } from '../mpc/api/requests.ts';
 import { GATHERING_TEXT } from '../mpc/protocols/dkg/gathering-token.ts';

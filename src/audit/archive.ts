@@ -5,9 +5,9 @@
  * @module
  */
 import { z } from 'zod';
+import { peerId, time, type ViewOf } from '../base/api-schemas.ts';
 import type { ClusterId, PeerId } from '../base/brands.ts';
 import { encode } from '../base/codec.ts';
-import { peerId, time, type ViewOf } from '../base/documents.ts';
 import { BzzzError } from '../base/errors.ts';
 import { ChainCheck } from './chain.ts';
 import type { AuditPart, AuditVerified } from './documents.ts';

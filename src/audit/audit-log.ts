@@ -8,10 +8,10 @@
  */
 
 import { z } from 'zod';
-import { CHECK_DISK } from '../base/advice.ts';
 import type { ClusterId } from '../base/brands.ts';
 import { decode, encode, field } from '../base/codec.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
+import { CHECK_DISK } from '../base/hints.ts';
 import type { Cancel, Clock, KeyValue, KeyValueOp, Logger, Signer } from '../base/ports.ts';
 import { type Act, encodeRow, type Head, hash, hashOf } from './row.ts';
 import { entriesFrom, FLOOR, floorOf, rowKey, sealKey } from './rows.ts';

@@ -4,7 +4,7 @@
  * @module
  */
 import { z } from 'zod';
-import { time, type ViewOf } from '../base/documents.ts';
+import { time, type ViewOf } from '../base/api-schemas.ts';
 import { type AuditRow, decodeRow, type Head, hashOf } from './row.ts';
 
 export const fault = z.strictObject({

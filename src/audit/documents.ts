@@ -3,7 +3,7 @@
  * @module
  */
 import { z } from 'zod';
-import { count, peerId, text, time, type ViewOf } from '../base/documents.ts';
+import { count, peerId, text, time, type ViewOf } from '../base/api-schemas.ts';
 import { fault } from './chain.ts';
 import { auditRow, hash, head, OUTCOMES } from './row.ts';
 

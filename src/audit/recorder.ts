@@ -14,9 +14,9 @@
  * @module
  */
 
-import { REPORT_IT } from '../base/advice.ts';
 import type { PeerId } from '../base/brands.ts';
 import { errorText } from '../base/errors.ts';
+import { REPORT_IT } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Clock, Logger } from '../base/ports.ts';
 import { deniedText } from '../mpc/protocols/sign/denied-text.ts';

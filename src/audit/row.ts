@@ -4,9 +4,9 @@
  * @module
  */
 import { z } from 'zod';
+import { count, peerId, time, type ViewOf } from '../base/api-schemas.ts';
 import { sha256, toHex, utf8Bytes } from '../base/bytes.ts';
 import { decode, encode } from '../base/codec.ts';
-import { count, peerId, time, type ViewOf } from '../base/documents.ts';
 import { LIMITS } from '../base/limits.ts';
 import { redactText } from '../system/log/redact.ts';
 

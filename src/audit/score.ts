@@ -7,8 +7,8 @@
  * @module
  */
 import { z } from 'zod';
+import { count, type ViewOf } from '../base/api-schemas.ts';
 import { counted } from '../base/counted.ts';
-import { count, type ViewOf } from '../base/documents.ts';
 
 export const scoreDocument = z.strictObject({
   score: z.int().min(0).max(100),

@@ -4,8 +4,8 @@
  * @module
  */
 import { z } from 'zod';
+import { count, type ViewOf } from '../base/api-schemas.ts';
 import type { PeerId } from '../base/brands.ts';
-import { count, type ViewOf } from '../base/documents.ts';
 
 /** Number of violations since the start of the daemon, by kind. */
 export const violations = z.strictObject({

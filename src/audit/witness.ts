@@ -9,12 +9,12 @@
  */
 
 import { z } from 'zod';
-import { CHECK_DISK } from '../base/advice.ts';
-import { BoundedMap } from '../base/bounded.ts';
+import { BoundedMap } from '../base/bounded-map.ts';
 import type { ClusterId, PeerId } from '../base/brands.ts';
 import { equalBytes, toHex } from '../base/bytes.ts';
 import { decode, encode, field, wireObject } from '../base/codec.ts';
 import { BzzzError, errorText } from '../base/errors.ts';
+import { CHECK_DISK } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Clock, Direct, KeyValue, Logger } from '../base/ports.ts';
 import type { TagSupport } from '../base/tags.ts';

@@ -4,7 +4,7 @@
  * @module
  */
 import { z } from 'zod';
-import { count, type ViewOf } from './documents.ts';
+import { count, type ViewOf } from './api-schemas.ts';
 
 const rate = z.number().min(0).max(1);
 

@@ -16,7 +16,7 @@
 import { createPrivateKey, createPublicKey, type KeyObject, sign, verify } from 'node:crypto';
 import { publicKeyFromRaw } from '@libp2p/crypto/keys';
 import type { Ed25519PrivateKey } from '@libp2p/interface';
-import { BoundedMap } from './bounded.ts';
+import { BoundedMap } from './bounded-map.ts';
 import type { PeerId } from './brands.ts';
 import { equalBytes, taggedHash, toHex, utf8Bytes, varintBytes } from './bytes.ts';
 import { BzzzError } from './errors.ts';

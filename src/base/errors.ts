@@ -3,7 +3,7 @@
  * match on the code, so a code must never be removed or change its meaning. The texts may change.
  * @module
  */
-import { CHECK_VERSIONS, SETTLE_FORK } from './advice.ts';
+import { CHECK_VERSIONS, SETTLE_FORK } from './hints.ts';
 import { LIMITS } from './limits.ts';
 import { systemAdvice, systemReason } from './system-reason.ts';
 

@@ -2,7 +2,7 @@
  * The subscribers of one event (observer pattern).
  * @module
  */
-import { REPORT_IT } from './advice.ts';
+import { REPORT_IT } from './hints.ts';
 import type { Cancel, Logger } from './ports.ts';
 
 /** Calls listeners synchronously, in the order in which they were added. */

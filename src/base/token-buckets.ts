@@ -3,7 +3,7 @@
  * gains one every `everyMs` of monotonic time.
  * @module
  */
-import { BoundedMap } from './bounded.ts';
+import { BoundedMap } from './bounded-map.ts';
 import type { Millis } from './brands.ts';
 
 export interface Rate {

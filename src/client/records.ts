@@ -3,7 +3,7 @@
  * @module
  */
 
-import { BoundedMap } from '../base/bounded.ts';
+import { BoundedMap } from '../base/bounded-map.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Clock } from '../base/ports.ts';
 import { QUEUED_BY_HEADER } from '../base/token-text.ts';

@@ -2,7 +2,7 @@
  * What the program has seen at addresses, so that no host takes it back to something older. Pure.
  * @module
  */
-import { BoundedMap } from '../base/bounded.ts';
+import { BoundedMap } from '../base/bounded-map.ts';
 import { placeOf } from './places.ts';
 
 const PLACES = 10_000;

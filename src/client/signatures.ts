@@ -3,7 +3,7 @@
  * none is ever made up.
  * @module
  */
-import { BoundedMap } from '../base/bounded.ts';
+import { BoundedMap } from '../base/bounded-map.ts';
 import { queryText, readDocument } from './answers.ts';
 import type { Call } from './calls.ts';
 import type { Ask } from './records.ts';

@@ -3,8 +3,8 @@
  * @module
  */
 import { z } from 'zod';
+import { count, time, type ViewOf } from '../base/api-schemas.ts';
 import { BACKENDS } from '../base/backend-names.ts';
-import { count, time, type ViewOf } from '../base/documents.ts';
 
 export const healthStatus = z.strictObject({
   component: z.string(),

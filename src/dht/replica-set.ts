@@ -7,7 +7,7 @@
  * @module
  */
 import { peerIdFromString } from '@libp2p/peer-id';
-import { BoundedMap } from '../base/bounded.ts';
+import { BoundedMap } from '../base/bounded-map.ts';
 import type { PeerId } from '../base/brands.ts';
 import { compareBytes, sha256 } from '../base/bytes.ts';
 import { type Ranking, rankPeers } from '../base/rendezvous.ts';

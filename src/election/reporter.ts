@@ -4,10 +4,11 @@
  * leader.
  * @module
  */
-import { REPORT_IT } from '../base/advice.ts';
+
 import type { Epoch, PeerId, Term } from '../base/brands.ts';
 import { toHex } from '../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
+import { REPORT_IT } from '../base/hints.ts';
 import type { Cancel, Clock, Direct, Logger } from '../base/ports.ts';
 import type { Chain } from '../roster/chain.ts';
 import type { EvidenceBook } from './evidence.ts';

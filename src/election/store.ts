@@ -5,10 +5,10 @@
  * @module
  */
 import { z } from 'zod';
-import { RESTORE_OR_JOIN } from '../base/advice.ts';
 import type { Term } from '../base/brands.ts';
 import { decode, encode, field } from '../base/codec.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
+import { RESTORE_OR_JOIN } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { KeyValue } from '../base/ports.ts';
 import { isUnreached } from './machine/rules.ts';

@@ -8,10 +8,10 @@
 import type { GossipSub, Message, SignedMessage } from '@libp2p/gossipsub';
 import { TopicValidatorResult } from '@libp2p/gossipsub';
 import type { PeerId as LibPeerId } from '@libp2p/interface';
-import { REPORT_IT } from '../base/advice.ts';
 import type { PeerId } from '../base/brands.ts';
 import type { Topic } from '../base/budgets.ts';
 import { BzzzError, errorText, isBadMessage } from '../base/errors.ts';
+import { REPORT_IT } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Clock, Gossip, Logger } from '../base/ports.ts';
 import { checkTopic, type PeerDispatcher } from '../system/limits/peer-dispatcher.ts';

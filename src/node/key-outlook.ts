@@ -2,7 +2,7 @@
  * Whether keys can sign with the hosts that are there now, and what may still fail. Pure.
  * @module
  */
-import { memoizeLast } from '../base/keeper.ts';
+import { memoizeLast } from '../base/memoize.ts';
 import type { KeyGlance } from '../mpc/service/all-keys.ts';
 
 /** What a holder does for a key. */

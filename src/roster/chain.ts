@@ -17,10 +17,11 @@
  * Entries with the same body have the same hash, whatever their ballot and signatures.
  * @module
  */
-import { SETTLE_FORK } from '../base/advice.ts';
+
 import type { Epoch, PeerId, Term } from '../base/brands.ts';
 import { equalBytes, toHex } from '../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
+import { SETTLE_FORK } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
 import { type Entry, type EntryBody, verifyCertified } from './entry.ts';
 import type { Genesis } from './genesis.ts';

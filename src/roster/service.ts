@@ -4,10 +4,11 @@
  * on disk before anybody sees it. `view` and `chain` are immutable snapshots.
  * @module
  */
-import { REPORT_IT } from '../base/advice.ts';
+
 import type { Epoch, PeerId } from '../base/brands.ts';
 import { equalBytes } from '../base/bytes.ts';
 import { assert, BzzzError, toBzzzError } from '../base/errors.ts';
+import { REPORT_IT } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Clock, KeyValue, Logger, Signer } from '../base/ports.ts';
 import { type Chain, growChain, isCheckpointReached } from './chain.ts';

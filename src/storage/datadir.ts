@@ -8,7 +8,7 @@ import { constants } from 'node:fs';
 import { chmod, lstat, open, rename, stat, unlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { BzzzError, systemCode } from '../base/errors.ts';
-import { shellQuote } from '../base/shell-word.ts';
+import { shellQuote } from '../base/shell-quote.ts';
 import { makeDirs } from '../client/node/make-dirs.ts';
 import { closedOnWay, type Lack, lackInDir } from '../system/permission.ts';
 import { renameWithoutReplacing } from '../system/rename-without-replacing.ts';

@@ -8,7 +8,7 @@ import { constants, type Stats } from 'node:fs';
 import { access, lstat, open, readlink, stat } from 'node:fs/promises';
 import { basename, isAbsolute, join, resolve } from 'node:path';
 import { BzzzError, systemCode } from '../base/errors.ts';
-import { shellQuote } from '../base/shell-word.ts';
+import { shellQuote } from '../base/shell-quote.ts';
 
 /**
  * @throws BAD_CONFIG: not an executable file, or a script without its interpreter;

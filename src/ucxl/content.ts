@@ -7,9 +7,10 @@
  * Otherwise a reader would take it for a list and return something else than was stored.
  * @module
  */
+
+import { ChunkReader } from '../base/chunk-reader.ts';
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import { ChunkReader } from '../base/portions.ts';
 import type { Added } from '../dht/blocks/blocks.ts';
 import { asBlockList } from '../dht/blocks/list.ts';
 import { meets } from '../dht/quorum.ts';

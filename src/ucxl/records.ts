@@ -15,11 +15,11 @@
  */
 import { CID } from 'multiformats/cid';
 import { z } from 'zod';
-import { REPORT_IT } from '../base/advice.ts';
 import type { PeerId } from '../base/brands.ts';
 import { compareBytes, compareText } from '../base/bytes.ts';
 import { contentPin, decode, encode, field } from '../base/codec.ts';
 import { BzzzError, isBadMessage } from '../base/errors.ts';
+import { REPORT_IT } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
 import { type Address, series, seriesId } from './address.ts';
 import type { HeadKind, HeadOrder, RecordFacts, RecordKind, TraceKind } from './kinds.ts';

@@ -15,7 +15,7 @@
  */
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import { shellQuote } from '../base/shell-word.ts';
+import { shellQuote } from '../base/shell-quote.ts';
 import { type ConcreteAddress, format, series } from './address.ts';
 import { invalidAddress } from './address-error.ts';
 import type { RecordKind } from './kinds.ts';

@@ -6,7 +6,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { ERRORS } from '../../src/base/errors.ts';
-import { shellQuote } from '../../src/base/shell-word.ts';
+import { shellQuote } from '../../src/base/shell-quote.ts';
 import { complaint, isBare, NEEDS_MORE } from '../support/complaint.ts';
 
 const root = resolve(import.meta.dirname, '../..');

@@ -1,7 +1,7 @@
 /** What a daemon gives out of content that only some members can read. */
 import { beforeAll, describe, expect, it } from 'vitest';
+import { ChunkReader } from '../../src/base/chunk-reader.ts';
 import { contentPin } from '../../src/base/codec.ts';
-import { ChunkReader } from '../../src/base/portions.ts';
 import { addressOf } from '../../src/node/records/content.ts';
 import { Sealed } from '../../src/node/records/sealed.ts';
 import { parseConcrete } from '../../src/ucxl/parse.ts';

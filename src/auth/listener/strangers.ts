@@ -4,7 +4,7 @@
  * have one. Pure: the caller gives the time.
  * @module
  */
-import { BoundedMap } from '../../base/bounded.ts';
+import { BoundedMap } from '../../base/bounded-map.ts';
 
 export interface StrangerLimits {
   /** New connections of one address at once, and then each second. */

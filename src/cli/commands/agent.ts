@@ -5,7 +5,7 @@
 import { basename } from 'node:path';
 import type { Command } from 'commander';
 import { BzzzError } from '../../base/errors.ts';
-import { shellQuote } from '../../base/shell-word.ts';
+import { shellQuote } from '../../base/shell-quote.ts';
 import { offeredKeys } from '../../frontends/ssh-agent/offered.ts';
 import type { KeyDocument } from '../../mpc/api/documents.ts';
 import { findSocket } from '../../node/control-socket/find-socket.ts';

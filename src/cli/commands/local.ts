@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import type { Command } from 'commander';
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { shellQuote } from '../../base/shell-word.ts';
+import { shellQuote } from '../../base/shell-quote.ts';
 import { type Config, describeConfig, type Effective, SETTINGS } from '../../config/config.ts';
 import { productionWarnings } from '../../config/mock-backends.ts';
 import { settingRows } from '../../config/table.ts';

@@ -3,7 +3,7 @@
  * @module
  */
 import type { Command } from 'commander';
-import { shellQuote } from '../../base/shell-word.ts';
+import { shellQuote } from '../../base/shell-quote.ts';
 import { shortNameOf } from '../../net/members/reference.ts';
 import type { RosterDocument } from '../../node/schemas/schemas.ts';
 import type {

@@ -15,7 +15,7 @@
  */
 import { z } from 'zod';
 import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
-import { expectedValueText } from '../../base/schema-words.ts';
+import { expectedValueText } from '../../base/schema-errors.ts';
 import { type Line, MAX_LINE_BYTES, toLine } from './lines.ts';
 import type { Tool } from './tools.ts';
 

@@ -9,7 +9,7 @@ import { BzzzError, errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { pause } from '../../base/pause.ts';
 import type { Clock } from '../../base/ports.ts';
-import { Semaphore } from '../../base/slots.ts';
+import { Semaphore } from '../../base/semaphore.ts';
 import type { SessionDocument, SignDocument } from '../../mpc/api/documents.ts';
 import { isWaiting } from '../commands/texts/sessions-text.ts';
 import type { ControlClient } from '../terminal/client.ts';

@@ -6,7 +6,7 @@
 import { open } from 'node:fs/promises';
 import { BzzzError, type ErrorCode, systemCode } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { shellQuote } from '../../base/shell-word.ts';
+import { shellQuote } from '../../base/shell-quote.ts';
 import { parseDuration } from '../../config/values.ts';
 
 /** The sources of a message. Exactly one must be given. */

@@ -5,7 +5,7 @@
  */
 import { type Command, CommanderError } from 'commander';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import { shellQuote } from '../../base/shell-word.ts';
+import { shellQuote } from '../../base/shell-quote.ts';
 import { nearest } from '../../config/nearest.ts';
 import { pathOf } from './examples.ts';
 import { inTypedWords } from './typed-error.ts';

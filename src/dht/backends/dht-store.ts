@@ -10,11 +10,11 @@
  */
 
 import type { KadDHT } from '@libp2p/kad-dht';
-import { CHECK_DISK } from '../../base/advice.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { deadline } from '../../base/deadline.ts';
 import { toBzzzError } from '../../base/errors.ts';
+import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { Cancel, Clock, Logger, Random, Service } from '../../base/ports.ts';

@@ -4,7 +4,7 @@
  * cluster, and peers can still read those.
  * @module
  */
-import { BoundedMap } from '../../base/bounded.ts';
+import { BoundedMap } from '../../base/bounded-map.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { toBzzzError } from '../../base/errors.ts';
 import type { Cancel, Clock } from '../../base/ports.ts';

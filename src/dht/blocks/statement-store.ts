@@ -10,8 +10,9 @@
  * stay: a host that was away at the time still has the content and would otherwise spread it again.
  * @module
  */
-import { CHECK_DISK } from '../../base/advice.ts';
+
 import type { ClusterId, PeerId } from '../../base/brands.ts';
+import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, KeyValue, Logger, Signer } from '../../base/ports.ts';
 import { type KeepStatement, openStatement, sealStatement } from './keep-statement.ts';

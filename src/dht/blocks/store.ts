@@ -15,10 +15,10 @@
  */
 
 import { z } from 'zod';
-import { CHECK_DISK } from '../../base/advice.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { contentPin, decode, encode, field } from '../../base/codec.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, Logger } from '../../base/ports.ts';
 import { type BlockList, chunkSize, decodeBlockList, rootOf } from './list.ts';

@@ -4,7 +4,7 @@
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
-import { Semaphore } from '../../base/slots.ts';
+import { Semaphore } from '../../base/semaphore.ts';
 
 /** Runs requests in the order in which they come. */
 export class RequestSlots {

@@ -14,7 +14,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { Libp2pRecord } from '@libp2p/record';
 import { LevelDatastore } from 'datastore-level';
 import type { Batch, Key } from 'interface-datastore';
-import { BoundedMap } from '../../base/bounded.ts';
+import { BoundedMap } from '../../base/bounded-map.ts';
 import type { Millis, PeerId } from '../../base/brands.ts';
 import { equalBytes, fromBase32 } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';

@@ -6,10 +6,11 @@
  * other.
  * @module
  */
-import { CHECK_DISK } from '../../base/advice.ts';
+
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { EvictionOrder } from '../../base/eviction-order.ts';
+import { CHECK_DISK } from '../../base/hints.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { Cancel, KeyValue, Logger, Random } from '../../base/ports.ts';

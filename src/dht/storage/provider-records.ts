@@ -4,8 +4,8 @@
  * @module
  */
 import { CID } from 'multiformats/cid';
-import { NOTHING_LOST } from '../../base/advice.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { NOTHING_LOST } from '../../base/hints.ts';
 
 const COPY_PIN = 'copy the pin that `bzzz put` printed';
 const SHA2_256 = 0x12;

@@ -8,8 +8,8 @@
  */
 
 import { z } from 'zod';
-import { CHECK_DISK } from '../../base/advice.ts';
 import { decode, encode } from '../../base/codec.ts';
+import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, KeyValue, Logger } from '../../base/ports.ts';
 import { clipResult, jobField } from './types.ts';

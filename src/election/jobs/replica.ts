@@ -5,10 +5,11 @@
  * Keys: `manifest` is the signed manifest, `c/<hash>` are its chunks.
  * @module
  */
-import { CHECK_DISK } from '../../base/advice.ts';
+
 import type { PeerId, Term } from '../../base/brands.ts';
 import { fromHex, toHex } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { CHECK_DISK } from '../../base/hints.ts';
 import type { KeyValue, KeyValueOp } from '../../base/ports.ts';
 import { admitLeader, SerialQueue } from './calls.ts';
 import type { JobDeps } from './ports.ts';

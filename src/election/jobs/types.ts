@@ -4,10 +4,10 @@
  * @module
  */
 import { z } from 'zod';
+import { count, peerId, time, type ViewOf } from '../../base/api-schemas.ts';
 import type { PeerId, Term } from '../../base/brands.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
 import { field, wireObject } from '../../base/codec.ts';
-import { count, peerId, time, type ViewOf } from '../../base/documents.ts';
 import { LIMITS } from '../../base/limits.ts';
 
 export const JOB_KINDS = ['repair', 'refresh', 'index'] as const;

@@ -6,9 +6,10 @@
  * does no harm, and neither does a change of the leader in between.
  * @module
  */
-import { CHECK_DISK } from '../../base/advice.ts';
+
 import type { PeerId, Term } from '../../base/brands.ts';
 import { toBzzzError } from '../../base/errors.ts';
+import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { pause } from '../../base/pause.ts';
 import type { Logger } from '../../base/ports.ts';

@@ -4,9 +4,9 @@
  * @module
  */
 
-import { REPORT_IT } from '../../base/advice.ts';
 import type { Epoch, Term } from '../../base/brands.ts';
 import { errorText } from '../../base/errors.ts';
+import { REPORT_IT } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, Logger, Signer } from '../../base/ports.ts';
 import type { Chain } from '../../roster/chain.ts';

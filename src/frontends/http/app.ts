@@ -32,7 +32,7 @@ import { checkScope, checkTarget, type Grant, type Scope } from '../../auth/scop
 import { type Budget, ROUTE_BUDGETS, type RouteName, UNKNOWN_BUDGET } from '../../base/budgets.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
-import { expectedValueText } from '../../base/schema-words.ts';
+import { expectedValueText } from '../../base/schema-errors.ts';
 import { IDEMPOTENCY_HEADER } from '../../node/schemas/idempotency-key.ts';
 import type { ReadinessDocument } from '../../node/schemas/schemas.ts';
 import type { NodeServices } from '../../node/schemas/services.ts';

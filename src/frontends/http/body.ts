@@ -5,9 +5,9 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { isDiscarded } from '../../auth/listener/lingering-close.ts';
+import { ChunkReader } from '../../base/chunk-reader.ts';
 import { BzzzError, contentTooLarge } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { ChunkReader } from '../../base/portions.ts';
 
 /** Response header with the media type of a content. The type of the answer is always octets. */
 export const TYPE_HEADER = 'bzzz-media-type';

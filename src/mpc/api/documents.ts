@@ -4,7 +4,7 @@
  * @module
  */
 import { z } from 'zod';
-import { count, hex, peerId, time, type ViewOf } from '../../base/documents.ts';
+import { count, hex, peerId, time, type ViewOf } from '../../base/api-schemas.ts';
 import { ROLES } from '../../roster/types.ts';
 import { FORMS } from '../formats/types.ts';
 import { VALIDITIES } from '../keys/key-age.ts';

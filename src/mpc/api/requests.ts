@@ -4,7 +4,7 @@
  * @module
  */
 import { z } from 'zod';
-import { encoding, reference, text, timeoutMs, type ViewOf } from '../../base/documents.ts';
+import { encoding, reference, text, timeoutMs, type ViewOf } from '../../base/api-schemas.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Content } from '../policy/request.ts';
 import { POLICIES } from '../types.ts';

@@ -5,10 +5,10 @@
  */
 
 import { z } from 'zod';
-import { CHECK_DISK } from '../../base/advice.ts';
 import type { ChangeId, ClusterId, KeyId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { errorText } from '../../base/errors.ts';
+import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, KeyValue, Logger } from '../../base/ports.ts';
 import {

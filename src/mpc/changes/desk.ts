@@ -5,9 +5,10 @@
  * holders it changes nothing.
  * @module
  */
-import { REPORT_IT } from '../../base/advice.ts';
+
 import type { ChangeId, ClusterId, KeyId, PeerId } from '../../base/brands.ts';
 import { BzzzError, type ErrorShape, toBzzzError } from '../../base/errors.ts';
+import { REPORT_IT } from '../../base/hints.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import type { Cancel, Clock, Direct, KeyValue, Logger, Signer } from '../../base/ports.ts';
 import type { TagSupport } from '../../base/tags.ts';

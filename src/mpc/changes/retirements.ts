@@ -5,7 +5,7 @@
  * retires no key; it only asks this host's operator.
  * @module
  */
-import { BoundedMap } from '../../base/bounded.ts';
+import { BoundedMap } from '../../base/bounded-map.ts';
 import type { ClusterId, KeyId, PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import {

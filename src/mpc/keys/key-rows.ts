@@ -13,11 +13,11 @@
  * @module
  */
 import { z } from 'zod';
-import { CHECK_DISK } from '../../base/advice.ts';
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import { equalBytes, sha256 } from '../../base/bytes.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
+import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, Logger } from '../../base/ports.ts';
 import { isPortable } from '../certificate/certificate.ts';

@@ -11,7 +11,7 @@ import { utf8Bytes } from '../../base/bytes.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Random } from '../../base/ports.ts';
-import { shellQuote } from '../../base/shell-word.ts';
+import { shellQuote } from '../../base/shell-quote.ts';
 import { deriveKek, KDF, type KdfParameters, PUT_BACKUP_BACK } from './kdf.ts';
 import type { KeySource } from './keyfile.ts';
 import { open, seal, takeKey, wipe } from './sharefile.ts';

@@ -20,8 +20,8 @@
 import type { KeyId, PeerId, SessionId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import { CountingMap } from '../../base/keeper.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
+import { CountingMap } from '../../base/memoize.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import type { Role } from '../../roster/types.ts';
 import { firstLink } from '../certificate/history.ts';

@@ -16,7 +16,7 @@
 import { z } from 'zod';
 import type { KeyId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
-import { CountingMap } from '../../base/keeper.ts';
+import { CountingMap } from '../../base/memoize.ts';
 import type { KeyValue } from '../../base/ports.ts';
 import type { Keystore } from './keystore.ts';
 

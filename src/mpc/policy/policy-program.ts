@@ -18,7 +18,7 @@ import { toHex } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
-import { Semaphore } from '../../base/slots.ts';
+import { Semaphore } from '../../base/semaphore.ts';
 import type { Reading } from '../formats/types.ts';
 import type { PolicyMode, SignedProposal, SignProposal } from '../types.ts';
 import type { SigningRequest } from './request.ts';

@@ -4,9 +4,10 @@
  * name the few members that they use.
  * @module
  */
-import { REPORT_IT } from '../../base/advice.ts';
+
 import type { ClusterId, PeerId } from '../../base/brands.ts';
 import { toBzzzError } from '../../base/errors.ts';
+import { REPORT_IT } from '../../base/hints.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { certificateAddress } from '../certificate/certificate.ts';
 import { CertificateExchange } from '../changes/certificates.ts';

@@ -3,9 +3,10 @@
  * is over. One timer serves all sessions; none runs while there is nothing to watch.
  * @module
  */
-import { CHECK_DISK } from '../../base/advice.ts';
+
 import type { Millis, SessionId } from '../../base/brands.ts';
 import { toBzzzError } from '../../base/errors.ts';
+import { CHECK_DISK } from '../../base/hints.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { isTerminal } from '../sessions/fold.ts';
 import type { SignedProposal } from '../types.ts';

@@ -4,7 +4,7 @@
  * changed.
  * @module
  */
-import { memoizeLast } from '../../base/keeper.ts';
+import { memoizeLast } from '../../base/memoize.ts';
 import type { KeyDocument } from '../api/documents.ts';
 import { type KeyAge, keyAge } from '../keys/key-age.ts';
 import type { ShareStanding } from '../keys/share-book.ts';

@@ -27,10 +27,10 @@
  */
 
 import { z } from 'zod';
-import { CHECK_DISK } from '../../base/advice.ts';
 import type { KeyId, PeerId, RequestId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { errorText } from '../../base/errors.ts';
+import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, Logger } from '../../base/ports.ts';
 import { requestTagOf } from '../proposal.ts';

@@ -17,11 +17,11 @@
  */
 
 import { z } from 'zod';
-import { CHECK_DISK } from '../../base/advice.ts';
 import type { ClusterId, PeerId, SessionId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { readStoredEnvelope } from '../../base/envelope.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
+import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, KeyValue, KeyValueOp, Logger, Signer } from '../../base/ports.ts';
 import { isKeygen, isSigning, metaSchema, openProposal } from '../proposal.ts';

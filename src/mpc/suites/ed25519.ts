@@ -6,7 +6,7 @@
 import { createHash, createPublicKey, type KeyObject, verify } from 'node:crypto';
 import { createFROST } from '@noble/curves/abstract/frost.js';
 import { ed25519 } from '@noble/curves/ed25519.js';
-import { BoundedMap } from '../../base/bounded.ts';
+import { BoundedMap } from '../../base/bounded-map.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { createSuite } from './create-suite.ts';

@@ -5,7 +5,7 @@
  * cannot guarantee.
  * @module
  */
-import { BoundedMap } from '../../base/bounded.ts';
+import { BoundedMap } from '../../base/bounded-map.ts';
 import { assert } from '../../base/errors.ts';
 
 /** A prime-order group on encoded points and scalars, as its RFC 9591 ciphersuite encodes them. */

@@ -6,7 +6,7 @@
  * Only successful checks are remembered, and only public data: never pass a secret.
  * @module
  */
-import { BoundedMap } from '../../base/bounded.ts';
+import { BoundedMap } from '../../base/bounded-map.ts';
 import { taggedHash, toHex } from '../../base/bytes.ts';
 
 /** The methods of a point whose results are remembered. */

@@ -8,7 +8,7 @@
  */
 import { mulAddUnsafe } from '@noble/curves/abstract/curve.js';
 import type { FROSTPoint } from '@noble/curves/abstract/frost.js';
-import { BoundedMap } from '../../base/bounded.ts';
+import { BoundedMap } from '../../base/bounded-map.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
 import { checkElement, decodePoint, type Group } from './group.ts';
 import type { Message, NonceCommitment, SigningKey } from './types.ts';

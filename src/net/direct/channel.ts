@@ -9,10 +9,10 @@
  * @module
  */
 import type { Stream } from '@libp2p/interface';
-import { NOTHING_LOST } from '../../base/advice.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
+import { NOTHING_LOST } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, NoteHandler } from '../../base/ports.ts';
 import { HandlerCalls, type HandlerCallsDeps, type Request } from './handler-calls.ts';

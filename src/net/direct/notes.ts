@@ -4,9 +4,10 @@
  * closes the stream.
  * @module
  */
-import { REPORT_IT } from '../../base/advice.ts';
+
 import type { PeerId } from '../../base/brands.ts';
 import { toBzzzError } from '../../base/errors.ts';
+import { REPORT_IT } from '../../base/hints.ts';
 import type { Logger, NoteHandler } from '../../base/ports.ts';
 import type { PeerDispatcher } from '../../system/limits/peer-dispatcher.ts';
 import { runAs } from '../../system/limits/sender.ts';

@@ -12,10 +12,10 @@
  */
 import type { Connection, PeerId as LibPeerId, Stream } from '@libp2p/interface';
 import { peerIdFromString } from '@libp2p/peer-id';
-import { NOTHING_LOST, SETTLE_FORK } from '../../base/advice.ts';
-import { BoundedMap } from '../../base/bounded.ts';
+import { BoundedMap } from '../../base/bounded-map.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { NOTHING_LOST, SETTLE_FORK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
 import type { Standing } from '../../roster/types.ts';

@@ -18,9 +18,9 @@ import type {
   StreamHandlerOptions,
   Topology,
 } from '@libp2p/interface';
-import { REPORT_IT } from '../../base/advice.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
+import { REPORT_IT } from '../../base/hints.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
 import type { Judge } from './ports.ts';
 

@@ -10,7 +10,7 @@
  * @module
  */
 import type { Connection, PeerId as LibPeerId, Stream } from '@libp2p/interface';
-import { BoundedMap } from '../../base/bounded.ts';
+import { BoundedMap } from '../../base/bounded-map.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';

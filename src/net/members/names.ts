@@ -9,10 +9,10 @@
  */
 
 import { z } from 'zod';
-import { CHECK_DISK } from '../../base/advice.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { errorText, toBzzzError } from '../../base/errors.ts';
+import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, KeyValue, Logger } from '../../base/ports.ts';
 import { isMemberName, rosterField } from '../../roster/fields.ts';

@@ -20,11 +20,11 @@ import type { AbortOptions, PeerId as LibPeerId, PeerInfo } from '@libp2p/interf
 import { peerIdFromString } from '@libp2p/peer-id';
 import type { CID } from 'multiformats/cid';
 import { z } from 'zod';
-import { CHECK_DISK } from '../../base/advice.ts';
 import { BackendMeter, type HybridCounts, type ServingBackend } from '../../base/backend-meter.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { errorText, toBzzzError } from '../../base/errors.ts';
+import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, KeyValue, Logger } from '../../base/ports.ts';
 import { type Backend, mainBackend, Switch } from '../../base/switch.ts';

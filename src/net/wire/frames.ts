@@ -5,8 +5,8 @@
  * @module
  */
 import type { Stream, StreamMessageEvent } from '@libp2p/interface';
-import { CHECK_VERSIONS } from '../../base/advice.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { CHECK_VERSIONS } from '../../base/hints.ts';
 import type { FrameStream } from '../../roster/types.ts';
 
 const HEADER_BYTES = 4;

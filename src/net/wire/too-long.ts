@@ -2,8 +2,9 @@
  * The error for a message that is too long to be sent to other hosts.
  * @module
  */
-import { REPORT_IT } from '../../base/advice.ts';
+
 import { BzzzError } from '../../base/errors.ts';
+import { REPORT_IT } from '../../base/hints.ts';
 
 /** No input may be that long, so this is a fault of the program. */
 export const tooLong = (topic: string, { length }: Uint8Array, most: number): BzzzError =>

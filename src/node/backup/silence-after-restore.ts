@@ -14,9 +14,9 @@
  */
 
 import { z } from 'zod';
-import { CHECK_DISK } from '../../base/advice.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { BzzzError, type ErrorCode, errorText } from '../../base/errors.ts';
+import { CHECK_DISK } from '../../base/hints.ts';
 import type { KeyValue, Logger } from '../../base/ports.ts';
 import type { RestoreStage } from '../../net/announcement.ts';
 import type { RosterService } from '../../roster/service.ts';

@@ -4,9 +4,9 @@
  */
 
 import type { PeerId } from '../../base/brands.ts';
+import { ChunkReader } from '../../base/chunk-reader.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { ChunkReader } from '../../base/portions.ts';
 import { requireExactAddress } from '../../base/write-address.ts';
 import { format, series } from '../../ucxl/address.ts';
 import { readAll, streamOf } from '../../ucxl/content.ts';

@@ -4,7 +4,7 @@
  * send back what is missing. But a voter may have forgotten its votes, and should be demoted once.
  * @module
  */
-import { BoundedMap } from '../../base/bounded.ts';
+import { BoundedMap } from '../../base/bounded-map.ts';
 import type { Millis, PeerId } from '../../base/brands.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../base/ports.ts';

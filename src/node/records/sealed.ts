@@ -5,8 +5,8 @@
  * @module
  */
 import type { ClusterId } from '../../base/brands.ts';
+import { ChunkReader } from '../../base/chunk-reader.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { ChunkReader } from '../../base/portions.ts';
 import { type ConcreteAddress, format, series } from '../../ucxl/address.ts';
 import { type Source, streamOf } from '../../ucxl/content.ts';
 import { parseConcrete, parseSeries } from '../../ucxl/parse.ts';

@@ -3,7 +3,7 @@
  * @module
  */
 import { z } from 'zod';
-import { count, peerId, type ViewOf } from '../../base/documents.ts';
+import { count, peerId, type ViewOf } from '../../base/api-schemas.ts';
 import { LINK_TYPES } from '../../ucxl/decisions/names.ts';
 import { address, put, version } from './schemas.ts';
 

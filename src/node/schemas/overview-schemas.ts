@@ -3,8 +3,8 @@
  * @module
  */
 import { z } from 'zod';
+import { count, hex, peerId, text, time, type ViewOf } from '../../base/api-schemas.ts';
 import { backendMetrics } from '../../base/backend-metrics.ts';
-import { count, hex, peerId, text, time, type ViewOf } from '../../base/documents.ts';
 import { healthStatus } from '../../dht/health.ts';
 import { details } from '../../mpc/api/documents.ts';
 import { FORMS } from '../../mpc/formats/types.ts';

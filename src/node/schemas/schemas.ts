@@ -5,7 +5,6 @@
  */
 import { z } from 'zod';
 import { violations } from '../../audit/violations.ts';
-import { BACKEND_SYNONYMS, BACKENDS } from '../../base/backend-names.ts';
 import {
   count,
   encoding,
@@ -15,7 +14,8 @@ import {
   text,
   time,
   type ViewOf,
-} from '../../base/documents.ts';
+} from '../../base/api-schemas.ts';
+import { BACKEND_SYNONYMS, BACKENDS } from '../../base/backend-names.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { healthStatus } from '../../dht/health.ts';
 import { jobField } from '../../election/jobs/types.ts';

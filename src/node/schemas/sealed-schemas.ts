@@ -3,7 +3,7 @@
  * @module
  */
 import { z } from 'zod';
-import { hex, type ViewOf } from '../../base/documents.ts';
+import { hex, type ViewOf } from '../../base/api-schemas.ts';
 import { address } from './schemas.ts';
 
 /** Twice the bytes of a list of readers, and what stands around it. */

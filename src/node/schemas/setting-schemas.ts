@@ -3,7 +3,7 @@
  * @module
  */
 import { z } from 'zod';
-import { peerId, text, type ViewOf } from '../../base/documents.ts';
+import { peerId, text, type ViewOf } from '../../base/api-schemas.ts';
 
 export const setting = z.strictObject({
   key: z.string(),

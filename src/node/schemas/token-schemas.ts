@@ -3,7 +3,7 @@
  * @module
  */
 import { z } from 'zod';
-import { text, time, type ViewOf } from '../../base/documents.ts';
+import { text, time, type ViewOf } from '../../base/api-schemas.ts';
 import { LIMITS } from '../../base/limits.ts';
 
 const permissionWord = text(1_100).meta({

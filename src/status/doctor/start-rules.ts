@@ -3,7 +3,7 @@
  * @module
  */
 import type { ErrorShape } from '../../base/errors.ts';
-import { shellQuote } from '../../base/shell-word.ts';
+import { shellQuote } from '../../base/shell-quote.ts';
 import type {
   Advice,
   DaemonFacts,

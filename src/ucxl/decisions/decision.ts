@@ -7,10 +7,10 @@
  * @module
  */
 import { z } from 'zod';
-import { text } from '../../base/documents.ts';
+import { text } from '../../base/api-schemas.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { expectedValueText } from '../../base/schema-words.ts';
+import { expectedValueText } from '../../base/schema-errors.ts';
 import { type Source, splitBySize } from '../content.ts';
 import { parseConcrete } from '../parse.ts';
 import { LINK_TYPES } from './names.ts';

@@ -14,10 +14,10 @@
 import { z } from 'zod';
 import type { VersionId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
-import { WriteBatch } from '../../base/draft.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, KeyValueOp } from '../../base/ports.ts';
+import { WriteBatch } from '../../base/write-batch.ts';
 import { type ConcreteAddress, format, series, seriesId } from '../address.ts';
 import { expandSelf, selfAgent } from '../agents.ts';
 import { parseConcrete, parseSeries } from '../parse.ts';

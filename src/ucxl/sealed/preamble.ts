@@ -21,10 +21,10 @@
 import { z } from 'zod';
 import type { PeerId } from '../../base/brands.ts';
 import { equalBytes, utf8Bytes } from '../../base/bytes.ts';
+import type { ChunkReader } from '../../base/chunk-reader.ts';
 import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { ChunkReader } from '../../base/portions.ts';
 
 const MAGIC = utf8Bytes('bzzz/sealed/1\n');
 const BEGIN_BYTES = MAGIC.length + 4;

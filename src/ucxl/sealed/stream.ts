@@ -5,9 +5,9 @@
  * @module
  */
 import sodium from 'libsodium-wrappers-sumo';
+import { ChunkReader } from '../../base/chunk-reader.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { ChunkReader } from '../../base/portions.ts';
 import type { Sealing } from './keys.ts';
 
 await sodium.ready;

@@ -10,8 +10,8 @@
 import { z } from 'zod';
 import type { PeerId, VersionId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
-import type { WriteBatch } from '../../base/draft.ts';
 import { BzzzError } from '../../base/errors.ts';
+import type { WriteBatch } from '../../base/write-batch.ts';
 import { type Address, seriesId } from '../address.ts';
 import { parseSeries } from '../parse.ts';
 import type { VersionFacts } from '../version-reader.ts';

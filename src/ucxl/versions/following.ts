@@ -15,7 +15,7 @@
  * A version that cannot be read, or must not be, is left out, and so is what was built on it.
  * @module
  */
-import { BoundedMap } from '../../base/bounded.ts';
+import { BoundedMap } from '../../base/bounded-map.ts';
 import type { PeerId, VersionId } from '../../base/brands.ts';
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { LIMITS } from '../../base/limits.ts';

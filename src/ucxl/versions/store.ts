@@ -4,14 +4,14 @@
  * @module
  */
 import { z } from 'zod';
-import { BoundedMap } from '../../base/bounded.ts';
+import { BoundedMap } from '../../base/bounded-map.ts';
 import type { ClusterId, PeerId, VersionId } from '../../base/brands.ts';
 import { toHex } from '../../base/bytes.ts';
 import { decode, encode, field } from '../../base/codec.ts';
-import { WriteBatch } from '../../base/draft.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, KeyValueOp, Random } from '../../base/ports.ts';
+import { WriteBatch } from '../../base/write-batch.ts';
 import { type Address, seriesId } from '../address.ts';
 import { parseSeries } from '../parse.ts';
 import {

@@ -2,7 +2,7 @@
  * This host as a voter on conditional writes: it reads what stands here, and claims.ts decides.
  * @module
  */
-import { BoundedMap } from '../../base/bounded.ts';
+import { BoundedMap } from '../../base/bounded-map.ts';
 import type { PeerId, VersionId } from '../../base/brands.ts';
 import { taggedHash, toHex, utf8Bytes } from '../../base/bytes.ts';
 import { KeyQueue } from '../../base/key-queue.ts';

@@ -1,7 +1,7 @@
 /** Members whose identities come from a number, and content that is encrypted for them. */
 import { generateKeyPairFromSeed } from '@libp2p/crypto/keys';
 import type { ClusterId, PeerId } from '../../../src/base/brands.ts';
-import { ChunkReader } from '../../../src/base/portions.ts';
+import { ChunkReader } from '../../../src/base/chunk-reader.ts';
 import { type Opener, openerOf, sealingFor } from '../../../src/ucxl/sealed/keys.ts';
 import { peekPreamble, readPreamble } from '../../../src/ucxl/sealed/preamble.ts';
 import { seal, unseal } from '../../../src/ucxl/sealed/stream.ts';

@@ -3,7 +3,7 @@
  * @module
  */
 import type { PeerId } from '../../../base/brands.ts';
-import { ChunkReader } from '../../../base/portions.ts';
+import { ChunkReader } from '../../../base/chunk-reader.ts';
 import { TYPE_HEADER } from '../../../frontends/http/body.ts';
 import type { RecordDocument } from '../../../node/schemas/schemas.ts';
 import { SEALED_TYPE } from '../../../ucxl/sealed/type.ts';

@@ -8,7 +8,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
-import { shellQuote } from '../../../base/shell-word.ts';
+import { shellQuote } from '../../../base/shell-quote.ts';
 import { requireExactAddress } from '../../../base/write-address.ts';
 import type {
   HistoryDocument,

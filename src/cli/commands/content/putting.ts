@@ -6,10 +6,10 @@ import { createHash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import type { Command } from 'commander';
 import type { PeerId } from '../../../base/brands.ts';
+import { ChunkReader } from '../../../base/chunk-reader.ts';
 import { BzzzError, contentTooLarge, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import { ChunkReader } from '../../../base/portions.ts';
-import { shellQuote } from '../../../base/shell-word.ts';
+import { shellQuote } from '../../../base/shell-quote.ts';
 import { shortNameOf } from '../../../net/members/reference.ts';
 import type {
   PeerDocument,

@@ -5,8 +5,8 @@
  */
 import type { ClusterId, PeerId } from '../../../base/brands.ts';
 import { fromHex, toHex } from '../../../base/bytes.ts';
+import { ChunkReader } from '../../../base/chunk-reader.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import { ChunkReader } from '../../../base/portions.ts';
 import type { RecordDocument } from '../../../node/schemas/schemas.ts';
 import type { UnsealedDocument } from '../../../node/schemas/sealed-schemas.ts';
 import { series } from '../../../ucxl/address.ts';

@@ -4,7 +4,7 @@
  */
 import type { Command } from 'commander';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
-import { shellQuote } from '../../../base/shell-word.ts';
+import { shellQuote } from '../../../base/shell-quote.ts';
 import { requestIdOf } from '../../../node/schemas/idempotency-key.ts';
 import type {
   HistoryDocument,

@@ -6,7 +6,7 @@
  * All of it is in memory: the wait ends with the client or the daemon, and leaves nothing behind.
  * @module
  */
-import { BoundedMap } from '../../../base/bounded.ts';
+import { BoundedMap } from '../../../base/bounded-map.ts';
 import type { ClusterId, PeerId } from '../../../base/brands.ts';
 import { toHex } from '../../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';

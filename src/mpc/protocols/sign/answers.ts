@@ -13,10 +13,10 @@
  */
 
 import { z } from 'zod';
-import { CHECK_DISK } from '../../../base/advice.ts';
 import type { RequestId, SessionId } from '../../../base/brands.ts';
 import { decode, encode, field } from '../../../base/codec.ts';
 import { EvictionOrder } from '../../../base/eviction-order.ts';
+import { CHECK_DISK } from '../../../base/hints.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import type { KeyValue, Logger } from '../../../base/ports.ts';
 import { hasOtherVersion } from '../../../base/row-version.ts';

@@ -10,7 +10,7 @@
  * If another node made several attempts, nothing shows which of them gave the result.
  * @module
  */
-import { BoundedMap } from '../../../base/bounded.ts';
+import { BoundedMap } from '../../../base/bounded-map.ts';
 import type { KeyId, Millis } from '../../../base/brands.ts';
 import type { Clock } from '../../../base/ports.ts';
 import { type AttemptTimes, addAttempt, sessionMs, withLatency } from './machine/latency.ts';

@@ -7,7 +7,7 @@
  * each.
  * @module
  */
-import { BoundedMap } from '../../../base/bounded.ts';
+import { BoundedMap } from '../../../base/bounded-map.ts';
 import type { ClusterId, KeyId, Millis, PeerId } from '../../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { distances } from '../../distance.ts';

@@ -13,9 +13,9 @@
  */
 
 import { z } from 'zod';
-import { CHECK_DISK } from '../../../base/advice.ts';
 import { decode, encode, field } from '../../../base/codec.ts';
 import { toBzzzError } from '../../../base/errors.ts';
+import { CHECK_DISK } from '../../../base/hints.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import type { KeyValue, Logger } from '../../../base/ports.ts';
 import { hasOtherVersion } from '../../../base/row-version.ts';

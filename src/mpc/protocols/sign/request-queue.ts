@@ -6,7 +6,7 @@
  */
 import type { KeyId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import { Semaphore } from '../../../base/slots.ts';
+import { Semaphore } from '../../../base/semaphore.ts';
 
 /** @property parallel sessions of a key at once. @property waiting requests behind them. */
 export interface QueueLimits {

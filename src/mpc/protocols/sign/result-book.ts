@@ -3,7 +3,7 @@
  * an existing answer is found before anybody signs again (S6).
  * @module
  */
-import { BoundedMap } from '../../../base/bounded.ts';
+import { BoundedMap } from '../../../base/bounded-map.ts';
 import type { ClusterId, PeerId, RequestId, SessionId } from '../../../base/brands.ts';
 import { equalBytes } from '../../../base/bytes.ts';
 import { isBadMessage, toBzzzError } from '../../../base/errors.ts';

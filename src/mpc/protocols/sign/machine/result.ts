@@ -9,7 +9,7 @@
  */
 
 import { z } from 'zod';
-import { BoundedMap } from '../../../../base/bounded.ts';
+import { BoundedMap } from '../../../../base/bounded-map.ts';
 import type { ClusterId, KeyId, PeerId, RequestId, SessionId } from '../../../../base/brands.ts';
 import {
   compareBytes,
