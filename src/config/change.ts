@@ -1,6 +1,6 @@
 /**
- * Plans the change of one setting that `bzzz config set` or `unset` asks for. Nothing is written
- * here.
+ * Plans the edit for `bzzz config set` and `bzzz config unset`: validates the request and computes
+ * the new text of the configuration file. The caller writes the file.
  * @module
  */
 import { BzzzError } from '../base/errors.ts';
@@ -11,31 +11,33 @@ import { nearest } from './nearest.ts';
 import { documentOf } from './yaml-file.ts';
 
 export interface SettingChange {
-  /** Name in the configuration file, or of the variable. */
+  /** The setting's name in the configuration file, or its environment variable. */
   readonly key: string;
-  /** null takes the setting out of the file. */
+  /** null removes the setting from the file. */
   readonly value: string | null;
-  /** Accepts a setting that a running daemon cannot change. */
+  /** Allow a setting that only takes effect after a restart. */
   readonly afterRestart: boolean;
-  /** Writes nothing. */
+  /** Apply the change to the running daemon without writing the file. */
   readonly temporary: boolean;
 }
 
 export interface PlannedChange {
   readonly key: SettingKey;
-  /** The configuration file, and what it is to contain. */
+  /** Path of the configuration file. `text` is its new content. */
   readonly file: string;
   readonly text: string;
-  /** Whether the file has the setting so far. */
+  /** Whether the file contained the setting before the change. */
   readonly wasInFile: boolean;
-  /** The settings without and with the change. */
+  /** The effective configuration before and after the change. */
   readonly before: Effective;
   readonly after: Effective;
 }
 
 /**
- * @param load reads the settings, with another text for the configuration file if one is given.
- * @throws BAD_CONFIG, CONFLICT.
+ * Validates a change and computes its result.
+ * @param load loads the configuration, using `fileText` instead of the file's content if given.
+ * @throws BAD_CONFIG for an unknown setting or a bad value; CONFLICT if a flag or environment
+ * variable overrides the file, or if the setting needs a restart.
  */
 export async function planChange(
   change: SettingChange,
@@ -61,13 +63,13 @@ export async function planChange(
   const parsed = { text: old, document: await documentOf(file, old) };
   const without = withoutSetting(parsed, yaml);
   const wasInFile = without !== old;
-  // Nothing has to change for a setting that is not there.
+  // Unsetting a setting that is not in the file changes nothing, so it needs no restart.
   if (value === null && wasInFile) checkTime(key, change);
   const text = value === null ? without : withSetting(parsed, yaml, value);
   return { key, file, text, wasInFile, before, after: await load(text) };
 }
 
-/** @throws BAD_CONFIG */
+/** @throws BAD_CONFIG if the value does not parse. */
 function checkValue(key: SettingKey, value: string): void {
   const { yaml, kind } = SETTINGS[key];
   if (kind.parse(value) !== undefined) return;
@@ -79,7 +81,10 @@ function checkValue(key: SettingKey, value: string): void {
   });
 }
 
-/** @throws BAD_CONFIG that names the nearest setting. */
+/**
+ * Looks up a setting by its file key or environment variable.
+ * @throws BAD_CONFIG, suggesting the most similar name.
+ */
 function keyCalled(name: string): SettingKey {
   const found = SETTING_LIST.find(([, { yaml, env }]) => name === yaml || name === env);
   if (found !== undefined) return found[0];
@@ -92,7 +97,10 @@ function keyCalled(name: string): SettingKey {
   });
 }
 
-/** @throws CONFLICT, BAD_CONFIG. */
+/**
+ * Checks that the setting can be changed now.
+ * @throws CONFLICT if it needs a restart; BAD_CONFIG for the path of the configuration file itself.
+ */
 function checkTime(key: SettingKey, { afterRestart, temporary }: SettingChange): void {
   const { yaml, live } = SETTINGS[key];
   if (live) return;

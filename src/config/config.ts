@@ -1,10 +1,9 @@
 /**
- * The table of all settings, from its parts in the rows-*.ts files. Flags, environment variables,
- * keys of the configuration file and `--help` are derived from it, and a test compares it with
+ * The table of all settings, assembled from the settings-*.ts files. Flags, environment variables,
+ * configuration file keys and `--help` are derived from it, and a test compares it with
  * docs/settings.md. Pure.
  *
- * A flag overrides the environment, which overrides the configuration file, which overrides the
- * default. load.ts reads the sources, and rules.ts checks settings against each other.
+ * Precedence, highest first: flag, environment variable, configuration file, default.
  * @module
  */
 import { CLUSTER } from './rows-cluster.ts';
@@ -13,10 +12,10 @@ import { HOST } from './rows-host.ts';
 import { RECORDS } from './rows-records.ts';
 import type { Setting } from './setting.ts';
 
-/** All settings, in the order in which they are shown. */
+/** All settings, in display order. */
 export const SETTINGS = { ...HOST, ...RECORDS, ...CLUSTER, ...CONNECTOR } as const;
 
-/** The name of a setting in the code. */
+/** A setting's property name in {@link Config}. */
 export type SettingKey = keyof typeof SETTINGS;
 
 type ValueOf<R> = R extends Setting<infer T> ? T : never;
@@ -30,23 +29,23 @@ export const SETTING_LIST: readonly (readonly [SettingKey, Setting<unknown>])[] 
 
 export const LAYERS = ['default', 'file', 'env', 'flag'] as const;
 
-/** The source of a value. `label` names the flag, the variable, or the file with the key. */
+/** Where a value came from. `label` names the flag, the variable, or the file and key. */
 export interface Origin {
   readonly layer: (typeof LAYERS)[number];
   readonly label: string;
 }
 
-/** The settings in force, each with its origin. */
+/** The resolved value of every setting, and where each came from. */
 export interface Effective {
   readonly config: Config;
   readonly origins: ReadonlyMap<SettingKey, Origin>;
 }
 
-/** Whether a setting was given, and is not the default. */
+/** Whether a flag, variable or file set the value, as opposed to the default. */
 export const isGiven = ({ origins }: Pick<Effective, 'origins'>, key: SettingKey): boolean =>
   origins.get(key)?.layer !== 'default';
 
-/** Lists the settings for `config show`. For secrets these are paths of files, never contents. */
+/** Lists the settings for `config show`. Secrets appear as file paths, never as contents. */
 export function describeConfig(
   effective: Effective,
 ): readonly { readonly key: string; readonly value: unknown; readonly origin: string }[] {

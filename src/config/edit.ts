@@ -1,32 +1,32 @@
 /**
- * Changes one setting in the text of a configuration file, or takes it out. Everything else in it
- * stays as it is, comments and order included. Pure.
+ * Sets or removes one key in the text of a YAML configuration file. It splices the text instead of
+ * re-serializing it, so comments, order and layout are preserved. Pure.
  * @module
  */
 import { type Document, isMap, isNode, isScalar, type Pair, stringify, type YAMLMap } from 'yaml';
 
-/** A configuration file. The ranges in the document are places in the text. */
+/** A configuration file and its syntax tree, whose ranges are offsets into `text`. */
 export interface ParsedFile {
   readonly text: string;
   readonly document: Pick<Document.Parsed, 'contents'>;
 }
 
-/** A key in the mapping that it stands in. */
+/** One segment of the path to a setting: a key-value pair and the mapping that contains it. */
 interface Step {
   readonly map: YAMLMap;
   readonly pair: Pair;
 }
 
-/** A part of the text: its beginning, and the place behind its end. */
+/** A range of text offsets. The end is exclusive. */
 type Part = readonly [from: number, to: number];
 
-/** Optional top-level keys with all settings below them. */
+/** Optional top-level keys under which the settings may be nested. */
 const ROOTS: readonly string[] = ['bzzz', 'rustle'];
 
 /**
- * @param name of the setting, such as `log.level`.
- * @returns the text with the new value in the place of the old one; else below the commented
- *   default, as in the file of the service; else at the end.
+ * Returns the text with the setting's value replaced. A new setting is inserted below its
+ * commented-out default, if the file has one (the packaged file does), and otherwise at the end.
+ * @param name the setting's key, such as `log.level`.
  */
 export function withSetting(file: ParsedFile, name: string, value: string): string {
   const { text } = file;
@@ -49,15 +49,15 @@ export function withSetting(file: ParsedFile, name: string, value: string): stri
 }
 
 /**
- * @returns the text without the setting, and without the mappings that would be left empty; the
- *   same text if the setting is not there. Comments on lines of their own stay.
+ * Returns the text without the setting and without any mappings that become empty. Comments on
+ * their own lines are kept. The text is unchanged if it does not contain the setting.
  */
 export function withoutSetting(file: ParsedFile, name: string): string {
   const { text } = file;
   const steps = stepsTo(file, name);
   const first = steps.findLastIndex(({ map }) => map.items.length > 1);
   const gone = steps.slice(Math.max(first, 0));
-  // Braces go with all that is in them; of other mappings only the line of the key.
+  // A flow mapping (`{...}`) is removed whole. Of a block mapping, only the key's line is removed.
   const last = gone.findIndex(({ pair: { value } }) => !isMap(value) || value.flow === true);
   const parts = gone.slice(0, last === -1 ? undefined : last + 1).map((step, i, { length }) => {
     const { map, pair } = step;
@@ -71,15 +71,15 @@ function withValue(text: string, pair: Pair, written: string): string {
   const after = keyEndOf(pair);
   const [start, end] = (isNode(pair.value) ? pair.value.range : undefined) ?? [after, after];
   const gap = /[\s]$/.test(text.slice(0, start)) ? '' : ' ';
-  // The range of a block with several lines ends behind its last line break.
+  // The range of a multi-line block scalar includes its final line break.
   const rest = text.slice(start, end);
   const lineBreak = /(?:\r\n?|\n)$/.exec(rest)?.[0] ?? '';
   return `${text.slice(0, start)}${gap}${written}${lineBreak}${text.slice(end)}`;
 }
 
 /**
- * The keys that lead to a setting, which may stand as one key, or as keys in each other:
- * `log.level`, or `level` below `log`. None if it is not there.
+ * Finds the path to a setting, which may be written as one dotted key (`log.level`) or as nested
+ * keys (`level` under `log`). Empty if the file does not contain the setting.
  */
 function stepsTo({ document: { contents } }: ParsedFile, name: string): readonly Step[] {
   return isMap(contents) ? stepsIn(contents, name, true) : [];
@@ -100,18 +100,21 @@ function stepsIn(map: YAMLMap, name: string, isTop = false): readonly Step[] {
 
 const startOf = ({ key }: Pair): number => (isNode(key) ? (key.range?.[0] ?? 0) : 0);
 const keyEndOf = ({ key }: Pair): number => (isNode(key) ? (key.range?.[1] ?? 0) : 0);
-/** Of a block with several lines, the place behind its last line break. */
+/** The end offset of a pair. For a multi-line block, this is after the final line break. */
 const endOf = (pair: Pair): number =>
   (isNode(pair.value) ? pair.value.range?.[1] : undefined) ?? keyEndOf(pair);
 
-/** The whole lines that a part of the text stands on. */
+/** Extends a range to whole lines. */
 function linesOf(text: string, [from, to]: Part): Part {
   const before = /[^\r\n]*$/.exec(text.slice(0, from))?.[0] ?? '';
   const after = /^[^\r\n]*(?:\r\n?|\n|$)/.exec(text.slice(to))?.[0] ?? '';
   return [from - before.length, /[\r\n]$/.test(text.slice(0, to)) ? to : to + after.length];
 }
 
-/** A pair in `{}` with one of the commas around it, or its lines if nothing else is on them. */
+/**
+ * The range to delete for a pair in a flow mapping: the pair and one adjacent comma, or its whole
+ * lines if they contain nothing else.
+ */
 function partInBraces(text: string, pair: Pair): Part {
   const from = startOf(pair);
   const comma = /^\s*,[ \t]*/.exec(text.slice(endOf(pair)))?.[0] ?? '';
@@ -123,14 +126,14 @@ function partInBraces(text: string, pair: Pair): Part {
   return [commaBefore?.index ?? from, to];
 }
 
-/** Numbers and words stand as they are; quotes only where YAML would read something else. */
+/** Formats a value as YAML, with quotes only where YAML would otherwise misread it. */
 function writtenValue(value: string, isInBraces: boolean): string {
   if (/^(?:\d+|true|false)$/.test(value)) return value;
   if (/[\r\n]/.test(value) || (isInBraces && /[,[\]{}]/.test(value))) return JSON.stringify(value);
   return stringify(value, { lineWidth: 0 }).trimEnd();
 }
 
-/** Of the keys that are there. */
+/** The indentation of the existing top-level keys. */
 function indentOf(text: string, top: YAMLMap | undefined): string {
   const [first] = top?.items ?? [];
   const start = first === undefined ? 0 : startOf(first);

@@ -1,14 +1,14 @@
 /**
- * Reads a host and its port, as people type them. Pure.
+ * Parses `host:port` strings. Pure.
  * @module
  */
 import { isIPv6 } from 'node:net';
 
-/** Whether it is the decimal number of a port. */
+/** Whether `s` is a decimal port number of at least `min`. */
 export const isPort = (s: string | undefined, min = 1): boolean =>
   s !== undefined && /^\d{1,5}$/.test(s) && Number(s) >= min && Number(s) <= 65_535;
 
-/** `host:port` or `[ip6]:port`; the host may be absent. */
+/** Parses `host:port` or `[ip6]:port`. The host may be empty. */
 export function hostAndPort(
   s: string,
 ): { readonly host: string; readonly port: string } | undefined {

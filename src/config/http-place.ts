@@ -1,30 +1,30 @@
 /**
- * Where the control API listens on the network, as `BZZZ_HTTP_LISTEN` says. Pure.
+ * Parses `BZZZ_HTTP_LISTEN`, the TCP address of the control API. Pure.
  *
- * | value | means |
+ * | Value | The API listens |
  * | --- | --- |
- * | `off` | nowhere |
- * | `127.0.0.1:8750` | on this host |
+ * | `off` | on no TCP port |
+ * | `127.0.0.1:8750` | on loopback only |
  * | `192.168.1.7:8750`, `:8750` | on the network, with TLS |
- * | `http://192.168.1.7:8750` | the same, and also without TLS |
+ * | `http://192.168.1.7:8750` | on the network, with or without TLS |
  * @module
  */
 import { isIPv4 } from 'node:net';
 import { hostAndPort } from './host-and-port.ts';
 
 export interface HttpPlace {
-  /** Empty for all addresses of the host. */
+  /** Empty means all interfaces. */
   readonly host: string;
   readonly port: number;
-  /** Whether clients on the network may do without TLS. */
+  /** Whether remote clients may connect without TLS. */
   readonly isPlain: boolean;
 }
 
 const FORM = /^(http:\/\/)?(.*?)\/?$/i;
-/** Names for all addresses. */
+/** Host names that mean "all interfaces". */
 const ALL: readonly string[] = ['*', '0.0.0.0', '::'];
 
-/** Undefined for what is no place. */
+/** Returns undefined if the value is not an address, for example `off`. */
 export function readPlace(value: string): HttpPlace | undefined {
   const [, plain, place = ''] = FORM.exec(value) ?? [];
   const found = hostAndPort(place);
@@ -33,13 +33,13 @@ export function readPlace(value: string): HttpPlace | undefined {
   return { host: ALL.includes(host) ? '' : host, port: Number(port), isPlain: plain !== undefined };
 }
 
-/** Of an address as sockets name it. */
+/** Whether a socket address is a loopback address. Accepts IPv4-mapped IPv6 addresses. */
 export const isLoopback = (address: string): boolean => {
   const ip4 = address.replace(/^::ffff:/i, '');
   return address === '::1' || address === 'localhost' || (isIPv4(ip4) && ip4.startsWith('127.'));
 };
 
-/** Whether peers are listened for on the same port, at an address that takes in this place. */
+/** Whether a libp2p listen address has the API's port and covers its host. */
 export const sharesPort = ({ host, port }: HttpPlace, listen: readonly string[]): boolean =>
   port !== 0 &&
   listen.some((address) => {

@@ -1,6 +1,6 @@
 /**
- * Reads the environment and the configuration file, and lets resolve.ts combine them with the flags
- * of the command line. Every command and the daemon get their settings here.
+ * Loads the configuration for the daemon and for every command. This file does the I/O: it reads
+ * the environment and the configuration file, and passes them with the flags to `resolveConfig`.
  * @module
  */
 import { lstat, readFile, stat } from 'node:fs/promises';
@@ -19,25 +19,24 @@ import { usualDataDir } from './setting.ts';
 import { fromHome, type RawValue, unquoted } from './values.ts';
 import { parseYaml } from './yaml-file.ts';
 
-/** Largest configuration file. */
 const MAX_FILE_BYTES = 262_144;
 
 /** Placeholder home directory for a user who has none, as in Debian's passwd file. */
 const NO_HOME = '/nonexistent';
 
-/** The sources of settings. By default those of the process. */
+/** The sources of settings. `env` and `terminal` default to those of this process. */
 export interface LoadOptions {
   readonly flags?: ReadonlyMap<SettingKey, RawValue>;
   readonly env?: Readonly<Record<string, string | undefined>>;
   readonly terminal?: boolean;
-  /** Stands for the text of the configuration file, to see what a change would do. */
+  /** Used instead of the configuration file's content, to preview a change. */
   readonly fileText?: string;
 }
 
 /**
- * Loads the settings in force.
- * @throws BAD_CONFIG that names every bad or unknown setting with its source; LOOSE_PERMISSIONS if
- *   other users may write the file.
+ * Loads the effective configuration.
+ * @throws BAD_CONFIG, listing every bad or unknown setting with its source; LOOSE_PERMISSIONS if
+ * other users can write the file.
  */
 export async function loadConfig(options: LoadOptions = {}): Promise<Effective> {
   const env = options.env ?? process.env;
@@ -45,7 +44,7 @@ export async function loadConfig(options: LoadOptions = {}): Promise<Effective> 
   const flags = new Map(
     [...(options.flags ?? [])].map(([key, raw]) => [key, absolute(key, raw, home)]),
   );
-  // The XDG specification requires that a relative path is ignored.
+  // The XDG specification says to ignore a relative path.
   const xdg = env.XDG_DATA_HOME;
   const xdgDataHome = xdg !== undefined && isAbsolute(xdg) ? xdg : undefined;
   const world = {
@@ -68,7 +67,7 @@ export async function loadConfig(options: LoadOptions = {}): Promise<Effective> 
 }
 
 /**
- * Whether the directories above `dir` are unusable. A service account may have inherited another
+ * Whether a parent directory of `dir` is inaccessible. A service account may have inherited another
  * user's `HOME`, or have one such as /dev/null. It then has no default configuration file.
  */
 const isUnreachable = (dir: string): Promise<boolean> =>
@@ -107,7 +106,11 @@ async function configFile(
   return text === undefined ? undefined : { path, named, root: await parseYaml(path, text) };
 }
 
-/** @returns undefined if the file does not exist and was not named explicitly. */
+/**
+ * Reads the configuration file after checking its type, size and permissions.
+ * @param named whether the user gave the path explicitly, in which case the file must exist.
+ * @returns undefined if the default file does not exist.
+ */
 export async function readConfigFile(path: string, named: boolean): Promise<string | undefined> {
   try {
     const info = await (named ? stat(path) : lstat(path));

@@ -1,6 +1,7 @@
 /**
- * Finds mock backends in the settings. They never use the network and are meant for trials:
- * `node.forbid_mock` refuses them, and `config check` reports them in production. Pure.
+ * Detects settings that select a mock backend. Mock backends never use the network and are meant
+ * for experiments, so `node.forbid_mock` rejects them and `config check` warns about them in
+ * production. Pure.
  * @module
  */
 import { type Effective, SETTINGS } from './config.ts';
@@ -16,15 +17,15 @@ const selectsMock = ({ origins }: Effective, key: keyof typeof SETTINGS): string
   `${SETTINGS[key].yaml} selects the mock backend (${origins.get(key)?.label})`;
 
 /**
- * Describes each component of the daemon that uses its mock backend, and where that was set.
- * @param effective with the older names of settings applied.
+ * Describes each daemon component that uses its mock backend, and the source of that setting.
+ * @param effective the configuration after `applyAliases`.
  */
 export const daemonMocks = (effective: Effective): readonly string[] =>
   DAEMON_BACKENDS.filter((key) => effective.config[key] === 'mock').map((key) =>
     selectsMock(effective, key),
   );
 
-/** The warnings of `config check` under `NODE_ENV=production`. */
+/** The warnings that `config check` prints when `NODE_ENV=production`. */
 export function productionWarnings(effective: Effective): readonly string[] {
   const { connectorBackend, useRealConnector } = effective.config;
   const warnings = daemonMocks(effective).map(

@@ -1,11 +1,11 @@
 /**
- * Finds the word that was probably meant by a mistyped one, for error messages. Pure.
+ * "Did you mean" suggestions for error messages, by edit distance. Pure.
  * @module
  */
 
 /**
- * Edit distance with transpositions (optimal string alignment; Damerau 1964), by rows.
- * O(|a| * |b|) steps, so callers bound the length of what comes from outside.
+ * Edit distance with transpositions (optimal string alignment; Damerau 1964). It takes O(|a| * |b|)
+ * steps, so callers must bound the length of untrusted input.
  */
 function editDistance(a: string, b: string): number {
   let beforeLast: number[] = [];
@@ -30,12 +30,10 @@ function editDistance(a: string, b: string): number {
   return last[b.length] ?? 0;
 }
 
-/** Longer words are not compared. */
+/** Longer words get no suggestion. */
 const MAX_WORD = 64;
 
-/**
- * @returns the most similar candidate; undefined if in each more than a third of `word` differs.
- */
+/** Returns the most similar candidate, or undefined if all differ in over a third of `word`. */
 export function nearest(word: string, candidates: Iterable<string>): string | undefined {
   if (word.length > MAX_WORD) return undefined;
   let best: string | undefined;

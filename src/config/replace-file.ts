@@ -1,5 +1,5 @@
 /**
- * Replaces the configuration file in one step, so that no reader finds half of it.
+ * Replaces the configuration file atomically, so that no reader sees a partly written file.
  * @module
  */
 import { realpath, stat } from 'node:fs/promises';
@@ -8,22 +8,22 @@ import { utf8Bytes } from '../base/bytes.ts';
 import { BzzzError, systemCode, toBzzzError } from '../base/errors.ts';
 import { syncDir, writeWhole } from '../system/whole-file.ts';
 
-/** A new file is for its owner alone. */
+/** Mode of a newly created file: accessible to its owner only. */
 const NEW_MODE = 0o600;
-/** Also a file that is mounted on its own, as in containers. */
+/** Errors that mean "not allowed". EBUSY and EXDEV occur for bind-mounted files in containers. */
 const FORBIDDEN: readonly string[] = ['EACCES', 'EPERM', 'EROFS', 'EBUSY', 'EXDEV'];
 
 /**
- * Gives the file another text, and keeps its mode. Of a symbolic link the target is replaced.
- * @param hint what to do if this process may not write there.
- * @throws DISK_FAILED; UNAUTHORISED in that case.
+ * Replaces the file's content and keeps its mode. Follows a symbolic link.
+ * @param hint the advice to give if this process may not write the file.
+ * @throws UNAUTHORISED if it may not; DISK_FAILED for other errors.
  */
 export async function replaceFile(path: string, text: string, hint: string): Promise<void> {
   try {
     const target = await realpath(path).catch(orIfMissing(path));
     const mode = await stat(target).then(({ mode }) => mode & 0o777, orIfMissing(NEW_MODE));
     await writeWhole(target, utf8Bytes(text), mode);
-    // Some file systems cannot sync a directory. The file itself is synced already.
+    // Some file systems cannot fsync a directory. The file itself is already synced.
     await syncDir(dirname(target)).catch(() => {});
   } catch (thrown) {
     if (!FORBIDDEN.includes(systemCode(thrown))) throw toBzzzError(thrown, 'DISK_FAILED');

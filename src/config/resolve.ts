@@ -1,6 +1,6 @@
 /**
- * Combines flags, environment and configuration file to the settings in force, and reports all
- * mistakes in them together. Pure: load.ts reads the three sources.
+ * Merges flags, environment variables and the configuration file into the effective configuration.
+ * It collects all errors and reports them together. Pure: the caller reads the three sources.
  * @module
  */
 import { BzzzError } from '../base/errors.ts';
@@ -12,11 +12,11 @@ import type { ConfigWorld, Setting } from './setting.ts';
 import { usualDataDir } from './setting.ts';
 import { fromHome, type RawValue, unquoted } from './values.ts';
 
-/** A parsed configuration file. Mappings are Maps, so that no key can change a prototype. */
+/** A parsed configuration file. Mappings are Maps, which rules out prototype pollution. */
 export interface ConfigFile {
   readonly path: string;
   readonly root: unknown;
-  /** Whether the user named the file. Otherwise it is the one in the data directory. */
+  /** Whether the user gave the path. Otherwise this is the default file in the data directory. */
   readonly named: boolean;
 }
 
@@ -34,7 +34,7 @@ interface Given {
 
 type Problems = string[];
 
-/** Optional top-level keys of the file, with a check of the settings that may stand below each. */
+/** Optional top-level keys of the file, each with a test for the settings allowed under it. */
 const ROOTS: ReadonlyMap<string, (yaml: string) => boolean> = new Map([
   ['bzzz', (yaml) => !yaml.startsWith('connector.')],
   ['rustle', (yaml) => yaml.startsWith('connector.')],
@@ -43,20 +43,23 @@ const ROOTS: ReadonlyMap<string, (yaml: string) => boolean> = new Map([
 const OURS = /^(?:BZZZ|RUSTLE)_/;
 
 /**
- * Whether Kubernetes set a variable for a service whose name begins with ours, such as `bzzz` or
- * `bzzz-bootstrap`. By its name alone, `BZZZ_PORT` could be a mistyped setting.
+ * Whether Kubernetes injected this variable for a service named, say, `bzzz` or `bzzz-bootstrap`.
+ * The value is checked too, because `BZZZ_PORT` could also be a mistyped setting.
  */
 const isOfService = (name: string, value: string): boolean =>
   /_SERVICE_(?:HOST|PORT(?:_[A-Z0-9_]+)?)$/.test(name) ||
   /_PORT_\d+_(?:TCP|UDP|SCTP)(?:_(?:PROTO|PORT|ADDR))?$/.test(name) ||
   (name.endsWith('_PORT') && /^(?:tcp|udp|sctp):\/\//.test(value));
 
-/** What `bzzz watch --exec` tells its program, which may run bzzz itself. */
+/** Variables that `bzzz watch --exec` passes to its child process, which may itself run bzzz. */
 const OF_WATCH: ReadonlySet<string> = new Set(
   ['ADDRESS', 'VERSION', 'PIN', 'KIND'].map((name) => `BZZZ_${name}`),
 );
 
-/** @throws BAD_CONFIG with every problem in `details.problems`; the message is the first. */
+/**
+ * Resolves every setting.
+ * @throws BAD_CONFIG with all problems in `details.problems` and the first one as the message.
+ */
 export function resolveConfig(sources: ConfigSources): Effective {
   const problems: Problems = [];
   const given = [
@@ -78,16 +81,16 @@ export function resolveConfig(sources: ConfigSources): Effective {
     values.set(key, value);
     origins.set(key, origin);
   }
-  // The loop has set every key of SETTINGS to a value of its type.
+  // The cast is safe: the loop has set every key to a value of its type.
   const config = Object.fromEntries(values) as unknown as Config;
   const effective = { config, origins };
-  // Bad values were replaced by defaults, which could seem to contradict other settings.
+  // Bad values were replaced by defaults, which could produce spurious contradictions.
   if (problems.length === 0) problems.push(...contradictions(effective));
   refuse(problems);
   return applyAliases(effective);
 }
 
-/** Takes the first valid value. A bad value is reported even if another one overrides it. */
+/** Picks the valid value with the highest precedence. Reports bad values even if overridden. */
 function settle(
   setting: Setting<unknown>,
   given: readonly (Given | undefined)[],
@@ -130,7 +133,7 @@ function fromFlags(flags: ReadonlyMap<SettingKey, RawValue>): Map<SettingKey, Gi
   return given;
 }
 
-/** Ignores empty variables, which compose files and unit files often set, and those of others. */
+/** Skips empty variables, which compose and unit files often set, and unrelated ones. */
 function fromEnvironment(env: ConfigSources['env'], problems: Problems): Map<SettingKey, Given> {
   const byName = new Map(SETTING_LIST.map(([key, s]) => [s.env, key] as const));
   const given = new Map<SettingKey, Given>();
@@ -205,13 +208,13 @@ function fromFile(
 const listOf = (mapping: ReadonlyMap<unknown, unknown>): readonly string[] =>
   [...mapping].map(([key, value]) => `${key}=${value}`);
 
-/** All mappings that contain a path: `a` and `a.b` for `a.b.c`. */
+/** The proper prefixes of a dotted path: `a` and `a.b` for `a.b.c`. */
 const prefixes = (path: string): string[] =>
   path.split('.').flatMap((_, i, words) => (i === 0 ? [] : [words.slice(0, i).join('.')]));
 
 /**
- * The data directory in force. A configuration file that was found in it cannot set another,
- * because the file in that other directory would then apply.
+ * Determines the data directory. A configuration file that was found in the data directory may not
+ * name a different one, because the file in that directory would then apply instead.
  */
 function dataDirOf(
   sources: ConfigSources,
@@ -237,13 +240,13 @@ function refuse(problems: Problems): void {
   if (first === undefined) return;
   throw new BzzzError('BAD_CONFIG', first, {
     ...(more.length === 0 ? {} : { why: `also: ${more.join('; ')}` }),
-    // The general hint is about files and variables.
+    // The default hint talks about files and variables, which does not fit a flag.
     ...(first.startsWith('flag ') ? { hint: 'type the command again with another value' } : {}),
     details: { problems },
   });
 }
 
-/** The value of a setting from flags or environment, which is needed to find the file. */
+/** A setting's raw value from a flag or variable. Used to locate the configuration file. */
 export const firstGiven = (
   sources: Pick<ConfigSources, 'flags' | 'env'>,
   key: SettingKey,

@@ -1,5 +1,5 @@
 /**
- * Settings of sessions and elections, which hosts take part in together. Pure.
+ * Definitions of the settings for threshold sessions and leader election. Pure.
  * @module
  */
 import { LIMITS } from '../base/limits.ts';

@@ -1,5 +1,6 @@
 /**
- * Settings of programs that use the connector; ../connector.ts applies them. Pure.
+ * Definitions of the settings for programs that use the client library, which the setting names
+ * call the "connector". The daemon ignores them. Pure.
  * @module
  */
 import type { Backend } from '../base/backend-names.ts';

@@ -1,5 +1,5 @@
 /**
- * Settings of the host itself: its files, sockets, addresses and log, and how it finds others.
+ * Definitions of the host's own settings: files, sockets, addresses, logging and peer discovery.
  * Pure.
  * @module
  */
@@ -9,11 +9,11 @@ import type { LogOptions } from '../system/log/log.ts';
 import { H, optional, row, S } from './setting.ts';
 import * as is from './values.ts';
 
-/** Risks that an operator may take on purpose, by their ids in `bzzz doctor`. */
+/** The `bzzz doctor` findings that an operator may choose to ignore. */
 const IGNORABLE_WARNINGS = ['key-needs-all', 'no-backup', 'backup'] as const;
 export type IgnorableWarning = (typeof IGNORABLE_WARNINGS)[number];
 
-/** Makes a valid name from the system's host name, which may contain other characters. */
+/** Turns the system's host name into a valid node name. */
 const plainHostName = (text: string): string =>
   text
     .replaceAll(/[^A-Za-z0-9._-]/g, '-')

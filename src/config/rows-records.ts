@@ -1,5 +1,5 @@
 /**
- * Settings of the record store and of the resolver in front of it. Pure.
+ * Definitions of the settings for the record store, version replication and the resolver. Pure.
  * @module
  */
 import type { Backend } from '../base/backend-names.ts';

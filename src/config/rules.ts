@@ -1,6 +1,7 @@
 /**
- * Checks settings against each other and against the roster, and applies older names of settings.
- * Each error names both settings and their sources. Pure.
+ * Cross-checks settings against each other and against the roster (the signed member list), and
+ * maps legacy settings onto current ones. A conflict message names both settings and their sources.
+ * Pure.
  * @module
  */
 import type { Backend } from '../base/backend-names.ts';
@@ -18,7 +19,7 @@ const rank = (e: Effective, key: SettingKey): number =>
 
 const isSet = (e: Effective, key: SettingKey): boolean => rank(e, key) > 0;
 
-/** `BZZZ_X=value (env BZZZ_X)`: the setting, its value and where it came from. */
+/** Formats a setting, its value and its source: `log.level = debug (env BZZZ_LOG_LEVEL)`. */
 function said(e: Effective, key: SettingKey): string {
   const setting = SETTINGS[key];
   const raw = e.config[key];
@@ -33,7 +34,7 @@ type BackendKey = 'dhtBackend' | 'resolverBackend' | 'connectorBackend';
 type SwitchKey = 'useRealDht' | 'useDistributedResolver' | 'useRealConnector';
 type FallbackKey = 'fallbackOnError' | 'connectorFallback';
 
-/** The older switch and the backend must agree if both have the same kind of source. */
+/** A legacy on/off switch and its backend setting must agree if they have equal precedence. */
 const switchAgainstBackend =
   (flag: SwitchKey, backend: BackendKey): Rule =>
   (e) => {
@@ -72,7 +73,7 @@ const RULES: readonly Rule[] = [
   refreshAgainstMaxAge,
 ];
 
-/** Describes every contradiction between settings. */
+/** Returns one message for each conflict between settings. */
 export const contradictions = (effective: Effective): readonly string[] => [
   ...RULES.map((rule) => rule(effective)).filter((text) => text !== undefined),
   ...forbiddenMocks(effective),
@@ -84,16 +85,17 @@ function forbiddenMocks(e: Effective): readonly string[] {
 }
 
 /**
- * Derives backends from older settings if these have a source that overrides that of the backend.
+ * Derives a backend from its legacy settings, where these have higher precedence than the backend
+ * setting itself.
  *
- * | setting | makes the backend |
+ * | Legacy setting | Resulting backend |
  * | --- | --- |
- * | `dht.enabled`, false | `mock` |
- * | `dht.enabled`, true | `hybrid` with the fallback on, `real` with it off |
- * | only the fallback, off | `real` where it was `hybrid` |
- * | `resolver.distributed` | `hybrid`, or `mock` if false |
+ * | `dht.enabled: false` | `mock` |
+ * | `dht.enabled: true` | `hybrid` if the fallback is on, otherwise `real` |
+ * | only the fallback, off | `real` instead of `hybrid` |
+ * | `resolver.distributed` | `hybrid` if true, otherwise `mock` |
  *
- * `real` is `hybrid` where the fallback was switched on by a source that is as strong.
+ * `real` becomes `hybrid` if the fallback was turned on with at least the same precedence.
  */
 export function applyAliases(effective: Effective): Effective {
   return withFallback(
@@ -136,7 +138,7 @@ function withBackend(e: Effective, key: BackendKey, to: Backend, by: SettingKey)
   };
 }
 
-/** What the roster contains about this node. */
+/** What the roster records about this node. */
 export interface RosterFacts {
   readonly clusterName: string;
   /** undefined until the node is admitted. */

@@ -1,47 +1,47 @@
 /**
- * The definition of a setting, and the function that defines one in the rows-*.ts files. Pure.
+ * The `Setting` type, and `defineSetting`, which the settings-*.ts files use to declare one. Pure.
  * @module
  */
 import type { Kind } from './values.ts';
 
-/** Units of durations, in ms. */
+/** Durations in ms. */
 export const S = 1_000;
 export const M = 60 * S;
 export const H = 60 * M;
 export const D = 24 * H;
 
-/** Facts about the host and process on which defaults depend. */
+/** Properties of the host and process that defaults may depend on. */
 export interface ConfigWorld {
   readonly home: string;
   readonly xdgDataHome: string | undefined;
   readonly hostName: string;
   /** Whether logs go to a terminal. */
   readonly terminal: boolean;
-  /** The data directory in force. */
+  /** The effective data directory. */
   readonly dataDir: string;
 }
 
 export interface Setting<T> {
-  /** Its path in the configuration file, and its name in `config show`. */
+  /** The dotted key in the configuration file and in `config show`. */
   readonly yaml: string;
   readonly env: string;
   readonly flag: string;
   readonly kind: Kind<T>;
   readonly fallback: (world: ConfigWorld) => T;
-  /** The default as the documentation states it. */
+  /** The default as shown in the documentation. */
   readonly defaultText: string;
-  /** One line for `--help` and the configuration file of the service. */
+  /** One-line description for `--help` and the packaged configuration file. */
   readonly doc: string;
-  /** Whether the value is the path of a secret file, which only its owner may be able to read. */
+  /** The value is the path of a secret file, which must be readable by its owner only. */
   readonly secret: boolean;
-  /** Whether programs that use the connector heed it, and no daemon or command. */
+  /** Only the client library reads the setting. The daemon and the CLI ignore it. */
   readonly ofPrograms: boolean;
-  /** Whether a change applies at once, by config-reload.ts. All others need a restart. */
+  /** A running daemon applies a change at once. Other settings need a restart. */
   readonly live: boolean;
   /**
-   * Whether it should be the same on every host, which therefore announces it unless it is as by
-   * default. A version that changes such a default must announce that setting always. The default
-   * may depend on no host.
+   * The value should be the same on every host. Hosts announce non-default values so that drift can
+   * be detected. The default must therefore not depend on the host, and a release that changes the
+   * default must always announce the setting.
    */
   readonly shared: boolean;
 }
@@ -56,8 +56,8 @@ interface Extra {
 }
 
 /**
- * Defines a setting. The flag is derived from the name of the variable, unless it is given.
- * @param fallback the default, or a function that computes it.
+ * Defines a setting. Unless `extra.flag` is given, the flag is derived from the variable's name.
+ * @param defaultValue the default, or a function that computes it.
  */
 export function row<T>(
   yaml: string,
@@ -93,7 +93,7 @@ function textOfDefault(value: unknown): string {
   return Array.isArray(value) ? value.join(',') || 'none' : String(value);
 }
 
-/** A setting that may be absent. */
+/** Widens a value type for a setting that may be unset. */
 export const optional = <T>(kind: Kind<T>): Kind<T | undefined> => kind;
 
 /** The default data directory, `$XDG_DATA_HOME/bzzz`. */

@@ -1,6 +1,6 @@
 /**
- * The settings that should be the same on every host: what a host announces of them, and how they
- * are compared. Pure.
+ * Configuration drift detection. A shared setting is one that should be the same on every host.
+ * Each host announces its non-default values, and this file compares them. Pure.
  * @module
  */
 import { isDeepStrictEqual } from 'node:util';
@@ -11,17 +11,17 @@ import { settingText } from './table.ts';
 
 const SHARED = SETTING_LIST.filter(([, { shared }]) => shared);
 
-/** Name in the configuration file, and value as it may stand there. */
+/** A setting's key and value, as written in a configuration file. */
 export type SharedSetting = readonly [name: string, value: string];
 
-/** The default of a shared setting, which depends on no host. */
+/** The default of a shared setting, which never depends on the host. */
 const defaultOf = ({ fallback }: Setting<unknown>): unknown => (fallback as () => unknown)();
 
-/** A value as people write it; also that of a setting without one, such as `off`. */
+/** Formats a value. An unset value is shown as the setting's default text, such as `off`. */
 const textOf = (key: SettingKey, { defaultText }: Setting<unknown>, value: unknown): string =>
   value === undefined ? defaultText : settingText(key, value);
 
-/** What a host announces: the shared settings that are not as by default. */
+/** The shared settings with non-default values, which this host announces. */
 export const sharedSettings = (config: Config): readonly SharedSetting[] =>
   SHARED.filter(([key, setting]) => !isDeepStrictEqual(config[key], defaultOf(setting))).map(
     ([key, setting]) => [setting.yaml, textOf(key, setting, config[key])],
@@ -29,19 +29,19 @@ export const sharedSettings = (config: Config): readonly SharedSetting[] =>
 
 export interface HostSettings {
   readonly peerId: PeerId;
-  /** Those that are not as by default; undefined for a host that does not tell them. */
+  /** Its non-default shared settings; undefined if the host does not announce them. */
   readonly settings: readonly SharedSetting[] | undefined;
 }
 
-/** One setting on all hosts that told theirs. */
+/** One setting's values across all hosts that announced theirs. */
 export interface SettingEverywhere {
   readonly key: string;
   readonly same: boolean;
-  /** The value of most hosts first. */
+  /** The most common value comes first. */
   readonly values: readonly { readonly value: string; readonly hosts: readonly PeerId[] }[];
 }
 
-/** @returns all shared settings; those that differ first. */
+/** Compares all shared settings across hosts. Those that differ are listed first. */
 export function compareSettings(hosts: readonly HostSettings[]): readonly SettingEverywhere[] {
   const told = hosts.flatMap(({ peerId, settings }) =>
     settings === undefined ? [] : [{ peerId, values: valuesOf(settings) }],
@@ -60,22 +60,22 @@ export function compareSettings(hosts: readonly HostSettings[]): readonly Settin
   return [...all.filter(({ same }) => !same), ...all.filter(({ same }) => same)];
 }
 
-/** Reads what a host announced. Names and values that this version does not know are left out. */
+/** Parses a host's announced settings, skipping names and values unknown to this version. */
 function valuesOf(settings: readonly SharedSetting[]): ReadonlyMap<SettingKey, string> {
   const values = new Map<SettingKey, string>();
   for (const [name, text] of settings) {
     const [key, setting] = SHARED.find(([, { yaml }]) => yaml === name) ?? [];
     const value = setting?.kind.parse(text);
-    // Written anew, so that the text is this host's own.
+    // Reformat the value, so that text from a peer is never displayed as is.
     if (key !== undefined && value !== undefined) values.set(key, settingText(key, value));
   }
   return values;
 }
 
-/** Hosts that a warning names for one value. */
+/** The most hosts that a warning lists for one value. */
 const NAMED = 3;
 
-/** One sentence for each setting that differs. @param called gives the name of a host. */
+/** Returns a warning for each setting that differs between hosts. */
 export function driftWarnings(
   settings: readonly SettingEverywhere[],
   called: (peer: PeerId) => string,

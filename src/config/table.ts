@@ -1,18 +1,18 @@
 /**
- * Writes settings as people type them. Pure.
+ * Formats settings for display, in the syntax in which they are entered. Pure.
  * @module
  */
 import { type Effective, isGiven, SETTING_LIST, SETTINGS, type SettingKey } from './config.ts';
 import type { Kind } from './values.ts';
 
-/** A value as it can be typed for the setting; `''` for none. */
+/** Formats a value so that it parses back. Returns `''` for an unset value. */
 export function settingText(key: SettingKey, value: unknown): string {
   if (value === undefined) return '';
   const { format = String } = SETTINGS[key].kind as Kind<unknown>;
   return format(value);
 }
 
-/** Key, value, variable and origin of each setting; of those for programs, what was given. */
+/** Table rows of key, value, variable and origin. Client-only settings appear only if set. */
 export const settingRows = (effective: Effective): readonly (readonly string[])[] =>
   SETTING_LIST.filter(([key, { ofPrograms }]) => !ofPrograms || isGiven(effective, key)).map(
     ([key, { yaml, env }]) => [

@@ -1,6 +1,6 @@
 /**
- * The types of settings, such as durations and addresses. Each `Kind` parses and checks the value
- * of a flag, an environment variable or a YAML key. Pure.
+ * Value types for settings, such as durations, sizes and addresses. Each `ValueType` parses and
+ * validates the raw value of a flag, an environment variable or a YAML key. Pure.
  * @module
  */
 import { isIP, isIPv4, isIPv6 } from 'node:net';
@@ -8,25 +8,25 @@ import { BACKEND_SYNONYMS, BACKENDS, type Backend, backendAlias } from '../base/
 import { hostAndPort, isPort } from './host-and-port.ts';
 import { readPlace } from './http-place.ts';
 
-/** An unparsed value: text from flags and the environment, also other types from YAML. */
+/** An unparsed value. Flags and variables give strings; YAML can give the other types too. */
 export type RawValue = string | number | boolean | readonly unknown[];
 
 export interface Kind<T> {
-  /** Completes the message `expected ...`. */
+  /** Completes the error message `expected ...`. */
   readonly expects: string;
-  /** @returns undefined if `raw` is not valid. */
+  /** Returns undefined if `raw` is invalid. */
   parse(raw: RawValue): T | undefined;
-  /** Describes the mistake in a value that `parse` refused, if `expects` does not make it clear. */
+  /** Explains why `parse` rejected a value, where `expects` is not enough. */
   complaint?(raw: RawValue): string | undefined;
-  /** Set if YAML may contain a mapping, which is converted to a list of `key=value`. */
+  /** Accept a YAML mapping, which is converted to a list of `key=value` strings. */
   readonly mapping?: true;
-  /** Writes a value as people type it. */
+  /** Formats a value so that `parse` reads it back. */
   format?(value: T): string;
-  /** Set if a `~` at the beginning is the home directory. */
+  /** Expand a leading `~` to the home directory. */
   readonly isPath?: true;
 }
 
-/** Pairs of quotes that shells, unit files, env files and word processors leave around a value. */
+/** Quote pairs that shells, unit files, env files and word processors leave around a value. */
 const QUOTES: ReadonlyMap<string, string> = new Map([
   ['"', '"'],
   ["'", "'"],
@@ -37,7 +37,7 @@ const QUOTES: ReadonlyMap<string, string> = new Map([
   ['\u00ab', '\u00bb'],
 ]);
 
-/** Takes blanks, and one pair of quotes around all of it, off a value. */
+/** Trims whitespace and removes one pair of enclosing quotes. */
 export function unquoted(value: string): string {
   const text = value.trim();
   const inner = text.slice(1, -1);
@@ -57,24 +57,22 @@ const textOf = (expects: string, accept: (s: string) => boolean): Kind<string> =
   },
 });
 
-/** Replaces `~` and `$HOME` at the beginning, which no shell replaces in units and files. */
+/** Expands a leading `~` or `$HOME`. No shell does this for unit and configuration files. */
 export const fromHome = (path: string, home: string): string =>
   path.replace(/^(?:~|\$HOME|\$\{HOME\})(?=\/|$)/, () => home);
 
-/** A file system path, not empty, without NUL. */
+/** A non-empty file system path without NUL characters. */
 export const path: Kind<string> = {
   ...textOf('a path', (s) => !s.includes('\0')),
   isPath: true,
 };
 
-/** A path, or `off`. */
 export const pathOrOff: Kind<string> = {
   isPath: true,
   expects: 'off, or a path',
   parse: (raw) => (raw === false ? 'off' : path.parse(raw)),
 };
 
-/** A path that does not depend on the working directory of the process. */
 export const absolutePath: Kind<string> = {
   ...textOf('an absolute path', (s) => s.startsWith('/') && !s.includes('\0')),
   isPath: true,
@@ -87,7 +85,7 @@ export const name: Kind<string> = textOf(
   (s) => /^[a-z0-9][a-z0-9_-]{0,62}$/.test(s) && s !== 'any',
 );
 
-/** The name of a node. Without spaces and control characters, because other hosts print it. */
+/** A node name. Other hosts print it, so spaces and control characters are not allowed. */
 export const hostName: Kind<string> = textOf(
   'a host name: letters, digits, ".", "_" and "-", a letter or digit first, at most 63',
   (s) => /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/.test(s),
@@ -96,7 +94,7 @@ export const hostName: Kind<string> = textOf(
 const YES = new Set(['true', '1', 'yes', 'on']);
 const NO = new Set(['false', '0', 'no', 'off']);
 
-/** `true`, `1`, `yes`, `on` and their opposites, in any case. */
+/** Accepts `true`, `1`, `yes`, `on` and their opposites, case-insensitively. */
 export const bool: Kind<boolean> = {
   expects: 'true or false',
   parse(raw) {
@@ -106,7 +104,7 @@ export const bool: Kind<boolean> = {
   },
 };
 
-/** A whole number within bounds. */
+/** An integer from `min` to `max`, inclusive. */
 export const integer = (min: number, max: number): Kind<number> => ({
   expects: `a whole number from ${min} to ${max}`,
   parse(raw) {
@@ -125,7 +123,7 @@ const TIME_UNITS: ReadonlyMap<string, number> = new Map([
   ['d', 86_400_000],
 ]);
 
-/** Longer names of the units. */
+/** Long spellings of the time units. */
 const UNIT_NAMES: readonly (readonly [string, RegExp])[] = [
   ['ms', /^m(?:illi)?sec(?:ond)?s?$/],
   ['s', /^sec(?:ond)?s?$/],
@@ -134,7 +132,7 @@ const UNIT_NAMES: readonly (readonly [string, RegExp])[] = [
   ['d', /^days?$/],
 ];
 
-/** An M alone may also be a month, as in systemd. */
+/** Normalizes a time unit. A capital `M` is rejected because systemd reads it as months. */
 function unitOf(word: string): string | undefined {
   const unit = word.toLowerCase();
   if (TIME_UNITS.has(unit)) return word === 'M' ? undefined : unit;
@@ -144,8 +142,8 @@ function unitOf(word: string): string | undefined {
 const TIME_PART = /(\d{1,12}(?:\.\d{1,3})?) ?([a-z]+)/gi;
 
 /**
- * Converts text such as `250ms`, `30s`, `5 min`, `1h 30m`, `7d` or a plain number to ms. Units go
- * from large to small, each once.
+ * Parses a duration such as `250ms`, `30s`, `5 min`, `1h 30m` or `7d` into ms. A plain number is
+ * ms. Units must be in descending order, without repeats.
  */
 export function parseDuration(raw: RawValue): number | undefined {
   const given = text(raw) ?? '';
@@ -158,7 +156,7 @@ export function parseDuration(raw: RawValue): number | undefined {
   return Math.round(parts.reduce((sum, [, n], i) => sum + Number(n) * (sizes[i] ?? 0), 0));
 }
 
-/** The shortest text that `parseDuration` reads back. */
+/** Formats a duration in the largest unit that divides it exactly. */
 export function formatDuration(ms: number): string {
   for (const unit of ['d', 'h', 'm', 's'] as const) {
     const size = TIME_UNITS.get(unit) ?? 1;
@@ -167,7 +165,7 @@ export function formatDuration(ms: number): string {
   return `${ms}ms`;
 }
 
-/** A duration within bounds, in ms. */
+/** A duration from `min` to `max` ms, inclusive. */
 export const duration = (min: number, max: number): Kind<number> => ({
   format: formatDuration,
   expects:
@@ -192,7 +190,7 @@ const SIZE_UNITS: ReadonlyMap<string, number> = new Map([
 
 const MIB = 1_048_576;
 
-/** Bytes, bare or with B, KB, MB, GB, KiB, MiB, GiB. */
+/** A size in bytes, with an optional unit: B, KB, MB, GB, KiB, MiB or GiB. */
 export const size = (max: number): Kind<number> => ({
   format: (bytes) => (bytes > 0 && bytes % MIB === 0 ? `${bytes / MIB}MiB` : `${bytes}`),
   expects: `a size of at most ${max} bytes (such as 64MiB, or bytes)`,
@@ -205,7 +203,7 @@ export const size = (max: number): Kind<number> => ({
   },
 });
 
-/** One of a few words. Synonyms are replaced by the words that they stand for. */
+/** An enumeration. `synonyms` maps alternative spellings to the canonical words. */
 export const oneOf = <T extends string>(
   words: readonly T[],
   synonyms: Readonly<Record<string, T>> = {},
@@ -226,7 +224,7 @@ export const backend: Kind<Backend> = {
   format: backendAlias,
 };
 
-/** Items separated by commas, or a YAML list. `limit` bounds their number. */
+/** A comma-separated string or a YAML list, with at most `limit` items. */
 export const listOf = (
   item: Kind<string | readonly string[]>,
   limit: number,
@@ -253,7 +251,9 @@ function isAddress(protocol: string | undefined, value: string): boolean {
   return /^dns(4|6)?$/.test(protocol ?? '') && isHost(value) && isIP(value) === 0;
 }
 
-/** `/ip4/H/tcp/P`, `/ip6/...`, maybe `/dns...` and `/p2p/ID`: what the TCP transport can use. */
+/**
+ * Matches `/ip4/H/tcp/P` and `/ip6/H/tcp/P`, and optionally `/dns` hosts and a `/p2p/ID` suffix.
+ */
 function isTcpMultiaddr(
   s: string,
   allow: { dns: boolean; peer: boolean; minPort: number },
@@ -265,7 +265,7 @@ function isTcpMultiaddr(
   return p2p === undefined || (allow.peer && p2p === 'p2p' && isPeerId(id ?? ''));
 }
 
-/** Takes `host:port` where the transport needs a multiaddr. */
+/** A value type that accepts a multiaddr, or `host:port`, which it converts to multiaddrs. */
 const addressOf = (
   expects: string,
   accept: (multiaddr: string) => boolean,
@@ -284,14 +284,14 @@ const addressOf = (
 const ipOf = (host: string): readonly string[] =>
   isIPv4(host) ? [`/ip4/${host}`] : isIPv6(host) ? [`/ip6/${host}`] : [];
 
-/** Where a host listens that gives a port alone, or `localhost`. */
+/** The multiaddr hosts to listen on for an empty host, `*` and `localhost`. */
 const LISTEN_HOSTS: ReadonlyMap<string, readonly string[]> = new Map([
   ['', ['/ip4/0.0.0.0', '/ip6/::']],
   ['*', ['/ip4/0.0.0.0', '/ip6/::']],
   ['localhost', ['/ip4/127.0.0.1']],
 ]);
 
-/** An address of this host to listen on. With port 0 the system chooses one. */
+/** A local address to listen on. Port 0 lets the system choose. */
 export const listenAddress = addressOf(
   'IP:port, :port, or a multiaddr such as /ip4/0.0.0.0/tcp/4750',
   (s) => isTcpMultiaddr(s, { dns: false, peer: false, minPort: 0 }),
@@ -306,8 +306,8 @@ export const announceAddress = addressOf(
 );
 
 /**
- * Peers to begin with: a multiaddr, with or without a peer id, `host:port`, or `srv:` and the name
- * whose SRV records list them.
+ * A bootstrap peer: a multiaddr with or without a peer id, `host:port`, or `srv:NAME` for the peers
+ * in that name's DNS SRV records.
  */
 export const bootstrapAddress: Kind<string> = textOf(
   'a multiaddr such as /ip4/192.168.1.7/tcp/4750/p2p/12D3KooW..., host:port or srv:NAME',
@@ -322,7 +322,7 @@ function isHostPort(s: string): boolean {
   return host !== undefined && isPort(port) && isHost(host);
 }
 
-/** `off`, or a place as http-place.ts describes it. */
+/** `off`, or a local address in the syntax of {@link parseHttpListen}. */
 export const httpListen: Kind<string> = {
   expects: 'off, or an address of this host and a port, such as 127.0.0.1:8750 or :8750',
   parse(raw) {
@@ -334,7 +334,7 @@ export const httpListen: Kind<string> = {
   },
 };
 
-/** A daemon that the connector may use: a socket path, `unix:PATH`, or an http(s) URL. */
+/** A daemon address for the client library: a socket path, `unix:PATH` or an http(s) URL. */
 export const endpoint: Kind<string> = textOf(
   'a socket path, unix:PATH, or an http or https URL',
   (s) => /^(unix:)?\/[^\0]+$/.test(s) || (/^https?:\/\/[^\s@]+$/.test(s) && URL.canParse(s)),

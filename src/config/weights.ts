@@ -1,24 +1,24 @@
 /**
- * Parses the weights of the score by which voters are ranked in elections, such as
- * `uptime=0.3,capabilities=0.2,...`. Pure.
+ * The value type of `election.weights`, such as `uptime=0.3,capabilities=0.2,...`. The weights
+ * define the score that ranks voters as leader candidates. Pure.
  * @module
  */
 import { DEFAULT_WEIGHTS, type Weights } from '../election/machine/weights.ts';
 import { nearest } from './nearest.ts';
 import type { Kind, RawValue } from './values.ts';
 
-/** The parts of the score, in the order in which they are shown. */
+/** The components of the score, in display order. */
 const PARTS = ['uptime', 'capabilities', 'resources', 'network', 'experience'] as const;
 type Part = keyof Weights;
 
-/** Largest difference of the sum from 1, because floating-point sums are inexact. */
+/** How far the sum may be from 1, to allow for floating-point error. */
 const TOLERANCE = 1e-6;
 
-/** Formats weights as in the environment variable. */
+/** Formats weights in the syntax of the environment variable. */
 export const formatWeights = (weights: Weights): string =>
   PARTS.map((part) => `${part}=${weights[part]}`).join(',');
 
-/** All five weights as text or a list, or as a mapping in YAML. */
+/** Accepts all five weights as a string, a YAML list or a YAML mapping. */
 export const weights: Kind<Weights> = {
   expects: `five weights of at least 0 that add up to 1, such as ${formatWeights(DEFAULT_WEIGHTS)}`,
   mapping: true,
@@ -33,7 +33,7 @@ export const weights: Kind<Weights> = {
   },
 };
 
-/** @returns the weights, or a description of the mistake. */
+/** Returns the weights, or an error message. */
 function readWeights(raw: RawValue): Weights | string {
   const entries: readonly unknown[] =
     typeof raw === 'string' ? raw.split(',') : Array.isArray(raw) ? raw : [raw];

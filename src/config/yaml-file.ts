@@ -1,21 +1,21 @@
 /**
- * Parses the text of a configuration file. What people and editors put into one and YAML refuses is
- * taken where it has one meaning only.
+ * A lenient YAML parser for the configuration file. It repairs common copy-and-paste damage
+ * (Unicode spaces, tabs, Markdown fences) where the meaning is unambiguous.
  * @module
  */
 import type { Document } from 'yaml';
 import { BzzzError } from '../base/errors.ts';
 
-/** Blanks that word processors and web pages use. */
+/** Unicode spaces that word processors and web pages insert. */
 const BLANKS = /[\u00a0\u2000-\u200b\u202f\u3000]/g;
-/** One of them after a key: for YAML there is no key then. */
+/** Such a space after a colon, which stops YAML from recognizing the key. */
 const AFTER_KEY = /^(\s*[\w.]+:)([\u00a0\u2000-\u200b\u202f\u3000]+)/;
-/** Lines around a block that was copied from a document. */
+/** A Markdown code fence, copied along with an example. */
 const FENCE = /^\s*```\w*\s*$/;
 
 /**
- * @returns what the file contains, with a Map for each mapping.
- * @throws BAD_CONFIG that names the line.
+ * Parses the file. Mappings are returned as Maps.
+ * @throws BAD_CONFIG with the line number.
  */
 export async function parseYaml(path: string, text: string): Promise<unknown> {
   const document = await documentOf(path, text);
@@ -31,14 +31,15 @@ export async function parseYaml(path: string, text: string): Promise<unknown> {
 }
 
 /**
- * @returns the parsed file. Its ranges are places in `text`, because every repair keeps the length.
- * @throws BAD_CONFIG that names the line.
+ * Parses the file into a syntax tree. Every repair preserves the length of the text, so the tree's
+ * ranges are valid offsets into `text`.
+ * @throws BAD_CONFIG with the line number.
  */
 export async function documentOf(path: string, text: string): Promise<Document.Parsed> {
-  // Loaded only when there is a file, so that commands start faster without one.
+  // Imported lazily, so that commands start faster when there is no configuration file.
   const { parseDocument } = await import('yaml');
   const parse = (yaml: string) => parseDocument(yaml, { uniqueKeys: true, prettyErrors: true });
-  // YAML takes a CR alone for a line end only in part: a comment goes on behind it.
+  // The YAML parser does not end a comment at a lone CR, so convert those to LF.
   const lines = text
     .replaceAll(/\r(?!\n)/g, '\n')
     .split('\n')
@@ -56,7 +57,7 @@ export async function documentOf(path: string, text: string): Promise<Document.P
   return document;
 }
 
-/** The lines with plain blanks, also for tabs at the beginning. */
+/** Replaces Unicode spaces, code fences and leading tabs with ordinary spaces. */
 function repaired(path: string, lines: readonly string[]): readonly string[] {
   const plain = lines.map((line) => line.replaceAll(FENCE.test(line) ? /./g : BLANKS, ' '));
   const indents = plain.map((line) => /^\s*(?=[^\s#])/.exec(line)?.[0] ?? '');

@@ -1,9 +1,10 @@
 /**
- * The signed announcement in which a node describes itself, and the book in which every node keeps
- * the newest announcement of each peer. `announcer.ts` sends and receives them.
+ * The announcement, a signed message in which a member periodically publishes its addresses,
+ * readiness and capabilities. This file has its wire format and a table of each peer's latest
+ * announcement.
  *
- * The age of an announcement is measured by the reader's own monotonic clock. So the clocks of two
- * hosts need not agree, and a replayed announcement must never make a peer look alive.
+ * Age is measured on the receiver's monotonic clock, so hosts need no synchronized clocks. Sequence
+ * numbers keep a replayed announcement from making a dead peer look alive.
  * @module
  */
 import { z } from 'zod';
@@ -18,23 +19,26 @@ import type { SharedSetting } from '../config/shared.ts';
 import type { Resources } from '../election/machine/score.ts';
 import { ROLES, type Role } from '../roster/types.ts';
 
-/** `voter`: a restored voter has yet to be demoted. `demoted`: only its restart is left. */
+/**
+ * Progress of a host restored from a backup. `voter`: it has yet to be demoted. `demoted`: it only
+ * needs a restart.
+ */
 export type RestoreStage = 'voter' | 'demoted';
 
 export interface Announcement {
   readonly v: 1;
   readonly peerId: PeerId;
-  /** Number of the run; it grows with every start of the node. */
+  /** Boot counter, incremented on every start of the node. */
   readonly boot: number;
-  /** Number of the announcement within the run. */
+  /** Sequence number within this run of the process. */
   readonly seq: number;
-  /** 8 random bytes per run, so that two processes with one identity are told apart. */
+  /** Random 8-byte id of this run. Distinguishes two processes that share an identity. */
   readonly run: Uint8Array;
   /** Multiaddrs without a peer id. */
   readonly addrs: readonly string[];
   /** null until the node is admitted. */
   readonly role: Role | null;
-  /** Whether the node takes part in new sessions. */
+  /** Whether the node accepts new sessions. */
   readonly partyReady: boolean;
   readonly draining: boolean;
   readonly capabilities: {
@@ -45,25 +49,24 @@ export interface Announcement {
   readonly load: number;
   /** The highest election term that the node has seen. */
   readonly term?: Term;
-  /** The host's free memory and load, for its score as a leader; absent from older versions. */
+  /** Free memory and CPU load, used in the leader score. Older releases omit it. */
   readonly resources?: Resources;
   readonly rosterEpoch: Epoch;
-  /** Hash of the settings that all hosts should share; hex or empty. */
+  /** Hex hash of the settings that all hosts should share, or empty. */
   readonly configHash: string;
   readonly version: string;
   readonly name?: string;
   /**
-   * Names and values of the settings that all hosts should share and that are not as by default.
-   * Sent only if all members read `wire/2`.
+   * The shared settings that have non-default values. Sent only if all members support `wire/2`.
    */
   readonly settings?: readonly SharedSetting[];
-  /** The member that answers that it heard this announcement. Sent as `settings`. */
+  /** The member that should acknowledge this announcement, as a gossip probe. Needs `wire/2`. */
   readonly echo?: PeerId;
-  /** The host's shares are newer than its last backup. Sent only if all members read `wire/2`. */
+  /** The host has shares that are newer than its last backup. Needs `wire/2`. */
   readonly backupOutdated?: true;
-  /** The host has shares and never made a backup. Sent as `backupOutdated`. */
+  /** The host has shares but has never made a backup. Needs `wire/2`. */
   readonly backupMissing?: true;
-  /** The host abstains from elections after a restore. Sent as `backupOutdated`. */
+  /** The host abstains from elections because it was restored from a backup. Needs `wire/2`. */
   readonly restored?: RestoreStage;
 }
 
@@ -105,8 +108,8 @@ const schema = wireObject({
 });
 
 /**
- * Limits the operating system's readings to the range that the schema accepts, so that an odd value
- * does not invalidate the whole announcement. Rounds to two decimals.
+ * Clamps the operating system's readings to the schema's range, so that one odd value does not
+ * invalidate the whole announcement. Rounds to two decimals.
  */
 export function boundedResources({ freeMemory, cpus, load1 }: Resources): Resources {
   const within = (n: number, least: number, most: number): number =>
@@ -121,7 +124,10 @@ export function boundedResources({ freeMemory, cpus, load1 }: Resources): Resour
 
 const domain = (clusterId: ClusterId): string => `bzzz/${clusterId}/announce/1`;
 
-/** @throws TOO_LARGE. */
+/**
+ * Encodes and signs an announcement.
+ * @throws TOO_LARGE.
+ */
 export function sealAnnouncement(
   clusterId: ClusterId,
   signer: Signer,
@@ -135,7 +141,11 @@ export function sealAnnouncement(
   });
 }
 
-/** @throws BAD_MESSAGE: wrong form or signature, of another cluster, or about another peer. */
+/**
+ * Verifies and decodes a signed announcement.
+ * @throws BAD_MESSAGE if it is malformed, badly signed, from another cluster, or not signed by the
+ * peer that it describes.
+ */
 export function openAnnouncement(clusterId: ClusterId, sealed: Uint8Array): Announcement {
   if (sealed.length > LIMITS.announcementBytes) {
     throw new BzzzError('BAD_MESSAGE', `an announcement is too long: ${sealed.length} bytes`);
@@ -148,33 +158,33 @@ export function openAnnouncement(clusterId: ClusterId, sealed: Uint8Array): Anno
   return announcement;
 }
 
-/** An announcement with its envelope, which is passed on unchanged. */
+/** A decoded announcement and its signed bytes, which are forwarded unchanged. */
 export interface Entry {
   readonly announcement: Announcement;
   readonly sealed: Uint8Array;
-  /** By the reader's monotonic clock, in ms. */
+  /** On this host's monotonic clock, in ms. */
   readonly receivedAt: number;
 }
 
-/** Time since an announcement was made, in ms. */
+/** The age of an announcement, in ms. */
 export const ageOf = ({ receivedAt }: Entry, nowMs: number): number =>
   Math.max(0, Math.round(nowMs - receivedAt));
 
 export interface Verdict {
-  /** Whether this is now the peer's newest announcement. */
+  /** Whether this became the peer's latest announcement. */
   readonly isNew: boolean;
   /**
-   * Whether another run with the same or a higher boot number announced before: two processes use
-   * one identity, or an old copy of the peer's data directory is in use.
+   * Whether a different run with the same or a higher boot counter has announced before. If so, two
+   * processes share the identity, or the peer runs on an old copy of its data directory.
    */
   readonly isCopy: boolean;
 }
 
-/** An announcement as it arrived. */
+/** An announcement with details of how it arrived. */
 export interface Received {
   readonly announcement: Announcement;
   readonly sealed: Uint8Array;
-  /** Age according to the sender, in ms. It can only make the announcement older. */
+  /** Its age in ms, as reported by the forwarder. Negative values are ignored. */
   readonly ageMs?: number;
   /** Whether it came directly from the peer that it describes. */
   readonly own?: boolean;
@@ -182,25 +192,26 @@ export interface Received {
 
 interface PeerRecord {
   readonly entry: Entry;
-  /** Last `seq` of each run, by the run's hex; the run heard last is at the end. */
+  /** The last `seq` of each run, keyed by hex run id, with the most recent run last. */
   readonly runs: ReadonlyMap<string, number>;
 }
 
-/** Runs of one peer whose last `seq` is remembered. */
+/** How many runs to track per peer. */
 const RUNS = 4;
 
 /**
- * The newest announcement of every peer. Pure: the caller passes the time. First line that fits:
+ * The latest announcement of each peer. Pure: the caller passes the time. The first matching row
+ * decides whether an announcement replaces the stored one:
  *
- * | announcement                          | is new                                            |
- * | ------------------------------------- | ------------------------------------------------- |
- * | of a known run, `seq` not higher      | no                                                |
- * | `boot` higher or equal                | yes; of two copies, the one that announced last   |
- * | `boot` lower, from the peer itself    | yes: its data directory was put back              |
- * | `boot` lower, passed on by another    | no: it is late, or a replay                       |
+ * | Announcement | Accepted |
+ * | --- | --- |
+ * | known run, `seq` not higher | no |
+ * | `boot` higher or equal | yes; among duplicate processes, the last one to announce wins |
+ * | `boot` lower, from the peer itself | yes: its data directory was rolled back |
+ * | `boot` lower, forwarded | no: it is late or replayed |
  *
- * `seq` is never compared between two runs. Otherwise, after a copied data directory was in use and
- * its process was stopped, the original host would count as gone until it had announced as often.
+ * `seq` is never compared across runs. Otherwise, once a clone had run and stopped, the original
+ * host would look dead until its `seq` overtook the clone's.
  */
 export class AnnouncementBook {
   readonly #peers = new Map<PeerId, PeerRecord>();
@@ -210,7 +221,7 @@ export class AnnouncementBook {
     this.#maxAgeMs = maxAgeMs;
   }
 
-  /** Adds an opened announcement, if it is new. */
+  /** Stores a verified announcement if it is new. */
   take({ announcement, sealed, ageMs = 0, own = false }: Received, nowMs: number): Verdict {
     const { peerId, boot, seq } = announcement;
     const run = toHex(announcement.run);
@@ -232,7 +243,7 @@ export class AnnouncementBook {
     return { isNew, isCopy };
   }
 
-  /** The newest announcement of a peer, however old. */
+  /** The peer's latest announcement, regardless of age. */
   get(peer: PeerId): Entry | undefined {
     return this.#peers.get(peer)?.entry;
   }
@@ -242,13 +253,13 @@ export class AnnouncementBook {
     return entry !== undefined && nowMs - entry.receivedAt < this.#maxAgeMs;
   }
 
-  /** Announcements that are not older than the limit. */
+  /** All announcements that have not expired. */
   fresh(nowMs: number): readonly Entry[] {
     const entries = [...this.#peers.values()].map(({ entry }) => entry);
     return entries.filter((entry) => nowMs - entry.receivedAt < this.#maxAgeMs);
   }
 
-  /** Forgets peers that are no longer members. */
+  /** Drops peers that are no longer members. */
   keep(isMember: (peer: PeerId) => boolean): void {
     for (const peer of this.#peers.keys()) if (!isMember(peer)) this.#peers.delete(peer);
   }

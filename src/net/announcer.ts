@@ -1,8 +1,8 @@
 /**
- * Announces this node to all members every 10 s and after changes, and collects their
- * announcements. They travel over gossip. Two members that connect also exchange all that they
- * know, so a new node learns everybody's address with its first connection. A forged announcement
- * is never passed on.
+ * Publishes this node's signed announcement (addresses, readiness, capabilities) and collects those
+ * of the other members. Announcements are gossiped every 10 s by default, and after each change.
+ * Two members also exchange all their fresh announcements when they connect, so a new node learns
+ * every address from its first connection. Signatures are verified before anything is forwarded.
  * @module
  */
 import { z } from 'zod';
@@ -34,10 +34,10 @@ export interface SelfState {
   readonly suites: readonly string[];
   readonly protocols: readonly string[];
   readonly load: number;
-  /** Highest election term seen; absent with the election switched off. */
+  /** The highest election term seen. Absent if elections are disabled. */
   readonly term?: Term;
   readonly configHash: string;
-  /** Settings that should be the same on every host and are not as by default. */
+  /** The shared settings that have non-default values. */
   readonly settings?: readonly SharedSetting[];
   /** @default false */
   readonly backupOutdated?: boolean;
@@ -49,12 +49,12 @@ export interface SelfState {
 export interface AnnouncerOptions {
   readonly intervalMs: number;
   readonly boot: number;
-  /** 8 random bytes of this run. */
+  /** Random 8-byte id of this run of the process. */
   readonly run: Uint8Array;
   readonly version: string;
   readonly name: string | undefined;
   readonly state: SelfState;
-  /** Changes within this time are announced together. @default 50 */
+  /** Changes within this window go out in one announcement. @default 50 */
   readonly coalesceMs?: number;
 }
 
@@ -67,36 +67,38 @@ export interface AnnouncerDeps {
   };
   readonly gossip: Gossip;
   readonly roster: () => RosterView;
-  /** Multiaddrs without a peer id. */
+  /** This host's multiaddrs, without the peer id. */
   readonly addrs: () => readonly string[];
-  /** Reads this host's resources for each announcement; absent: they are not announced. */
+  /** Samples memory and CPU load for each announcement. If absent, they are not announced. */
   readonly resources?: () => Resources;
-  /** Whether all members can read fields that version 0.1.0 does not know. */
+  /** Whether all members accept the fields added after release 0.1.0. */
   readonly newFields: () => boolean;
-  /** Whether a member answers announcements that name it; absent: nobody does. */
+  /** Whether a member acknowledges gossip probes. If absent, no probes are sent. */
   readonly answers?: (peer: PeerId) => boolean;
-  /** Called with each new announcement of a member. */
+  /** Called for each new announcement from a member. */
   readonly heard: (announcement: Announcement) => void;
-  /** Called when two processes use one identity; `peer` may be this node itself. */
+  /** Called when two processes share an identity. `peer` may be this node itself. */
   readonly copied: (peer: PeerId) => void;
 }
 
-/** Announcements that were not used. */
+/** Counts of discarded announcements. */
 export interface AnnouncerCounters {
   forged: number;
   old: number;
 }
 
-/** Length of all addresses beside which settings have room. */
+/**
+ * Settings are announced only if the addresses are shorter than this in total, to fit the limit.
+ */
 const SHORT_ADDRESSES = 2_048;
 const TOPIC = 'announce';
 const SYNC = 'announce/sync';
 const HEARD = 'announce/heard';
-/** Announcements in one sync message, which keeps it far below the frame limit. */
+/** Announcements per sync message. This keeps a message well below the frame limit. */
 const BATCH = 64;
 /**
- * Known announcements that a member may send in a row, without a new one among them. Some come with
- * every new connection; more than this are a flood.
+ * How many already known announcements a member may send in a row. Every new connection brings some
+ * duplicates, but more than this is a flood.
  */
 const STALE = 8 * LIMITS.rosterMembers;
 
@@ -104,30 +106,30 @@ export const syncSchema = z
   .array(wireObject({ age: field.uint, sealed: z.instanceof(Uint8Array) }))
   .max(BATCH);
 
-/** The number of the announcement that was heard. */
+/** Acknowledges a gossip probe with the announcement's sequence number. */
 export const heardSchema = wireObject({ seq: field.uint });
 /**
- * An answer that is older tells nothing. A host takes longer to restart, so none is left for an
- * earlier release there, which would refuse it.
+ * Time to live of a probe acknowledgement. A late one is useless. This is also shorter than a
+ * restart, so a host that is downgraded never receives a queued one, which it would reject.
  */
 const HEARD_MS = 500;
 
-/** Registers its handlers at once, and announces from `start` on. */
+/** The constructor registers the handlers. Announcing begins at `start`. */
 export class Announcer {
   readonly #options: AnnouncerOptions;
   readonly #deps: AnnouncerDeps;
   readonly #book = new AnnouncementBook();
   readonly #listeners = new Set<(announcement: Announcement) => void>();
   readonly #warned = new Set<PeerId>();
-  /** Known announcements that each member sent since its last new one. */
+  /** Per member, the number of duplicates received since its last new announcement. */
   readonly #stale = new Map<PeerId, number>();
   readonly counters: AnnouncerCounters = { forged: 0, old: 0 };
-  /** Whether this node's announcements arrive. */
+  /** Checks that this node's gossip reaches other members. */
   readonly echoes: Echoes;
   #state: SelfState;
   #intervalMs: number;
   #seq = 0;
-  /** This node's newest announcement. */
+  /** This node's latest announcement. */
   #own: Entry | undefined;
   #tick: Cancel | undefined;
   #soon: Cancel | undefined;
@@ -172,13 +174,13 @@ export class Announcer {
     this.#unsubscribe?.();
   }
 
-  /** Changes this node's state and announces it soon. */
+  /** Updates this node's state and schedules an announcement. */
   update(change: Partial<SelfState>): void {
     this.#state = { ...this.#state, ...change };
     this.poke();
   }
 
-  /** Changes how often this node announces itself. */
+  /** Changes the announcement interval. */
   every(intervalMs: number): void {
     if (intervalMs === this.#intervalMs) return;
     this.#intervalMs = intervalMs;
@@ -187,7 +189,7 @@ export class Announcer {
     this.#beat();
   }
 
-  /** Announces soon, after a change of this node's addresses, its role or the roster. */
+  /** Schedules an announcement. Call it when this node's addresses, role or roster change. */
   poke(): void {
     if (this.#stopped || this.#soon !== undefined) return;
     this.#soon = this.#deps.clock.after(this.#options.coalesceMs ?? 50, () => {
@@ -197,7 +199,7 @@ export class Announcer {
     });
   }
 
-  /** Announces now, also directly to every connected member. Used before a stop. */
+  /** Announces at once, by gossip and directly to each connected member. Used at shutdown. */
   async flush(change: Partial<SelfState> = {}): Promise<void> {
     this.#state = { ...this.#state, ...change };
     this.#say();
@@ -205,12 +207,12 @@ export class Announcer {
     await Promise.allSettled(direct.connected().map((peer) => this.#greet(peer, 500)));
   }
 
-  /** Announcements of other members that are at most 30 s old. */
+  /** The other members' announcements that are at most 30 s old. */
   fresh(): readonly Announcement[] {
     return this.#book.fresh(this.#deps.clock.now()).map((entry) => entry.announcement);
   }
 
-  /** The newest announcement of a member, however old, and whether it is fresh. */
+  /** A member's latest announcement, and whether it is still fresh. */
   latest(
     peer: PeerId,
   ): { readonly announcement: Announcement; readonly fresh: boolean } | undefined {
@@ -220,26 +222,26 @@ export class Announcer {
     return { announcement: entry.announcement, fresh };
   }
 
-  /** The newest signed announcement of a member, or of this node; however old. */
+  /** The latest signed announcement of a member or of this node, regardless of age. */
   entry(peer: PeerId): Entry | undefined {
     if (peer !== this.#deps.signer.peerId) return this.#book.get(peer);
     return this.#own ?? this.#seal();
   }
 
-  /** false for a member, or this node, that last announced that it takes no new work. */
+  /** False if the peer (which may be this node) last announced that it accepts no new work. */
   isReady(peer: PeerId): boolean {
     const isSelf = peer === this.#deps.signer.peerId;
     const state = isSelf ? this.#state : this.#book.get(peer)?.announcement;
     return state === undefined || (state.partyReady && !state.draining);
   }
 
-  /** Calls back at each new announcement, but not when one grows old: call `fresh` when needed. */
+  /** Subscribes to new announcements. Expiry does not notify listeners: poll `fresh` for that. */
   onChange(listener: (announcement: Announcement) => void): Cancel {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }
 
-  /** This node's present announcement. */
+  /** Builds this node's current announcement. */
   self(): Announcement {
     const { signer, roster, addrs, resources, newFields } = this.#deps;
     const { boot, run, version, name } = this.#options;
@@ -301,7 +303,7 @@ export class Announcer {
     });
   }
 
-  /** Sends a change directly too, because gossip may have no stream to some members yet. */
+  /** Also sends a change over the direct streams, because gossip may not reach every member yet. */
   #sayDirectly(): void {
     const { direct, log } = this.#deps;
     const news = encode([{ age: 0, sealed: (this.#own ?? this.#seal()).sealed }]);
@@ -312,7 +314,10 @@ export class Announcer {
     }
   }
 
-  /** @param echo the member that answers. */
+  /**
+   * Signs the next announcement.
+   * @param echo the member that should acknowledge it.
+   */
   #seal(echo?: PeerId): Entry {
     this.#seq++;
     const { roster, signer } = this.#deps;
@@ -322,7 +327,7 @@ export class Announcer {
     return this.#own;
   }
 
-  /** Sends a member all fresh announcements, beginning with this node's own. */
+  /** Sends a member all fresh announcements, starting with this node's own. */
   async #greet(peer: PeerId, ttlMs?: number): Promise<void> {
     const { clock, direct, log } = this.#deps;
     const now = clock.now();
@@ -337,14 +342,14 @@ export class Announcer {
         await direct.send(peer, SYNC, encode(all.slice(at, at + BATCH)), ttlMs);
       }
     } catch (thrown) {
-      // Repeated when the stream to this member is open again.
+      // They are sent again when the stream to this member reopens.
       log.debug({ peer, error: errorText(thrown) }, 'could not greet a member');
     }
   }
 
   // -- receiving
 
-  /** @returns whether gossipsub may pass an announcement on: its author must have signed it. */
+  /** Gossipsub validator: forward an announcement only if its publisher also signed it. */
   #accept(from: PeerId, body: Uint8Array): boolean {
     try {
       return openAnnouncement(this.#deps.roster().clusterId, body).peerId === from;
@@ -354,7 +359,10 @@ export class Announcer {
     }
   }
 
-  /** @throws BAD_MESSAGE when an announcement was forged, or far too many were known already. */
+  /**
+   * Handles a batch of announcements.
+   * @throws BAD_MESSAGE for a forged one or a flood of duplicates.
+   */
   #sync(from: PeerId, body: Uint8Array): void {
     const most = BATCH * (LIMITS.announcementBytes + 64);
     let refusal: unknown;
@@ -362,7 +370,7 @@ export class Announcer {
       try {
         this.#hear(sealed, age, from);
       } catch (thrown) {
-        // Read on: the other announcements may be genuine.
+        // Keep going: the rest of the batch may be valid.
         refusal ??= thrown;
       }
     }
@@ -372,7 +380,7 @@ export class Announcer {
     throw new BzzzError('BAD_MESSAGE', `${from} sent ${STALE} old announcements in a row`);
   }
 
-  /** Tells the author that its announcement came by gossip, if that asks for it. */
+  /** Acknowledges a gossiped announcement if its probe names this node. */
   #answer({ peerId, seq, echo }: Announcement): void {
     const { direct, signer, log } = this.#deps;
     if (echo !== signer.peerId || !this.#isMember(peerId)) return;
@@ -381,7 +389,10 @@ export class Announcer {
     });
   }
 
-  /** @throws BAD_MESSAGE. */
+  /**
+   * Verifies an announcement and records it if it is new.
+   * @throws BAD_MESSAGE.
+   */
   #hear(sealed: Uint8Array, ageMs: number, from?: PeerId): Announcement {
     let announcement: Announcement;
     try {
@@ -410,7 +421,7 @@ export class Announcer {
     return announcement;
   }
 
-  /** Checks an announcement of this node's own identity: another run must not exist beside it. */
+  /** Inspects an announcement signed with this node's own key, to detect a duplicate process. */
   #mirror(announcement: Announcement): void {
     const { boot, run } = this.#options;
     const former = announcement.boot < boot;

@@ -1,6 +1,6 @@
 /**
- * Opens and accepts the streams that carry pieces of large content, one stream for each request.
- * `dht/blocks` uses them. Only members get a stream, and this file never dials.
+ * The libp2p transport for block transfers (the chunks of large content), with one stream per
+ * request. Streams are for members only and use existing connections: this file never dials.
  * @module
  */
 import type { Connection, Stream } from '@libp2p/interface';
@@ -15,7 +15,7 @@ import { frameStream } from './wire/frames.ts';
 
 export interface BlockStreamsOptions {
   readonly protocol: string;
-  /** A read or a write that takes longer fails. @default 5000 */
+  /** Timeout for each read and write. @default 5000 */
   readonly stepMs?: number;
 }
 
@@ -24,11 +24,10 @@ export interface BlockStreamsDeps {
   readonly gate: Pick<Gate, 'guard'>;
 }
 
-/** Streams on one connection in one direction; `dht/blocks` allows fewer. */
+/** Stream limit per connection and direction. The block store's own limit is lower. */
 const STREAMS = 32;
 const STEP_MS = 5_000;
 
-/** Implements the port {@link BlockNet}. */
 export class BlockStreams implements BlockNet {
   readonly #options: Required<BlockStreamsOptions>;
   readonly #deps: BlockStreamsDeps;
@@ -38,7 +37,7 @@ export class BlockStreams implements BlockNet {
     this.#deps = deps;
   }
 
-  /** Passes inbound streams of members to `accept` from now on. */
+  /** Starts passing members' inbound streams to `accept`. */
   async start(accept: (peer: PeerId, stream: BlockStream) => Promise<void>): Promise<void> {
     const { host, gate } = this.#deps;
     const inbound = gate.guard((stream, connection) =>

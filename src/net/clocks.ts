@@ -1,31 +1,27 @@
 /**
- * Compares this host's wall clock with those of the other members. Each tells the others its time
- * now and then; hosts of 0.1.0 tell nothing and ignore it.
+ * Clock skew detection. Members send each other their wall-clock time once a minute, and a clock
+ * far from the majority's is reported as wrong. Release 0.1.0 neither sends nor reads these
+ * messages.
  *
- * No safety rests on a clock. But a wrong one lets invitations run out at once, has consents to
- * changes of keys refused, and gives records and events wrong times.
+ * Safety never depends on clocks. A wrong clock does, however, make invitations expire early, get
+ * key change approvals rejected, and put wrong timestamps on records and events.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { Cancel, Clock, Direct } from '../base/ports.ts';
 
-/** Clocks may be ten minutes apart; an invitation is valid for an hour by default. */
+/** Clocks may differ by ten minutes, and an invitation lasts an hour by default. */
 const TOLERANCE_MS = 15 * 60_000;
 const EVERY_MS = 60_000;
 const TOPIC = 'clock';
 const BYTES = 8;
 
 /**
- * The time on which most clocks agree, as the number of ms by which it is ahead of this host's.
- *
- * | clocks                                                   | result                   |
- * | -------------------------------------------------------- | ------------------------ |
- * | more than half are within 15 minutes of the median       | the median               |
- * | otherwise, such as two that disagree                     | undefined: none is known |
- *
- * @param offsets how far each clock is ahead of this host's, in ms; this host's own is 0. Pure.
- * @param toleranceMs in place of the 15 minutes.
+ * The majority's time, as an offset in ms from this host's clock. This is the median offset,
+ * provided that more than half of the clocks are within the tolerance of it. Pure.
+ * @param offsets how far each clock is ahead of this host's, in ms, including 0 for this host.
+ * @returns undefined if there is no majority, for example with two clocks that disagree.
  */
 export function commonTime(
   offsets: readonly number[],
@@ -37,7 +33,7 @@ export function commonTime(
   return 2 * agreeing.length > sorted.length ? median : undefined;
 }
 
-/** @param common from {@link commonTime}. */
+/** A clock's distance from the majority's time, or 0 if it is within the tolerance. */
 function errorOf(offset: number, common: number | undefined): number {
   const error = common === undefined ? 0 : offset - common;
   return Math.abs(error) > TOLERANCE_MS ? error : 0;
@@ -48,12 +44,12 @@ export interface ClocksDeps {
   readonly clock: Clock;
 }
 
-/** The clocks of connected members. */
+/** Tracks the clock offsets of connected members. */
 export class Clocks {
   readonly #deps: ClocksDeps;
   /**
-   * Each member's wall clock less this host's monotonic one. So a correction of the own wall clock
-   * counts at once.
+   * Each member's wall clock minus this host's monotonic clock. Because the reference is monotonic,
+   * correcting this host's wall clock takes effect immediately.
    */
   readonly #told = new Map<PeerId, number>();
   #timer: Cancel | undefined;
@@ -78,21 +74,21 @@ export class Clocks {
   }
 
   /**
-   * How far this host's clock is ahead of the time on which most members agree, in ms; 0 within the
-   * tolerance, and while there is no such time.
+   * How far this host's clock is ahead of the majority's, in ms. Returns 0 if it is within the
+   * tolerance or there is no majority.
    */
   ownErrorMs(): number {
     return errorOf(0, commonTime([0, ...this.offsetsMs().values()]));
   }
 
-  /** The same for the other members that have told their time. */
+  /** Like {@link ownErrorMs}, for each member that has reported its time. */
   errorsMs(): ReadonlyMap<PeerId, number> {
     const offsets = this.offsetsMs();
     const common = commonTime([0, ...offsets.values()]);
     return new Map([...offsets].map(([peer, offset]) => [peer, errorOf(offset, common)]));
   }
 
-  /** Members whose clocks are far from this host's while nobody knows who errs; ahead in ms. */
+  /** If there is no majority: the members whose clocks are far from this host's, with offsets. */
   disputed(): ReadonlyMap<PeerId, number> {
     const offsets = this.offsetsMs();
     if (commonTime([0, ...offsets.values()]) !== undefined) return new Map();

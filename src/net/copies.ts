@@ -1,12 +1,12 @@
 /**
- * Remembers the identities that two processes use, as after a disk was copied with its data
- * directory. The network tells it of each sign, of which there may be many.
+ * Tracks peer identities that two processes use at once, for example after a disk was cloned with
+ * its data directory. The network layer reports every sighting of a duplicate here.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
 import type { Clock, Logger } from '../base/ports.ts';
 
-/** Without a sign for so long, one of the two is taken to be gone. */
+/** After this long without a sighting, assume that one of the two processes has stopped. */
 const RECENT_MS = 120_000;
 
 export interface CopiesDeps {
@@ -15,10 +15,10 @@ export interface CopiesDeps {
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
 }
 
-/** Reports each identity once. */
+/** Logs and emits an event only once per identity. */
 export class Copies {
   readonly #deps: CopiesDeps;
-  /** When there was the last sign of each. */
+  /** Time of the last sighting of each identity. */
   readonly #seen = new Map<PeerId, number>();
 
   constructor(deps: CopiesDeps) {
@@ -34,7 +34,7 @@ export class Copies {
     emit('identity.copied', { peerId });
   }
 
-  /** Identities of which there was a sign within the last two minutes. */
+  /** The identities seen in duplicate within the last two minutes. */
   recent(): readonly PeerId[] {
     const since = this.#deps.clock.now() - RECENT_MS;
     return [...this.#seen].filter(([, at]) => at >= since).map(([peer]) => peer);

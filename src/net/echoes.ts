@@ -1,7 +1,7 @@
 /**
- * Measures whether announcements arrive. Each one names a member, which answers as soon as it hears
- * the announcement by gossip. The members take turns, so that one deaf member is not taken for a
- * deaf network.
+ * Checks that this node's gossip reaches other members. Each announcement that it gossips names one
+ * member, which acknowledges receipt directly. The target rotates round-robin, so one unreachable
+ * member is not mistaken for a broken network.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -9,18 +9,18 @@ import type { Clock } from '../base/ports.ts';
 
 export interface EchoesDeps {
   readonly clock: Pick<Clock, 'now' | 'wallMs'>;
-  /** Connected members that answer. */
+  /** The connected members that support probes. */
   readonly candidates: () => readonly PeerId[];
 }
 
 export interface EchoState {
-  /** From the announcement to the last answer, ms; undefined before the first one. */
+  /** Round-trip time of the last acknowledged probe in ms; undefined before the first. */
   readonly roundTripMs: number | undefined;
-  /** When that came, ms since 1970. */
+  /** When that acknowledgement arrived, in Unix ms. */
   readonly answeredAt: number | undefined;
-  /** Members in a row that did not answer, the last one at the end. */
+  /** The targets of the current streak of failed probes, most recent last. */
   readonly silent: readonly PeerId[];
-  /** Announcements without an answer since the start. */
+  /** Total failed probes since the start. */
   readonly missed: number;
 }
 
@@ -30,12 +30,12 @@ interface Question {
   readonly askedAt: number;
 }
 
-/** An answer that takes longer is missed. */
+/** A probe fails if it is not acknowledged within this time. */
 const ANSWER_MS = 5_000;
-/** Members in a row that are remembered. */
+/** The most entries kept in `silent`. */
 const SILENT = 8;
 
-/** See the head of this file. */
+/** Has at most one probe outstanding. */
 export class Echoes {
   readonly #deps: EchoesDeps;
   #open: Question | undefined;
@@ -46,7 +46,10 @@ export class Echoes {
     this.#deps = deps;
   }
 
-  /** @returns the member that announcement `seq` names; undefined while another one has time. */
+  /**
+   * Starts a probe with announcement `seq`.
+   * @returns its target; undefined if a probe is outstanding.
+   */
   ask(seq: number): PeerId | undefined {
     this.#settle();
     if (this.#open !== undefined) return undefined;
@@ -59,7 +62,7 @@ export class Echoes {
     return peer;
   }
 
-  /** An answer of `peer` to announcement `seq`. Any other one is late, or nobody asked for it. */
+  /** Records an acknowledgement. Late and unsolicited ones are ignored. */
   heard(peer: PeerId, seq: number): void {
     this.#settle();
     const open = this.#open;
@@ -76,7 +79,7 @@ export class Echoes {
 
   get state(): EchoState {
     this.#settle();
-    // A member that has gone will never answer, so its silence would be reported forever.
+    // Omit disconnected members, which would otherwise be reported forever.
     const candidates = this.#deps.candidates();
     const silent = this.#state.silent.filter((peer) => candidates.includes(peer));
     return { ...this.#state, silent };
@@ -86,7 +89,7 @@ export class Echoes {
     const open = this.#open;
     if (open === undefined || this.#deps.clock.now() - open.askedAt < ANSWER_MS) return;
     this.#open = undefined;
-    // One that is gone was no test of the others.
+    // A target that disconnected says nothing about gossip.
     if (!this.#deps.candidates().includes(open.peer)) return;
     const silent = [...this.#state.silent, open.peer].slice(-SILENT);
     this.#state = { ...this.#state, silent, missed: this.#state.missed + 1 };

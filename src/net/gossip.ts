@@ -1,7 +1,7 @@
 /**
- * Publishes short messages to all members over gossipsub. Messages may be lost, so they only carry
- * hints. Each is signed by its author. A message of a stranger must never reach a handler, and a
- * flood must cost its sender more than this node.
+ * Broadcasts short signed messages to all members over gossipsub. Delivery is best effort, so
+ * messages carry only hints. This wrapper drops messages from non-members, and rate-limits each
+ * peer before verifying signatures, so that a flood costs the sender more than the receiver.
  * @module
  */
 
@@ -26,34 +26,34 @@ export interface GossipDeps {
   readonly log: Logger;
   readonly dispatcher: PeerDispatcher;
   readonly isMember: (peer: PeerId) => boolean;
-  /** Disconnects a peer that floods. */
+  /** Disconnects a flooding peer. */
   readonly cut: (peer: PeerId, reason: string) => void;
-  /** Counts an invalid message against the member that published it or passed it on. */
+  /** Records an invalid message against the member that published or forwarded it. */
   readonly refused: (peer: PeerId, reason: BzzzError) => void;
 }
 
-/** Messages that no handler saw. */
+/** Counts of messages that reached no handler. */
 export interface GossipCounters {
   rejected: number;
   ignored: number;
   flooded: number;
 }
 
-/** Messages and control entries that a peer may send in one second; more are not verified. */
+/** Messages and control entries allowed per peer per second. The excess is dropped unverified. */
 const RPC_BUDGET = 1_000;
-/** Consecutive seconds over the budget after which the peer is disconnected. */
+/** A peer is disconnected after this many consecutive seconds over budget. */
 const STRIKES = 3;
 
 /**
- * Private parts of gossipsub, needed to allow topics after its creation and to count messages
- * before their signatures are checked. The version is pinned.
+ * Private members of gossipsub, which we need in order to allow topics after construction and to
+ * count messages before signature verification. The library's version is pinned.
  */
 interface Insides {
   readonly streamsOutbound: Map<string, { readonly rawStream: { readonly status: string } }>;
   readonly allowedTopics: Set<string> | null;
   readonly score: {
     addPenalty(peer: string, penalty: number, label: string): void;
-    /** The message has no valid signature. */
+    /** Gossipsub calls this for a message without a valid signature. */
     rejectInvalidMessage(from: string, topic: string): void;
   };
   handleReceivedRpc(from: LibPeerId, rpc: Rpc): Promise<void>;
@@ -65,13 +65,13 @@ interface Rpc {
   readonly control?: Readonly<Record<string, readonly unknown[]>>;
 }
 
-/** The {@link Gossip} port. */
+/** Implements the {@link Gossip} port. */
 export class GossipService implements Gossip {
   readonly #deps: GossipDeps;
   readonly #handlers = new Map<string, (from: PeerId, body: Uint8Array) => void>();
   readonly #onMessage = (event: CustomEvent<Message>): void => this.#received(event.detail);
   readonly counters: GossipCounters = { rejected: 0, ignored: 0, flooded: 0 };
-  /** When each peer's last complete frame arrived, by the monotonic clock. */
+  /** When each peer's last complete frame arrived, on the monotonic clock. */
   readonly #frames = new Map<string, number>();
   #started = false;
 
@@ -84,14 +84,14 @@ export class GossipService implements Gossip {
     const { score } = insidesOf(deps.pubsub);
     const reject = score.rejectInvalidMessage.bind(score);
     score.rejectInvalidMessage = (from, topic) => {
-      // An honest peer checks the signature before it passes a message on.
+      // The forwarder is at fault, because an honest peer verifies before it forwards.
       this.#refuse(from as PeerId, `gossip without a valid signature: ${topic}`);
       reject(from, topic);
     };
     deps.pubsub.addEventListener('message', this.#onMessage);
   }
 
-  /** Call it after the host's start: before that gossipsub accepts no subscription. */
+  /** Call after the libp2p host has started. Gossipsub rejects subscriptions before that. */
   start(): void {
     this.#started = true;
     for (const name of this.#handlers.keys()) this.#deps.pubsub.subscribe(name);
@@ -102,7 +102,7 @@ export class GossipService implements Gossip {
     this.#deps.pubsub.removeEventListener('message', this.#onMessage);
   }
 
-  /** Resolves when the message was passed to the connected peers, even if there are none. */
+  /** Resolves once the message is handed to the connected peers, even if there are none. */
   async publish(topic: string, body: Uint8Array): Promise<void> {
     if (body.length > LIMITS.gossipBytes) {
       throw tooLong(topic, body, LIMITS.gossipBytes);
@@ -125,12 +125,12 @@ export class GossipService implements Gossip {
     if (this.#started) pubsub.subscribe(name);
   }
 
-  /** When the peer's last complete frame arrived; unread-streams.ts needs it. */
+  /** When the peer's last complete frame arrived. Used to detect streams that nobody reads. */
   lastFrame(peer: string): number | undefined {
     return this.#frames.get(peer);
   }
 
-  /** Forgets peers that are no longer members. */
+  /** Drops peers that are no longer members. */
   forget(isMember: (peer: PeerId) => boolean): void {
     for (const peer of this.#frames.keys()) {
       if (!isMember(peer as PeerId)) this.#frames.delete(peer);
@@ -138,8 +138,8 @@ export class GossipService implements Gossip {
   }
 
   /**
-   * Removes streams that were reset before gossipsub listened for their end. Gossipsub would keep
-   * using them and send nothing. The gate's sweep then makes it open new ones.
+   * Removes streams that were reset before gossipsub attached its close listener. Gossipsub would
+   * keep writing to them forever. The member gate's next sweep makes it open new ones.
    */
   dropDeadStreams(): void {
     const { streamsOutbound } = insidesOf(this.#deps.pubsub);
@@ -148,9 +148,7 @@ export class GossipService implements Gossip {
     }
   }
 
-  /**
-   * Refuses messages of topics that this node did not subscribe to; gossipsub only ignores them.
-   */
+  /** Counts a message on an unsubscribed topic as a violation. Gossipsub only ignores it. */
   #checkTopics(peer: PeerId, { messages }: Rpc): void {
     const { allowedTopics } = insidesOf(this.#deps.pubsub);
     const foreign = messages.find(({ topic }) => allowedTopics?.has(topic) === false);
@@ -172,7 +170,7 @@ export class GossipService implements Gossip {
       return TopicValidatorResult.Reject;
     }
     const from = authorOf(message);
-    // Not a fault of the peer that passed it on: its roster may be newer than ours.
+    // Do not penalize the forwarder: its roster may be newer than ours.
     if (!this.#deps.isMember(from)) {
       this.counters.ignored++;
       return TopicValidatorResult.Ignore;
@@ -184,10 +182,10 @@ export class GossipService implements Gossip {
       }
       if (runAs(from, () => accept(from, message.data))) return TopicValidatorResult.Accept;
     } catch (thrown) {
-      // A message above its size limit is refused below, like any other invalid one.
+      // An oversized message is rejected below, like any other invalid one.
       if (!isBadMessage(thrown)) throw thrown;
     }
-    // The author's fault: hosts of another version may have passed it on in good faith.
+    // Blame the author: forwarders on another release may have accepted it in good faith.
     this.#refuse(from, `gossip of wrong form: ${message.topic}`);
     return TopicValidatorResult.Reject;
   }
@@ -213,7 +211,7 @@ function insidesOf(pubsub: GossipSub): Insides {
   return pubsub as unknown as Insides;
 }
 
-/** Counts a peer's messages before anything is verified, and drops those over the budget. */
+/** Wraps gossipsub's RPC handler with a per-peer rate limit that applies before verification. */
 function budget(
   deps: GossipDeps,
   counters: GossipCounters,
@@ -240,7 +238,7 @@ function budget(
   };
 }
 
-/** Consecutive seconds over budget. */
+/** The number of consecutive seconds over budget, up to the one before `second`. */
 function nextStrikes(
   old: { second: number; spent: number; strikes: number } | undefined,
   second: number,

@@ -1,9 +1,10 @@
 /**
- * Creates the libp2p node: TCP, Noise, yamux and identify for everybody, kad-dht and gossipsub for
- * members only. `network.ts` creates and starts it. No service of libp2p may dial by itself.
+ * Creates the libp2p node. TCP, Noise, yamux and identify are open to any peer, while kad-dht and
+ * gossipsub are for members only. A connection gater stops libp2p's services from dialling on their
+ * own.
  *
- * The limits and time-outs suit a LAN. libp2p's defaults are made for the internet, where a dial
- * may take 10 s, and five connections a second from one host are an attack.
+ * Limits and timeouts are tuned for a LAN. libp2p's defaults assume the internet, where a dial may
+ * take 10 s and five connections per second from one host count as an attack.
  * @module
  */
 
@@ -45,7 +46,7 @@ import type { ProtocolNames } from './wire/protocols.ts';
 import { ReusedStreams, type StreamOpener } from './wire/reused-streams.ts';
 import { sendFewerWindowUpdates } from './wire/window-updates.ts';
 
-/** @property listen,announce multiaddrs without a peer id; an empty `announce` means all. */
+/** `listen` and `announce` are multiaddrs without a peer id. An empty `announce` means all. */
 export interface HostOptions {
   readonly key: Ed25519PrivateKey;
   readonly names: ProtocolNames;
@@ -59,20 +60,20 @@ export interface HostOptions {
 export interface HostDeps {
   readonly gate: Gate;
   readonly log: Logger;
-  /** From `kad/kad-init.ts`: protocol id, validators, time-outs. */
+  /** The DHT's protocol id, validators and timeouts. */
   readonly kad: KadDHTInit;
   /**
-   * The guarded store of the DHT's records. The peer store stays in memory: the address book keeps
-   * members' addresses over a restart.
+   * The validating datastore for DHT records. libp2p's peer store stays in memory, because our
+   * address book persists the members' addresses.
    */
   readonly datastore: NonNullable<Libp2pOptions['datastore']>;
-  /** Called each time that mDNS or the DHT reports a peer. */
+  /** Called whenever mDNS or the DHT reports a peer. */
   readonly sighted: (source: 'mdns' | 'dht', peer: PeerId, addrs: readonly string[]) => void;
-  /** Whom mDNS asks for, and whom it need not hear of. */
+  /** Tells mDNS which members to query for, and which to list as known answers. */
   readonly whereabouts: () => Whereabouts;
-  /** Whether peering is dialling this peer; every other dial is refused. */
+  /** Whether peering is dialling this peer. The connection gater denies all other dials. */
   readonly mayDial: (peer: PeerId) => boolean;
-  /** Gets programs that come on the port of the peers, where they share it. */
+  /** Receives HTTP and TLS connections if the control API shares the libp2p port. */
   readonly visitors?: Visitors | undefined;
 }
 
@@ -88,10 +89,10 @@ export type Host = Libp2p<HostServices>;
 const GOSSIP_RPC_BYTES = 4 * LIMITS.gossipBytes;
 const GOSSIP_LIST = 512;
 
-/** Connections beyond `maxConnections`, for strangers, second connections and closing ones. */
+/** Headroom above `maxConnections` for non-members, duplicates and closing connections. */
 const SPARE = 4 * LIMITS.nonMembers;
 
-/** Limits the connections whose peer has not identified itself yet; the oldest are closed first. */
+/** A connection gater that limits connections still in the handshake, evicting the oldest. */
 function limitUnidentified(): ConnectionGater {
   const places = new ConnectionLimit<MultiaddrConnection>(LIMITS.nonMembers);
   return {
@@ -129,24 +130,24 @@ export async function createHost(options: HostOptions, deps: HostDeps): Promise<
     streamMuxers: [yamux()],
     connectionEncrypters: [overGatheredWrites(noise())],
     connectionGater: { denyDialPeer: (peer) => !deps.mayDial(idOf(peer)), ...limitUnidentified() },
-    // By default an address is gone an hour after it was first seen, also that of a connected peer,
-    // and the DHT answers without it.
+    // By default an address expires an hour after it was first seen, even for a connected peer, and
+    // the DHT then omits it from responses.
     peerStore: { maxAddressAge: Number.POSITIVE_INFINITY },
     connectionManager: {
-      // Generous, because at its own limits libp2p refuses members too.
+      // Keep these high, because libp2p's own limits would reject members too.
       maxConnections: options.maxConnections + SPARE,
       inboundConnectionThreshold: 100,
       maxIncomingPendingConnections: SPARE,
-      // Upper limits only: peering sets a shorter time for each dial.
+      // These are upper bounds. Peering sets a shorter timeout on each dial.
       dialTimeout: PATIENCE_MS.longest,
       addressDialTimeout: PATIENCE_MS.longest,
-      // Only peering decides who is dialled again.
+      // Only peering decides when to redial.
       reconnectRetries: 0,
       inboundUpgradeTimeout: PATIENCE_MS.longest,
       outboundStreamProtocolNegotiationTimeout: 3_000,
       inboundStreamProtocolNegotiationTimeout: 3_000,
     },
-    // `pulse.ts` does this over the direct streams, for a fraction of the cost.
+    // Our own connection monitor pings over the direct streams, which is much cheaper.
     connectionMonitor: { enabled: false },
     services: services(options, deps),
   });
@@ -156,8 +157,8 @@ export async function createHost(options: HostOptions, deps: HostDeps): Promise<
 }
 
 /**
- * Starts listening.
- * @throws BAD_CONFIG when no socket could be bound.
+ * Starts the node and binds its listen addresses.
+ * @throws BAD_CONFIG if no socket could be bound.
  */
 export async function startHost(host: Host, listen: readonly string[]): Promise<void> {
   try {
@@ -172,8 +173,9 @@ export async function startHost(host: Host, listen: readonly string[]): Promise<
 }
 
 /**
- * The reason for each address. libp2p's message advises on its own options, and has a stack after
- * each line such as `  /ip4/10.0.0.1/tcp/4750: Error: listen EADDRINUSE: address already in use`.
+ * Extracts the reason for each failed address from libp2p's error message. The rest of it is stack
+ * traces and advice about libp2p's own options. A relevant line looks like `/ip4/10.0.0.1/tcp/4750:
+ * Error: listen EADDRINUSE: address already in use`.
  */
 function reasonsOf(message: string): string {
   const lines = message.matchAll(/^ *(\/\S+): (?:\w*Error: )?(?:listen (E[A-Z]+): )?(.+)$/gm);
@@ -233,7 +235,7 @@ const pubsub = gossipsub({
   allowPublishToZeroTopicPeers: true,
   emitSelf: false,
   doPX: false,
-  // More than ten members at one address, as on a container host, are not an attack here.
+  // More than ten members on one IP address is normal on a container host, so do not penalize it.
   scoreParams: { IPColocationFactorWeight: 0 },
   allowedTopics: [],
   maxInboundDataLength: GOSSIP_RPC_BYTES,
@@ -249,15 +251,15 @@ const pubsub = gossipsub({
   },
 });
 
-/** Replaces gossipsub's protocol ids, for which it has no option, by one that names the cluster. */
+/** Replaces gossipsub's protocol ids with a cluster-specific one. It has no option for this. */
 function ownWire(service: GossipSub, protocol: string): GossipSub {
   Reflect.set(service, 'protocols', [protocol]);
   return service;
 }
 
 /**
- * Lets kad-dht open streams to connected members only. Otherwise it would dial every address in a
- * peer's answer, and a query would wait seconds for each unplugged member.
+ * Restricts kad-dht to streams over existing connections to members. Otherwise it would dial every
+ * address in a response, and a query would wait seconds for each offline member.
  */
 function membersOnly<M extends { getConnections(peer: LibPeerId): unknown[] }>(
   manager: M,
@@ -288,8 +290,8 @@ interface OpenConnection extends StreamOpener {
 const idOf = (peer: LibPeerId): PeerId => peer.toString() as PeerId;
 
 /**
- * Adds the addresses that libp2p leaves out: it announces one that is not private only after a host
- * on the internet has confirmed it. On a LAN with public addresses, nobody would.
+ * Adds the listen addresses that libp2p withholds. It announces a public address only after an
+ * internet host has confirmed it, which never happens on a LAN that uses public addresses.
  */
 function listenedOn(listeners: ReadonlySet<Listener>, checked: readonly Multiaddr[]): Multiaddr[] {
   const known = new Set(checked.map((addr) => addr.decapsulateCode(CODE_P2P).toString()));
@@ -297,7 +299,7 @@ function listenedOn(listeners: ReadonlySet<Listener>, checked: readonly Multiadd
   return [...checked, ...others.filter((addr) => !known.has(addr.toString()))];
 }
 
-/** Leaves out loopback addresses, unless the node has no others, as in tests and the demo. */
+/** Omits loopback addresses, unless the node has no others, as in tests and the demo. */
 function announced(addrs: Multiaddr[]): Multiaddr[] {
   const outside = addrs.filter((addr) => !isLoopback(addr.toString()));
   return (outside.length > 0 ? outside : addrs).slice(0, LIMITS.addressesPerPeer);

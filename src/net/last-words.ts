@@ -1,9 +1,9 @@
 /**
- * Finds the last announcement of a member, for its address `…:node@<cluster>:registry/self`.
+ * Looks up a member's latest announcement, to resolve the address `…:node@<cluster>:registry/self`.
  *
- * Every host hears every announcement anyway, and keeps the newest one of each member in memory. So
- * none is written to the record store, where each member would replace its own every 10 s. A host
- * that did not hear a member lately asks it, and asks others what they heard last.
+ * Announcements are not written to the record store, because each would be replaced every 10 s and
+ * every host already caches them from gossip. If the cached one is stale, this host asks the member
+ * itself and a few others for the latest one they have.
  * @module
  */
 import { z } from 'zod';
@@ -18,9 +18,9 @@ import type { RosterView } from '../roster/types.ts';
 import { ageOf, type Entry, openAnnouncement } from './announcement.ts';
 import type { Announcer } from './announcer.ts';
 
-/** Request: the peer id of a member; answered with what the host heard of it last. */
+/** The request names a member, and the response has the latest known announcement of it. */
 const TOPIC = 'announce/ask';
-/** Members that are asked about one that is silent, beside that one itself. */
+/** How many other members to ask, in addition to the member itself. */
 const WITNESSES = 3;
 const ASK_MS = 1_000;
 
@@ -33,18 +33,21 @@ export const answerSchema = wireObject({
   }).nullable(),
 });
 
-/** The last announcement that was found. */
+/** The latest announcement found. */
 export interface LastWord {
   readonly entry: Entry;
-  /** Whether it is so old that the member counts as gone. */
+  /** Whether it has expired, so that the member counts as offline. */
   readonly isOld: boolean;
-  /** Who had it: this host, the member itself, or another one that heard it. */
+  /** The host that supplied it: this one, the member itself or a third member. */
   readonly holder: PeerId;
 }
 
 /**
- * Where to look. `here`: only what this host heard. `anywhere`: also asks, unless that is fresh.
- * `heard`: always asks, and fails unless the member itself or a majority of the members answers.
+ * The consistency level of a lookup.
+ *
+ * - `local`: use only this host's cache.
+ * - `fresh`: also ask peers, unless the cached announcement is fresh.
+ * - `quorum`: always ask, and fail unless the member itself or a majority of members responds.
  */
 export type Search = 'here' | 'anywhere' | 'heard';
 
@@ -58,7 +61,7 @@ export interface LastWordsDeps {
   readonly log: Logger;
 }
 
-/** Answers other members as soon as it exists. */
+/** The constructor registers the request handler. */
 export class LastWords {
   readonly #deps: LastWordsDeps;
 
@@ -72,12 +75,12 @@ export class LastWords {
     });
   }
 
-  /** What this host heard of the members, and its own. */
+  /** The cached announcements of all members, including this host. */
   known(): readonly LastWord[] {
     return [...this.#deps.roster().members.keys()].flatMap((peer) => this.#here(peer) ?? []);
   }
 
-  /** @throws NO_QUORUM with `heard`, if too few members answer. */
+  /** @throws NO_QUORUM at level `quorum` if too few members respond. */
   async find(peer: PeerId, where: Search): Promise<LastWord | undefined> {
     const here = this.#here(peer);
     if (where === 'here' || peer === this.#deps.self) return here;
@@ -104,7 +107,7 @@ export class LastWords {
     return { entry, holder, isOld: ageOf(entry, this.#deps.clock.now()) >= LIMITS.announceAgeMs };
   }
 
-  /** The member itself comes first. */
+  /** The members to ask, starting with the member itself. */
   #witnesses(peer: PeerId, where: Search): readonly PeerId[] {
     const { direct, tags, roster } = this.#deps;
     const able = direct
@@ -115,7 +118,9 @@ export class LastWords {
     return [...able.filter((one) => one === peer), ...others.slice(0, count)];
   }
 
-  /** @returns undefined if the holder does not answer, or not with an announcement of `peer`. */
+  /**
+   * Returns undefined if `holder` does not respond, or sends an invalid or unrelated announcement.
+   */
   async #ask(
     holder: PeerId,
     peer: PeerId,
@@ -148,8 +153,7 @@ export class LastWords {
 }
 
 /**
- * By the numbers that the member signed, so that nobody can pass off an earlier announcement as its
- * last one.
+ * Compares the signed counters, so that a peer cannot pass off an old announcement as the latest.
  */
 function isLater({ entry: a }: LastWord, { entry: b }: LastWord): boolean {
   const [one, other] = [a.announcement, b.announcement];

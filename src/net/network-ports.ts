@@ -1,5 +1,5 @@
 /**
- * What a node's network is given: its settings, and the parts of the node that it works with.
+ * The options and dependencies of `Network`, the node's libp2p layer.
  * @module
  */
 import type { Ed25519PrivateKey } from '@libp2p/interface';
@@ -15,10 +15,10 @@ import type { RosterService } from '../roster/service.ts';
 import type { SelfState } from './announcer.ts';
 import type { HostDeps } from './host.ts';
 
-/** Settings; times in ms. */
+/** Times are in ms. */
 export interface NetworkOptions {
   readonly key: Ed25519PrivateKey;
-  /** Durable boot counter of this run. */
+  /** The durable boot counter of this run. */
   readonly boot: number;
   readonly version: string;
   readonly name: string | undefined;
@@ -26,21 +26,21 @@ export interface NetworkOptions {
   readonly announce: readonly string[];
   readonly maxConnections: number;
   readonly mdns: boolean;
-  /** From `bootstrap/loader.ts`. */
+  /** The configured bootstrap peers. */
   readonly entrances: readonly Entrance[];
-  /** Also from there: DNS names whose SRV records list peers. */
+  /** DNS names whose SRV records list more bootstrap peers. */
   readonly services?: readonly string[];
   readonly discoveryRefreshMs: number;
   /** @default hybrid */
   readonly discoveryBackend?: Backend;
-  /** Searches in a row without any answer after which discovery counts as failed. @default 3 */
+  /** Discovery falls back after this many consecutive searches without a response. @default 3 */
   readonly fallbackThreshold?: () => number;
   readonly announceIntervalMs: number;
-  /** The first announcement's state. */
+  /** The state to put in the first announcement. */
   readonly state: SelfState;
   /** Present until this node is admitted. */
   readonly invitation: Invitation | undefined;
-  /** Shorter time-outs for tests. */
+  /** Shorter timeouts and lower limits, for tests. */
   readonly timing?: {
     readonly strangerMs?: number;
     readonly strangers?: number;
@@ -56,18 +56,20 @@ export interface NetworkDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
-  /** A namespace of its own. */
+  /** A storage namespace reserved for the network layer. */
   readonly store: KeyValue;
-  /** Knows the leader, which decides on joining and leaving; absent with the election off. */
+  /**
+   * Locates the leader, which decides on joins and departures. Absent if elections are disabled.
+   */
   readonly election?: Pick<JoinDeps, 'leader' | 'handOver'>;
-  /** From `kad/kad-init.ts` and `storage/guard.ts`. */
+  /** The configuration of kad-dht. `datastore` holds its records. */
   readonly kad: HostDeps['kad'];
   readonly datastore: HostDeps['datastore'];
   readonly visitors?: HostDeps['visitors'];
-  /** Event log: `peer.connected`, `identity.copied`, `join.refused`, `backend.fallback`, ... */
+  /** Emits a node event, such as `peer.connected`, `identity.copied` or `join.refused`. */
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
-  /** @default node:dns */
+  /** Defaults to `node:dns`. */
   readonly resolveSrv?: ResolveSrv;
-  /** Called when this node's request to join was refused for good. */
+  /** Called when this node's request to join is permanently refused. */
   readonly joinRefused: (reason: BzzzError) => void;
 }

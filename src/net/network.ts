@@ -1,7 +1,7 @@
 /**
- * Assembles the network of one node: libp2p host, admission of members, direct streams, gossip,
- * announcements, discovery and peering. `node.ts` registers all handlers between `create` and
- * `start`; a message must never arrive before its handler.
+ * Assembles a node's network layer: the libp2p host, member admission, direct streams, gossip,
+ * announcements, discovery and peering. Register all handlers between `create` and `start`, so that
+ * no message arrives before its handler.
  * @module
  */
 import { peerIdFromString } from '@libp2p/peer-id';
@@ -43,14 +43,13 @@ import { detoursTo } from './relay.ts';
 import { protocolNames } from './wire/protocols.ts';
 import { UnreadStreams } from './wire/unread-streams.ts';
 
-/** Broken gossip and DHT streams are replaced within this time. */
+/** How often broken gossip and DHT streams are replaced. */
 const SWEEP_MS = 2_000;
-/** Delay before the streams of removed members are closed, so that they get their last answer. */
+/** Delay before a removed member's streams are closed, so that it still gets its last response. */
 const FAREWELL_MS = 300;
 /** `deadMs` is long enough for a busy host, and short enough to notice an unplugged one. */
 const PULSE = { everyMs: 1_000, deadMs: 5_000, mutedMs: 10_000, measureMs: 10_000 };
 
-/** The parts that the node uses are public. */
 export class Network implements Service {
   readonly name = 'network';
   readonly host: Host;
@@ -69,7 +68,7 @@ export class Network implements Service {
   readonly names: MemberNames;
   readonly clocks: Clocks;
   readonly copies: Copies;
-  /** Requests to join and to leave; `petitions.leave()` removes this node. */
+  /** Handles requests to join and leave the cluster. */
   readonly petitions: Petitions;
   readonly #joining: Joining;
   readonly #services: Services;
@@ -162,8 +161,8 @@ export class Network implements Service {
         chance,
         isMember,
         serveJoin: port.serveJoin,
-        // A host that was removed while it was off takes itself for a member until it has the
-        // newer entries, which its invitation names.
+        // A host that was removed while offline still believes that it is a member, until it has
+        // synced the roster up to the checkpoint in its invitation.
         own:
           options.invitation === undefined || (isMember(self) && roster.checkpointReached)
             ? undefined
@@ -272,10 +271,10 @@ export class Network implements Service {
     });
   }
 
-  /** Creates all parts. Register handlers and topics, then call `start`. */
+  /** Creates all components. Register handlers and topics, then call `start`. */
   static async create(options: NetworkOptions, deps: NetworkDeps): Promise<Network> {
     const { clock, log } = deps;
-    // The host's callbacks need the network, which is created after it. None comes before `start`.
+    // The host's callbacks need the network, which is created later. None fires before `start`.
     const late: { network?: Network } = {};
     const beforeSweep = () => late.network?.sweepStreams();
     const gate = new Gate({ sweepMs: SWEEP_MS }, { clock, log, beforeSweep });
@@ -301,12 +300,12 @@ export class Network implements Service {
       },
     );
     late.network = new Network(host, gate, options, deps);
-    // The control socket shows them before the network starts.
+    // The control API shows member names even before the network starts.
     await late.network.names.load();
     return late.network;
   }
 
-  /** @throws BAD_CONFIG when no socket could be bound. Then everything is stopped again. */
+  /** @throws BAD_CONFIG if no socket could be bound, after stopping everything again. */
   async start(): Promise<void> {
     const { roster, emit } = this.#deps;
     try {
@@ -358,23 +357,23 @@ export class Network implements Service {
     await this.host.stop();
   }
 
-  /** Removes broken and unread streams of gossipsub and identify. */
+  /** Cleans up dead and abandoned gossipsub and identify streams. */
   sweepStreams(): void {
     this.gossip.dropDeadStreams();
     this.#unread.sweep();
   }
 
-  /** This node's addresses with its peer id, for `bzzz invite` and `bzzz status`. */
+  /** This node's multiaddrs, including its peer id. */
   addresses(): readonly string[] {
     return ownAddresses(this.host).map((addr) => `${addr}/p2p/${this.#deps.signer.peerId}`);
   }
 
-  /** The last round trip to a peer, in ms; null while there is none. */
+  /** The last round-trip time to a peer in ms, or null if none was measured. */
   roundTrip(peer: PeerId): number | null {
     return this.#pulse.rtt(peer);
   }
 
-  /** All other members, as `bzzz peers` shows them. */
+  /** The status of every other member. */
   peers(): readonly PeerStatus[] {
     const { roster, signer } = this.#deps;
     const others = [...roster.view.members.keys()].filter((peer) => peer !== signer.peerId);
@@ -383,13 +382,15 @@ export class Network implements Service {
     return statusOf(others, sources);
   }
 
-  /** Sends a request, but fails at once without a connection, because a client waits. */
+  /** Sends a request, but fails fast if the peer is not connected, because a client is waiting. */
   async #ask(to: PeerId, topic: Topic, body: Uint8Array): Promise<Uint8Array> {
     if (this.direct.connected().includes(to)) return this.direct.request(to, topic, body);
     throw new BzzzError('PEER_UNREACHABLE', `${to} is not connected`);
   }
 
-  /** The members, for mDNS. A host that nobody has admitted yet misses itself. */
+  /**
+   * Tells mDNS whom to look for. A joining host lists itself as missing, to keep the queries going.
+   */
   whereabouts(): Whereabouts {
     const { roster, signer } = this.#deps;
     const connected = this.#linked();
@@ -408,7 +409,7 @@ export class Network implements Service {
     return this.#deps.roster.view.standing(peer) === 'member';
   }
 
-  /** Subscribes to libp2p's events, before the first connection. */
+  /** Subscribes to libp2p's events. Must run before the first connection. */
   #listen(): void {
     this.host.addEventListener('peer:identify', (event) => {
       const { peerId, listenAddrs } = event.detail;
@@ -423,7 +424,7 @@ export class Network implements Service {
   }
 
   #rosterChanged(): void {
-    // A host that asked to leave still gets the answer. Removed hosts are disconnected within 2 s.
+    // Delayed, so that a leaving host gets its response. Removed hosts are disconnected within 2 s.
     this.#closing?.();
     this.#closing = this.#deps.clock.after(FAREWELL_MS, () => this.direct.membersChanged());
     this.announcer.membersChanged();
@@ -449,7 +450,7 @@ export class Network implements Service {
   }
 }
 
-/** Bootstrap peers, and those that the invitation names. */
+/** The bootstrap peers from the invitation and from the settings. */
 function entrancesOf(options: NetworkOptions): readonly Entrance[] {
   const invited = options.invitation?.addresses ?? [];
   return [...invited.map(parseEntrance), ...options.entrances];

@@ -1,6 +1,7 @@
 /**
- * What this host announces about itself: its addresses, and its free memory and load, which count
- * in its score as a leader. Peering must not dial the addresses that lead to this node.
+ * Reads this host's own addresses and resource usage, which it announces to other members. Free
+ * memory and CPU load feed into its leader score. Peering uses the addresses to avoid dialling
+ * itself.
  * @module
  */
 import { availableParallelism, loadavg, totalmem } from 'node:os';
@@ -9,11 +10,11 @@ import type { Host } from './host.ts';
 import { normalise } from './peering/address-book.ts';
 import { isLoopback } from './peering/dial-order.ts';
 
-/** Addresses without the peer id. */
+/** The host's multiaddrs, without the peer id. */
 export const ownAddresses = (host: Host): readonly string[] =>
   host.getMultiaddrs().flatMap((addr) => normalise(addr.toString()) ?? []);
 
-/** Whether `addr` leads to this node, as does every loopback address with a port it listens on. */
+/** Whether `addr` reaches this node. That includes any loopback address with one of its ports. */
 export function isOwnAddress(host: Host, listen: readonly string[], addr: string): boolean {
   const own = ownAddresses(host);
   const ports = new Set([...own, ...listen].map(portOf));
@@ -22,7 +23,7 @@ export function isOwnAddress(host: Host, listen: readonly string[], addr: string
 
 const portOf = (addr: string): string | undefined => /\/tcp\/(\d+)/.exec(addr)?.[1];
 
-/** A container may have less than its host. */
+/** A container's memory limit may be below the machine's total. */
 const memoryLimit = (): number => Math.min(totalmem(), process.constrainedMemory() || totalmem());
 
 export const ownResources = (): Resources => ({

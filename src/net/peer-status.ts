@@ -1,5 +1,6 @@
 /**
- * The other members as this node's network knows them, for `bzzz peers` and the ranking of voters.
+ * Combines what the network components know about each member into one status, for `bzzz peers` and
+ * for ranking voters.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -14,22 +15,22 @@ import type { Pulse } from './pulse.ts';
 
 export interface PeerStatus {
   readonly peerId: PeerId;
-  /** What operators call it; see members/names.ts. */
+  /** The member's display name. */
   readonly name: string | undefined;
   readonly addrs: readonly string[];
   /** Whether a direct stream is open. */
   readonly connected: boolean;
-  /** Last round trip over the direct stream; null while there is none. */
+  /** The last round-trip time on the direct stream; null if none was measured. */
   readonly rttMs: number | null;
-  /** The shortest of the last round trips; null until there are five. */
+  /** The minimum of the last five round-trip times; null until there are five. */
   readonly lineMs: number | null;
-  /** Time since it was last heard over the direct stream; null while there is none. */
+  /** Time since the last ping or pong on the direct stream; null if there is no stream. */
   readonly silentMs: number | null;
   readonly sources: readonly Source[];
   readonly announcement: Announcement | undefined;
   /** Whether the announcement is at most 30 s old. */
   readonly fresh: boolean;
-  /** How far its clock is ahead of those of most members, in ms; 0 if it is right. */
+  /** How far its clock is ahead of the majority's, in ms; 0 if within the tolerance. */
   readonly clockErrorMs: number;
 }
 
@@ -42,7 +43,6 @@ export interface PeerSources {
   readonly pulse: Pick<Pulse, 'rtt' | 'lineMs' | 'silentMs'>;
 }
 
-/** Collects what the parts of the network know of these members. */
 export function statusOf(
   peers: readonly PeerId[],
   { direct, announcer, discovery, names, clocks, pulse }: PeerSources,
@@ -67,7 +67,7 @@ export function statusOf(
   });
 }
 
-/** Whether a member says that it takes new work, and its clock is right. */
+/** Whether a member has recently announced that it accepts work, and its clock is correct. */
 export const isReady = ({
   announcement,
   fresh,

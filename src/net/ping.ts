@@ -1,9 +1,9 @@
 /**
- * Sends and answers pings, for kad-dht's routing table. It replaces `@libp2p/ping`; `pulse.ts`
- * measures round trips. A ping never dials.
+ * A minimal ping service that kad-dht uses to maintain its routing table. Unlike `@libp2p/ping`,
+ * which it replaces, it never dials.
  *
- * Same bytes as `/ipfs/ping/1.0.0` (https://github.com/libp2p/specs/blob/master/ping/ping.md),
- * under the cluster's own prefix.
+ * The wire format is that of `/ipfs/ping/1.0.0`, under the cluster's own protocol prefix:
+ * https://github.com/libp2p/specs/blob/master/ping/ping.md
  * @module
  */
 import { randomBytes } from 'node:crypto';
@@ -26,7 +26,7 @@ const PING_BYTES = 32;
 const PING_MS = 5_000;
 /** An inbound ping stream is closed after this time without a ping. */
 const IDLE_MS = 30_000;
-/** The registered symbol `serviceCapabilities` of `@libp2p/interface`. */
+/** The `serviceCapabilities` symbol of `@libp2p/interface`. */
 const CAPABILITIES = Symbol.for('@libp2p/service-capabilities');
 
 /** The parts of libp2p that ping uses. */
@@ -42,7 +42,7 @@ export interface PingComponents {
   readonly connectionManager: { getConnections(peer: PeerId): Connection[] };
 }
 
-/** A libp2p service that kad-dht accepts as its ping. */
+/** A libp2p service that satisfies kad-dht's dependency on ping. */
 export class PingService {
   readonly [CAPABILITIES]: readonly string[] = ['@libp2p/ping'];
   readonly #protocol: string;
@@ -65,8 +65,9 @@ export class PingService {
   }
 
   /**
-   * Measures a round trip over an open connection.
-   * @returns milliseconds. @throws PEER_UNREACHABLE.
+   * Pings a peer over an existing connection.
+   * @returns the round-trip time in ms.
+   * @throws PEER_UNREACHABLE.
    */
   async ping(peer: PeerId, options: AbortOptions = {}): Promise<number> {
     const [connection] = this.#components.connectionManager.getConnections(peer);
@@ -79,7 +80,7 @@ export class PingService {
     try {
       const sent = new Uint8Array(randomBytes(PING_BYTES));
       const echo = received(stream, signal);
-      // If `send` throws, that error is reported; the rejection of `echo` is expected then.
+      // If `send` throws, nobody awaits `echo`, so avoid an unhandled rejection.
       echo.catch(() => {});
       stream.send(sent);
       if (!equalBytes(sent, await echo)) {
@@ -94,7 +95,10 @@ export class PingService {
   }
 }
 
-/** The first 32 bytes that come. @throws PEER_UNREACHABLE at the end of the stream, TIMEOUT. */
+/**
+ * Reads 32 bytes.
+ * @throws PEER_UNREACHABLE if the stream ends first; TIMEOUT.
+ */
 function received(stream: Stream, signal: AbortSignal): Promise<Uint8Array> {
   return new Promise((resolve, reject) => {
     const parts: Uint8Array[] = [];
@@ -125,8 +129,8 @@ function received(stream: Stream, signal: AbortSignal): Promise<Uint8Array> {
 }
 
 /**
- * Sends every byte back until the other side closes. It stops reading while it cannot send, so a
- * peer that does not read the answers fills its own window and no memory here.
+ * Echoes every byte until the peer closes. It pauses reading while it cannot send, so a peer that
+ * never reads only fills its own flow-control window and uses no memory here.
  */
 function answer(stream: Stream): void {
   let idle = setTimeout(onIdle, IDLE_MS).unref();
@@ -137,15 +141,15 @@ function answer(stream: Stream): void {
     clearTimeout(idle);
     idle = setTimeout(onIdle, IDLE_MS).unref();
     try {
-      // Copied, because received bytes are views into a shared buffer.
+      // Copy, because received bytes are views into a shared buffer.
       if (!stream.send(event.data.slice())) stream.pause();
     } catch (thrown) {
-      // The other side closed the stream after its ping.
+      // The peer closed the stream right after its ping.
       stream.abort(asError(thrown));
     }
   });
   stream.addEventListener('drain', () => {
-    // A closing stream still drains, but cannot be resumed.
+    // A closing stream still emits `drain`, but cannot be resumed.
     if (stream.status === 'open' && stream.readStatus === 'paused') stream.resume();
   });
   stream.addEventListener('close', () => clearTimeout(idle));

@@ -1,7 +1,7 @@
 /**
- * Records since when each member has been connected or disconnected, for voters' scores and for
- * decisions about absent hosts. It uses only what this node observed since its start, never a
- * peer's own claims.
+ * Tracks how long each member has been connected or disconnected. This feeds into voters' leader
+ * scores and into decisions about absent hosts. It relies only on what this node has observed since
+ * it started, never on what a peer claims.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -12,7 +12,7 @@ interface Seen {
   readonly since: number;
 }
 
-/** Times are by the monotonic clock. */
+/** All times come from the monotonic clock. */
 export class Presence {
   readonly #clock: Clock;
   readonly #startedAt: number;
@@ -27,25 +27,25 @@ export class Presence {
     });
   }
 
-  /** How long the peer has been connected without interruption, in ms; 0 when it is not. */
+  /** How long the peer has been continuously connected, in ms; 0 if it is disconnected. */
   connectedMs(peer: PeerId): number {
     const seen = this.#seen.get(peer);
     return seen?.live === true ? this.#clock.now() - seen.since : 0;
   }
 
-  /** How long the peer has been disconnected, in ms; 0 when it is connected. */
+  /** How long the peer has been disconnected, in ms; 0 if it is connected. */
   absentMs(peer: PeerId): number {
     const seen = this.#seen.get(peer);
     if (seen?.live === true) return 0;
     return this.#clock.now() - (seen?.since ?? this.#startedAt);
   }
 
-  /** The same, but null for a peer that was not connected since the start. */
+  /** Like {@link absentMs}, but null if the peer has never connected since this node started. */
   goneMs(peer: PeerId): number | null {
     return this.#seen.has(peer) ? this.absentMs(peer) : null;
   }
 
-  /** Forgets peers that are no longer members. */
+  /** Drops peers that are no longer members. */
   keep(isMember: (peer: PeerId) => boolean): void {
     for (const peer of this.#seen.keys()) if (!isMember(peer)) this.#seen.delete(peer);
   }

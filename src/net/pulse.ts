@@ -1,20 +1,20 @@
 /**
- * Pings all connected members, measures their round trips, and disconnects silent ones.
+ * The connection monitor: pings connected members, measures round-trip times and disconnects
+ * unresponsive peers. A killed process closes its sockets, but an unplugged host does not.
  *
- * A killed process closes its connections, but an unplugged host does not. libp2p's connection
- * monitor would notice that too. It opens a stream for each ping, though, which costs a negotiation
- * and a write to the peer store: most of the work of an idle node. Here a ping is a note of five
- * bytes on the open direct stream. Of two hosts one pings, and the other takes that as a sign of
- * life; it pings by itself only now and then, to measure its round trip. After a pause of its own
- * process, a node must not disconnect others for being silent.
+ * It replaces libp2p's monitor, which opens a stream for each ping. The negotiation and peer store
+ * write for that stream would be most of an idle node's work. Here a ping is a five-byte
+ * best-effort message on the existing direct stream. A received ping also proves liveness, so
+ * usually only one of two hosts pings.
  *
- * | peer                               | when            | action                           |
- * | ---------------------------------- | --------------- | -------------------------------- |
- * | has sent a note just now           | every `everyMs` | ping if the round trip is old    |
- * | has sent none                      | every `everyMs` | ping                             |
- * | answers                            |                 | note the time and the round trip |
- * | is silent                          | for `deadMs`    | disconnect                       |
- * | is connected without direct stream | for `mutedMs`   | disconnect                       |
+ * | Peer | Checked | Action |
+ * | --- | --- | --- |
+ * | has just sent a ping or pong | every `everyMs` | ping only if the round-trip time is stale |
+ * | has not | every `everyMs` | ping |
+ * | is silent | after `deadMs` | disconnect |
+ * | is connected without a direct stream | after `noStreamMs` | disconnect |
+ *
+ * If this process itself was paused, the timeouts start over.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -25,7 +25,7 @@ export interface PulseOptions {
   readonly everyMs: number;
   readonly deadMs: number;
   readonly mutedMs: number;
-  /** A round trip is measured again after this time. */
+  /** How often to remeasure the round-trip time. */
   readonly measureMs: number;
 }
 
@@ -33,21 +33,21 @@ export interface PulseDeps {
   readonly direct: Pick<Direct, 'note' | 'onNote' | 'connected' | 'onPeer'>;
   readonly clock: Clock;
   readonly log: Logger;
-  /** Members with a connection to this node, with or without a direct stream. */
+  /** The members with a libp2p connection, with or without a direct stream. */
   readonly linked: () => readonly PeerId[];
   /** Aborts all connections to the peer. */
   readonly cut: (peer: PeerId, reason: BzzzError) => void;
 }
 
-/** One connected peer. Times by the monotonic clock, in ms. */
+/** The state of one connected peer. Times are monotonic, in ms. */
 interface Beat {
-  /** When the last note arrived, or the stream was opened. */
+  /** When the last ping or pong arrived, or else when the stream opened. */
   heardAt: number;
-  /** Unanswered pings and when each was sent. On a slow line there are several. */
+  /** The send time of each outstanding ping. A slow link may have several. */
   readonly asked: Map<number, number>;
-  /** The last round trips in ms, newest first. */
+  /** Recent round-trip times in ms, newest first. */
   rtts: readonly number[];
-  /** When the newest of them was measured. */
+  /** When the newest one was measured. */
   measuredAt: number;
 }
 
@@ -56,12 +56,12 @@ const ASK = 0;
 const ANSWER = 1;
 const RTTS = 5;
 
-/** Uses notes of the topic `pulse`: one byte for the kind, four for a number. */
+/** Wire format: one byte for ping or pong, then a 32-bit sequence number. The topic is `pulse`. */
 export class Pulse {
   readonly #options: PulseOptions;
   readonly #deps: PulseDeps;
   readonly #beats = new Map<PeerId, Beat>();
-  /** Since when each peer has been connected without a direct stream. */
+  /** When each peer was first seen connected without a direct stream. */
   readonly #muted = new Map<PeerId, number>();
   #seq = 0;
   #timer: Cancel | undefined;
@@ -90,30 +90,31 @@ export class Pulse {
     this.#unsubscribe?.();
   }
 
-  /** Round trip of the last answered ping in ms; null while there is none. */
+  /** The last round-trip time in ms, or null if none was measured. */
   rtt(peer: PeerId): number | null {
     return this.#beats.get(peer)?.rtts[0] ?? null;
   }
 
   /**
-   * The shortest of the last five round trips in ms: the line's delay, without that of busy hosts.
+   * The minimum of the last five round-trip times, in ms. This filters out delays on busy hosts.
    */
   lineMs(peer: PeerId): number | null {
     const rtts = this.#beats.get(peer)?.rtts ?? [];
     return rtts.length < RTTS ? null : Math.min(...rtts);
   }
 
-  /** Time since a connected peer was last heard, in ms; null while there is no stream. */
+  /** Time since the peer's last ping or pong in ms, or null if it has no stream. */
   silentMs(peer: PeerId): number | null {
     const beat = this.#beats.get(peer);
     return beat === undefined ? null : Math.max(0, this.#deps.clock.now() - beat.heardAt);
   }
 
-  /** One round: pings peers, and disconnects the silent ones. */
+  /** Runs one round: sends the pings that are due and disconnects silent peers. */
   tick(): void {
     const { direct, clock, linked } = this.#deps;
     const now = clock.now();
-    // After a pause of this process, the others were not silent: their answers wait in the sockets.
+    // If this process was paused, the peers were not silent: their pongs are waiting in the
+    // sockets.
     const paused = now - this.#lastTick > this.#options.deadMs;
     this.#lastTick = now;
     const live = new Set(direct.connected());
@@ -187,7 +188,7 @@ export class Pulse {
   }
 }
 
-/** Notes a round trip. Answers arrive in order, so unanswered earlier pings are lost. */
+/** Records a round-trip time. Pongs arrive in order, so any earlier outstanding pings were lost. */
 function answered(beat: Beat, seq: number, now: number): void {
   const askedAt = beat.asked.get(seq);
   if (askedAt === undefined) return;

@@ -1,7 +1,7 @@
 /**
- * Connects two members that cannot dial each other, as when each is behind a firewall or an address
- * translation. A third, connected to both, passes the bytes on. It cannot read them, because Noise
- * runs between the two ends; every protocol then works as on any other connection.
+ * A circuit relay for two members that cannot dial each other, for example because both are behind
+ * a firewall or NAT. A third member that is connected to both forwards the bytes. Noise runs end to
+ * end, so the relay cannot read them, and every protocol works as on a direct connection.
  *
  * ```
  * ada  ── to: cyd ──►  ben  ── from: ada ──►  cyd
@@ -9,8 +9,8 @@
  *      ◄════════ a libp2p connection ════════►
  * ```
  *
- * An address such as `/p2p/BEN/p2p-circuit/p2p/CYD` stands for that. libp2p knows the form, and
- * does not take the connection for a direct one.
+ * The wire protocol is our own, but the address has libp2p's usual form,
+ * `/p2p/BEN/p2p-circuit/p2p/CYD`, so libp2p knows that the connection is not direct.
  * @module
  */
 import type {
@@ -40,7 +40,7 @@ export interface RelayDeps {
   readonly log: Logger;
 }
 
-/** The parts of libp2p that a relay uses. */
+/** The parts of libp2p that the relay uses. */
 interface Components {
   readonly registrar: RegistrarLike & { unhandle(protocol: string): Promise<void> };
   readonly upgrader: Upgrader;
@@ -55,25 +55,25 @@ type Word = z.infer<typeof wordSchema>;
 const WORD_BYTES = 256;
 const OK = new Uint8Array([1]);
 const STEP_MS = 3_000;
-/** Relayed connections over one direct connection, in each direction. */
+/** The most relayed connections per direct connection and direction. */
 const STREAMS = 64;
-/** Of these, from one member to one other: the old one may still be open when the next comes. */
+/** The limit per pair of members. The old circuit may still be open when a new one arrives. */
 const STREAMS_OF_ONE = 2;
-/** What one end may send ahead of the other. yamux allows 16 MiB, and libp2p keeps 4 at most. */
+/** Flow-control window of a circuit. yamux allows 16 MiB, but libp2p buffers at most 4 MiB. */
 const WINDOW_BYTES = 1_048_576;
 
-/** The address of `target` by way of `relay`. */
+/** The multiaddr of `target` through `relay`. */
 const detour = (relay: PeerId, target: PeerId): string => `/p2p/${relay}/p2p-circuit/p2p/${target}`;
 
-/** What a host knows of the others. */
+/** The components needed to choose relays. */
 interface Knowledge {
   readonly announcer: Pick<Announcer, 'latest'>;
   readonly tags: Pick<TagSupport, 'supports'>;
-  /** Which members this host itself reaches by way of others alone. */
+  /** Lists the members that this host itself reaches only through a relay. */
   readonly peering: Pick<Peering, 'relayed'>;
 }
 
-/** Addresses of a live member by way of connected ones; none where a version cannot do it. */
+/** Relay addresses for an online member. Both it and the relay must support `relay/1`. */
 export function detoursTo(
   target: PeerId,
   connected: readonly PeerId[],
@@ -86,19 +86,19 @@ export function detoursTo(
   return relays.map((relay) => detour(relay, target));
 }
 
-/** Makes the transport for `createLibp2p`, which also passes on the connections of others. */
+/** The transport factory for `createLibp2p`. The transport also relays for other members. */
 export const relayTransport =
   (protocol: string, deps: RelayDeps) =>
   (components: Components): Transport =>
     new Relay(protocol, deps, components) as unknown as Transport;
 
-/** libp2p starts and stops it. */
+/** libp2p calls `start` and `stop`. */
 class Relay {
   readonly [Symbol.toStringTag] = 'bzzz/relay';
   readonly #protocol: string;
   readonly #deps: RelayDeps;
   readonly #components: Components;
-  /** Streams of one member to another that this host passes on, by both ids. */
+  /** The number of circuits that this host is relaying, per sender and target. */
   readonly #passing = new Map<string, number>();
 
   constructor(protocol: string, deps: RelayDeps, components: Components) {
@@ -146,7 +146,10 @@ class Relay {
     }
   }
 
-  /** @returns a stream on which the bytes of the other end follow. */
+  /**
+   * Opens a relay stream and sends the header.
+   * @returns the stream, ready for raw bytes.
+   */
   async #ask(peer: LibPeerId, word: Word, signal?: AbortSignal): Promise<Stream> {
     const open = this.#components.connectionManager.getConnections(peer);
     const connection = open.find(({ status, direct }) => status === 'open' && direct);
@@ -167,7 +170,11 @@ class Relay {
     }
   }
 
-  /** @throws BUSY: one member alone could take up all streams to another. */
+  /**
+   * Opens the second hop.
+   * @throws BUSY at the per-pair limit, which stops one member from using up all streams to
+   * another.
+   */
   #onward(stream: Stream, sender: PeerId, target: PeerId): Promise<Stream> {
     const way = `${sender} ${target}`;
     const count = this.#passing.get(way) ?? 0;
@@ -184,7 +191,7 @@ class Relay {
 
   async #serve(stream: Stream, { remotePeer, direct }: Connection): Promise<void> {
     if (!direct) {
-      // Detours on detours would pass between two hosts many times for each byte that is sent.
+      // Allow one hop only. Nested circuits could send each byte between two hosts many times.
       stream.abort(
         new BzzzError(
           'PEER_UNREACHABLE',
@@ -229,20 +236,22 @@ function endsOf(addr: Multiaddr): { readonly relay: PeerId; readonly target: Pee
   return { relay: relay.value as PeerId, target: target.value as PeerId };
 }
 
-/** libp2p's connections close as a whole, streams at each end. */
+/**
+ * Presents a stream as a connection. Connections cannot half-close, so a remote close ends both.
+ */
 function asConnection(stream: Stream, remoteAddr: Multiaddr): MultiaddrConnection {
   stream.addEventListener('remoteCloseWrite', () => close(stream));
   return Object.assign(stream, { remoteAddr });
 }
 
-/** Passes on what comes on either stream, as fast as the other one takes it. */
+/** Pipes two streams into each other, with backpressure. */
 function join(one: Stream, other: Stream): void {
   for (const [from, to] of [
     [one, other],
     [other, one],
   ] as const) {
     Reflect.set(from, 'maxStreamWindowSize', WINDOW_BYTES);
-    // A moment later, because `resume` first passes on what waits, and then asks for more.
+    // Deferred, because `resume` first flushes buffered data and then requests more.
     const adjust = (): void =>
       queueMicrotask(() => {
         const isFull = to.writableNeedsDrain || to.writeBufferLength > 0;
@@ -250,7 +259,7 @@ function join(one: Stream, other: Stream): void {
         else if (!isFull && from.readStatus === 'paused') from.resume();
       });
     from.addEventListener('message', ({ data }) => {
-      // While it is being closed, the status of a stream is still `open`.
+      // Check `writeStatus`, because a closing stream's `status` is still `open`.
       if (to.writeStatus !== 'writable') {
         from.abort(new BzzzError('PEER_UNREACHABLE', 'the other host closed the connection'));
       } else if (!to.send(data)) adjust();

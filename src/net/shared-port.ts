@@ -1,6 +1,7 @@
 /**
- * Lets programs reach the control API on the port on which peers listen. The TCP transport of
- * libp2p has no way to share its port, so its server is taken from a private field.
+ * Port sharing between libp2p and the control API. The first bytes of each connection show whether
+ * it is libp2p, HTTP or TLS. libp2p's TCP transport has no hook for this, so we take its server
+ * from a private field.
  * @module
  */
 import { Server, type Socket } from 'node:net';
@@ -9,15 +10,15 @@ import type { tcp } from '@libp2p/tcp';
 import { FirstBytes, type Speech } from '../auth/listener/first-byte.ts';
 import { BzzzError } from '../base/errors.ts';
 
-/** Gets the connections that are not of peers. */
+/** Receives the connections that are not libp2p. */
 export type Visitors = (connection: Socket, speech: Exclude<Speech, 'peer'>) => void;
 
 type Factory = ReturnType<typeof tcp>;
 
-/** Time for running requests to end when the port closes. */
+/** How long running HTTP requests get to finish when the port closes. */
 const GRACE_MS = 500;
 
-/** The transport, with listeners that give `visitors` what is not libp2p. */
+/** Wraps the TCP transport so that its listeners pass non-libp2p connections to `onHttp`. */
 export const sharedPort =
   (factory: Factory, visitors: Visitors): Factory =>
   (components) => {
@@ -28,7 +29,7 @@ export const sharedPort =
       const others = share(serverOf(listener), visitors);
       const close = listener.close.bind(listener);
       listener.close = async () => {
-        // The port is closed when all its connections are, and the transport ends only its own.
+        // The server closes only once all connections have, and the transport ends only its own.
         const late = setTimeout(() => {
           for (const connection of others) connection.destroy();
         }, GRACE_MS);
@@ -47,7 +48,10 @@ function serverOf(listener: Listener): Server {
   });
 }
 
-/** @returns the open connections that are not of peers, as far as anybody knows. */
+/**
+ * Installs the demultiplexer.
+ * @returns a live set of the connections not known to be libp2p.
+ */
 function share(server: Server, visitors: Visitors): ReadonlySet<Socket> {
   const others = new Set<Socket>();
   const peers = server.listeners('connection');
@@ -59,7 +63,7 @@ function share(server: Server, visitors: Visitors): ReadonlySet<Socket> {
     firstBytes.sort(connection, (speech) => {
       if (speech === 'peer') others.delete(connection);
       if (speech !== 'peer') visitors(connection, speech);
-      // The transport throws for a connection that comes while it closes.
+      // The transport throws if it gets a connection while closing.
       else if (server.listening) for (const take of peers) take.call(server, connection);
       else connection.destroy();
     });

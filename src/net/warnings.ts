@@ -1,5 +1,6 @@
 /**
- * The warnings of `bzzz status` about lines, slow hosts and members that misbehave.
+ * The network warnings of `bzzz status`: misbehaving members, slow handshakes, clock skew, relayed
+ * connections and high latency.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -11,7 +12,7 @@ import { shortNameOf } from './members/reference.ts';
 import type { PeerStatus } from './peer-status.ts';
 import type { Peering } from './peering/peering.ts';
 
-/** The parts of the network that this needs. */
+/** The parts of `Network` that the warnings use. */
 export interface Links {
   peers(): readonly Pick<PeerStatus, 'peerId' | 'connected' | 'lineMs' | 'clockErrorMs'>[];
   readonly offences: { list(): readonly Offender[] };
@@ -21,11 +22,11 @@ export interface Links {
 }
 
 /**
- * Round trip in ms from which a line counts as slow. A signature takes two, an election several.
+ * Warn from this round-trip time on. A signature takes two round trips, and an election several.
  */
 const SLOW_LINE_MS = 250;
 
-/** @returns one sentence for each warning, with a remedy. */
+/** Returns one sentence per warning, most with a remedy. */
 export function linkWarnings(network: Links): readonly string[] {
   const peers = network.peers();
   const names = network.names.list();

@@ -1,11 +1,12 @@
 /**
- * Asks members to dial this host afresh, which tells whether a firewall lets others in. A member
- * that is asked dials the asker's own announced addresses, and of these only the ones at the host
- * that its connection comes from: nobody can be made to dial another one.
+ * Reachability check in the style of libp2p's AutoNAT. This host asks a member to dial it back,
+ * which shows whether a firewall blocks inbound connections. The member dials only announced
+ * addresses whose IP matches the requester's connection, so it cannot be made to dial a third
+ * party.
  *
  * ```
- * request  {v}
- * answer   {dialled: {address, reach} | null}     null: no announced address is where it comes from
+ * request   {v}
+ * response  {dialled: {address, reach} | null}    null: no announced address has that IP
  * ```
  * @module
  */
@@ -28,9 +29,9 @@ export const answerSchema = wireObject({
 const MESSAGE_BYTES = 512;
 const DIAL_MS = 3_000;
 const ANSWER_MS = 5_000;
-/** A member that asks again within this time gets the same answer. */
+/** Repeated requests from a member within this time get the cached response. */
 const SAME_MS = 5_000;
-/** Addresses that one request has dialled. */
+/** The most addresses dialled for one request. */
 const ADDRESSES = 2;
 
 export interface DialBackDeps {
@@ -42,11 +43,11 @@ export interface DialBackDeps {
   };
   readonly clock: Clock;
   readonly log: Logger;
-  /** @default dial.ts */
+  /** Replaces the real dial in tests. */
   readonly dial?: typeof dial;
 }
 
-/** Dials for other members, and asks them to. */
+/** Client and server of the dial-back protocol. */
 export class DialBack {
   readonly #deps: DialBackDeps;
   readonly #answers = new Map<
@@ -62,7 +63,10 @@ export class DialBack {
     });
   }
 
-  /** Has a member dial this host. @returns null if it cannot, or does not answer. */
+  /**
+   * Asks a member to dial this host.
+   * @returns null if it cannot, or does not respond.
+   */
   async ask(peer: PeerId): Promise<Dialled | null> {
     const { network, log } = this.#deps;
     if (!network.tags.supports(peer, 'dial/1')) return null;
@@ -91,7 +95,7 @@ export class DialBack {
     const open = network.host.getConnections(peerIdFromString(peer));
     const hosts = new Set(open.filter((c) => c.direct).map((c) => hostOf(c.remoteAddr.toString())));
     const announced = network.announcer.latest(peer)?.announcement.addrs ?? [];
-    // The owner of a name can have it lead to any host.
+    // Skip DNS names, because their owner can point them at any host.
     const numeric = announced.filter((addr) => /^\/ip[46]\//.test(addr));
     const own = numeric.filter((addr) => hosts.has(hostOf(addr))).slice(0, ADDRESSES);
     return bestOf(await Promise.all(own.map((addr) => reach(addr, DIAL_MS))));

@@ -1,10 +1,10 @@
 /**
- * Dials an address as a stranger would, to see whether a bzzz daemon answers there. It says hello
- * in multistream-select, which every libp2p host answers before it knows who is there, and hangs
- * up. So it makes no connection that libp2p would count, and works with hosts of all versions.
+ * Probes whether a bzzz daemon listens at a TCP address. The probe exchanges the multistream-select
+ * header, which precedes authentication, and then disconnects. It therefore works with every
+ * release and never counts as a libp2p connection.
  *
- * A path that loses large packets lets the hello pass. So a list of protocols follows that no host
- * has: they fill a packet of 1,500 bytes, and each is answered with `na`.
+ * The header is small enough to pass a path MTU black hole. To detect one, the probe then proposes
+ * long unknown protocol names that fill a 1,500-byte packet, and waits for the rejection `na`.
  * @module
  */
 import { connect, isIP, type Socket } from 'node:net';
@@ -14,17 +14,17 @@ import { REACHES } from './types.ts';
 
 const HELLO = Buffer.from('\u0013/multistream/1.0.0\n');
 const NOT_KNOWN = Buffer.from('\u0003na\n');
-/** The longest names that multistream-select allows have 1,024 bytes; each has a length before. */
+/** multistream-select allows length-prefixed names of up to 1,024 bytes. */
 const NAME_BYTES = 1_000;
 const NAME = Buffer.concat([
   Buffer.from([(NAME_BYTES & 0x7f) | 0x80, NAME_BYTES >> 7]),
   Buffer.from(`/${'x'.repeat(NAME_BYTES - 2)}\n`),
 ]);
 const LARGE = Buffer.concat([NAME, NAME, NAME]);
-/** A daemon answers with fewer bytes. All of them are searched each time that more arrive. */
+/** A daemon sends less than this. The bound matters because each chunk rescans the buffer. */
 const ANSWER_BYTES = 4_096;
 
-/** Errors of a dial. All others, such as EHOSTUNREACH, mean that nothing answers. */
+/** Maps socket errors to results. Any other error, such as EHOSTUNREACH, counts as `silent`. */
 const ERRORS: Readonly<Record<string, Reach>> = {
   ECONNREFUSED: 'refused',
   ECONNRESET: 'foreign',
@@ -37,15 +37,15 @@ const ERRORS: Readonly<Record<string, Reach>> = {
   EAI_AGAIN: 'no-name',
 };
 
-/** @param addr a TCP multiaddr. @returns it as people write it: `10.0.0.1:4750`. */
+/** Formats a TCP multiaddr as `host:port`, such as `10.0.0.1:4750`. */
 export function hostPortOf(addr: string): string {
   const [, kind, host = '', , port = ''] = addr.split('/');
   return kind === 'ip6' ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
 /**
- * Dials a TCP multiaddr and gives up after `limitMs`; once more for half that time where the first
- * answer broke off, as that of a busy host does. Never throws.
+ * Probes a TCP multiaddr with a timeout of `limitMs`. If the peer accepts but then stalls, as a
+ * busy host may, retries once with half the timeout. Never throws.
  */
 export async function dial(addr: string, limitMs: number): Promise<Dialled> {
   const first = await dialOnce(addr, limitMs);
@@ -64,7 +64,7 @@ function dialOnce(addr: string, limitMs: number): Promise<Dialled> {
 function converse(socket: Socket, isName: boolean, limitMs: number): Promise<Reach> {
   return new Promise((done) => {
     let heard = Buffer.alloc(0);
-    // Name servers may be as silent as hosts.
+    // Until the lookup succeeds, a timeout means that DNS did not respond.
     let sofar: Reach = isName ? 'no-name' : 'silent';
     socket.on('lookup', (error) => {
       if (error === null) sofar = 'silent';
@@ -94,6 +94,6 @@ function converse(socket: Socket, isName: boolean, limitMs: number): Promise<Rea
   });
 }
 
-/** The best of several results; null if there is none. */
+/** The best result in the order of `REACHES`, or null if the list is empty. */
 export const bestOf = (all: readonly Dialled[]): Dialled | null =>
   [...all].sort((a, b) => REACHES.indexOf(a.reach) - REACHES.indexOf(b.reach))[0] ?? null;

@@ -1,24 +1,25 @@
 /**
- * What `bzzz doctor` knows, and what it says. Plain data: `host-facts.ts` and `node-facts.ts`
- * collect it, `diagnose.ts` judges it.
+ * The data model of `bzzz doctor`. It collects facts about the host, the daemon and the running
+ * node, and applies rules that turn the facts into findings. Facts travel over the control API as
+ * JSON, so their field names are fixed.
  * @module
  */
 import type { ErrorShape } from '../../base/errors.ts';
 import type { IgnorableWarning } from '../../config/rows-host.ts';
 
 /**
- * How a fresh dial of an address ended, best first.
+ * The possible results of probing an address, best first.
  *
- * | reach    | what happened                                                   |
- * | -------- | --------------------------------------------------------------- |
- * | open     | a bzzz daemon answers                                           |
- * | narrow   | it answers, but does not get large packets                      |
- * | mute     | something accepts the connection, and says nothing              |
- * | foreign  | another program answers                                         |
- * | refused  | the host answers, and nothing listens on the port               |
- * | silent   | nothing answers                                                 |
- * | no-route | this host has no way to the address                             |
- * | no-name  | the name has no address                                         |
+ * | Result | Meaning |
+ * | --- | --- |
+ * | open | A bzzz daemon responds. |
+ * | narrow | It responds, but large packets are lost. |
+ * | mute | The connection is accepted, but nothing is sent. |
+ * | foreign | A different program responds. |
+ * | refused | The host is up, but nothing listens on the port. |
+ * | silent | The connection attempt times out. |
+ * | no-route | This host has no route to the address. |
+ * | no-name | The DNS name does not resolve. |
  */
 export const REACHES = [
   ...(['open', 'narrow', 'mute', 'foreign'] as const),
@@ -26,41 +27,41 @@ export const REACHES = [
 ] as const;
 export type Reach = (typeof REACHES)[number];
 
-/** An address, such as `10.0.0.1:4750`, and how a dial of it ended. */
+/** The result of probing an address such as `10.0.0.1:4750`. */
 export interface Dialled {
   readonly address: string;
   readonly reach: Reach;
 }
 
-/** An address of a list of peers, and where it stands. */
+/** The result of probing a bootstrap peer, and where its address was configured. */
 export interface EntranceFacts extends Dialled {
   readonly from: 'settings' | 'invitation';
 }
 
-/** An interface other than loopback. */
+/** A non-loopback network interface. */
 export interface InterfaceFacts {
   readonly name: string;
   readonly isUp: boolean;
   readonly hasMulticast: boolean;
-  /** Without link-local ones, which lead nowhere by themselves. */
+  /** Excludes link-local addresses, which are not routable. */
   readonly addresses: readonly string[];
 }
 
-/** A socket that the settings ask for. */
+/** A configured listen address. */
 export interface ListenFacts {
-  /** Multiaddr. */
+  /** A multiaddr. */
   readonly address: string;
-  /** Whether no interface has the address. */
+  /** True if no interface has this address. */
   readonly isMissing: boolean;
-  /** The program that has the port; empty if its name cannot be known. */
+  /** The program that is using the port; empty if its name is unknown. */
   readonly takenBy?: string;
-  /** Another port of this address that nobody has. */
+  /** A free port on the same address, to suggest instead. */
   readonly freePort?: number;
 }
 
-/** What can be seen without a node. */
+/** Facts that can be collected without a running node. */
 export interface HostFacts {
-  /** Whether the package's service is the daemon in question. */
+  /** Whether the daemon under diagnosis is the packaged system service. */
   readonly isService: boolean;
   readonly dataDir: string;
   readonly disk: {
@@ -70,77 +71,77 @@ export interface HostFacts {
   readonly interfaces: readonly InterfaceFacts[];
   readonly mdns: {
     readonly isEnabled: boolean;
-    /** Why no interface can be used; undefined if one can. */
+    /** Why mDNS works on no interface; undefined if it works on at least one. */
     readonly trouble?: string;
   };
-  /** Empty while the daemon runs, which has them. */
+  /** Empty while the daemon is running, because it holds the ports itself. */
   readonly listen: readonly ListenFacts[];
   readonly entrances: readonly EntranceFacts[];
 }
 
-/** Why the daemon cannot be asked. */
+/** Why the daemon could not be queried. */
 export interface DaemonFacts {
   /**
-   * `none`: there is no socket; `stale`: an earlier daemon left it behind; `closed`: this user may
-   * not open it; `mute`: it is busy or too slow; `old`: it does not know the question.
+   * `none`: there is no socket. `stale`: a dead daemon left the socket behind. `closed`: this user
+   * lacks permission. `mute`: the daemon is busy or too slow. `old`: its release lacks the route.
    */
   readonly is: 'none' | 'stale' | 'closed' | 'mute' | 'old';
   readonly socket: string;
-  /** The group that may open the socket. */
+  /** The Unix group that may open the socket. */
   readonly group?: string;
-  /** A socket at which a daemon answers, though the settings name another one. */
+  /** A socket where a daemon does respond, although the settings name a different one. */
   readonly other?: string;
-  /** The limit that a `mute` daemon has reached, if that is known. */
+  /** The limit that a `mute` daemon has hit, if known. */
   readonly busy?: ErrorShape;
-  /** Whether there is a node to run. */
+  /** Whether the data directory contains a node. */
   readonly hasNode: boolean;
-  /** What keeps a daemon from starting, as its files are now. */
+  /** The error that would stop a daemon from starting now. */
   readonly obstacle?: ErrorShape;
   /** Why the last start failed. */
   readonly lastFailure?: ErrorShape & { readonly at: string };
 }
 
 export interface MemberFacts {
-  /** As commands take it. */
+  /** The name that identifies the member in commands. */
   readonly name: string;
-  /** What its operator calls it; several members may have one. */
+  /** The name that its operator chose, which need not be unique. */
   readonly givenName?: string;
   readonly peerId: string;
   readonly isVoter: boolean;
   readonly isConnected: boolean;
-  /** Whether all connections pass by way of a third member. */
+  /** Whether all connections to the member are relayed through a third member. */
   readonly isDetour: boolean;
   readonly rttMs: number | null;
   readonly version: string | null;
   /** How far its clock is ahead of this host's, in ms. */
   readonly aheadMs: number | null;
-  /** The best result of all its addresses; null if none is known. */
+  /** The best result of probing its addresses; null if none is known. */
   readonly there: Dialled | null;
-  /** How its own dial of this host ended; null if it cannot tell. */
+  /** The result of its dial-back to this host; null if unavailable. */
   readonly back: Dialled | null;
 }
 
-/** What a running node knows. */
+/** Facts reported by a running node. */
 export interface NodeFacts {
   readonly peerId: string;
   readonly givenName?: string;
   readonly version: string;
   readonly isVoter: boolean;
   readonly standing: 'member' | 'stranger' | 'removed';
-  /** Why the request to join was refused for good. */
+  /** Why the request to join was permanently refused. */
   readonly refusal?: ErrorShape;
-  /** Addresses to listen on that the host does not have yet. */
+  /** Configured listen addresses that no interface has yet. */
   readonly missingAddresses: readonly string[];
-  /** Peer ids that two processes use. */
+  /** Peer ids that are in use by two processes. */
   readonly copies: readonly string[];
-  /** Why the store takes no writes, or takes too long. */
+  /** Why the store rejects writes. `slowDisk` says why they are slow. */
   readonly disk?: string;
   readonly slowDisk?: string;
-  /** Why the election ended on this host, until the next start. */
+  /** Why elections are halted on this host until its next restart. */
   readonly electionStop?: string;
   readonly members: readonly MemberFacts[];
   readonly risks: readonly Risk[];
-  /** Other warnings of `bzzz status`, each with what helps at its end. */
+  /** The remaining warnings of `bzzz status`, each ending in a remedy. */
   readonly warnings?: readonly string[];
 }
 
@@ -150,33 +151,33 @@ export interface Facts {
   readonly node?: NodeFacts;
 }
 
-/** `error`: the host cannot do its part; `warning`: it can, and somebody should act. */
+/** `error`: the host cannot do its job. `warning`: it can, but an operator should act. */
 export const LEVELS = ['error', 'warning'] as const;
 type Level = (typeof LEVELS)[number];
 
-/** One sentence, and what to type or do about it. */
+/** A one-sentence problem description and its remedy. */
 export interface Advice {
   readonly text: string;
   readonly remedy: string;
 }
 
-/** A risk that `bzzz status` reports too; see ../risks.ts. */
+/** A risk that both `bzzz doctor` and `bzzz status` report. */
 export interface Risk extends Advice {
-  /** The id of its finding. */
+  /** The id of the corresponding finding. */
   readonly id: 'member-away' | 'key-cannot-sign' | 'key-no-spare' | 'restored' | IgnorableWarning;
 }
 
 export interface Finding extends Advice {
-  /** From the table in docs/doctor.md; programs may rely on it. */
+  /** A stable id that scripts may rely on. docs/doctor.md lists them. */
   readonly id: string;
   readonly level: Level;
 }
 
-/** A cause that can be found. */
+/** Detects one kind of problem. */
 export interface Rule {
   readonly id: string;
   readonly level: Level;
-  /** Findings that are left out beside this one, as they follow from it. */
+  /** Ids of findings that are symptoms of this one, and are hidden when it is reported. */
   readonly explains?: readonly string[];
   readonly find: (facts: Facts) => readonly Advice[];
 }

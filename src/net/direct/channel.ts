@@ -1,11 +1,12 @@
 /**
- * The channel to one member: sends messages and requests, and passes received ones to their
- * handlers. `direct.ts` creates one for each member. A message must reach its handler once, however
- * often its stream breaks (session.ts).
+ * A reliable message channel to one member, on top of libp2p streams that may break. It sends
+ * messages and requests, reopens lost streams with exponential back-off, and dispatches received
+ * frames to handlers. `DirectSession` does the numbering and deduplication that give exactly-once
+ * delivery.
  *
- * Both sides may open a stream. Each side reads from all of them and writes to one: the latest that
- * the smaller peer id opened, or else any. So no agreement is needed. The larger id closes its own
- * stream as soon as it has the other's.
+ * Either side may open a stream, and both read from all streams. Each writes to the newest stream
+ * opened by the smaller peer id, or to any stream if there is none, so they need not negotiate. The
+ * larger id closes its own stream once it has the other's.
  * @module
  */
 import type { Stream } from '@libp2p/interface';
@@ -22,7 +23,7 @@ import { DirectNotes } from './notes.ts';
 import { DirectSession, type Run, type SessionOptions } from './session.ts';
 import { type DataFrame, type Frame, type Hello, type Payload, sizeOf } from './wire.ts';
 
-/** Counts of lost, repeated and refused frames over all peers. */
+/** Frame and stream statistics, summed over all peers. */
 export interface DirectCounters {
   dropped: number;
   expired: number;
@@ -32,9 +33,9 @@ export interface DirectCounters {
   faults: number;
   /** Streams closed because their messages came faster than they were handled. */
   overloads: number;
-  /** Notes dropped because no stream could take them. */
+  /** Outgoing notes dropped because no stream was writable. */
   lostNotes: number;
-  /** Received notes without a handler, or whose handler failed. */
+  /** Received notes that had no handler, or whose handler failed. */
   idleNotes: number;
 }
 
@@ -45,7 +46,7 @@ export interface ChannelOptions {
   readonly session: SessionOptions;
   readonly inbox: InboxOptions;
   readonly link: LinkOptions;
-  /** Shortest and longest pause before a lost stream is opened again. */
+  /** Minimum and maximum delay before a lost stream is reopened. */
   readonly reopenMs: readonly [number, number];
 }
 
@@ -57,7 +58,7 @@ export interface ChannelDeps extends HandlerCallsDeps {
   readonly open: () => Promise<Stream>;
   readonly up: (live: boolean) => void;
   readonly anomaly: (kind: 'two-runs' | 'boot-not-higher') => void;
-  /** Called when the peer broke the protocol of a stream. */
+  /** Called when the peer violates the stream protocol. */
   readonly broke: (reason: BzzzError) => void;
 }
 
@@ -66,17 +67,17 @@ interface Call {
   readonly finish: (result: Uint8Array | BzzzError) => void;
 }
 
-/** A stream that was open this long resets the back-off. */
+/** A stream that stayed open this long resets the back-off. */
 const STEADY_MS = 2_000;
-/** Time that the larger id leaves the smaller one to open the first stream. */
+/** The larger peer id waits this long for the smaller one to open the first stream. */
 const YIELD_MS = 300;
-/** Streams that may be open at once. */
+/** The most streams open at once. */
 const LINKS = 4;
-/** Longest delay of an acknowledgement, which travels with another frame if there is one. */
+/** Delayed ack: how long an acknowledgement waits for another frame to piggyback on. */
 const ACK_MS = 40;
-/** Received frames after which it is sent at once, so that the sender's queue does not fill up. */
+/** Acknowledge at once after this many frames, so that the sender's queue does not fill up. */
 const ACK_FRAMES = 32;
-/** Frames of up to this total size are written together. */
+/** Frames are batched into writes of about this size. */
 const WRITE_BYTES = 32_768;
 
 const tooMany = (what: string): BzzzError =>
@@ -85,7 +86,7 @@ const tooMany = (what: string): BzzzError =>
     hint: 'nothing to do: what did not arrive is sent again',
   });
 
-/** It exists as long as the peer is a member. */
+/** A channel lives for as long as its peer is a member, across reconnections. */
 export class DirectChannel {
   readonly #options: ChannelOptions;
   readonly #deps: ChannelDeps;
@@ -95,11 +96,11 @@ export class DirectChannel {
   readonly #notes: DirectNotes;
   readonly #links = new Set<DirectLink>();
   readonly #born = new Map<DirectLink, number>();
-  /** Number of unacknowledged received frames of each link. */
+  /** Per link, the number of received frames not yet acknowledged. */
   readonly #owed = new Map<DirectLink, number>();
   #ackTimer: Cancel | undefined;
   #pumping = false;
-  /** Sent frames that are not acknowledged, by sequence number. */
+  /** Sent frames awaiting acknowledgement, by sequence number. */
   readonly #waiting = new Map<number, { cancel: Cancel; settle: (error?: BzzzError) => void }>();
   readonly #calls = new Map<number, Call>();
   #current: DirectLink | undefined;
@@ -131,7 +132,7 @@ export class DirectChannel {
     return this.#current !== undefined;
   }
 
-  /** Notes that a connection to the member exists, or that the last one closed. */
+  /** Call when the first connection to the member opens or the last one closes. */
   connection(present: boolean): void {
     this.#present = present;
     this.#failures = 0;
@@ -139,7 +140,7 @@ export class DirectChannel {
     else this.#cancelRetry();
   }
 
-  /** Uses a stream that either side opened. */
+  /** Takes over a stream that either side opened. */
   adopt(stream: Stream, opener: 'self' | 'peer'): void {
     if (this.#closed !== undefined || this.#links.size >= LINKS) {
       stream.abort(this.#closed ?? tooMany(`streams to ${this.#options.peer}`));
@@ -160,12 +161,15 @@ export class DirectChannel {
     link.begin();
   }
 
-  /** Resets all streams. They are opened again automatically. */
+  /** Resets all streams. They reopen automatically. */
   reset(reason: BzzzError): void {
     for (const link of [...this.#links]) link.abort(reason);
   }
 
-  /** @returns false when the note was dropped. */
+  /**
+   * Sends a best-effort message.
+   * @returns false if it was dropped.
+   */
   note(topic: string, body: Uint8Array): boolean {
     const written = this.#current?.note({ kind: 'note', topic, body }) ?? false;
     if (!written) this.#deps.counters.lostNotes++;
@@ -196,7 +200,7 @@ export class DirectChannel {
       };
       const call: Call = { accepted: false, finish };
       this.#calls.set(id, call);
-      // One millisecond less, to distinguish "never arrived" from "never answered".
+      // Expire 1 ms before the request does, to tell "not delivered" from "no response".
       this.#enqueue(payload, timeoutMs - 1, (error) => {
         if (error === undefined) call.accepted = true;
         else finish(error);
@@ -204,7 +208,7 @@ export class DirectChannel {
     });
   }
 
-  /** Closes all streams. All waiting calls fail with `reason`. */
+  /** Closes all streams and fails all pending calls with `reason`. */
   close(reason: BzzzError): void {
     this.#closed = reason;
     this.#cancelRetry();
@@ -246,9 +250,9 @@ export class DirectChannel {
   }
 
   /**
-   * Writes at the end of this turn of the event loop, together with all other frames that it sends.
-   * Promises settle first, so a write to the disk that belongs to a message is under way before the
-   * message costs time.
+   * Defers the write to the end of this event-loop turn, to batch frames. Pending promise callbacks
+   * run first, so a disk write that accompanies a message starts before the cost of sending is
+   * paid.
    */
   #pumpSoon(): void {
     if (this.#pumping) return;
@@ -325,7 +329,7 @@ export class DirectChannel {
     link.abort(tooMany(`${what} of ${peer}`));
   }
 
-  /** Acknowledges received frames with the next frame to the peer, or alone a little later. */
+  /** Schedules an acknowledgement: with the next outgoing frame, or alone after `ACK_MS`. */
   #owe(link: DirectLink, frames: number): void {
     // A handler may have closed the link.
     if (!this.#links.has(link)) return;
@@ -340,18 +344,21 @@ export class DirectChannel {
     for (const link of [...this.#owed.keys()]) this.#acknowledge(link);
   }
 
-  /** A full link acknowledges when it has drained. */
+  /** If the link's buffer is full, the acknowledgement is sent when it drains. */
   #acknowledge(link: DirectLink): void {
     if (link.writable) link.write(...this.#takeAck(link));
   }
 
-  /** @returns the acknowledgement that is due on a link, if there is one. */
+  /** Returns the link's pending acknowledgement, if any, and marks it as sent. */
   #takeAck(link: DirectLink): readonly Frame[] {
     const seq = link.instance === undefined ? 0 : this.#session.received(link.instance);
     return this.#owed.delete(link) && seq > 0 ? [{ kind: 'ack', seq }] : [];
   }
 
-  /** Passes a frame on. @returns false when too many of the peer's messages are waiting. */
+  /**
+   * Delivers a frame.
+   * @returns false if the peer's inbox is full.
+   */
   #take(frame: DataFrame): boolean {
     const size = sizeOf(frame);
     if (frame.kind === 'msg') {
@@ -365,7 +372,7 @@ export class DirectChannel {
     return true;
   }
 
-  /** If the answer cannot be sent, the asker's request times out; #enqueue counts it. */
+  /** If the response cannot be queued, it is counted as dropped and the request times out. */
   async #answer(request: Request): Promise<void> {
     const payload = await this.#handlers.answer(request);
     this.#enqueue(payload, LIMITS.directTtlMs, () => undefined);
@@ -386,7 +393,7 @@ export class DirectChannel {
   }
 
   /**
-   * The peer restarted: closes streams to its former run, and fails calls that this run accepted.
+   * Handles a peer restart: aborts streams to the old process and fails the calls it had accepted.
    */
   #restarted(instance: Uint8Array): void {
     for (const other of [...this.#links]) {

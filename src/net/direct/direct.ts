@@ -1,7 +1,7 @@
 /**
- * Implements the port {@link Direct}, over which members send each other messages, requests and
- * notes. It has one channel for each member, whose stream stays open. Nothing is ever sent to a
- * host that is not a member.
+ * Point-to-point messaging between members (the {@link Direct} port), over one long-lived libp2p
+ * stream per member. It offers reliable messages, request/response calls, and notes, which are
+ * small best-effort messages. Nothing is ever sent to a non-member.
  * @module
  */
 import type { Connection, PeerId as LibPeerId, Stream } from '@libp2p/interface';
@@ -30,7 +30,7 @@ import { DirectChannel, type DirectCounters } from './channel.ts';
 import type { Run } from './session.ts';
 import { traceFrame } from './trace.ts';
 
-/** The times are explained in link.ts, inbox.ts and channel.ts. */
+/** For the optional timings, see `LinkOptions`, `InboxOptions` and `ChannelOptions`. */
 export interface DirectOptions {
   readonly self: PeerId;
   readonly run: Run;
@@ -57,7 +57,7 @@ export interface DirectDeps {
   readonly gate: Gate;
   readonly clock: Clock;
   readonly log: Logger;
-  /** By the roster, whether the peer is connected or not. */
+  /** Membership according to the roster, whether or not the peer is connected. */
   readonly isMember: (peer: PeerId) => boolean;
   readonly anomaly: (peer: PeerId, kind: 'two-runs' | 'boot-not-higher') => void;
   readonly offences: Pick<Offences, 'broke' | 'refused'>;
@@ -68,7 +68,7 @@ const QUEUE_BYTES = 16 * 1_048_576;
 const OPEN_MS = 3_000;
 const STREAMS = 4;
 
-/** Register handlers before `start`: messages of unknown topics are refused. */
+/** Register handlers before `start`, because messages for unknown topics are rejected. */
 export class DirectService implements Direct {
   readonly #options: DirectOptions;
   readonly #deps: DirectDeps;
@@ -112,7 +112,7 @@ export class DirectService implements Direct {
     gate.topology(listener, true);
   }
 
-  /** Calls that wait for a peer fail with PEER_UNREACHABLE. */
+  /** Pending calls fail with PEER_UNREACHABLE. */
   async stop(): Promise<void> {
     this.#stopped = true;
     const reason = stopping();
@@ -130,7 +130,7 @@ export class DirectService implements Direct {
     }
   }
 
-  /** Resets the streams to a peer. Unacknowledged messages are sent again on new ones. */
+  /** Resets the streams to a peer. Unacknowledged messages are retransmitted on new streams. */
   reset(peer: PeerId, reason: BzzzError): void {
     this.#channels.get(peer)?.reset(reason);
   }
@@ -173,7 +173,7 @@ export class DirectService implements Direct {
     if (body.length > LIMITS.noteBytes) {
       throw tooLong(topic, body, LIMITS.noteBytes);
     }
-    // Members without a channel have not been connected yet.
+    // A member has no channel until it first connects.
     const channel = this.#deps.isMember(to) ? this.#channels.get(to) : undefined;
     if (channel !== undefined) return channel.note(topic, body);
     this.counters.lostNotes++;
@@ -252,7 +252,7 @@ export class DirectService implements Direct {
     const connections = this.#deps.host
       .getConnections(peerIdFromString(peer))
       .filter((connection) => connection.status === 'open');
-    // Peering closes one of two connections and keeps the one that the smaller id dialled.
+    // Of two connections, peering keeps the one that the smaller id dialled, so prefer that one.
     const kept = this.#options.self < peer ? 'outbound' : 'inbound';
     const open = connections.find((c) => c.direction === kept) ?? connections[0];
     if (open === undefined) throw new BzzzError('PEER_UNREACHABLE', `no connection to ${peer}`);

@@ -1,7 +1,7 @@
 /**
- * Calls the handlers for one member's messages and requests. A message that is invalid whatever
- * this node's state is, such as one of an unknown topic, counts as an offence of the member. A
- * handler's error must never end the stream or the process.
+ * Runs the handlers for one member's messages and requests, and contains their errors so that they
+ * never end the stream or the process. A message that is invalid regardless of this node's state,
+ * such as one with an unknown topic, counts as a protocol violation by the sender.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -14,7 +14,7 @@ import type { Payload } from './wire.ts';
 export interface HandlerCallsDeps {
   readonly log: Logger;
   readonly handlers: ReadonlyMap<string, DirectHandler>;
-  /** Counts an invalid message against the peer. */
+  /** Records an invalid message against the peer. */
   readonly refused: (reason: BzzzError) => void;
   readonly dispatcher: PeerDispatcher;
 }
@@ -24,12 +24,12 @@ interface Message {
   readonly body: Uint8Array;
 }
 
-/** A message whose sender waits for the answer. */
+/** A message that expects a response. */
 export interface Request extends Message {
   readonly id: number;
 }
 
-/** The promises of `handle` and `answer` never reject. */
+/** `handle` and `respond` never reject. */
 export class HandlerCalls {
   readonly #peer: PeerId;
   readonly #deps: HandlerCallsDeps;
@@ -43,11 +43,12 @@ export class HandlerCalls {
     try {
       await this.#run(received);
     } catch (thrown) {
-      // The sender gets no answer, so the error is only logged here.
+      // One-way messages have no response, so the error can only be logged.
       const error = toBzzzError(thrown);
       const { code, message, hint } = error;
       const fields = { peer: this.#peer, topic: received.topic, code, message };
-      // A restored voter, or a host with the election off, has no handlers for the leader's topics.
+      // A restored voter, or a host with elections disabled, has no handlers for the leader's
+      // topics.
       if (isTopic(received.topic) && !this.#deps.handlers.has(received.topic)) {
         this.#deps.log.debug(fields, 'ignored a message for a service that is off');
       } else this.#deps.log.warn({ ...fields, hint }, 'a request of another host was refused');
@@ -66,7 +67,7 @@ export class HandlerCalls {
     }
   }
 
-  /** Handles a note whose topic has no handler. */
+  /** Reports a note whose topic has no handler. */
   idle(topic: string): void {
     this.#judge(topic, noTopic(topic));
   }
@@ -80,7 +81,7 @@ export class HandlerCalls {
   }
 
   #judge(topic: string, error: BzzzError): void {
-    // A known topic may have no handler here, for example on a host whose election is off.
+    // A known topic without a handler is no violation: the service may be disabled on this host.
     if (!isTopic(topic) || isBadMessage(error)) this.#deps.refused(error);
   }
 }
@@ -88,7 +89,7 @@ export class HandlerCalls {
 const noTopic = (topic: string): BzzzError =>
   new BzzzError('NOT_SUPPORTED', `the host that was asked knows no messages "${topic}"`);
 
-/** Converts an error to plain JSON, because its details may contain any value. */
+/** Round-trips the error through JSON, because its details may contain unencodable values. */
 function shapeOf(error: BzzzError): ReturnType<BzzzError['toShape']> {
   return JSON.parse(JSON.stringify(error.toShape()));
 }

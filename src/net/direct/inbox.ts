@@ -1,16 +1,15 @@
 /**
- * Schedules the handlers for one peer's messages. Messages of one topic are handled in order;
- * different topics and all requests run concurrently. A slow handler must not delay other topics,
- * and the number and size of waiting messages are limited.
+ * A bounded inbox for one peer's messages. Messages on the same topic are handled in order, while
+ * different topics and all requests run concurrently, so a slow handler cannot block other topics.
  * @module
  */
 import type { Clock } from '../../base/ports.ts';
 
 export interface InboxOptions {
-  /** Messages that may wait or be in work. */
+  /** The most messages that may be queued or running. */
   readonly items: number;
   readonly bytes: number;
-  /** If a handler takes longer, the next message of its topic begins all the same. */
+  /** If a handler runs longer than this, the next message on its topic starts anyway. */
   readonly slowMs: number;
 }
 
@@ -24,7 +23,7 @@ interface Job {
   readonly run: () => Promise<void>;
 }
 
-/** The promise of `run` must not reject: the caller handles errors. */
+/** The `run` callbacks must not reject: the caller handles errors. */
 export class DirectInbox {
   readonly #options: InboxOptions;
   readonly #deps: InboxDeps;
@@ -37,7 +36,10 @@ export class DirectInbox {
     this.#deps = deps;
   }
 
-  /** Runs after the earlier messages of the topic. @returns false when there is no room. */
+  /**
+   * Queues `run` behind earlier messages on the topic.
+   * @returns false if the inbox is full.
+   */
   ordered(topic: string, size: number, run: () => Promise<void>): boolean {
     if (!this.#enter(size)) return false;
     const queue = this.#topics.get(topic);
@@ -50,7 +52,10 @@ export class DirectInbox {
     return true;
   }
 
-  /** Runs at once. @returns false when there is no room. */
+  /**
+   * Starts `run` at once.
+   * @returns false if the inbox is full.
+   */
   concurrent(size: number, run: () => Promise<void>): boolean {
     if (!this.#enter(size)) return false;
     void run().finally(() => this.#leave(size));

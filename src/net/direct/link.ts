@@ -1,6 +1,7 @@
 /**
- * One stream of a channel: exchanges hellos, then reads and writes frames. `channel.ts` creates it.
- * A peer must not be able to hold memory by sending incomplete frames or by not reading.
+ * A link is one libp2p stream of the message channel to a member. Both sides send a hello frame,
+ * then exchange length-prefixed frames. Timeouts stop a peer from pinning memory by sending partial
+ * frames or by not reading.
  * @module
  */
 import type { Stream } from '@libp2p/interface';
@@ -11,20 +12,21 @@ import { encodeFrame, FrameDecoder } from '../wire/frames.ts';
 import { decodeDirectFrame, encodeDirectFrame, type Frame, type Hello, type Note } from './wire.ts';
 
 export interface LinkOptions {
-  /** Time for the peer's first frame. */
+  /** Timeout for the peer's hello. */
   readonly helloMs: number;
-  /**
-   * Time for the rest of a frame that has begun, and for the peer to read again when it is full.
-   */
+  /** Timeout for the rest of a partial frame, and for a full send buffer to drain. */
   readonly frameMs: number;
 }
 
 interface LinkEvents {
   greeted(link: DirectLink, hello: Hello): void;
-  /** Called with all frames that one received chunk completes. */
+  /** Called with all the frames that a received chunk completes. */
   frames(link: DirectLink, frames: readonly Frame[]): void;
   drained(link: DirectLink): void;
-  /** Called once. @param fault how the peer broke the protocol, if it did. */
+  /**
+   * Called once.
+   * @param fault the peer's protocol violation, if that is why the link closed.
+   */
   closed(link: DirectLink, fault: BzzzError | undefined): void;
 }
 
@@ -35,12 +37,12 @@ export interface LinkDeps {
 }
 
 /**
- * Notes that may be written although the stream's buffer is full. Otherwise large messages, which
- * fill the buffer again whenever it drains, would keep out heartbeats for ever.
+ * How many notes (best-effort messages) may be written while the send buffer is full. Without this
+ * allowance, large messages could keep the buffer full and starve heartbeats.
  */
 const NOTES_BEHIND = 16;
 
-/** States: greeting (hello sent, none received) -> live -> closed. */
+/** States: greeting (hello sent, none received), then live, then closed. */
 export class DirectLink {
   readonly opener: 'self' | 'peer';
   readonly #stream: Stream;
@@ -61,7 +63,9 @@ export class DirectLink {
     this.#deps = deps;
   }
 
-  /** Begins to use the stream. Not in the constructor, because events may come at once. */
+  /**
+   * Attaches to the stream. This is separate from the constructor because events may fire at once.
+   */
   begin(): void {
     const stream = this.#stream;
     this.#expect(this.#options.helloMs, 'no hello');
@@ -82,22 +86,25 @@ export class DirectLink {
     return this.#state === 'live';
   }
 
-  /** Whether frames can be written now: the link is live and its buffer is not full. */
+  /** Whether the link is live and its send buffer has space. */
   get writable(): boolean {
     return this.#state === 'live' && !this.#full;
   }
 
-  /** The peer's run; undefined until its hello has arrived. */
+  /** The id of the peer's process; undefined until its hello arrives. */
   get instance(): Uint8Array | undefined {
     return this.#instance;
   }
 
-  /** Writes all frames in one write, which is most of the cost of a small frame. */
+  /** Sends the frames in a single write, because the write dominates the cost of small frames. */
   write(...frames: readonly Frame[]): void {
     if (this.#state === 'live' && frames.length > 0) this.#put(...frames);
   }
 
-  /** @returns false when the note was dropped. */
+  /**
+   * Sends a best-effort message.
+   * @returns false if it was dropped.
+   */
   note(note: Note): boolean {
     if (this.#state !== 'live') return false;
     if (this.#full && this.#notesBehind++ >= NOTES_BEHIND) return false;
@@ -105,7 +112,7 @@ export class DirectLink {
     return this.live;
   }
 
-  /** Closes the stream. Unacknowledged frames are repeated on the next one. */
+  /** Closes the stream gracefully. Unacknowledged frames are retransmitted on the next one. */
   close(): void {
     if (this.#state === 'closed') return;
     this.#end(undefined);
@@ -129,7 +136,7 @@ export class DirectLink {
       this.#full = !this.#stream.send(one);
       if (this.#full) this.#stalls();
     } catch {
-      // The stream has closed; its close event may still come, or came before `begin`.
+      // The stream is closed. Its close event is still to come, or fired before `start`.
       this.#end(undefined);
     }
   }
@@ -168,7 +175,7 @@ export class DirectLink {
     });
   }
 
-  /** Resets the stream if the peer does not read: its buffer would stay in memory for ever. */
+  /** Resets the stream if the peer stops reading, which would otherwise pin the buffer forever. */
   #stalls(): void {
     this.#stall ??= this.#deps.clock.after(this.#options.frameMs, () => {
       const ms = this.#options.frameMs;

@@ -1,7 +1,7 @@
 /**
- * Passes a peer's notes to their handlers at once, up to a rate. Even heartbeats at the shortest
- * interval stay far below the rate, so a peer that exceeds it is broken or hostile, and its channel
- * closes the stream.
+ * Delivers one peer's notes (small best-effort messages such as heartbeats) to their handlers,
+ * synchronously and subject to a rate limit. Even the fastest heartbeats stay far below the limit,
+ * so a peer that exceeds it is faulty or hostile, and the channel closes its stream.
  * @module
  */
 
@@ -32,8 +32,9 @@ export class DirectNotes {
   }
 
   /**
-   * @returns false when the peer exceeds the rate.
-   * @throws BAD_MESSAGE for a note above its size limit, or from the handler.
+   * Delivers a note.
+   * @returns false if the peer exceeds the rate limit.
+   * @throws BAD_MESSAGE if the note is too large or its handler rejects it as malformed.
    */
   take({ topic, body }: Note): boolean {
     if (!this.#deps.dispatcher.admit(this.#peer, topic, body)) return false;

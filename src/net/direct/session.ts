@@ -1,14 +1,14 @@
 /**
- * The delivery protocol of a channel: each message reaches its handler exactly once, although
- * streams break and are replaced. Pure; `channel.ts` does the I/O.
+ * Exactly-once delivery to one peer over streams that break and are replaced, using sequence
+ * numbers, cumulative acknowledgements and retransmission. Pure: the channel does the I/O.
  *
  * - The sender numbers its frames consecutively and keeps them until they are acknowledged. On a
- *   new stream it first repeats all unacknowledged frames, in order.
- * - The receiver remembers the highest number delivered from each run of the sender. A frame is new
- *   if its number is higher. That suffices, because numbers rise on every stream. A gap is a frame
- *   that its sender gave up. Acknowledgements are cumulative.
+ *   new stream it first retransmits all unacknowledged frames, in order.
+ * - The receiver remembers the highest number delivered from each run (process lifetime) of the
+ *   sender, and accepts only higher numbers. This is enough because numbers increase on every
+ *   stream. A gap means that the sender let a frame expire.
  *
- * If the receiver restarts, its new process may get a message that the old one has handled already.
+ * The state is in memory, so a receiver that restarts may see a message a second time.
  * @module
  */
 import { toHex } from '../../base/bytes.ts';
@@ -16,25 +16,25 @@ import { BzzzError } from '../../base/errors.ts';
 import type { DataFrame, Hello, Payload } from './wire.ts';
 import { sizeOf } from './wire.ts';
 
-/** One run of a daemon: the durable boot counter and 16 random bytes. */
+/** Identifies one run of a daemon by its durable boot counter and 16 random bytes. */
 export interface Run {
   readonly boot: number;
   readonly instance: Uint8Array;
 }
 
-/** Limits of the outbox. */
+/** Capacity of the outbox. */
 export interface SessionOptions {
   readonly frames: number;
   readonly bytes: number;
 }
 
-/** The result of a peer's hello. */
+/** What a peer's hello revealed. */
 export interface Greeted {
-  /** Numbers of frames that it acknowledges. */
+  /** Sequence numbers that the hello acknowledged. */
   readonly acked: readonly number[];
-  /** Whether the peer restarted: its former run will answer no request any more. */
+  /** Whether the peer restarted. If so, requests to its previous run will never get a response. */
   readonly restarted: boolean;
-  /** A sign that two processes, or an old copy of the data directory, use the peer's identity. */
+  /** Evidence that two processes share the peer's identity, or that its data was rolled back. */
   readonly anomaly?: 'two-runs' | 'boot-not-higher';
 }
 
@@ -43,21 +43,21 @@ interface Waiting {
   readonly size: number;
 }
 
-/** Runs of the peer whose last number is remembered. */
+/** How many runs of the peer to track. */
 const RUNS = 4;
 
-/** The state of the protocol towards one peer. */
+/** The delivery state for one peer, in both directions. */
 export class DirectSession {
   readonly #self: Run;
   readonly #options: SessionOptions;
   #outbox: Waiting[] = [];
   #bytes = 0;
   #nextSeq = 1;
-  /** Number of entries of the outbox that were written to the current stream. */
+  /** How many outbox entries have been written to the current stream. */
   #written = 0;
-  /** Highest number ever written to a stream; a higher acknowledgement is false. */
+  /** The highest sequence number ever sent. An acknowledgement above it is invalid. */
   #highest = 0;
-  /** Last number delivered from each run of the peer, oldest run first. */
+  /** The last sequence number delivered from each run of the peer, oldest run first. */
   readonly #delivered = new Map<string, number>();
   #peer: { readonly boot: number; readonly instance: Uint8Array } | undefined;
 
@@ -71,7 +71,7 @@ export class DirectSession {
     return this.#outbox.length;
   }
 
-  /** This node's hello, the first frame on every stream. */
+  /** Builds this node's hello, the first frame on every stream. */
   greeting(): Hello {
     const peer = this.#peer;
     const got =
@@ -81,7 +81,7 @@ export class DirectSession {
     return { kind: 'hello', v: 1, boot: this.#self.boot, instance: this.#self.instance, got };
   }
 
-  /** Takes the peer's hello. */
+  /** Processes the peer's hello. */
   greeted(hello: Hello): Greeted {
     const id = toHex(hello.instance);
     const former = this.#peer;
@@ -101,7 +101,10 @@ export class DirectSession {
     return { acked, restarted: true };
   }
 
-  /** @returns the number, or undefined when the outbox is full. */
+  /**
+   * Adds a payload to the outbox.
+   * @returns its sequence number, or undefined if the outbox is full.
+   */
   enqueue(payload: Payload): number | undefined {
     const size = sizeOf(payload);
     if (this.#outbox.length >= this.#options.frames) return undefined;
@@ -113,8 +116,8 @@ export class DirectSession {
   }
 
   /**
-   * Starts again for a new current stream.
-   * @returns the number of frames that will be repeated.
+   * Restarts transmission from the first unacknowledged frame, for a new stream.
+   * @returns the number of frames that will be retransmitted.
    */
   rewind(): number {
     const again = this.#written;
@@ -122,7 +125,7 @@ export class DirectSession {
     return again;
   }
 
-  /** @returns the next frame for the current stream, if there is one; the caller must write it. */
+  /** Returns the next frame to send and marks it as written, so the caller must write it. */
   next(): DataFrame | undefined {
     const entry = this.#outbox[this.#written];
     if (entry === undefined) return undefined;
@@ -133,8 +136,8 @@ export class DirectSession {
 
   /**
    * Removes all frames up to `seq` from the outbox.
-   * @returns their numbers.
-   * @throws BAD_MESSAGE for a number that was never sent.
+   * @returns their sequence numbers.
+   * @throws BAD_MESSAGE if `seq` was never sent.
    */
   acknowledge(seq: number): readonly number[] {
     if (seq > this.#highest) {
@@ -151,7 +154,10 @@ export class DirectSession {
     return acked;
   }
 
-  /** Gives up a frame. @returns false when it was acknowledged already. */
+  /**
+   * Abandons a frame.
+   * @returns false if it was already acknowledged.
+   */
   drop(seq: number): boolean {
     const at = this.#outbox.findIndex((entry) => entry.frame.seq === seq);
     const [gone] = at < 0 ? [] : this.#outbox.splice(at, 1);
@@ -161,17 +167,17 @@ export class DirectSession {
     return true;
   }
 
-  /** Whether a frame of this run of the peer was not delivered yet. */
+  /** Whether a frame from this run of the peer has yet to be delivered. */
   isNew(instance: Uint8Array, seq: number): boolean {
     return seq > (this.#delivered.get(toHex(instance)) ?? 0);
   }
 
-  /** Notes that a frame was delivered. */
+  /** Records that a frame was delivered. */
   delivered(instance: Uint8Array, seq: number): void {
     this.#delivered.set(toHex(instance), seq);
   }
 
-  /** The number to acknowledge to this run of the peer; 0 for none. */
+  /** The sequence number to acknowledge to this run of the peer, or 0 if there is none. */
   received(instance: Uint8Array): number {
     return this.#delivered.get(toHex(instance)) ?? 0;
   }

@@ -1,6 +1,7 @@
 /**
- * The frames of a direct stream. All but `hello`, `ack` and `note` have a sequence number. Every
- * received frame must pass `decodeDirectFrame`.
+ * The wire format of the direct message stream between two members. All frames except `hello`,
+ * `ack` and `note` carry a sequence number. Every received frame must go through
+ * `decodeDirectFrame`.
  * @module
  */
 import { z } from 'zod';
@@ -8,9 +9,9 @@ import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import type { ErrorShape } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 
-/** Such as `announce/sync`. */
+/** For example `announce/sync`. */
 const topic = z.string().min(1).max(64);
-/** A view into the decoded frame, which is a copy of the received bytes already. */
+/** Not copied: it is a view into the decoded frame, which is already a private copy. */
 const body = z.instanceof(Uint8Array);
 const seq = z.int().min(1);
 const instance = field.bytes(16);
@@ -18,11 +19,11 @@ const instance = field.bytes(16);
 const helloSchema = wireObject({
   kind: z.literal('hello'),
   v: z.literal(1),
-  /** Durable boot counter of the sender. */
+  /** The sender's durable boot counter. */
   boot: field.uint,
-  /** Random per run: tells two processes with one identity apart. */
+  /** Random id of the sender's process. Distinguishes two processes that share an identity. */
   instance,
-  /** Acknowledges the last sequence number that arrived from this run of the reader. */
+  /** Acknowledges the last sequence number received from the given process of the recipient. */
   got: wireObject({ instance, seq: field.uint }).nullable(),
 });
 
@@ -48,7 +49,7 @@ const frameSchema = z.discriminatedUnion('kind', [
   wireObject({ kind: z.literal('error'), seq, id: field.uint, error: errorSchema }),
 ]);
 
-/** The first frame on a stream, from both sides. */
+/** The first frame that each side sends on a stream. */
 export interface Hello {
   readonly kind: 'hello';
   readonly v: 1;
@@ -57,7 +58,7 @@ export interface Hello {
   readonly got: { readonly instance: Uint8Array; readonly seq: number } | null;
 }
 
-/** The content of a frame, before it gets its number. */
+/** The content of a frame before it is assigned a sequence number. */
 export type Payload =
   | { readonly kind: 'msg'; readonly topic: string; readonly body: Uint8Array }
   | {
@@ -69,10 +70,10 @@ export type Payload =
   | { readonly kind: 'response'; readonly id: number; readonly body: Uint8Array }
   | { readonly kind: 'error'; readonly id: number; readonly error: ErrorShape };
 
-/** A numbered payload. */
+/** A payload with its sequence number. */
 export type DataFrame = Payload & { readonly seq: number };
 
-/** A message that may be lost: it is not numbered, acknowledged or repeated. */
+/** A best-effort message, which is never numbered, acknowledged or retransmitted. */
 export interface Note {
   readonly kind: 'note';
   readonly topic: string;
@@ -83,10 +84,10 @@ export type Frame = Hello | DataFrame | Note | { readonly kind: 'ack'; readonly 
 
 export const encodeDirectFrame = (frame: Frame): Uint8Array => encode(frame);
 
-/** @throws BAD_MESSAGE. */
+/** @throws BAD_MESSAGE if the frame is malformed. */
 export const decodeDirectFrame = (bytes: Uint8Array): Frame =>
   decode('direct frame', frameSchema, bytes, LIMITS.directFrameBytes) as Frame;
 
-/** Approximate bytes of a payload in memory, for limits. */
+/** The approximate memory use of a payload in bytes, for queue limits. */
 export const sizeOf = (payload: Payload): number =>
   128 + ('body' in payload ? payload.body.length : 1_024);

@@ -1,22 +1,21 @@
 /**
- * Decides when to ask for other hosts by mDNS, and when to answer, as a pure function. `mdns.ts`
- * runs its effects. A *link* is one interface and address family; each has times of its own.
- * Numbers in brackets are sections of RFC 6762.
+ * A pure state machine that schedules mDNS queries and responses. A link is one interface and
+ * address family, and has its own timers. Numbers in brackets are sections of RFC 6762.
  *
- * | input                              | question on a link             | answer on a link   |
- * | ---------------------------------- | ------------------------------ | ------------------ |
- * | links: a new one                   | begin, if a member is missing  | two, unasked [8.3] |
- * | links without a known one          | forget the link                | forget the link    |
- * | missing: one more than before      | begin anew on all links        |                    |
- * | missing: nobody                    | fall silent                    |                    |
- * | asked by one that misses this host |                                | after 20 to 120 ms |
- * | asked what this host would ask     | mostly counts as its own [7.3] |                    |
- * | asked, more known ones follow      |                                | after 0.4 to 0.5 s |
- * | knows: the asker knows this host   |                                | not for this asker |
- * | time of the question               | ask; wait twice as long [5.2]  |                    |
- * | time of the answer                 |                                | one for all askers |
+ * | Input | Queries | Responses |
+ * | --- | --- | --- |
+ * | a link appears | start if a member is missing | two unsolicited [8.3] |
+ * | a link disappears | stop | stop |
+ * | another member goes missing | restart on all links | |
+ * | no member is missing | stop | |
+ * | query that does not list this host | | after 20 to 120 ms |
+ * | query equal to our own | usually suppress ours [7.3] | |
+ * | truncated query | | after 400 to 500 ms |
+ * | continuation that lists this host | | cancel for that querier |
+ * | query timer fires | send, double the interval [5.2] | |
+ * | response timer fires | | one for all queriers |
  *
- * A link never carries two questions or two answers of this host within one second [5.2, 6].
+ * This host sends at most one query and one response per second on each link [5.2, 6].
  * @module
  */
 import type { Step } from '../../base/machine-runner.ts';
@@ -24,18 +23,18 @@ import type { Step } from '../../base/machine-runner.ts';
 type LinkId = string;
 
 interface Link {
-  /** Until then, this host leaves the word to others; monotonic time in ms. */
+  /** This host stays silent on the link until this monotonic time, in ms. */
   readonly opensAt: number;
-  /** Monotonic time in ms of the next question; infinite while nobody is missing. */
+  /** Monotonic time of the next query in ms; infinite while no member is missing. */
   readonly askAt: number;
-  /** From that question until the one after it. */
+  /** The interval that follows the next query. */
   readonly intervalMs: number;
-  /** When this host, or another in its place, last asked. */
+  /** When this host last queried, or suppressed its query in favour of another host's. */
   readonly askedAt: number;
-  /** Address of an asker -> when its answer is due. */
+  /** Maps each querier's address to the time at which its response is due. */
   readonly askers: ReadonlyMap<string, number>;
   readonly answeredAt: number;
-  /** Answers that are still to be sent without a question. */
+  /** The number of unsolicited responses still to send. */
   readonly unasked: number;
   readonly announceAt: number;
 }
@@ -45,62 +44,62 @@ export interface MdnsState {
   readonly missing: ReadonlySet<string>;
 }
 
-/** An input without its time. */
+/** An input without its timestamp. */
 export type MdnsEvent =
   | {
       readonly type: 'links';
-      /** All present links, each with the time in ms that it leaves to others. */
+      /** All current links, each with its initial delay in ms. */
       readonly links: ReadonlyMap<LinkId, number>;
     }
-  /** All members that this host looks for. */
+  /** The complete set of members that this host is looking for. */
   | { readonly type: 'missing'; readonly peers: readonly string[] }
   | {
       readonly type: 'asked';
       readonly link: LinkId;
       readonly from: string;
-      /** Whether the asker knows this host. */
+      /** Whether the query lists this host as a known answer. */
       readonly knowsMe: boolean;
-      /** Whether this host would ask for the same: it knows all that the asker knows. */
+      /** Whether it duplicates our own query: we would list all of its known answers too. */
       readonly same: boolean;
-      /** Whether more packets with known hosts follow. */
+      /** Whether the known-answer list continues in further packets. */
       readonly truncated: boolean;
     }
-  /** A following packet says that the asker knows this host. */
+  /** A continuation packet lists this host as a known answer. */
   | { readonly type: 'knows'; readonly link: LinkId; readonly from: string }
   | { readonly type: 'tick' };
 
-/** Times are monotonic, in ms. */
+/** `now` is monotonic time in ms. */
 type MdnsInput = MdnsEvent & { readonly now: number };
 
 export type MdnsEffect =
   | { readonly type: 'ask' | 'answer'; readonly link: LinkId }
-  /** Send a `tick` at this time; replaces an earlier `wake`. */
+  /** Send a `tick` at this time. Replaces any earlier `wake`. */
   | { readonly type: 'wake'; readonly at: number };
 
 export interface MdnsDeps {
-  /** A random number, 0 <= x < 1. */
+  /** Returns a random number in [0, 1). */
   readonly chance: () => number;
 }
 
 const NEVER = Number.POSITIVE_INFINITY;
 const SECOND_MS = 1_000;
-/** Longest time between two questions [5.2]. */
+/** The maximum interval between queries [5.2]. */
 export const LONGEST_MS = 3_600_000;
-/** Delay of a first question and of an answer, so that hosts do not speak all at once [5.2, 6]. */
+/** Random delay before a first query or a response, to avoid synchronized bursts [5.2, 6]. */
 const DELAY_MS = { least: 20, spread: 100 } as const;
-/** Delay of an answer if the asker's list of known hosts goes on in another packet [7.2]. */
+/** Response delay when the known-answer list continues in another packet [7.2]. */
 const TRUNCATED_MS = { least: 400, spread: 100 } as const;
 /**
- * Share of equal questions by others that count as this host's own. Not all: another's questions
- * may reach hosts that this one's do not, and the reverse.
+ * The probability that another host's duplicate query suppresses ours. It is below 1 because our
+ * queries may reach hosts that theirs do not.
  */
 const YIELDED = 0.75;
-/** Askers of one link that are told apart; the others share one answer. */
+/** The most queriers tracked per link. Any others share a single entry. */
 const ASKERS = 32;
 
 export const emptyMdns: MdnsState = { links: new Map(), missing: new Set() };
 
-/** Applies one input, then does all that is due. */
+/** Applies one input, then fires all timers that are due. */
 export function stepMdns(
   state: MdnsState,
   input: MdnsInput,
@@ -176,7 +175,7 @@ function heard(
   const askers = knowsMe
     ? link.askers
     : new Map(link.askers).set(asker, Math.min(due, link.askers.get(asker) ?? NEVER));
-  // Only a question that is nearly due: otherwise intervals would double without any question.
+  // Suppress only a query that is nearly due, or the interval would grow without any being sent.
   const isNear = link.askAt < NEVER && now - link.askedAt >= link.askAt - now;
   const yields = same && isNear && deps.chance() < YIELDED;
   return { ...link, askers, ...(yields ? askedNow(link, now, deps) : {}) };
@@ -209,7 +208,7 @@ const askedNow = (link: Link, now: number, deps: MdnsDeps): Partial<Link> => ({
   intervalMs: longer(link.intervalMs, deps),
 });
 
-/** At least twice as long; a little more by chance, so that hosts that began together spread. */
+/** Doubles the interval, plus jitter so that hosts that started together drift apart. */
 const longer = (ms: number, deps: MdnsDeps): number =>
   Math.min(LONGEST_MS, ms * (2 + deps.chance() / 5));
 

@@ -1,11 +1,13 @@
 /**
- * The links of this host, and a socket on each. A link is one interface and address family. What is
- * sent on it leaves by this interface, whatever the routes say.
+ * Enumerates this host's mDNS links and opens a multicast socket on each. A link is one interface
+ * and address family. Packets sent on a link leave through its interface, regardless of the routing
+ * table.
  *
- * The kernel gives every packet for the IPv4 group to every socket that is bound to it, whichever
- * interface the packet came by. So a packet from the network of another link is left to that link.
- * One from an unknown network counts on every link: the group's address is proof enough that it was
- * sent on a local one (RFC 6762, section 11). IPv6 sockets are bound to their interface.
+ * The kernel delivers an IPv4 multicast packet to every socket bound to the group, whichever
+ * interface it arrived on. A packet from another link's subnet is therefore left to that link. A
+ * packet from an unknown subnet counts on every link, because the group address proves that it is
+ * link-local (RFC 6762, section 11). IPv6 sockets are bound to their interface and need no such
+ * rule.
  * @module
  */
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
@@ -15,34 +17,34 @@ import type { NetworkInterfaceInfo } from 'node:os';
 export type Interfaces = Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>;
 
 export interface Link {
-  /** Changes with the addresses of the interface. */
+  /** Changes when the interface's addresses change. */
   readonly id: string;
-  /** Of the interface. */
+  /** The interface name. */
   readonly name: string;
   readonly family: 'IPv4' | 'IPv6';
-  /** What names the interface in socket options. */
+  /** Identifies the interface in socket options. */
   readonly local: string;
-  /** Where packets go, and what the socket is bound to. */
+  /** The multicast group that the socket binds and sends to. */
   readonly group: string;
-  /** All addresses of the interface, of both families. */
+  /** All addresses of the interface, IPv4 and IPv6. */
   readonly addresses: readonly string[];
   /** Whether an address is in one of the interface's subnets. */
   readonly isNear: (address: string) => boolean;
 }
 
-/** Of a host with more, as one with many containers, the others are left out. */
+/** The most links used. A host that runs many containers may have more. */
 const LINKS = 32;
 const GROUPS = { IPv4: '224.0.0.251', IPv6: 'ff02::fb' } as const;
 const LINK_LOCAL = /^fe[89ab]/i;
 
 const familyOf = (address: string): 'ipv4' | 'ipv6' => (address.includes(':') ? 'ipv6' : 'ipv4');
 
-/** Removes the interface name that a link-local IPv6 sender has, as in `fe80::1%eth0`. */
+/** Strips the zone from a link-local IPv6 address such as `fe80::1%eth0`. */
 export const withoutZone = (address: string): string => address.split('%', 1)[0] ?? address;
 
 /**
- * All links of a host; loopback only if there is no other. An interface whose only IPv6 address is
- * a link-local one has no IPv6 link, because hosts do not announce such addresses.
+ * Lists a host's links. Loopback is used only if there is no other interface. An interface with
+ * only a link-local IPv6 address gets no IPv6 link, because hosts do not announce such addresses.
  */
 export function linksOf(interfaces: Interfaces): readonly Link[] {
   const all = Object.entries(interfaces).map(([name, infos = []]) => ({ name, infos }));
@@ -79,15 +81,15 @@ function linksAt(name: string, infos: readonly NetworkInterfaceInfo[]): readonly
 
 export type Sender = Pick<RemoteInfo, 'address' | 'port'>;
 
-/** @property failed called when the socket cannot be used; it is closed then. */
+/** Socket callbacks. When `onError` is called, the socket is already closed. */
 export interface LinkEvents {
   readonly heard: (bytes: Buffer, from: string) => void;
-  /** A packet from another port than that of mDNS. It can only be a one-shot query. */
+  /** A packet whose source port is not the mDNS port, which marks a one-shot query. */
   readonly heardOneShot?: (bytes: Buffer, from: Sender) => void;
   readonly failed: (error: Error) => void;
 }
 
-/** A socket in the group of one link. Packets that do not leave are lost, as others are. */
+/** A UDP socket in one link's multicast group. Send errors are treated as packet loss. */
 export class LinkSocket {
   readonly #link: Link;
   readonly #port: number;
@@ -108,11 +110,11 @@ export class LinkSocket {
     };
     this.#socket.on('error', fail);
     this.#socket.on('message', (bytes, sender) => {
-      // RFC 6762, sections 6 and 6.7. Nothing can be sent to port 0.
+      // RFC 6762, sections 6 and 6.7. We could not respond to port 0.
       if (sender.port === port) events.heard(bytes, sender.address);
       else if (sender.port !== 0) events.heardOneShot?.(bytes, sender);
     });
-    // Bound to the group, the socket gets nothing that was sent to this host alone.
+    // Binding to the group address filters out unicast packets.
     const address = process.platform === 'win32' ? undefined : link.group;
     this.#socket.bind({ port, ...(address === undefined ? {} : { address }) }, () => {
       try {
@@ -128,16 +130,17 @@ export class LinkSocket {
     this.#socket.addMembership(GROUPS[family], local);
     this.#socket.setMulticastInterface(local);
     this.#socket.setMulticastTTL(255);
-    // Other daemons on this machine must hear it.
+    // Other daemons on this machine must receive our packets too.
     this.#socket.setMulticastLoopback(true);
     this.#open = true;
   }
 
-  /** @param to by default the multicast group. */
+  /** @param to defaults to the multicast group. */
   send(packet: Uint8Array, to?: Sender): void {
     if (!this.#open) return;
     this.#socket.send(packet, to?.port ?? this.#port, to?.address ?? this.#link.group, () => {
-      // An interface may have lost its address a moment ago. The next packet goes another way.
+      // Ignore errors: the interface may just have lost its address, and later packets use new
+      // links.
     });
   }
 

@@ -1,7 +1,8 @@
 /**
- * Finds other hosts by mDNS on every interface, and reports them to discovery. `core.ts` decides
- * when to speak. Nothing that is heard is stored here or in libp2p's peer store: a false answer
- * only adds an address to dial, where Noise fails.
+ * Peer discovery by multicast DNS on every interface. This is the I/O shell around the `stepMdns`
+ * state machine. Responses are unauthenticated, so they are only passed to discovery and never
+ * enter libp2p's peer store. At worst, a forged one causes a dial that fails in the Noise
+ * handshake.
  * @module
  */
 import { networkInterfaces } from 'node:os';
@@ -29,13 +30,13 @@ import {
 
 export interface MdnsOptions {
   readonly self: PeerId;
-  /** Such as `_bzzz-TAG._udp.local`. */
+  /** For example `_bzzz-TAG._udp.local`. */
   readonly service: string;
   /** @default 5353 */
   readonly port?: number;
 }
 
-/** The members that this host looks for, and those that it has a connection to. */
+/** The members that this host is looking for, and those that it is connected to. */
 export interface Whereabouts {
   readonly missing: readonly string[];
   readonly connected: readonly PeerId[];
@@ -45,34 +46,34 @@ export interface MdnsServiceDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly chance: () => number;
-  /** Multiaddrs of this host, without its peer id. */
+  /** This host's multiaddrs, without the peer id. */
   readonly addrs: () => readonly string[];
   readonly members: () => Whereabouts;
   readonly seen: (peer: PeerId, addrs: readonly string[]) => void;
-  /** @default node:os */
+  /** Defaults to `os.networkInterfaces`. */
   readonly interfaces?: () => Interfaces;
 }
 
-/** Time between two looks at the interfaces and the roster. */
+/** How often to rescan the interfaces and the roster. */
 const LOOK_MS = 5_000;
-/** IPv6 stays silent for so long where IPv4 may find everybody before. */
+/** IPv6 starts this much later on an interface with IPv4, which may find everyone first. */
 const SECOND_FAMILY_MS = 1_000;
-/** For so long a link whose socket failed is left alone; its port may be free again then. */
+/** How long to wait before retrying a link whose socket failed. The port may be free by then. */
 const BROKEN_MS = 60_000;
-/** For so long a question may come back to the host that sent it. */
+/** How long multicast loopback may take to return our own query. */
 const ECHO_MS = 1_000;
-/** Unicast responses of this host, for all senders together, because a sender can be forged. */
+/** Rate limit for unicast responses. It is global because source addresses can be spoofed. */
 const UNICAST_RATE: Rate = { burst: 8, everyMs: 1_000 };
 
-/** Runs the effects of `stepMdns` on one socket for each link. */
+/** Runs the effects of `stepMdns`, with one socket per link. */
 export class MdnsService {
   readonly #options: MdnsOptions;
   readonly #deps: MdnsServiceDeps;
   readonly #port: number;
   readonly #links = new Map<string, { readonly link: Link; readonly socket: LinkSocket }>();
-  /** Links whose socket failed -> when. */
+  /** When each failed link's socket failed, by link id. */
   readonly #broken = new Map<string, number>();
-  /** Sent questions -> when. */
+  /** When each recent query was sent, by its bytes in base64. */
   readonly #sent = new Map<string, number>();
   readonly #unicasts = new TokenBuckets(1);
   #own: ReadonlySet<string> = new Set();
@@ -101,7 +102,7 @@ export class MdnsService {
     this.#links.clear();
   }
 
-  /** Call it when a connection opened or closed. */
+  /** Call when a connection opens or closes. */
   membersChanged(): void {
     this.#step({ type: 'missing', peers: this.#deps.members().missing });
   }
@@ -169,7 +170,7 @@ export class MdnsService {
       return;
     }
     const { asks, truncated, known } = packet;
-    // A known PTR record says nothing about this host's other records.
+    // A known PTR answer does not suppress queries for this host's other records.
     const isDirect = asksForHost(service, self, packet);
     const knowsMe = !isDirect && known.includes(instanceOf(self));
     if (asks || isDirect) {
@@ -182,8 +183,8 @@ export class MdnsService {
   }
 
   /**
-   * Answers a one-shot query by unicast (RFC 6762, section 6.7). To be useless as a traffic
-   * amplifier, it answers only senders in the link's subnets, and only at a low rate.
+   * Responds to a one-shot query by unicast (RFC 6762, section 6.7). To prevent traffic
+   * amplification, it responds only to senders in the link's subnets, and only at a low rate.
    */
   #heardOneShot(link: Link, bytes: Buffer, from: Sender): void {
     if (this.#stopped || !link.isNear(from.address)) return;
@@ -196,13 +197,15 @@ export class MdnsService {
     if (packet !== undefined) this.#links.get(link.id)?.socket.send(packet, from);
   }
 
-  /** Whether the packet belongs to another link; see `links.ts`. */
+  /** Whether the sender is in another link's subnet. Every IPv4 socket receives every packet. */
   #isElsewhere(link: Link, from: string): boolean {
     if (link.family === 'IPv6' || link.isNear(from)) return false;
     return [...this.#links.values()].some((o) => o.link.family === 'IPv4' && o.link.isNear(from));
   }
 
-  /** Whether this host sent the question. Another daemon on this machine may ask the same later. */
+  /**
+   * Whether this is our own query, looped back. Another local daemon may send the same one later.
+   */
   #isEcho(bytes: Buffer, from: string): boolean {
     const sentAt = this.#sent.get(bytes.toString('base64'));
     const isOwn = this.#own.has(withoutZone(from));
@@ -247,7 +250,7 @@ export class MdnsService {
     if (packet !== undefined) socket.send(packet);
   }
 
-  /** This host with its addresses on the link, or with all if it has none there, as behind a NAT. */
+  /** This host's addresses on the link, or all of them if it has none there, as behind a NAT. */
   #advertised(link: Link): Advertised {
     const all = this.#deps.addrs();
     const near = all.filter((addr) => link.addresses.includes(addr.split('/')[2] ?? ''));

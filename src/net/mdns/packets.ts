@@ -1,21 +1,22 @@
 /**
- * Encodes and decodes the DNS-SD packets (RFC 6763) with which hosts find each other. Numbers in
- * brackets are sections of RFC 6762. Pure.
+ * Encodes and decodes the DNS-SD packets (RFC 6763) used for peer discovery. Numbers in brackets
+ * are sections of RFC 6762. Pure.
  *
  * ```
- * question  PTR? SERVICE              known answers: PTR SERVICE -> INSTANCE.SERVICE, ...
- * answer    PTR SERVICE -> INSTANCE.SERVICE
+ * query     PTR? SERVICE              known answers: PTR SERVICE -> INSTANCE.SERVICE, ...
+ * response  PTR SERVICE -> INSTANCE.SERVICE
  *           TXT INSTANCE.SERVICE = "dnsaddr=/ip4/10.0.0.2/tcp/4750/p2p/12D3KooW..." ...
  *           SRV INSTANCE.SERVICE -> bzzz-INSTANCE.local, port 4750
  *           A   bzzz-INSTANCE.local = 10.0.0.2          (or AAAA)
  * ```
  *
- * bzzz reads addresses from TXT only. SRV and address records are for other DNS-SD clients, and
+ * bzzz reads addresses from TXT only. The SRV and address records are for other DNS-SD clients, and
  * releases up to 0.2.0 neither send nor read them.
  *
- * An instance is named after the peer id, so its names are unique without probing [8.1], and a host
- * can list members as known that it never heard by mDNS. Only authenticated connections are listed.
- * If received answers were, a forged one could silence a host.
+ * Instance names derive from peer ids. They are therefore unique without probing [8.1], and a host
+ * can list a member as a known answer without having seen it on mDNS. Only members with an
+ * authenticated connection are listed. If mDNS responses counted too, a forged one could silence
+ * the real host.
  * @module
  */
 import {
@@ -30,19 +31,19 @@ import type { PeerId } from '../../base/brands.ts';
 import { field } from '../../base/codec.ts';
 import { LIMITS } from '../../base/limits.ts';
 
-/** The UDP payload of the smallest packet that every IPv6 link carries (RFC 8200, section 5). */
+/** The largest UDP payload that fits the minimum IPv6 MTU (RFC 8200, section 5). */
 export const PACKET_BYTES = 1_280 - 40 - 8;
-/** The UDP payload that a conventional DNS client accepts (RFC 1035, section 4.2.1). */
+/** The largest UDP payload that a conventional DNS client accepts (RFC 1035, section 4.2.1). */
 const UNICAST_BYTES = 512;
-/** The largest packet that is read [17]. Release 0.1.0 sends up to 3.5 KB. */
+/** The largest packet accepted [17]. Release 0.1.0 sends up to 3.5 KB. */
 const HEARD_BYTES = 9_000;
 const TEXT_BYTES = 255;
 const TTL_S = 120;
-/** A one-shot client does not see later updates, so it may cache only briefly [6.7]. */
+/** A one-shot client sees no later updates, so it may cache only briefly [6.7]. */
 const UNICAST_TTL_S = 10;
 /** The header bits of the opcode and the response code. Both must be zero [18.3, 18.11]. */
 const OPCODE_AND_RCODE = 0x780f;
-/** Known answers in one packet; each takes 113 bytes. */
+/** Known answers per packet. Each takes 113 bytes. */
 const KNOWN = 10;
 const ADDRESS = /^dnsaddr=(\/.{1,256})\/p2p\/([^/]+)$/i;
 const IP_AND_PORT = /^\/ip([46])\/([^/]+)\/tcp\/(\d+)$/;
@@ -58,23 +59,23 @@ export interface Query {
   readonly id: number;
   /** Whether it asks for all hosts of the service. */
   readonly asks: boolean;
-  /** Empty in a packet that only continues the list of known hosts. */
+  /** Empty in a packet that only continues a known-answer list. */
   readonly questions: readonly Question[];
   readonly truncated: boolean;
-  /** Instances, see {@link instanceOf}. */
+  /** The known answers, as instance names (see {@link instanceOf}). */
   readonly known: readonly string[];
 }
 
-/** A received packet. A response can describe several hosts, as those of a gateway do. */
+/** A parsed packet. A response may describe several hosts, for example if a gateway sent it. */
 export type Heard = Query | { readonly type: 'answer'; readonly hosts: readonly Advertised[] };
 
-/** The name of a host within the service: the end of its peer id, in lower case as DNS compares. */
+/** A host's instance name: the end of its peer id, in lower case because DNS ignores case. */
 export const instanceOf = (peer: PeerId): string => peer.slice(-16).toLowerCase();
 
 const instanceName = (service: string, peer: PeerId): string => `${instanceOf(peer)}.${service}`;
 const hostName = (peer: PeerId): string => `bzzz-${instanceOf(peer)}.local`;
 
-/** Asks all hosts but the known ones. Long lists take several packets [7.2]. */
+/** Builds a query that lists `known` as known answers. A long list spans several packets [7.2]. */
 export function questionPackets(service: string, known: readonly PeerId[]): readonly Uint8Array[] {
   const packets: Uint8Array[] = [];
   for (let at = 0; at === 0 || at < known.length; at += KNOWN) {
@@ -91,8 +92,8 @@ export function questionPackets(service: string, known: readonly PeerId[]): read
 }
 
 /**
- * The multicast response. It also serves as the announcement, so every record is an answer [8.3].
- * It has as many addresses as fit into one packet.
+ * Builds the multicast response, with as many addresses as fit in one packet. It doubles as the
+ * mDNS announcement, so all records go in the answer section [8.3].
  * @returns undefined if the host has no address.
  */
 export function answerPacket(service: string, host: Advertised): Uint8Array | undefined {
@@ -104,9 +105,9 @@ export function answerPacket(service: string, host: Advertised): Uint8Array | un
 }
 
 /**
- * The conventional DNS response to a one-shot query [6.7]. It repeats the id and the first question
- * that concerns this host, and adds related records (RFC 6763, section 12) as far as they fit.
- * @returns undefined if the host has no record that was asked for.
+ * Builds the conventional DNS response to a one-shot query [6.7]. It repeats the query id and the
+ * first question about this host, and adds as many related records as fit (RFC 6763, section 12).
+ * @returns undefined if the host has none of the requested records.
  */
 export function unicastPacket(
   service: string,
@@ -129,7 +130,7 @@ export function unicastPacket(
       additionals: related.slice(0, Math.max(0, related.length - omitted)),
     });
   };
-  // Shorten the list of addresses first, then omit additional records.
+  // To make the packet fit, drop addresses first and additional records second.
   const shortest = sets.at(-1) ?? [];
   return [
     ...sets.map((records) => response(records, 0)),
@@ -149,7 +150,7 @@ export function asksForHost(service: string, peer: PeerId, { questions }: Query)
   return questions.some((question) => own.some((record) => matches(record, question)));
 }
 
-/** The records of a host with all its addresses in TXT, then with one address fewer, and so on. */
+/** Candidate record sets in decreasing size: all addresses in TXT, then one fewer, and so on. */
 function recordSets(service: string, { peer, addrs }: Advertised): readonly Answer[][] {
   const name = instanceName(service, peer);
   const texts = addrs
@@ -163,7 +164,7 @@ function recordSets(service: string, { peer, addrs }: Advertised): readonly Answ
   ]);
 }
 
-/** SRV for the port of the best IP address, and the best address of each family with that port. */
+/** An SRV record for the best IP address's port, and the best A and AAAA records for that port. */
 function locationRecords(name: string, target: string, addrs: readonly string[]): Answer[] {
   const endpoints = addrs.flatMap((addr) => {
     const [, version, ip, port] = IP_AND_PORT.exec(addr) ?? [];
@@ -194,9 +195,12 @@ const isRelated = (record: Answer, answer: Answer): boolean =>
     ? record.type !== 'PTR'
     : answer.type === 'SRV' && record.name === answer.data.target;
 
-/** Reads an untrusted packet. @returns undefined if it is malformed or does not concern bzzz. */
+/**
+ * Parses an untrusted packet.
+ * @returns undefined if it is malformed or unrelated to bzzz.
+ */
 export function readPacket(service: string, bytes: Buffer): Heard | undefined {
-  // Most packets on a LAN belong to other programs and need no decoding.
+  // Most mDNS traffic on a LAN belongs to other programs, so skip it without decoding.
   if (bytes.length > HEARD_BYTES || !/bzzz-/i.test(bytes.toString('latin1'))) return undefined;
   try {
     const packet = decode(bytes);
@@ -207,18 +211,18 @@ export function readPacket(service: string, bytes: Buffer): Heard | undefined {
       return hosts.length === 0 ? undefined : { type: 'answer', hosts };
     }
     const asks = questions.some((question) => matches({ name: service, type: 'PTR' }, question));
-    // A known answer suppresses the response only while it has half of its TTL left [7.1].
+    // A known answer suppresses our response only if at least half of its TTL remains [7.1].
     const known = pointersIn(answers, service)
       .filter(({ ttl }) => ttl >= TTL_S / 2)
       .map(({ instance }) => instance);
     return { type: 'question', id, asks, questions, truncated: packet.flag_tc, known };
   } catch {
-    // Anyone can send malformed packets.
+    // Anyone can send malformed packets, so they are not worth logging.
     return undefined;
   }
 }
 
-/** The instance part of a name below the service. */
+/** Extracts INSTANCE from `INSTANCE.SERVICE`. */
 function instanceIn(name: string, service: string): string | undefined {
   const end = `.${service.toLowerCase()}`;
   const lower = name.toLowerCase();
@@ -233,8 +237,8 @@ const pointersIn = (records: readonly Answer[], service: string) =>
   });
 
 /**
- * The hosts that TXT records describe. The PTR record may have come in another packet. Any TTL is
- * accepted except 0, which withdraws a record [10.1].
+ * The hosts described by TXT records. A PTR record is not required, as it may be in another packet.
+ * Any TTL is accepted except 0, which withdraws a record [10.1].
  */
 function hostsIn(records: readonly Answer[], service: string): readonly Advertised[] {
   const withdrawn = pointersIn(records, service).filter(({ ttl }) => ttl === 0);
@@ -248,7 +252,10 @@ function hostsIn(records: readonly Answer[], service: string): readonly Advertis
   return [...byInstance.values()].flatMap((own) => hostOf(own.map(({ text }) => text)) ?? []);
 }
 
-/** @returns undefined unless the TXT strings of an instance name exactly one peer. */
+/**
+ * Parses one instance's TXT strings.
+ * @returns undefined unless they name exactly one peer.
+ */
 function hostOf(texts: readonly string[]): Advertised | undefined {
   const found = texts.flatMap((text) => {
     const [, addr, id] = ADDRESS.exec(text) ?? [];

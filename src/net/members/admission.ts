@@ -1,13 +1,16 @@
 /**
- * Decides which connected peers are members, and disconnects the others. It compares rosters on
- * every connection, and decides again when the roster grows. The gate asks it before every stream.
- * A stranger must never keep a member out by using up connections.
+ * Admission control for libp2p connections. On every new connection the two peers sync their
+ * rosters (signed member lists), and the result decides whether the peer is a member. The decision
+ * is repeated whenever the roster changes. Connections from non-members are limited, so that they
+ * cannot crowd out members.
  *
- * | standing | may use                         | stays connected                               |
- * | -------- | ------------------------------- | --------------------------------------------- |
- * | member   | everything                      | while it is a member                          |
- * | stranger | identify, roster exchange, join | for `strangerMs`, unless others need its place |
- * | removed  | identify, roster exchange       | for `removedMs`, to learn of its removal      |
+ * | Peer | May use | Stays connected |
+ * | --- | --- | --- |
+ * | member | everything | while it is a member |
+ * | non-member | identify, roster exchange, join | for `nonMemberMs`, unless evicted earlier |
+ * | removed | identify, roster exchange | for `removedMs`, to learn of its removal |
+ *
+ * The status value for a non-member is `stranger`, which is its wire name.
  * @module
  */
 import type { Connection, PeerId as LibPeerId, Stream } from '@libp2p/interface';
@@ -24,22 +27,21 @@ import { ConnectionLimit, hostOf } from './connection-limit.ts';
 import type { Gate } from './gate.ts';
 import type { Judge, RosterPort } from './ports.ts';
 
-/** All but `self` and `protocol` have defaults. */
 export interface AdmissionOptions {
   readonly self: PeerId;
-  /** `ProtocolNames.roster`. */
+  /** The protocol id of the roster exchange. */
   readonly protocol: string;
-  /** Time from a stranger's first connection until it is disconnected. */
+  /** How long a non-member may stay connected, counted from its first connection. */
   readonly strangerMs?: number;
-  /** Connections of all strangers together. */
+  /** The most inbound connections from all non-members together. */
   readonly strangers?: number;
-  /** Time until a removed peer is disconnected; it must stay below 2 s. */
+  /** How long a removed peer may stay connected. Must be below 2 s. */
   readonly removedMs?: number;
-  /** Time for one exchange of rosters. */
+  /** Timeout for one roster exchange. */
   readonly exchangeMs?: number;
-  /** Longest time that a stream waits for the decision about its peer. */
+  /** How long a stream may wait for the decision about its peer. */
   readonly settleMs?: number;
-  /** Changes of the roster within this time are sent in one exchange. */
+  /** Roster changes within this window are pushed in one exchange. */
   readonly pushMs?: number;
 }
 
@@ -71,42 +73,41 @@ export interface AdmissionDeps {
   readonly log: Logger;
 }
 
-/** A connected peer. Times by the monotonic clock, in ms. */
+/** The state of a connected peer. Times are monotonic, in ms. */
 interface Guest {
   readonly peer: PeerId;
-  /** Number of running exchanges, begun by either side. */
+  /** The number of exchanges in progress, started by either side. */
   running: number;
-  /** The exchange that this node began; at most one. */
+  /** The exchange that this node started. There is at most one. */
   own: Promise<void> | undefined;
-  /** Whether to repeat it, because the roster changed meanwhile. */
+  /** Whether to run that exchange again, because the roster changed during it. */
   again: boolean;
-  /** End of the last exchange. */
+  /** When the last exchange ended. */
   last: number | undefined;
   readonly arrived: number;
   /** When this node learned that the peer was removed. */
   removed: number | undefined;
-  /** Cancels the scheduled disconnection. */
+  /** Cancels the scheduled disconnect. */
   expiry: Cancel | undefined;
-  /** Callbacks of streams that wait for a decision. */
+  /** Wakes the streams that are waiting for a decision. */
   readonly waiting: Set<() => void>;
 }
 
-/** A stream does not cause another exchange if the last one ended this recently. */
+/** A new stream triggers no exchange if the last one ended this recently. */
 const FRESH_MS = 1_000;
-/** The dialling side begins the exchange. If it does not, the other side does after this time. */
+/** The dialler starts the exchange. If it has not after this long, the listener does. */
 const DIALLER_MS = 2_000;
 
-/** Connections of one peer; a correct peer needs two at most. */
+/** Connection limit per peer. A well-behaved peer needs at most two. */
 const PER_PEER = 8;
 
-/** The {@link Judge} of a node. */
 export class Admission implements Judge {
   readonly #options: Required<AdmissionOptions>;
   readonly #deps: AdmissionDeps;
   readonly #guests = new Map<PeerId, Guest>();
-  /** Connections that strangers opened; those that this node opened are not limited. */
+  /** Inbound connections from non-members. Outbound connections are not limited. */
   readonly #strangers: ConnectionLimit<Connection>;
-  /** The last logged fork of each peer whose roster differs. */
+  /** The last roster fork that was logged for each peer. */
   readonly #forks = new BoundedMap<PeerId, string>(LIMITS.rosterMembers);
   readonly #onOpen = (event: CustomEvent<Connection>): void => this.#opened(event.detail);
   readonly #onClose = (event: CustomEvent<Connection>): void => this.#closed(event.detail);
@@ -169,7 +170,7 @@ export class Admission implements Judge {
       const guest = this.#guests.get(peer);
       const left = deadline - clock.now();
       if (standing === 'member' || guest === undefined || left <= 0) return standing;
-      // The member that admitted this node may open streams before the roster entry arrives here.
+      // The member that admitted this node may open streams before the new roster entry gets here.
       if (guest.running === 0 && !this.#awaitsAdmission(peer)) {
         const recent = guest.last !== undefined && clock.now() - guest.last < FRESH_MS;
         if (recent || this.#stopped) return standing;
@@ -179,14 +180,14 @@ export class Admission implements Judge {
     }
   }
 
-  /** Whether the peer is a member and this node is still being admitted. */
+  /** Whether the peer is a member while this node's own admission is still in progress. */
   #awaitsAdmission(peer: PeerId): boolean {
     const view = this.#deps.roster.view();
     const waits = view.standing(this.#options.self) === 'stranger' || !this.#deps.roster.ready();
     return waits && !this.#stopped && view.standing(peer) === 'member';
   }
 
-  /** Compares rosters with a connected peer. Never throws. */
+  /** Syncs rosters with a connected peer. Never throws. */
   async exchange(peer: PeerId): Promise<void> {
     const guest = this.#guests.get(peer);
     if (guest === undefined || this.#stopped) return;
@@ -234,7 +235,7 @@ export class Admission implements Judge {
     });
   }
 
-  /** Closes the oldest connection if a peer, or all strangers together, have too many. */
+  /** Evicts the oldest connection if this peer, or all non-members together, exceed their limit. */
   #makeRoom(connection: Connection, peer: PeerId): void {
     const { host, log, roster } = this.#deps;
     const others = host
@@ -288,7 +289,7 @@ export class Admission implements Judge {
     this.#wake(guest);
   }
 
-  // -- the exchange
+  // -- roster exchange
 
   async #begin(guest: Guest): Promise<void> {
     const { host } = this.#deps;
@@ -305,7 +306,7 @@ export class Admission implements Judge {
     }
   }
 
-  /** Answers an exchange that the peer began. */
+  /** Serves an exchange that the peer started. */
   async #talk(guest: Guest, stream: Stream): Promise<void> {
     guest.running++;
     try {
@@ -342,7 +343,7 @@ export class Admission implements Judge {
     else this.#deps.log.debug(fields, 'roster exchange failed');
   }
 
-  /** Logs each fork once, because every exchange finds it again. */
+  /** Logs each fork only once, although every exchange rediscovers it. */
   #forked(peer: PeerId, message: string, fields: object): void {
     if (this.#forks.get(peer) === message) return;
     this.#forks.set(peer, message);
@@ -358,7 +359,7 @@ export class Admission implements Judge {
     this.#wake(guest);
   }
 
-  // -- the decision
+  // -- membership decision
 
   #changed(): void {
     for (const guest of [...this.#guests.values()]) {
@@ -389,14 +390,14 @@ export class Admission implements Judge {
     this.#wake(guest);
   }
 
-  /** Schedules the disconnection of a peer that is no member, or cancels it. */
+  /** Schedules a non-member's disconnect, or cancels it if the peer has become a member. */
   #scheduleExpiry(guest: Guest): void {
     guest.expiry?.();
     guest.expiry = undefined;
     const { roster, clock } = this.#deps;
-    // By the roster, not `this.standing`: a joining node must not disconnect the members.
+    // Ask the roster directly: a joining node trusts nobody yet, but must not disconnect members.
     const standing = roster.view().standing(guest.peer);
-    // Measured from the first moment, or a peer could postpone it by repeated exchanges.
+    // Keep the first timestamp, or a peer could postpone the disconnect by repeating exchanges.
     guest.removed = standing === 'removed' ? (guest.removed ?? clock.now()) : undefined;
     if (standing === 'member' || !roster.ready()) return;
     const { strangerMs, removedMs } = this.#options;

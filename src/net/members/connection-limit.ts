@@ -1,15 +1,15 @@
 /**
- * Limits the number of strangers' connections. When all places are taken, a new connection replaces
- * the oldest one from the address that has the most. So idle connections keep nobody out, and one
- * host cannot displace all others. Pure; the caller closes the replaced connection.
+ * A fair limit on connections from non-members. At capacity, a new connection evicts the oldest one
+ * from the IP address that has the most. Idle connections therefore cannot lock anyone out, and one
+ * host cannot displace all others. Pure: the caller closes the evicted connection.
  * @module
  */
 import type { Multiaddr } from '@multiformats/multiaddr';
 
-/** @typeParam T a connection; it is only compared. */
+/** @typeParam T the connection type. Connections are only compared by identity. */
 export class ConnectionLimit<T> {
   readonly #most: number;
-  /** The address of each, in the order of arrival. */
+  /** Each connection's address, in arrival order. */
   readonly #taken = new Map<T, string>();
 
   constructor(most: number) {
@@ -20,7 +20,10 @@ export class ConnectionLimit<T> {
     return this.#taken.size;
   }
 
-  /** @returns the one that must leave, if all places were taken. */
+  /**
+   * Adds a connection.
+   * @returns the evicted connection, if the limit was exceeded.
+   */
   take(guest: T, address: string): T | undefined {
     this.#taken.set(guest, address);
     if (this.#taken.size <= this.#most) return undefined;
@@ -37,6 +40,6 @@ export class ConnectionLimit<T> {
   }
 }
 
-/** The peer's address without its port, such as `/ip4/192.168.1.7`. */
+/** The remote address without its port, such as `/ip4/192.168.1.7`. */
 export const hostOf = ({ remoteAddr }: { readonly remoteAddr: Multiaddr }): string =>
   remoteAddr.toString().split('/').slice(0, 3).join('/');

@@ -1,12 +1,12 @@
 /**
- * Hides strangers from kad-dht, gossipsub and our own protocols: it resets their streams, and tells
- * these services about connected members only. `admission.ts` decides who is a member. A stranger
- * must never reach a members-only handler.
+ * Restricts kad-dht, gossipsub and our own protocols to cluster members. The gate resets streams
+ * from non-members and reports only members to the services' topologies. `Admission` decides who is
+ * a member.
  *
- * The services get a registrar that wraps their stream handlers and topologies. Identify, ping, the
- * roster exchange and join use libp2p's own. Two other ways were rejected: libp2p's middleware
- * (`use`) adds its handler again for each inbound stream (connection.js), and a connection gater
- * has to decide before rosters were compared.
+ * Each restricted service gets a proxy of libp2p's registrar that wraps its stream handlers and
+ * topologies. Identify, ping, roster exchange and join use the real registrar. libp2p's own hooks
+ * do not fit: a connection gater must decide before the rosters are synced, and stream middleware
+ * (`use`) re-adds its handler for every inbound stream (see libp2p's connection.js).
  * @module
  */
 
@@ -33,7 +33,7 @@ export interface RegistrarLike {
 }
 
 export interface GateOptions {
-  /** Time between two calls of {@link Gate.sweep}. */
+  /** Interval between calls of {@link MemberGate.sweep}. */
   readonly sweepMs: number;
 }
 
@@ -44,7 +44,7 @@ export interface GateDeps {
   readonly beforeSweep?: () => void;
 }
 
-/** A service's topology, with connections to the peers that support its protocol. */
+/** A service's topology, and a connection to each peer that supports its protocol. */
 interface Guarded {
   readonly inner: Topology;
   readonly immediate: boolean;
@@ -52,12 +52,12 @@ interface Guarded {
   readonly admitted: Set<PeerId>;
 }
 
-/** Delays of extra sweeps after one of two connections to a peer closed, in ms. */
+/** Delays in ms of the extra sweeps that follow when one of two connections to a peer closes. */
 const MEND_MS = [100, 500];
 
 const idOf = (peer: LibPeerId): PeerId => peer.toString() as PeerId;
 
-/** Created before libp2p, which needs it for its services; `bind` passes the judge afterwards. */
+/** libp2p's services need the gate, so it is created first and `bind` completes it later. */
 export class Gate {
   readonly #options: GateOptions;
   readonly #deps: GateDeps;
@@ -67,7 +67,7 @@ export class Gate {
   readonly #mending = new Set<Cancel>();
   /** One open connection to each connected peer, member or not. */
   readonly #connections = new Map<PeerId, Connection>();
-  /** Ids of the connections that existed at the last sweep. */
+  /** Each peer's connection id at the last sweep. */
   readonly #swept = new Map<PeerId, string>();
   #refused = 0;
 
@@ -76,12 +76,12 @@ export class Gate {
     this.#deps = deps;
   }
 
-  /** Number of strangers' streams that were reset. */
+  /** The number of streams from non-members that were reset. */
   get refused(): number {
     return this.#refused;
   }
 
-  /** Until this call, every peer counts as a stranger. */
+  /** Until this is called, no peer counts as a member. */
   bind(judge: Judge): void {
     this.#judge = judge;
   }
@@ -105,7 +105,7 @@ export class Gate {
   }
 
   /**
-   * Wraps a stream handler so that it runs for members only. Waits for a running roster exchange.
+   * Wraps a stream handler so that it runs only for members. Waits for a pending roster exchange.
    */
   guard(handler: StreamHandler): StreamHandler {
     return async (stream: Stream, connection: Connection): Promise<void> => {
@@ -123,7 +123,10 @@ export class Gate {
     };
   }
 
-  /** libp2p's components for a members-only service. @param extra replaces further components. */
+  /**
+   * Wraps libp2p's components for a members-only service.
+   * @param extra other components to replace.
+   */
   components<C extends { readonly registrar: RegistrarLike }>(
     components: C,
     extra: Partial<Record<keyof C, unknown>> = {},
@@ -153,9 +156,9 @@ export class Gate {
   }
 
   /**
-   * Wraps a topology so that it sees members only.
-   * @param immediate the gate reports connections itself, at once. Otherwise pass the result to the
-   * registrar, which reports them after identify.
+   * Wraps a topology so that it sees only members.
+   * @param immediate if true, the gate reports connections itself as soon as they open. Otherwise,
+   * pass the result to the registrar, which reports them after identify.
    */
   topology(inner: Topology, immediate = false): Topology {
     const guarded: Guarded = { inner, immediate, candidates: new Map(), admitted: new Set() };
@@ -173,7 +176,7 @@ export class Gate {
     };
   }
 
-  /** Notes a new connection. */
+  /** Call when a connection opens. */
   connected(connection: Connection): void {
     const peer = idOf(connection.remotePeer);
     const known = this.#connections.get(peer);
@@ -186,7 +189,7 @@ export class Gate {
     }
   }
 
-  /** Updates all topologies after `peer` may have become a member, or have been removed. */
+  /** Updates all topologies. Call when `peer` may have joined or been removed. */
   judged(peer: PeerId): void {
     const member = this.isMember(peer);
     for (const guarded of this.#guarded) {
@@ -198,8 +201,9 @@ export class Gate {
   }
 
   /**
-   * Notes a closed connection. If others to the same peer remain, libp2p informs no topology, and
-   * gossipsub would keep using the streams that were lost with it.
+   * Call when a connection closes. If another connection to the peer remains, libp2p notifies no
+   * topology, and gossipsub would keep using the dead streams. The gate reconnects the topologies
+   * itself.
    */
   moved(closed: Connection, remaining: readonly Connection[]): void {
     const peer = idOf(closed.remotePeer);
@@ -211,12 +215,12 @@ export class Gate {
       guarded.candidates.set(peer, next);
       if (this.isMember(peer)) this.#admit(guarded, peer);
     }
-    // When its old stream ends, gossipsub drops the peer's new one too: sweep again a little later.
+    // When its old stream ends, gossipsub drops the peer's new one too, so sweep again shortly.
     if (next === undefined) return;
     for (const ms of MEND_MS) this.#later(ms);
   }
 
-  /** The last connection to a peer closed. libp2p informs the topologies that are not immediate. */
+  /** Handles the loss of a peer's last connection. libp2p notifies the non-immediate topologies. */
   #lost(peer: PeerId, closed: Connection): void {
     this.#connections.delete(peer);
     this.#swept.delete(peer);
@@ -242,9 +246,10 @@ export class Gate {
   }
 
   /**
-   * Reports all connected members to every topology again. gossipsub and kad-dht ignore known
-   * peers, but replace streams that a peer reset before it knew this node as a member. Members for
-   * which identify did not finish, on a busy host, are reported to all topologies.
+   * Reports every connected member to every topology again. Gossipsub and kad-dht ignore peers that
+   * they know, but they do replace streams that a peer reset before it recognized this node as a
+   * member. The sweep also covers members whose identify never finished, which happens on busy
+   * hosts.
    */
   sweep(): void {
     this.#deps.beforeSweep?.();
@@ -273,7 +278,7 @@ export class Gate {
     this.#tell(() => guarded.inner.onDisconnect?.(remote));
   }
 
-  /** Calls a topology's listener. Its errors are logged and must not disturb the gate. */
+  /** Calls a topology callback and logs its errors, so that they cannot break the gate. */
   #tell(call: () => void | Promise<void>): void {
     const failed = (error: unknown): void => {
       this.#deps.log.warn(

@@ -1,12 +1,11 @@
 /**
- * Both sides of the join protocol. A joining node sends its request to connected peers until it is
- * admitted or a member refuses it for good; a stranger's refusal must not end that. A member passes
- * received requests to the roster's `JoinDesk`.
+ * Client and server of the join protocol, by which a host with an invitation becomes a member. The
+ * joining node retries its request with exponential back-off until it is admitted or a member
+ * refuses it permanently. A non-member's refusal is never final. The server passes requests on to
+ * the roster.
  *
- * | peer                                       | gets the request                            |
- * | ------------------------------------------ | ------------------------------------------- |
- * | known as a member, or dialled by this node | at once                                     |
- * | another, perhaps a member not known yet    | few at a time, the least recently asked first |
+ * Known members and peers that this node dialled are asked at once. Other peers may be members that
+ * this node does not know yet, so they are asked a few at a time, least recently asked first.
  * @module
  */
 import type { Connection, PeerId as LibPeerId, Stream } from '@libp2p/interface';
@@ -20,9 +19,9 @@ import { frameStream } from '../wire/frames.ts';
 import type { JoinPort } from './ports.ts';
 
 export interface JoiningOptions {
-  /** `ProtocolNames.join`. */
+  /** The protocol id. */
   readonly protocol: string;
-  /** Shortest and longest pause between two rounds of requests, in ms. */
+  /** Minimum and maximum delay between rounds of requests, in ms. */
   readonly retryMs?: readonly [number, number];
 }
 
@@ -43,33 +42,33 @@ export interface JoiningDeps {
   readonly host: JoiningHost;
   readonly clock: Clock;
   readonly log: Logger;
-  /** A random number, 0 <= x < 1. */
+  /** Returns a random number in [0, 1). */
   readonly chance: () => number;
   readonly serveJoin: (request: Uint8Array, from: PeerId) => Promise<Uint8Array>;
-  /** This node's own request; absent when it is a member already. */
+  /** This node's own join request; absent if it is already a member. */
   readonly own: JoinPort | undefined;
   readonly isAdmitted: () => boolean;
   /** Only a member's refusal is final. */
   readonly isMember: (peer: PeerId) => boolean;
-  /** Called once, after a final refusal. */
+  /** Called once, on a final refusal. */
   readonly refused: (reason: BzzzError) => void;
 }
 
-/** Time for an answer. The member may forward the request, and the leader writes to its disk. */
+/** Response timeout. It allows for forwarding to the leader, and for the leader's disk write. */
 const ANSWER_MS = 8_000;
-/** Simultaneous requests to peers that connected by themselves, and may never answer. */
+/** The most concurrent requests to unknown inbound peers, which may never respond. */
 const STRANGERS = 4;
 const REQUEST_BYTES = 16_384;
 
-/** Answers requests from `start` on, and sends this node's own if it has one. */
+/** From `start` on, serves join requests and sends this node's own if it has one. */
 export class Joining {
   readonly #options: Required<JoiningOptions>;
   readonly #deps: JoiningDeps;
   readonly #onConnect = (): void => this.#soon(0);
   #timer: Cancel | undefined;
-  /** Peers that have not answered yet. */
+  /** Peers with a request outstanding. */
   readonly #asking = new Set<PeerId>();
-  /** Number of the last request to each peer. */
+  /** The serial number of the last request to each peer. */
   readonly #asked = new BoundedMap<PeerId, number>(LIMITS.rosterMembers);
   #asks = 0;
   #warned = false;
@@ -81,7 +80,7 @@ export class Joining {
     this.#deps = deps;
   }
 
-  /** Whether this node still tries to join. */
+  /** Whether this node is still trying to join. */
   get isAsking(): boolean {
     return this.#deps.own !== undefined && !this.#done;
   }
@@ -140,7 +139,7 @@ export class Joining {
     this.#soon(pause * (0.5 + chance() / 2));
   }
 
-  /** @returns one connection to each peer that gets the request now. */
+  /** Picks the peers to ask in this round, and returns one connection to each. */
   #next(): readonly Connection[] {
     const { host, isMember } = this.#deps;
     const open = host
@@ -158,7 +157,9 @@ export class Joining {
     );
   }
 
-  /** Warns of an expired invitation, but tries it: members decide by their own clocks. */
+  /**
+   * Warns if the invitation has expired. It is still tried, because members use their own clocks.
+   */
   #checkClock({ expiresAt }: JoinPort): void {
     if (this.#warned || this.#deps.clock.wallMs() <= expiresAt) return;
     this.#warned = true;

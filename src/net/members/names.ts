@@ -1,10 +1,10 @@
 /**
- * The names of the members. An operator renames a host with `BZZZ_NODE_NAME`; the roster keeps the
- * name with which it was admitted. Every host announces its present name, and the last ones are
- * kept on disk for hosts that are away.
+ * Tracks the members' display names. The roster records the name that a host joined with, but an
+ * operator can rename it with `BZZZ_NODE_NAME`. Hosts announce their current names, which are also
+ * stored on disk so that offline hosts keep theirs.
  *
- * A name is its owner's claim. So nothing but commands and texts for operators may rely on it, and
- * a command refuses a name that fits two members (`reference.ts`).
+ * Names are self-asserted and need not be unique. Use them only in commands and operator-facing
+ * text, never for authorization.
  * @module
  */
 
@@ -18,18 +18,18 @@ import type { Cancel, Clock, KeyValue, Logger } from '../../base/ports.ts';
 import { isMemberName, rosterField } from '../../roster/fields.ts';
 import type { RosterView } from '../../roster/types.ts';
 
-/** A member as commands and tables name it. */
+/** A member and its names. */
 export interface NamedMember {
   readonly peerId: PeerId;
-  /** The name that it announced last; without one, the name in the roster. */
+  /** The name that it last announced, or else the name in the roster. */
   readonly name?: string;
-  /** The name in the roster, if the host has another one now. Commands accept both. */
+  /** The name in the roster, if the host has since been renamed. Commands accept both. */
   readonly formerName?: string;
 }
 
 export interface MemberNamesDeps {
   readonly self: PeerId;
-  /** This host's present name. */
+  /** This host's current name. */
   readonly ownName: string | undefined;
   readonly roster: () => RosterView;
   readonly store: KeyValue;
@@ -38,7 +38,7 @@ export interface MemberNamesDeps {
 }
 
 const KEY = 'names';
-/** Names that change within this time are written together. */
+/** Changes within this window are saved in one write. */
 const SAVE_MS = 1_000;
 const STORED_BYTES = LIMITS.rosterMembers * (LIMITS.nameBytes + 96);
 
@@ -46,7 +46,7 @@ const storedSchema = z
   .array(wireObject({ peer: field.peerId, name: rosterField.memberName }))
   .max(LIMITS.rosterMembers);
 
-/** Names announced by members. `load` reads those of earlier runs. */
+/** Call `load` to restore the names from earlier runs. */
 export class MemberNames {
   readonly #deps: MemberNamesDeps;
   readonly #announced = new Map<PeerId, string>();
@@ -58,7 +58,7 @@ export class MemberNames {
     this.hear(deps.self, deps.ownName);
   }
 
-  /** Reads the stored names, ignoring an invalid record. Names heard since then count more. */
+  /** Loads the stored names, without overwriting newer ones. A corrupt record is ignored. */
   async load(): Promise<void> {
     const bytes = await this.#deps.store.get(KEY);
     if (bytes === undefined) return;
@@ -80,14 +80,13 @@ export class MemberNames {
     await this.#saving;
   }
 
-  /** Takes a name from an announcement, unless it is no host name and could not be printed. */
+  /** Records an announced name. Invalid names are ignored, because they may be unsafe to print. */
   hear(peer: PeerId, name: string | undefined): void {
     if (name === undefined || !isMemberName(name) || this.#announced.get(peer) === name) return;
     this.#announced.set(peer, name);
     if (peer !== this.#deps.self) this.#saveSoon();
   }
 
-  /** All members. */
   list(): readonly NamedMember[] {
     return [...this.#deps.roster().members.keys()].map((peer) => this.of(peer));
   }

@@ -1,14 +1,13 @@
 /**
- * Counts invalid messages and broken streams of each member, and disconnects members that send too
- * many. `bzzz status` names them for an hour. A few invalid messages must have no consequence:
- * hosts of other versions, or with an older roster, send them in good faith.
+ * Counts each member's protocol violations in sliding windows, and disconnects repeat offenders.
+ * `bzzz status` then lists them for an hour. A few invalid messages are tolerated, because hosts on
+ * another release or with an older roster send them in good faith.
  *
- * | event                                             | consequence                             |
- * | ------------------------------------------------- | --------------------------------------- |
- * | a stream breaks the protocol or stalls            | one fault                               |
- * | 8 invalid messages (wrong form, forged, unknown   | the peer's direct streams are reset,    |
- * | topic) within a minute                            | one fault                               |
- * | 5 faults within a minute                          | the peer is disconnected                |
+ * | Event | Consequence |
+ * | --- | --- |
+ * | a stream breaks the protocol or stalls | one fault |
+ * | 8 malformed, forged or unknown messages in a minute | one fault, and the streams are reset |
+ * | 5 faults in a minute | the peer is disconnected |
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -23,12 +22,12 @@ export interface OffencesDeps {
   readonly cut: (peer: PeerId, reason: string) => void;
 }
 
-/** A member that was disconnected. */
+/** A member that was disconnected for protocol violations. */
 export interface Offender {
   readonly peer: PeerId;
-  /** Number of disconnections within the last hour. */
+  /** How often it was disconnected in the last hour. */
   readonly times: number;
-  /** The last offence. */
+  /** Its last violation. */
   readonly reason: string;
 }
 
@@ -36,11 +35,11 @@ type Watch = (peer: PeerId, what: 'messages' | 'streams', reason: string) => voi
 
 const REFUSALS = 8;
 const FAULTS = 5;
-/** Time within which refusals and faults add up. */
+/** The sliding window for invalid messages and faults. */
 const WINDOW_MS = 60_000;
-/** Time for which a disconnection is reported. */
+/** How long a disconnect stays in the report. */
 const REPORTED_MS = 3_600_000;
-/** Remembered disconnections of one peer. */
+/** The most disconnects remembered per peer. */
 const CUTS = 1_000;
 
 interface Record {
@@ -50,7 +49,7 @@ interface Record {
   reason: string;
 }
 
-/** Keeps one record for each member that misbehaved. */
+/** Keeps one record per misbehaving member. */
 export class Offences {
   readonly #deps: OffencesDeps;
   readonly #records = new Map<PeerId, Record>();
@@ -60,12 +59,12 @@ export class Offences {
     this.#deps = deps;
   }
 
-  /** Sets what hears of every offence. */
+  /** Sets the single listener that is called for every violation. */
   watch(listener: Watch): void {
     this.#watch = listener;
   }
 
-  /** Counts a fault: the peer broke the protocol of a stream. */
+  /** Records a fault: the peer broke the stream protocol. */
   broke(peer: PeerId, { message }: BzzzError): void {
     this.#watch(peer, 'streams', message);
     const now = this.#deps.clock.now();
@@ -78,7 +77,7 @@ export class Offences {
     this.#deps.cut(peer, record.reason);
   }
 
-  /** Counts an invalid message. Do not call it for refusals that depend on this node's state. */
+  /** Records an invalid message. Do not call it for rejections that depend on this node's state. */
   refused(peer: PeerId, reason: BzzzError): void {
     this.#watch(peer, 'messages', reason.message);
     const now = this.#deps.clock.now();
@@ -90,7 +89,7 @@ export class Offences {
     this.broke(peer, reason);
   }
 
-  /** Members that were disconnected within the last hour. */
+  /** The members that were disconnected in the last hour. */
   list(): readonly Offender[] {
     const now = this.#deps.clock.now();
     return [...this.#records].flatMap(([peer, { cuts, reason }]) => {
@@ -99,7 +98,7 @@ export class Offences {
     });
   }
 
-  /** Forgets peers that are no longer members. */
+  /** Drops peers that are no longer members. */
   keep(isMember: (peer: PeerId) => boolean): void {
     for (const peer of this.#records.keys()) if (!isMember(peer)) this.#records.delete(peer);
   }

@@ -1,6 +1,6 @@
 /**
- * The interfaces between the network and the roster, and their implementation by the roster
- * service.
+ * The interfaces through which the network layer uses the roster (the cluster's signed,
+ * hash-chained member list), and adapters that implement them with the roster service.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -14,54 +14,55 @@ import type { RosterService } from '../../roster/service.ts';
 import { firstPlace } from '../../roster/tickets.ts';
 import type { FrameStream, RosterView, Standing } from '../../roster/types.ts';
 
-/** The roster as the network sees it. */
 export interface RosterPort {
   view(): RosterView;
-  /** False until a joining node's chain reaches the checkpoint of its invitation. */
+  /** False until a joining node's chain has reached the checkpoint in its invitation. */
   ready(): boolean;
-  /** Calls back after the chain grew. @returns a function that unsubscribes. */
+  /**
+   * Calls `listener` whenever the chain grows.
+   * @returns a function that unsubscribes.
+   */
   onChange(listener: () => void): () => void;
   /**
-   * Compares chains with a peer and extends the shorter one. Both sides call it.
+   * Compares chains with a peer and extends the shorter one. Both sides call this.
    * @throws ROSTER_FORK, BAD_MESSAGE, TIMEOUT, PEER_UNREACHABLE.
    */
   exchange(stream: FrameStream, remote: PeerId, timeoutMs: number): Promise<void>;
-  /** Admits or refuses a joining host. The promise does not reject. */
+  /** Admits or refuses a joining host. Never rejects. */
   serveJoin(request: Uint8Array, from: PeerId): Promise<Uint8Array>;
 }
 
-/** This node's own request to join. */
+/** This node's own request to join. An invitation holds one or more single-use tickets. */
 export interface JoinPort {
   /**
-   * Encodes the request. Encode it again for each peer, because it names the current epoch here.
+   * Encodes the request. Call it for each attempt, because it includes the current roster epoch.
    */
   request(): Uint8Array;
   /**
-   * Processes a member's answer.
-   * @returns whether this node is a member now; false while roster entries are missing.
-   * @throws the refusal.
+   * Processes a member's response.
+   * @returns whether this node is now a member; false while roster entries are still missing.
+   * @throws the member's refusal.
    */
   accept(answer: Uint8Array): Promise<boolean>;
-  /** Number of the ticket that requests are for now. */
+  /** The index of the ticket in use, counted from the first one tried. */
   readonly turn: number;
   /**
-   * Goes on with the invitation's next ticket, after another host used that of `turn`.
-   * @returns false if none is left.
+   * Moves to the next ticket, after another host turned out to have used ticket `index`.
+   * @returns false if no tickets are left.
    */
   skip(turn: number): boolean;
-  /** When the invitation expires: wall clock, in ms. */
+  /** When the invitation expires, in Unix ms. */
   readonly expiresAt: number;
 }
 
 /** Decides whether a connected peer is a member. */
 export interface Judge {
-  /** As known now. `member` only while this node is a member too. */
+  /** The peer's status as known now. It is `member` only if this node is a member too. */
   standing(peer: PeerId): Standing;
-  /** The same, but waits a few seconds for the roster exchange with the peer if necessary. */
+  /** Like `status`, but waits up to a few seconds for the roster exchange with the peer. */
   settled(peer: PeerId): Promise<Standing>;
 }
 
-/** Implements {@link RosterPort} with the roster service. */
 export function rosterPort(roster: RosterService, petitions: Petitions, clock: Clock): RosterPort {
   return {
     view: () => roster.view,
@@ -74,7 +75,9 @@ export function rosterPort(roster: RosterService, petitions: Petitions, clock: C
   };
 }
 
-/** @throws INVITATION_FOREIGN; BAD_USAGE: `name` is not a host name. */
+/**
+ * @throws INVITATION_FOREIGN if the invitation is for another cluster; BAD_USAGE for a bad `name`.
+ */
 export function joinPort(
   roster: RosterService,
   invitation: Invitation,
@@ -92,7 +95,7 @@ export function joinPort(
       return turn;
     },
     skip(used) {
-      // Several members may say the same of one ticket.
+      // Several members may report the same ticket as used, so advance only once.
       if (used === turn) turn++;
       return turn < tickets.length;
     },

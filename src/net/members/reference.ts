@@ -1,33 +1,33 @@
 /**
- * Finds the member that a request refers to by peer id, name, or part of an id. Pure.
+ * Resolves the member that a user refers to by peer id, name or abbreviated id. Pure.
  *
- * A host chooses its name itself, and may change it at any time. So a name never counts more than
- * another member's former name or part of an id: where both fit, the request is refused.
+ * Hosts choose their own names and can change them at any time. A name therefore never takes
+ * precedence over another member's former name or id: an ambiguous reference is an error.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
 
-/** As in the documents of the control API. */
+/** A member as the control API lists it. */
 export interface Named {
   readonly peerId: string;
   readonly name?: string | undefined;
-  /** The name with which the host was admitted, if it has another one now. */
+  /** The name that the host joined with, if it has since been renamed. */
   readonly formerName?: string | undefined;
 }
 
-/** Characters at the beginning that the ids of all Ed25519 peers have in common. */
+/** Length of the prefix that all Ed25519 peer ids share. */
 const COMMON = 8;
 const PEER_ID = /^[1-9A-HJ-NP-Za-km-z]{46,64}$/;
-/** How many names an error lists. */
+/** The most names listed in an error. */
 const SHOWN = 8;
-/** A shortened id as tables print it, such as `12D3KooW..vQb2x1`, or its end beside a name. */
+/** An abbreviated id as printed in tables: `12D3KooW..vQb2x1` or `..vQb2x1`. */
 const CUT = /^((?:[1-9A-HJ-NP-Za-km-z]{8})?)\.\.([1-9A-HJ-NP-Za-km-z]{4,})$/;
 
 /**
- * Finds a member by its id, its present or former name, a prefix of its id, or its shortened id.
- * Names must match in full, because `node-1` must never mean `node-10`.
- * @returns the peer id. A whole peer id is returned unchecked, because this node's roster may be
- *   older than those of others.
+ * Finds a member by id, current or former name, id prefix or abbreviated id. Names must match
+ * exactly, so that `node-1` never means `node-10`.
+ * @returns the peer id. A full peer id is returned unchecked, because this node's roster may be out
+ * of date.
  * @throws NOT_FOUND; CONFLICT if several members match.
  */
 export function memberCalled(members: readonly Named[], who: string): string {
@@ -49,20 +49,20 @@ export function memberCalled(members: readonly Named[], who: string): string {
   return found.peerId;
 }
 
-/** The shortest text that commands accept for a member: its name if that fits no other one. */
+/** The member's name if it is unambiguous, and otherwise its peer id. */
 export function shortNameOf(members: readonly Named[], peerId: string): string {
   const name = members.find((member) => member.peerId === peerId)?.name;
   const isOwn = name !== undefined && members.filter(fits(name)).length === 1;
   return isOwn && !PEER_ID.test(name) ? name : peerId;
 }
 
-/** Finds a member in the roster of this node. @throws as {@link memberCalled}. */
+/** Applies {@link resolveMember} to the node's roster. */
 export const peerOf = (
   node: { roster(): { readonly members: readonly Named[] } },
   who: string,
 ): string => memberCalled(node.roster().members, who);
 
-/** Whether `who` refers to at least one member by something other than its whole id. */
+/** Whether `reference` matches at least one member, other than as a full peer id. */
 export const isCalled = (members: readonly Named[], who: string): boolean =>
   !PEER_ID.test(who) && members.some(fits(who));
 

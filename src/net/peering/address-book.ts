@@ -1,15 +1,14 @@
 /**
- * The addresses of peers, and the sources that reported them. Discovery fills it, peering dials
- * from it. Pure: the caller passes the time.
+ * The address book: known multiaddrs of each peer and the sources that reported them. Discovery
+ * writes it and peering dials from it. Pure: the caller passes the time.
  *
- * | address                                           | kept                                     |
- * | ------------------------------------------------- | ---------------------------------------- |
- * | proven: it answered, or the peer or an operator   | the newest 16                            |
- * | named it                                          |                                          |
- * | claimed by mDNS or the DHT, where nobody signs    | the newest 4 of each source              |
+ * - A *proven* address worked before, or came from the peer itself or an operator. The newest 16
+ *   are kept.
+ * - A *claimed* address came from mDNS or the DHT, which are unauthenticated. The newest 4 per
+ *   source are kept, and they never displace a proven address.
  *
- * A claim must never displace a proven address. Members are never forgotten, strangers are limited.
- * An address needs no trust: Noise proves the identity of the host that answers.
+ * Members are never evicted, while the number of non-members is bounded. A false address cannot
+ * impersonate a peer, because the Noise handshake authenticates whoever is there.
  * @module
  */
 import { multiaddr } from '@multiformats/multiaddr';
@@ -17,18 +16,18 @@ import type { PeerId } from '../../base/brands.ts';
 import { compareText } from '../../base/bytes.ts';
 import { LIMITS } from '../../base/limits.ts';
 
-/** Sources of addresses, as `bzzz peers` shows them. */
+/** The address sources, as named in `bzzz peers`. */
 export const SOURCES = ['mdns', 'dht', 'bootstrap', 'announce', 'token'] as const;
 export type Source = (typeof SOURCES)[number];
 
 const CLAIMING = ['mdns', 'dht'] as const;
 type Claiming = (typeof CLAIMING)[number];
 
-/** Whether any host can report false addresses of another through this source. */
+/** Whether the source is unauthenticated, so that anyone can report false addresses through it. */
 export const isClaim = (source: Source | undefined): source is Claiming =>
   source === 'mdns' || source === 'dht';
 
-/** Address -> when it was last sighted, or answered. */
+/** Maps each address to the time at which it was last reported or used. */
 type Sightings = Map<string, number>;
 
 interface Known {
@@ -38,25 +37,27 @@ interface Known {
   sightedAt: number;
 }
 
-/** Known addresses of a peer, newest first. */
+/** A peer's known addresses, newest first. */
 export interface Addresses {
   readonly proven: readonly string[];
   readonly claimed: readonly string[];
 }
 
-/** Remembered peers that are not members; a joining node needs them. */
+/**
+ * The most non-members remembered. A joining node needs them, as it does not know the members yet.
+ */
 const STRANGERS = 256;
-/** Claimed addresses of one peer from one source. */
+/** The most claimed addresses per peer and source. */
 const CLAIMS = 4;
 
-/** Addresses by peer, without their peer ids. */
+/** Addresses are stored without the `/p2p/ID` suffix. */
 export class AddressBook {
   readonly #known = new Map<PeerId, Known>();
 
   /**
    * Adds the addresses that a source reported.
-   * @param source undefined for addresses of a connection, and for stored ones.
-   * @returns the addresses that are new.
+   * @param source undefined for addresses from a connection or from disk.
+   * @returns the addresses that were not known before.
    */
   sighted(
     source: Source | undefined,
@@ -105,7 +106,7 @@ export class AddressBook {
     return [...this.#known.keys()];
   }
 
-  /** Keeps all members and the most recently reported strangers. */
+  /** Evicts the least recently reported non-members beyond the limit. */
   prune(isMember: (peer: PeerId) => boolean): void {
     const strangers = [...this.#known].filter(([peer]) => !isMember(peer));
     strangers.sort(([, a], [, b]) => b.sightedAt - a.sightedAt);
@@ -137,8 +138,8 @@ const newestFirst = (addrs: ReadonlyMap<string, number>): readonly string[] =>
   [...addrs].sort(([a, t], [b, u]) => u - t || compareText(b, a)).map(([addr]) => addr);
 
 /**
- * A TCP multiaddr without its peer id.
- * @returns undefined for anything else, and for an address that names another peer.
+ * Normalizes a TCP multiaddr and strips its peer id.
+ * @returns undefined if it is not a dialable TCP address, or names a different peer.
  */
 export function normalise(text: string, peer?: PeerId): string | undefined {
   try {

@@ -1,22 +1,24 @@
 /**
- * Chooses the addresses for each attempt to dial a peer. Pure; `peering.ts` calls it.
+ * Chooses which of a peer's addresses to try in each dial attempt. Pure.
  *
- * A dead address costs seconds, so one attempt tries only a few: the best proven one always, some
- * others in turn, and one that mDNS or the DHT claims right after the best. If that fails, the next
- * attempt begins with the claim: a host that got other addresses while it was off is found by its
- * claim alone. Loopback addresses are tried only if the peer has no others, or if an operator
- * listed them, as for the near end of a tunnel. A remote peer's loopback address would lead to this
- * machine, and often to this very node.
+ * A dead address costs seconds, so an attempt tries only a few: always the best proven (trusted)
+ * address, then one claimed by mDNS or the DHT, then others in rotation. Every second attempt tries
+ * the claimed address first, because it is the only way to find a host whose address changed while
+ * it was offline.
+ *
+ * A remote peer's loopback address would lead to this machine, often to this very node. Loopback
+ * addresses are therefore tried only if the peer has no others, or if an operator configured them,
+ * for example for a tunnel.
  * @module
  */
 import type { Addresses } from './address-book.ts';
 
 export interface Choice extends Addresses {
-  /** Addresses of the peer in the configuration. */
+  /** The peer's addresses in the bootstrap settings. */
   readonly listed: readonly string[];
 }
 
-/** Addresses that one attempt tries. */
+/** The most addresses tried in one attempt. */
 const PER_DIAL = 4;
 
 const LOOPBACK = /^\/(?:ip4\/127\.|ip6\/::1(?:\/|$))/;
@@ -24,8 +26,8 @@ const LOOPBACK = /^\/(?:ip4\/127\.|ip6\/::1(?:\/|$))/;
 export const isLoopback = (addr: string): boolean => LOOPBACK.test(addr);
 
 /**
- * @param attempt number of failed attempts in a row.
- * @param isOwn whether an address leads to this node.
+ * @param attempt the number of consecutive failed attempts.
+ * @param isOwn whether an address reaches this node itself.
  */
 export function addressesToDial(
   { proven, claimed, listed }: Choice,
@@ -47,7 +49,7 @@ export function addressesToDial(
   return [...first, ...further, ...more];
 }
 
-/** @returns `count` addresses; each attempt gets the next ones. */
+/** Round-robin selection: returns `count` addresses, and the next ones on the next attempt. */
 export function turned(
   addrs: readonly string[],
   attempt: number,

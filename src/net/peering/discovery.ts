@@ -1,18 +1,18 @@
 /**
- * Collects the addresses of peers from mDNS, the bootstrap list, the DHT and announcements, and
- * searches for missing members. Peering dials what it finds. Any single source is enough, and the
- * search for a member must never end.
+ * Peer discovery. Collects addresses from mDNS, bootstrap peers, the DHT and announcements, and
+ * keeps searching for members that are not connected. Peering dials what it finds. Any one source
+ * is enough.
  *
- * An operator can switch its backend, which selects the sources:
+ * mDNS, announcements and the DHT are the *live sources*. The backend setting selects the sources:
  *
- * | backend | bootstrap, tokens, connected peers | stored addresses | mDNS, announcements, DHT |
- * | ------- | ---------------------------------- | ---------------- | ------------------------ |
- * | mock    | yes                                | yes              | no                       |
- * | real    | yes                                | no               | yes                      |
- * | hybrid  | yes                                | yes              | yes, until they fail     |
+ * | Backend | Bootstrap peers, invitations, connections | Stored addresses | Live sources |
+ * | --- | --- | --- | --- |
+ * | mock | yes | yes | no |
+ * | real | yes | no | yes |
+ * | hybrid | yes | yes | yes, until they fail |
  *
- * When these fail, `hybrid` dials all known addresses at once, and waits for any of them to
- * recover.
+ * When the live sources fail, `hybrid` dials all known addresses at once, and keeps trying the live
+ * sources until one recovers.
  * @module
  */
 
@@ -35,11 +35,11 @@ import { type LiveChange, LiveSources } from './live-sources.ts';
 
 export interface DiscoveryOptions {
   readonly self: PeerId;
-  /** `BZZZ_DISCOVERY_REFRESH`: time between two searches for missing members. */
+  /** Interval between searches for missing members (`BZZZ_DISCOVERY_REFRESH`). */
   readonly refreshMs: number;
   /** @default hybrid */
   readonly backend?: Backend | undefined;
-  /** Searches in a row without any answer after which the live sources have failed. @default 3 */
+  /** The live sources fail after this many consecutive searches without a response. @default 3 */
   readonly thresholdErrors?: (() => number) | undefined;
 }
 
@@ -58,27 +58,30 @@ export interface DiscoveryDeps {
   readonly roster: () => RosterView;
   readonly isConnected: (peer: PeerId) => boolean;
   readonly finder: Finder;
-  /** A namespace of its own, which keeps members' addresses over a restart. */
+  /** Persists the members' addresses across restarts. */
   readonly store: KeyValue;
-  /** Called when a source reports a peer. @param fresh whether an address is new. */
+  /**
+   * Called when a source reports a peer.
+   * @param fresh whether to dial at once, without back-off.
+   */
   readonly found: (peer: PeerId, fresh: boolean) => void;
   /** Called when the `hybrid` backend falls back to known addresses, and when it recovers. */
   readonly changed?: (change: 'fallback' | 'recovery') => void;
 }
 
-/** Whether a source lives on the network. An operator names the others. */
+/** Whether the source learns addresses from the network, rather than from an operator. */
 const isLive = (source: Source | undefined): boolean =>
   source === 'mdns' || source === 'announce' || source === 'dht';
 
 const KEY = 'addresses';
 const SAVE_MS = 1_000;
-/** Delay of the first search: early, because only the DHT may know a member. */
+/** Delay before the first search. It is short because the DHT may be a member's only source. */
 const FIRST_LOOK_MS = 1_500;
 const LOOKUP_MS = 3_000;
 const LOOKUPS = 4;
-/** Time until the next search after a switch of the backend. */
+/** Delay before the next search after a backend switch. */
 const SWITCHED_MS = 50;
-/** Longest time between two searches while the live sources have failed. */
+/** Maximum interval between searches while the live sources are failing. */
 const FAILED_MS = 2_000;
 const STORED_BYTES = LIMITS.rosterMembers * LIMITS.addressesPerPeer * 320;
 
@@ -91,7 +94,7 @@ const storedSchema = z
   )
   .max(LIMITS.rosterMembers);
 
-/** The book is filled from the first event on; `start` begins the searches. */
+/** Accepts addresses from construction on. Searching begins at `start`. */
 export class Discovery {
   readonly book = new AddressBook();
   readonly choice: Switch;
@@ -117,19 +120,19 @@ export class Discovery {
     this.meter = new BackendMeter('discovery', () => this.#counts());
   }
 
-  /** Reads the stored addresses, ignoring an invalid record, and begins to search. */
+  /** Loads the stored addresses, ignoring a corrupt record, and schedules the first search. */
   async start(): Promise<void> {
     this.#unsubscribe = this.choice.onChange(() => this.#switched());
     if (this.#backend !== 'real') await this.#load();
     this.#plan(FIRST_LOOK_MS);
   }
 
-  /** The backend that `hybrid` uses now. */
+  /** The backend that `hybrid` is currently using. */
   get hybridArm(): ServingBackend {
     return this.live.failed ? 'mock' : 'real';
   }
 
-  /** Why the live sources fail; undefined while they work or are switched off. */
+  /** Describes the failure of the live sources; undefined if they work or are disabled. */
   get trouble(): string | undefined {
     if (this.#backend === 'mock' || !this.live.failed) return undefined;
     const { missing } = this.live.last ?? { missing: 0 };
@@ -149,7 +152,10 @@ export class Discovery {
     await this.#saving;
   }
 
-  /** Takes addresses of a peer. @param source undefined when they come from a connection. */
+  /**
+   * Records a peer's addresses.
+   * @param source undefined if they come from a connection.
+   */
   sighted(source: Source | undefined, peer: PeerId, addrs: readonly string[]): void {
     if (isLive(source) && this.choice.backendFor(peer) === 'mock') return;
     this.#take(source, peer, addrs);
@@ -164,17 +170,17 @@ export class Discovery {
       this.#deps.log.debug({ peer, source, addrs: fresh }, 'new addresses of a peer');
       this.#saveSoon();
     }
-    // `fresh` makes peering dial at once. A host that joins with a token waits for that. Claims
-    // never count as fresh, or strangers could make this node dial without pause.
+    // `fresh` makes peering dial at once, which a host joining with an invitation is waiting for.
+    // Unauthenticated addresses are never fresh, or anyone could make this node dial nonstop.
     this.#deps.found(peer, source === 'token' || (fresh.length > 0 && !isClaim(source)));
   }
 
-  /** Searches soon, after the roster changed. */
+  /** Schedules an early search. Call when the roster changes. */
   lookSoon(): void {
     if (!this.#looking) this.#plan(FIRST_LOOK_MS);
   }
 
-  // -- the search
+  // -- searching
 
   #plan(ms: number): void {
     if (this.#stopped) return;
@@ -182,7 +188,7 @@ export class Discovery {
     this.#look = this.#deps.clock.after(ms, () => void this.#sweep());
   }
 
-  /** One search with the present backend; schedules the next one. */
+  /** Runs one search with the current backend and schedules the next. */
   async #sweep(): Promise<void> {
     this.#looking = true;
     const backend = this.#backend;
@@ -193,7 +199,7 @@ export class Discovery {
       if (backend !== 'mock') await this.#searchLive(missing);
     } finally {
       this.#looking = false;
-      // After a switch during this search, the next one follows soon.
+      // If the backend was switched during this search, search again soon.
       const same = backend === this.#backend;
       const pace = this.trouble === undefined ? Infinity : FAILED_MS;
       this.#plan(same ? Math.min(this.#options.refreshMs, pace) : SWITCHED_MS);
@@ -206,7 +212,7 @@ export class Discovery {
     );
   }
 
-  /** Makes peering dial known addresses at once, without the pauses after failures. */
+  /** Makes peering dial the known addresses at once, bypassing its back-off. */
   #tryKnown(missing: readonly PeerId[]): void {
     const known = missing.filter((peer) => this.book.addrs(peer).length > 0);
     for (const peer of known) this.#deps.found(peer, true);
@@ -223,7 +229,7 @@ export class Discovery {
         answered = await this.#searchMissing(missing);
       }
     } catch (thrown) {
-      // The other sources continue, and the next search tries the DHT again.
+      // The other sources still work, and the next search retries the DHT.
       log.debug({ error: errorText(thrown) }, 'the search in the DHT failed');
     }
     const ms = clock.now() - started;
@@ -254,7 +260,7 @@ export class Discovery {
     if (!this.#looking) this.#plan(SWITCHED_MS);
   }
 
-  /** Counts that the meter does not have: it only counts searches. */
+  /** The counters that the meter lacks, since it only counts searches. */
   #counts(): HybridCounts {
     const { failures: fallbacks, recoveries } = this.live;
     return { fallbacks, recoveries };
@@ -267,7 +273,10 @@ export class Discovery {
     this.#provided = true;
   }
 
-  /** @returns whether the DHT knew any of them. */
+  /**
+   * Looks up the members in the DHT.
+   * @returns whether the DHT returned any address.
+   */
   async #searchMissing(missing: readonly PeerId[]): Promise<boolean> {
     if (missing.length === 0) return true;
     let answered = false;
@@ -294,7 +303,9 @@ export class Discovery {
     }
   }
 
-  /** Takes a result even after a switch: a search ends on the backend on which it began. */
+  /**
+   * Records a DHT result even after a backend switch: a search finishes on its original backend.
+   */
   #seen(info: PeerInfo): boolean {
     const peer = info.id.toString() as PeerId;
     if (info.multiaddrs.length === 0 || peer === this.#options.self) return false;

@@ -1,6 +1,6 @@
 /**
- * Discovery's queries to kad-dht: find a peer, provide a CID, find its providers. Every query must
- * end with its signal, because kad-dht's own may hang.
+ * Adapts kad-dht to the queries that discovery needs: find a peer, provide a CID and find its
+ * providers. Every query needs an abort signal, because kad-dht may otherwise hang.
  * @module
  */
 import type { PeerId as LibPeerId } from '@libp2p/interface';
@@ -8,7 +8,7 @@ import type { KadDHT } from '@libp2p/kad-dht';
 import { BzzzError } from '../../base/errors.ts';
 import type { Finder } from './discovery.ts';
 
-/** kad-dht's routing table, which its public type does not declare. */
+/** kad-dht's routing table, which its public type does not expose. */
 export interface Table {
   readonly size: number;
   remove(peer: LibPeerId): Promise<void>;
@@ -17,12 +17,11 @@ export interface Table {
 export const tableOf = (dht: KadDHT): Table =>
   (dht as unknown as { readonly routingTable: Table }).routingTable;
 
-/** Implements {@link Finder} with kad-dht. */
 export function finderOf(dht: KadDHT): Finder {
   return {
     size: () => tableOf(dht).size,
     async findPeer(peer, options) {
-      // Its own list of peers has the address of a member that moved, and would answer first.
+      // Bypass kad-dht's cache, which would return the old address of a member that has moved.
       for await (const event of dht.findPeer(peer, { ...options, useCache: false })) {
         if (event.name === 'FINAL_PEER') return event.peer;
       }
@@ -32,7 +31,7 @@ export function finderOf(dht: KadDHT): Finder {
     },
     async provide(cid, options) {
       for await (const event of dht.provide(cid, options)) {
-        // One peer did not answer. It is asked again when the record is provided again.
+        // One peer failed to respond. It gets another chance when the record is reprovided.
         if (event.name === 'QUERY_ERROR') continue;
       }
     },

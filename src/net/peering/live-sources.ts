@@ -1,10 +1,9 @@
 /**
- * Decides whether discovery's sources on the network (mDNS, announcements, the DHT) work. Pure;
- * `discovery.ts` reports each search.
+ * A failure detector for discovery's live sources: mDNS, announcements and the DHT. Pure.
  *
- * They work while no member is missing, or while any of them reports something. They count as
- * failed after `threshold` searches in a row that found members missing and got no answer. The
- * first report of any source, or a complete cluster, ends that.
+ * They count as failed after `threshold` consecutive searches in which members were missing and no
+ * source reported anything. They recover as soon as any source reports a peer, or no member is
+ * missing.
  * @module
  */
 
@@ -12,16 +11,16 @@
 export interface Swept {
   /** Number of members that are not connected. */
   readonly missing: number;
-  /** Whether the DHT answered at least one question. */
+  /** Whether at least one DHT query returned an address. */
   readonly answered: boolean;
   readonly ms: number;
-  /** Wall clock at its end. */
+  /** When the search ended, in Unix ms. */
   readonly wallMs: number;
 }
 
 export type LiveChange = 'failed' | 'recovered' | undefined;
 
-/** Begins in the working state. */
+/** Starts in the healthy state. */
 export class LiveSources {
   readonly #threshold: () => number;
   #heard = false;
@@ -32,7 +31,7 @@ export class LiveSources {
   #recoveries = 0;
   #last: Swept | undefined;
 
-  /** @param threshold failed searches in a row, at least 1; it may change at any time. */
+  /** @param threshold returns the number of consecutive failed searches to allow, at least 1. */
   constructor(threshold: () => number) {
     this.#threshold = threshold;
   }
@@ -46,7 +45,7 @@ export class LiveSources {
     return this.#last;
   }
 
-  /** Number of searches that found members missing and got no answer. */
+  /** The number of searches in which members were missing and nothing was reported. */
   get errors(): number {
     return this.#errors;
   }
@@ -59,14 +58,17 @@ export class LiveSources {
     return this.#recoveries;
   }
 
-  /** Notes that a live source reported a peer. */
+  /** Records that a live source reported a peer. */
   sighted(): LiveChange {
     this.#heard = true;
     this.#row = 0;
     return this.#recover();
   }
 
-  /** Notes the result of a search. @returns the change of state, if there is one. */
+  /**
+   * Records the result of a search.
+   * @returns the state change, if any.
+   */
   swept(sweep: Swept): LiveChange {
     const ok = sweep.missing === 0 || sweep.answered || this.#heard;
     this.#last = sweep;

@@ -1,34 +1,34 @@
 /**
- * Decides when to dial which peer, as a pure function. `peering.ts` runs its effects. Attempts must
- * never end, because a member that is away may return at any time.
+ * A pure state machine that decides when to dial each peer, using exponential back-off with jitter.
+ * It never gives up, because an offline member may return at any time.
  *
- * | target is    | input             | effect                                                     |
- * | ------------ | ----------------- | ---------------------------------------------------------- |
- * | new          | want              | dial after a short jitter, the smaller id first            |
- * | due          | tick, a free slot | dial                                                       |
- * | dialling     | failed            | evict; dial after 0.5 s, doubling to 15 s, jitter          |
- * | dialling     | connected         | none                                                       |
- * | waiting      | hint              | dial at once, but at most every half second                |
- * | connected    | lost              | dial after a short jitter                                  |
- * | any          | want without it   | forget the target                                          |
+ * | Target state | Input | Effect |
+ * | --- | --- | --- |
+ * | new | want | dial after a short jitter, the smaller peer id first |
+ * | due | tick, with a free dial slot | dial |
+ * | dialling | failed | evict from the DHT; back off from 0.5 s up to 15 s |
+ * | dialling | connected | none |
+ * | waiting | hint | dial at once, but at most every 0.5 s |
+ * | connected | lost | dial after a short jitter |
+ * | any | want, without this target | drop the target |
  *
- * If a host accepts the connection but is too slow to finish the handshake, it is busy. Each such
- * dial in a row gets twice the time of the one before, up to 10 s. With a fixed time, busy hosts
- * would spend all of theirs on handshakes that are never finished.
+ * A host that accepts the connection but does not finish the handshake in time is overloaded. Each
+ * such failure doubles the dial timeout, up to 10 s. With a fixed timeout, overloaded hosts would
+ * waste all their time on handshakes that never complete.
  * @module
  */
 import type { Step } from '../../base/machine-runner.ts';
 
-/** `peer:<id>`; or `addr:<multiaddr>`, if the peer's id is not known. */
+/** `peer:<id>`, or `addr:<multiaddr>` if the peer id is unknown. */
 export type TargetKey = string;
 
 interface Target {
   readonly state: 'waiting' | 'dialling' | 'connected';
-  /** Failures in a row. */
+  /** Consecutive failed dials. */
   readonly attempts: number;
-  /** How many of these were accepted, but did not finish the handshake in time. */
+  /** Consecutive dials that were accepted but timed out in the handshake. */
   readonly slow: number;
-  /** Monotonic clock in ms; valid while waiting. */
+  /** When to dial next, in monotonic ms. Meaningful only while waiting. */
   readonly dueAt: number;
   readonly lastDialAt: number;
 }
@@ -39,11 +39,11 @@ export interface PeeringState {
 
 export type PeeringInput = { readonly now: number } & (
   | { readonly type: 'want'; readonly keys: readonly TargetKey[] }
-  /** Discovery found the target; `fresh`: at a new address. */
+  /** Discovery found the target. `fresh` means at a new address, which resets the back-off. */
   | { readonly type: 'hint'; readonly key: TargetKey; readonly fresh: boolean }
   | { readonly type: 'connected'; readonly key: TargetKey }
   | { readonly type: 'lost'; readonly key: TargetKey }
-  /** The dial failed; `slow`: the host accepted it, but did not finish the handshake in time. */
+  /** The dial failed. `slow` means that it was accepted but timed out in the handshake. */
   | { readonly type: 'failed'; readonly key: TargetKey; readonly slow: boolean }
   | { readonly type: 'tick' }
 );
@@ -53,37 +53,37 @@ export type PeeringEffect =
       readonly type: 'dial';
       readonly key: TargetKey;
       readonly attempt: number;
-      /** Time for each address. */
+      /** Timeout for each address. */
       readonly patienceMs: number;
     }
   /** Remove the target from the DHT's routing table, so that no lookup waits for it. */
   | { readonly type: 'evict'; readonly key: TargetKey }
-  /** Send a `tick` at this time; replaces an earlier `wake`. */
+  /** Send a `tick` at this time. Replaces any earlier `wake`. */
   | { readonly type: 'wake'; readonly at: number };
 
 export interface PeeringDeps {
-  /** A random number, 0 <= x < 1. */
+  /** Returns a random number in [0, 1). */
   readonly chance: () => number;
-  /** Whether this side should dial first if both discover each other at once. */
+  /** Whether this side dials first when both sides discover each other at once. */
   readonly first: (key: TargetKey) => boolean;
 }
 
 export type PeeringStep = Step<PeeringState, PeeringEffect>;
 
 export const BACKOFF_MS = { first: 500, longest: 15_000 } as const;
-/** Time for one address to connect and finish the handshake. */
+/** Timeout for connecting to one address and completing the handshake. */
 export const PATIENCE_MS = { first: 1_000, longest: 10_000 } as const;
-/** Shortest time between two dials of one target, whatever discovery reports about it. */
+/** Minimum interval between dials of one target, however often discovery reports it. */
 export const HINT_GAP_MS = 500;
 const JITTER_MS = 50;
-/** Delay of the larger id, so that hosts that discover each other at once make one connection. */
+/** The larger peer id waits this long, so that mutual discovery yields only one connection. */
 const YIELD_MS = 400;
-/** Simultaneous dials. */
+/** The most concurrent dials. */
 const DIALS = 8;
 
 export const emptyPeering: PeeringState = { targets: new Map() };
 
-/** One step. Run the effects in order. */
+/** Applies one input. The caller must run the effects in order. */
 export function stepPeering(
   state: PeeringState,
   input: PeeringInput,
@@ -118,7 +118,7 @@ function apply(
   if (input.type === 'failed') effects.push({ type: 'evict', key: input.key });
 }
 
-/** @returns the target after the input; the same object if nothing changes. */
+/** Returns the target's next state, or the same object if nothing changes. */
 function moved(
   target: Target,
   input: Exclude<PeeringInput, { readonly type: 'tick' | 'want' }>,
@@ -159,7 +159,7 @@ function want(
   }
 }
 
-/** Dials targets that are due, the longest waiting first, while slots are free. */
+/** Fills the free dial slots with the targets that have been due the longest. */
 function dialDue(targets: Map<TargetKey, Target>, now: number, effects: PeeringEffect[]): void {
   let free = DIALS - [...targets.values()].filter((t) => t.state === 'dialling').length;
   const due = [...targets].filter(([, t]) => t.state === 'waiting' && t.dueAt <= now);
@@ -175,7 +175,7 @@ function dialDue(targets: Map<TargetKey, Target>, now: number, effects: PeeringE
 const shortWait = (key: TargetKey, deps: PeeringDeps): number =>
   (deps.first(key) ? 0 : YIELD_MS) + deps.chance() * JITTER_MS;
 
-/** Half of the time is random, so that hosts that start together do not dial in waves. */
+/** Back-off with equal jitter, so that hosts that start together do not dial in waves. */
 function backoff(attempts: number, deps: PeeringDeps): number {
   const full = Math.min(BACKOFF_MS.longest, BACKOFF_MS.first * 2 ** Math.min(attempts, 10));
   return full / 2 + (deps.chance() * full) / 2;

@@ -1,8 +1,8 @@
 /**
- * Keeps this node connected to all members, and a joining node to hosts that can admit it. Nothing
- * else in the daemon may dial: the connection gater refuses every dial that `mayDial` does not
- * allow. That includes bootstrap peers, which are dialled for ever; `@libp2p/bootstrap` is not
- * used.
+ * Keeps this node connected to every member, and a joining node to the hosts that can admit it.
+ * This is the I/O shell around the `stepPeering` state machine, and the only code in the daemon
+ * that dials: the connection gater denies every dial that `mayDial` does not allow. Bootstrap peers
+ * are dialled here too, and retried indefinitely, so `@libp2p/bootstrap` is not used.
  * @module
  */
 import type { AbortOptions, Connection, PeerId as LibPeerId } from '@libp2p/interface';
@@ -27,7 +27,7 @@ import {
 export interface PeeringOptions {
   readonly self: PeerId;
   readonly entrances: readonly Entrance[];
-  /** Time until one of two connections to a peer is closed, in ms. */
+  /** Delay before a duplicate connection is closed, in ms. */
   readonly duplicateMs?: number;
 }
 
@@ -54,14 +54,14 @@ export interface PeeringDeps {
   readonly log: Logger;
   readonly chance: () => number;
   readonly roster: () => RosterView;
-  /** Whether this node asks to be admitted, as a removed host may do after another invitation. */
+  /** Whether this node is asking to join. A removed host may do so with a new invitation. */
   readonly isJoining: () => boolean;
   readonly addrs: (peer: PeerId) => Addresses;
-  /** Multiaddrs by way of other members, for a live peer that cannot be dialled. */
+  /** Relay multiaddrs for a peer that is online but cannot be dialled directly. */
   readonly detours: (peer: PeerId) => readonly string[];
-  /** Whether an address leads to this node. */
+  /** Whether an address reaches this node itself. */
   readonly isOwn: (addr: string) => boolean;
-  /** Called when a peer answers at a bootstrap address. */
+  /** Called when a peer turns out to be at a bootstrap address. */
   readonly entered: (peer: PeerId, addr: string) => void;
   /** Removes a peer from the DHT's routing table. */
   readonly evict: (peer: LibPeerId) => Promise<void>;
@@ -71,14 +71,14 @@ type Event = PeeringInput extends infer I ? (I extends unknown ? Omit<I, 'now'> 
 
 type DialEffect = Extract<PeeringEffect, { readonly type: 'dial' }>;
 
-/** libp2p's progress event when a host accepted the connection and the handshake begins. */
+/** libp2p's progress event for "TCP connected, handshake starting". */
 const ACCEPTED = 'upgrader:encrypt-outbound-connection';
 const DUPLICATE_MS = 500;
-/** Longest time between two dials that count as simultaneous. */
+/** Connections opened within this time of each other count as a simultaneous dial. */
 const AT_ONCE_MS = 3_000;
-/** Members that one attempt asks to pass a connection on. */
+/** The most relays tried in one attempt. */
 const DETOURS = 2;
-/** Slow handshakes in a row after which a host is reported; one may happen on any busy host. */
+/** Report a peer after this many slow handshakes in a row. One can happen on any busy host. */
 const SLOW_DIALS = 3;
 
 /** Runs the effects of `stepPeering`. */
@@ -86,9 +86,9 @@ export class Peering {
   readonly #options: PeeringOptions;
   readonly #deps: PeeringDeps;
   readonly #dialling = new Set<PeerId>();
-  /** Bootstrap peers found at run time. */
+  /** Bootstrap peers discovered at run time, from DNS SRV records. */
   #found: readonly Entrance[] = [];
-  /** The peer that answered at an address without a known peer id; `self` at this node's own. */
+  /** The peer found at each address that was configured without a peer id. May be this node. */
   readonly #owners = new Map<TargetKey, PeerId>();
   readonly #onOpen = (event: CustomEvent<Connection>): void => this.#opened(event.detail);
   readonly #onClose = (event: CustomEvent<Connection>): void => this.#closed(event.detail);
@@ -115,12 +115,12 @@ export class Peering {
     this.#deps.host.removeEventListener('connection:close', this.#onClose);
   }
 
-  /** Whether peering is dialling this peer; the connection gater refuses all other dials. */
+  /** Whether peering is dialling this peer. The connection gater denies all other dials. */
   mayDial(peer: PeerId): boolean {
     return this.#dialling.has(peer);
   }
 
-  /** Updates the targets after a change of the roster or of the connections. */
+  /** Recomputes the dial targets. Call when the roster or the connections change. */
   refresh(): void {
     if (this.#stopped) return;
     const { self } = this.#options;
@@ -137,18 +137,21 @@ export class Peering {
     }
   }
 
-  /** Notes that discovery found a peer. @param fresh whether at a new address. */
+  /**
+   * Reports that discovery found a peer.
+   * @param fresh whether it has a new address.
+   */
   hint(peer: PeerId, fresh: boolean): void {
     this.#step({ type: 'hint', key: peerKey(peer), fresh });
   }
 
-  /** Replaces the bootstrap peers that were found at run time. */
+  /** Replaces the bootstrap peers that were discovered at run time. */
   useEntrances(found: readonly Entrance[]): void {
     this.#found = found;
     this.refresh();
   }
 
-  /** Whether this node is joining, or lacks a connection to a member. */
+  /** Whether this node is still joining, or is not connected to every member. */
   isIncomplete(): boolean {
     const { self } = this.#options;
     const view = this.#deps.roster();
@@ -166,12 +169,12 @@ export class Peering {
     return this.#open(peer).length > 0;
   }
 
-  /** A peer that only others lead to is dialled on. */
+  /** Relayed connections do not count, so that peering keeps trying for a direct one. */
   #isDirect(peer: PeerId): boolean {
     return this.#open(peer).some(({ direct }) => direct);
   }
 
-  /** Connected members that no direct connection leads to. */
+  /** The members that are connected only through a relay. */
   relayed(): readonly PeerId[] {
     const members = [...this.#deps.roster().members.keys()];
     return members.filter((peer) => this.isConnected(peer) && !this.#isDirect(peer));
@@ -218,10 +221,10 @@ export class Peering {
   }
 
   /**
-   * After both sides dialled at once, closes all connections but the one that the smaller id
-   * dialled. A direct one is kept before relayed ones, and a new one before old ones, which a peer
-   * that dials again has lost. Only that side closes them, and only when both had time to notice
-   * them. Otherwise each side might close a different one.
+   * Closes all but one connection to a peer, for example after a simultaneous dial. It prefers
+   * direct over relayed, then new over old (a peer redials when it has lost the old one), then the
+   * one that the smaller peer id dialled. Only the smaller id closes duplicates, and only after
+   * both sides have had time to see them. Otherwise each side might close a different one.
    */
   #dropDuplicates(peer: PeerId): void {
     if (this.#stopped) return;
@@ -246,7 +249,7 @@ export class Peering {
       .filter((connection) => connection.status === 'open');
   }
 
-  /** Members that accept connections, but are too slow to finish the handshake. */
+  /** The members that accept connections but repeatedly time out in the handshake. */
   slowToGreet(): readonly PeerId[] {
     return [...this.#state.targets].flatMap(([key, { state, slow }]) =>
       key.startsWith('peer:') && state !== 'connected' && slow >= SLOW_DIALS
@@ -255,7 +258,7 @@ export class Peering {
     );
   }
 
-  // -- the core
+  // -- state machine
 
   #step(event: Event): void {
     if (this.#stopped) return;
@@ -301,7 +304,9 @@ export class Peering {
     }
   }
 
-  /** Tries one address after the other. `slow`: one accepted, but did not finish the handshake. */
+  /**
+   * Tries the addresses in order. `slow` means that one accepted but timed out in the handshake.
+   */
   async #dialOne(
     addrs: readonly Multiaddr[],
     { key, attempt, patienceMs }: Omit<DialEffect, 'type'>,
@@ -310,7 +315,7 @@ export class Peering {
     let slow = false;
     for (const addr of addrs) {
       const signal = AbortSignal.timeout(patienceMs);
-      // By way of another, several messages come before the handshake, and a refusal comes at once.
+      // Treat a relayed dial as accepted: a relay refuses quickly, so a timeout means slowness.
       let isAccepted = addr.toString().includes('/p2p-circuit/');
       const onProgress = ({ type }: { readonly type: string }): void => {
         isAccepted ||= type === ACCEPTED;
@@ -320,7 +325,7 @@ export class Peering {
       } catch (thrown) {
         const error = String(thrown);
         log.debug({ key, addr: addr.toString(), attempt, patienceMs, error }, 'a dial failed');
-        // A dead host accepts no connection, and with another peer the handshake fails at once.
+        // A dead host never accepts, and the wrong peer fails the handshake at once.
         slow ||= isAccepted && signal.aborted;
       }
     }

@@ -1,7 +1,6 @@
 /**
- * Cuts byte streams into frames: a 32-bit big-endian length, then that many bytes. All our
- * protocols use it. Memory must grow with the bytes received, never with the length that a header
- * claims.
+ * Length-prefixed framing, used by all our stream protocols: a 32-bit big-endian length, then the
+ * payload. Buffers grow with the bytes actually received, so a false length cannot exhaust memory.
  * @module
  */
 import type { Stream, StreamMessageEvent } from '@libp2p/interface';
@@ -10,10 +9,10 @@ import { CHECK_VERSIONS } from '../../base/hints.ts';
 import type { FrameStream } from '../../roster/types.ts';
 
 const HEADER_BYTES = 4;
-/** Frames that may wait for a reader before the stream is closed. */
+/** The stream is reset if more than this many frames are waiting to be read. */
 const WAITING_FRAMES = 64;
 
-/** Puts the length in front of a payload. */
+/** Prefixes a payload with its length. */
 export function encodeFrame(payload: Uint8Array): Uint8Array {
   const frame = new Uint8Array(HEADER_BYTES + payload.length);
   new DataView(frame.buffer).setUint32(0, payload.length);
@@ -21,10 +20,10 @@ export function encodeFrame(payload: Uint8Array): Uint8Array {
   return frame;
 }
 
-/** First buffer of a frame that arrives in parts; it doubles as bytes arrive. */
+/** Initial buffer size for a frame that arrives in chunks. The buffer doubles as needed. */
 const FIRST_BYTES = 1_024;
 
-/** Copies the received bytes, because they are views into a shared buffer. */
+/** An incremental decoder. It copies its input, because chunks are views into a shared buffer. */
 export class FrameDecoder {
   readonly #maxBytes: number;
   readonly #header = new Uint8Array(HEADER_BYTES);
@@ -37,14 +36,15 @@ export class FrameDecoder {
     this.#maxBytes = maxBytes;
   }
 
-  /** Whether a frame is incomplete. */
+  /** Whether a frame has been partly received. */
   get partial(): boolean {
     return this.#headerFilled > 0;
   }
 
   /**
-   * @returns the frames that `chunk` completes.
-   * @throws TOO_LARGE when a header claims more than the limit.
+   * Feeds in a chunk.
+   * @returns the frames that it completes.
+   * @throws TOO_LARGE if a header exceeds the limit.
    */
   push(chunk: Uint8Array): Uint8Array[] {
     const frames: Uint8Array[] = [];
@@ -75,7 +75,7 @@ export class FrameDecoder {
     return frames;
   }
 
-  /** Enlarges the buffer; a frame that arrives in one chunk gets one of the right size at once. */
+  /** Grows the buffer. A frame that arrives in one chunk needs only one exact-size allocation. */
   #makeRoom(bytes: number): void {
     if (bytes <= this.#body.length) return;
     const doubled = Math.max(bytes, FIRST_BYTES, 2 * this.#body.length);
@@ -95,23 +95,23 @@ export class FrameDecoder {
 
 export interface FrameStreamOptions {
   readonly maxBytes: number;
-  /** A read or a write that takes longer fails. */
+  /** Timeout for each read and write. */
   readonly stepMs: number;
 }
 
 export interface ClosableFrameStream extends FrameStream {
-  /** Closes the stream in order. Never throws. */
+  /** Closes the stream gracefully. Never throws. */
   close(): Promise<void>;
   /** Resets the stream. */
   abort(reason: Error): void;
-  /** Leaves the stream to another reader, for bytes that are no frames. */
+  /** Detaches from the stream, so that another reader can take over for unframed bytes. */
   release(): void;
 }
 
 /**
- * Reads and writes frames on a stream, for short exchanges.
- * @throws (from `read`) PEER_UNREACHABLE when the other side closed, TIMEOUT when it is slow,
- *   TOO_LARGE; the stream is reset then.
+ * Wraps a stream in a promise-based frame reader and writer, for short exchanges. `read` throws
+ * PEER_UNREACHABLE if the peer closed the stream. It throws TIMEOUT or TOO_LARGE, and resets the
+ * stream, if the peer is too slow or sends too much.
  */
 export function frameStream(stream: Stream, options: FrameStreamOptions): ClosableFrameStream {
   const decoder = new FrameDecoder(options.maxBytes);
@@ -196,8 +196,8 @@ export function frameStream(stream: Stream, options: FrameStreamOptions): Closab
 }
 
 /**
- * Waits until a full stream accepts bytes again. `stream.onDrain()` is not used, because its
- * promise may reject unhandled, which would end the process.
+ * Waits for a full stream to drain. We avoid `stream.onDrain()`, because its promise can reject
+ * unhandled and crash the process.
  */
 function drained(stream: Stream, ms: number): Promise<void> {
   return new Promise((resolve, reject) => {

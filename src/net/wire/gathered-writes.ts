@@ -1,10 +1,10 @@
 /**
- * Combines all writes to a connection within one turn of the event loop into one system call.
- * `host.ts` wraps the Noise encrypter in it.
+ * Write coalescing: corks the TCP socket so that all writes in one event-loop turn become one
+ * system call. It is installed by wrapping the Noise encrypter.
  *
- * js-libp2p writes the length of each encrypted message separately, and every frame of yamux is
- * such a message. Without Nagle's delay, each write is a packet of its own and may wake the other
- * host for two bytes. The system call is most of the cost of a small message.
+ * js-libp2p writes the length prefix of each encrypted message separately, and every yamux frame is
+ * such a message. With Nagle's algorithm off, each write is its own packet and may wake the peer
+ * for two bytes. The system call is most of the cost of a small message.
  * @module
  */
 import type { Socket } from 'node:net';
@@ -12,11 +12,11 @@ import type { ConnectionEncrypter } from '@libp2p/interface';
 import { assert } from '../../base/errors.ts';
 
 /**
- * Private parts of js-libp2p's connection. The version is pinned, and each connection is checked.
+ * Private members of js-libp2p's connection. The version is pinned, and we check them at run time.
  */
 interface Connection {
   readonly socket: Socket;
-  /** Of a relayed connection, which is a stream on another one and has no socket. */
+  /** Set only on a relayed connection, which is a stream and has no socket. */
   readonly protocol?: string;
   sendData(data: unknown): unknown;
 }
@@ -24,10 +24,7 @@ interface Connection {
 type Make<C> = (components: C) => ConnectionEncrypter;
 type Secured = 'secureInbound' | 'secureOutbound';
 
-/**
- * Wraps an encrypter so that its connections combine their writes.
- * @param make the library's factory.
- */
+/** Wraps an encrypter factory so that its connections coalesce their writes. */
 export function overGatheredWrites<C>(make: Make<C>): Make<C> {
   return (components) => {
     const encrypter = make(components);
@@ -44,7 +41,8 @@ export function overGatheredWrites<C>(make: Make<C>): Make<C> {
 }
 
 /**
- * Holds writes back until the end of the turn. @throws INTERNAL for an unknown kind of connection.
+ * Corks the socket from the first write until the end of the turn.
+ * @throws INTERNAL if the connection lacks the expected members.
  */
 export function gatherWrites(connection: Connection): void {
   const { socket, sendData } = connection;

@@ -1,6 +1,6 @@
 /**
- * The names of all protocols and topics. They contain the cluster's tag, so that two clusters on
- * one LAN never talk to each other.
+ * The libp2p protocol ids and gossip topic names. Each contains the cluster's tag, so that two
+ * clusters on one LAN never talk to each other.
  * @module
  */
 import type { CID } from 'multiformats/cid';
@@ -9,32 +9,32 @@ import { utf8Bytes } from '../../base/bytes.ts';
 import { contentCid } from '../../base/codec.ts';
 
 export interface ProtocolNames {
-  /** Open to everyone: exchange of rosters. */
+  /** Open to any peer: roster exchange. */
   readonly roster: string;
-  /** Open to everyone: requests to join. */
+  /** Open to any peer: join requests. */
   readonly join: string;
   /** Members only: the long-lived message stream. */
   readonly direct: string;
-  /** Members only: pieces of large contents. */
+  /** Members only: blocks of large content. */
   readonly blocks: string;
-  /** Members only: connections that a third member passes on. */
+  /** Members only: circuit relay. */
   readonly relay: string;
   /**
-   * Members only: gossipsub, in the one version in use. gossipsub grants the features of 1.1 and
-   * 1.2 to ids of its own alone. The name stays all the same: hosts of 0.1.0 speak no other.
+   * Members only: gossipsub. The library enables its 1.1 and 1.2 features only for its own protocol
+   * ids, so this id does not get them. It cannot change, because release 0.1.0 speaks no other.
    */
   readonly gossip: string;
-  /** Prefix of identify and ping, which are open to everyone. */
+  /** The prefix of identify and ping, which are open to any peer. */
   readonly prefix: string;
   /**
-   * DNS-SD service name. Its first label has 30 bytes, where RFC 6335 asks for short ones. It
-   * stays, because hosts of 0.1.0 look for it.
+   * The DNS-SD service name. Its first label has 30 bytes, more than RFC 6335 allows. It cannot
+   * change, because release 0.1.0 queries for it.
    */
   readonly mdns: string;
   topic(name: string): string;
 }
 
-/** @param tag `RosterView.tag`: base32, 24 characters. */
+/** @param tag the cluster's tag (`RosterView.tag`): 24 base32 characters. */
 export function protocolNames(tag: string): ProtocolNames {
   const prefix = `bzzz/${tag}`;
   return {
@@ -50,6 +50,6 @@ export function protocolNames(tag: string): ProtocolNames {
   };
 }
 
-/** Every member provides this CID in the DHT, so that members find each other there. */
+/** The rendezvous key. Every member provides this CID in the DHT, so that others can find it. */
 export const rendezvousCid = (clusterId: ClusterId): CID =>
   contentCid(utf8Bytes(`bzzz/rendezvous/1/${clusterId}`));

@@ -1,21 +1,20 @@
 /**
- * Keeps the streams of a request protocol open for a moment, so that requests to one host that
- * follow each other share one. `host.ts` gives them to kad-dht.
+ * A keep-alive pool of streams for kad-dht, so that consecutive requests to a peer share one
+ * stream.
  *
- * kad-dht opens a stream for every request and closes it after the answer. Opening one takes a
- * round trip to agree on the protocol, as long as the request itself, and twice the packets. A
- * record is written in two requests to each holder. The protocol allows several requests on a
- * stream, one after the other
+ * kad-dht opens a stream for every request. Negotiating the protocol costs an extra round trip and
+ * doubles the packets, and writing a record takes two requests per replica. The specification
+ * allows sequential requests on one stream
  * (https://github.com/libp2p/specs/blob/master/kad-dht/README.md, "RPC messages").
  * @module
  */
 import type { Stream } from '@libp2p/interface';
 import type { Clock } from '../../base/ports.ts';
 
-/** Time that an unused stream stays open; the other side resets it after 10 s. */
+/** How long an idle stream stays in the pool. The peer would reset it after 10 s. */
 const IDLE_MS = 2_000;
 
-/** A connection, which has its own streams. */
+/** A connection. Each has its own pool. */
 export interface StreamOpener {
   newStream(protocol: string, options?: object): Promise<Stream>;
 }
@@ -27,7 +26,7 @@ interface Idle {
 
 type Listening = Parameters<Stream['addEventListener']>;
 
-/** Lends streams: `close` gives one back, `abort` ends it. */
+/** On a borrowed stream, `close` returns it to the pool and `abort` destroys it. */
 export class ReusedStreams {
   readonly #clock: Clock;
   readonly #idle = new WeakMap<StreamOpener, Idle[]>();
@@ -36,7 +35,10 @@ export class ReusedStreams {
     this.#clock = clock;
   }
 
-  /** @throws what `newStream` throws. */
+  /**
+   * Borrows an idle stream or opens a new one.
+   * @throws any error from `newStream`.
+   */
   async open(connection: StreamOpener, protocol: string, options?: object): Promise<Stream> {
     const idle = this.#idle.get(connection) ?? [];
     while (idle.length > 0) {
@@ -50,7 +52,7 @@ export class ReusedStreams {
     return this.#lend(connection, await connection.newStream(protocol, options));
   }
 
-  /** The borrower's listeners go when it closes the stream: the next one has its own. */
+  /** Wraps a stream so that `close` removes the borrower's listeners and returns it to the pool. */
   #lend(connection: StreamOpener, stream: Stream): Stream {
     const listening: Listening[] = [];
     const own: Partial<Stream> = {
@@ -69,7 +71,8 @@ export class ReusedStreams {
     return new Proxy(stream, {
       get(target, key) {
         const value: unknown = Reflect.get(own, key) ?? Reflect.get(target, key);
-        // The stream's logger is a function with members of its own.
+        // Bind methods only. The stream's logger is an own function with properties, which `bind`
+        // drops.
         const isMethod = typeof value === 'function' && !Object.hasOwn(target, key);
         return isMethod ? value.bind(target) : value;
       },
@@ -88,7 +91,7 @@ export class ReusedStreams {
   }
 }
 
-/** Unread bytes would be taken for the answer to the next request. */
+/** A stream with unread bytes is unusable, as they would be mistaken for the next response. */
 const isUsable = (stream: Stream): boolean =>
   stream.status === 'open' &&
   stream.writeStatus === 'writable' &&

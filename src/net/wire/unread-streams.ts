@@ -1,7 +1,7 @@
 /**
- * Resets inbound streams that a library has stopped reading, so that a peer cannot collect them.
- * Identify leaves a stream open if the peer does. Gossipsub stops reading after a frame that it
- * cannot decode, without resetting the stream. `network.ts` calls `sweep` every few seconds.
+ * Resets inbound streams that a library has stopped reading, so that a peer cannot make them pile
+ * up. Identify leaves a stream open for as long as the peer does. Gossipsub stops reading after an
+ * undecodable frame, but does not reset the stream. The network calls `sweep` every few seconds.
  * @module
  */
 import type { GossipSub } from '@libp2p/gossipsub';
@@ -16,21 +16,21 @@ export interface UnreadDeps {
   readonly names: ProtocolNames;
   readonly clock: Clock;
   readonly log: Logger;
-  /** When a peer's last complete gossip frame arrived, by the monotonic clock. */
+  /** When a peer's last complete gossip frame arrived, on the monotonic clock. */
   readonly lastFrame: (peer: string) => number | undefined;
 }
 
-/** Time for identify to finish, and for the first frame of a gossip stream. */
+/** Timeout for identify to finish, and for the first frame on a gossip stream. */
 const PATIENCE_MS = 10_000;
-/** A sweep may notice a stream only this long after its first frame. */
+/** A sweep may first see a stream up to this long after its first frame. */
 const SWEEP_MARGIN_MS = 4_000;
 
-/** A private part of gossipsub. */
+/** A private member of gossipsub. */
 interface Insides {
   readonly streamsInbound: Map<string, { readonly rawStream: Stream }>;
 }
 
-/** Remembers when it first saw each stream. */
+/** Tracks when it first saw each stream. */
 export class UnreadStreams {
   readonly #deps: UnreadDeps;
   readonly #seen = new WeakMap<Stream, number>();
