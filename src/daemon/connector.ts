@@ -1,6 +1,6 @@
 /**
- * What programs in Node import as `bzzz/client`: the connector, and its settings from variables and
- * the configuration file.
+ * The Node.js entry point of the client library, `bzzz/client`. It re-exports the client and adds
+ * `fromSettings`, which reads the client's options from the environment and the configuration file.
  * @module
  */
 import type { Backend } from '../base/backend-names.ts';
@@ -25,10 +25,11 @@ type Settings = Pick<
 >;
 
 /**
- * The options that the settings stand for: `connect(await fromSettings())`.
- * @param settings by default those of the process: `RUSTLE_...`, and `connector` in the file.
- * @throws BAD_CONFIG, also for the backend mock under NODE_ENV=production; LOOSE_PERMISSIONS for a
- *   file of tokens that others may read.
+ * Converts settings to client options: `connect(await fromSettings())`.
+ * @param settings defaults to this process's `RUSTLE_...` variables and the file's `connector`
+ * keys.
+ * @throws BAD_CONFIG for bad settings, or for the mock backend when `NODE_ENV=production`;
+ * LOOSE_PERMISSIONS if other users can read the token file.
  */
 export async function fromSettings(settings?: Settings): Promise<ConnectOptions> {
   const config = settings ?? (await (await import('../config/load.ts')).loadConfig()).config;

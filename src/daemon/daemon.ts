@@ -1,7 +1,7 @@
 /**
- * The process of `bzzz daemon`: reads the data directory, runs the node and its control socket, and
- * handles signals. The first SIGTERM or SIGINT stops the node in order, a second one at once. An
- * error that nothing handled must end the process.
+ * The main function of `bzzz daemon`. It loads the data directory, runs the node, the control API
+ * and the ssh-agent, and handles signals. The first SIGTERM or SIGINT starts a graceful shutdown,
+ * and a second one exits at once. An unhandled error ends the process.
  * @module
  */
 
@@ -34,17 +34,17 @@ import { WaitingHost, waitingHost } from './setup/waiting-host.ts';
 import { loadStartFiles } from './start-files.ts';
 
 const SIGNALS = ['SIGTERM', 'SIGINT'] as const;
-/** After this time an orderly stop is cut short, and the process ends with code 1. */
+/** Timeout for a graceful shutdown. After it, the process exits with code 1. */
 const STOP_MS = 4_800;
 
 /**
- * Runs until a signal or the control socket ends it.
- * @param reload reads the configuration, for SIGHUP and `bzzz config set`.
- * @param wait whether to wait for `init` or `join` where there is no node yet, and for addresses to
- * listen on that the host does not have yet.
- * @param party options of the party service that no setting has.
- * @throws NOT_INITIALISED without `wait` before `init` or `join`; what {@link loadStartFiles} and
- * {@link Node.open} throw; BAD_CONFIG when the port is taken.
+ * Runs the daemon until a signal or an API call stops it.
+ * @param reload reloads the configuration, for SIGHUP and `bzzz config set`.
+ * @param wait whether to wait, instead of failing, if `init` or `join` has not run yet or a listen
+ * address is not assigned yet.
+ * @param party options of the party service that have no setting.
+ * @throws NOT_INITIALISED if there is no node and `wait` is false; BAD_CONFIG if the port is in
+ * use; any error of {@link loadStartFiles} or {@link Node.open}.
  */
 export async function runDaemon(
   effective: Effective,
@@ -74,11 +74,11 @@ async function run(
   );
   dieOnUnhandled(log);
   const hangup = new Hangup();
-  // Recipes for log rotation send it, and its default would end the process.
+  // Log rotation scripts often send SIGUSR1, which would otherwise end the process.
   process.on('SIGUSR1', () => undefined);
   const found = await loadFiles(effective, wait);
-  // SIGHUP reads the configuration with it. By then an upgrade may have removed the files of this
-  // version, so everything that the daemon ever needs is loaded before it waits or is ready.
+  // A reload needs the YAML parser, and by then an upgrade may have removed this release's files.
+  // So load everything that the daemon will ever need before it waits or reports ready.
   await import('yaml');
   const events = new EventLog(clock);
   const recorder = new Recorder(events, clock, log.child({ component: 'audit' }));
@@ -128,7 +128,7 @@ async function run(
   let node: Node | undefined;
   let isWaiting = host instanceof WaitingHost;
   void joinFromFile(config.invitationFile, {
-    // Never for a host that was removed: it must not come back by itself.
+    // A removed host must not rejoin automatically.
     isWanted: () => isWaiting || node?.joinRefusal !== undefined,
     join: async (invitation) => (await services()).setup.join(invitation),
     log,
@@ -184,13 +184,15 @@ async function start(node: Node, effective: Effective): Promise<void> {
   await forgetFailure(effective.config.dataDir);
 }
 
-/** The control sockets that the settings name. */
+/** The configured control sockets. */
 const controlPlaces = ({ controlSocket, groupSocket }: Config): readonly SocketPlace[] => [
   { path: controlSocket, access: 'owner' },
   ...(groupSocket === 'off' ? [] : [{ path: groupSocket, access: 'group' as const }]),
 ];
 
-/** Until then the node is not ready, and says why. */
+/**
+ * Waits until the host has all listen addresses. Meanwhile the node reports why it is not ready.
+ */
 const waitToListen = (node: Node, listen: readonly string[], stop: AbortSignal): Promise<void> =>
   waitForAddresses(
     listen,
@@ -205,7 +207,7 @@ const waitToListen = (node: Node, listen: readonly string[], stop: AbortSignal):
     stop,
   );
 
-/** Creates the data directory if there is none, so that the error names one that exists. */
+/** Creates the data directory if needed, so that an error names a path that exists. */
 async function loadFiles(effective: Effective): Promise<NodeFiles>;
 async function loadFiles(effective: Effective, wait: boolean): Promise<NodeFiles | undefined>;
 async function loadFiles(effective: Effective, wait = false): Promise<NodeFiles | undefined> {
@@ -217,13 +219,13 @@ async function loadFiles(effective: Effective, wait = false): Promise<NodeFiles 
 }
 
 interface End {
-  /** Resolves when the daemon should stop. */
+  /** Resolves when a shutdown is requested. */
   readonly asked: Promise<void>;
-  /** Aborts at the same time. */
+  /** Aborts when a shutdown is requested. */
   readonly signal: AbortSignal;
-  /** Has the same effect as a signal. */
+  /** Requests a shutdown, like SIGTERM. */
   readonly now: () => void;
-  /** Whether there was a second request to stop. */
+  /** Whether a shutdown was requested twice. */
   readonly forced: () => boolean;
 }
 
@@ -248,8 +250,8 @@ function endSignal(log: Logger): End {
 }
 
 /**
- * Handles SIGHUP, which asks for a reload of the configuration. It also comes when the terminal
- * that started the daemon closes, so it must never end the process, not even during the start.
+ * Handles SIGHUP, which requests a configuration reload. SIGHUP also arrives when the daemon's
+ * terminal closes, so it must never end the process, even during startup.
  */
 class Hangup {
   #isMissed = false;
@@ -261,7 +263,7 @@ class Hangup {
     process.on('SIGHUP', () => this.#act());
   }
 
-  /** Calls `act` at each signal from now on, and at once if one came earlier. */
+  /** Calls `handler` on every SIGHUP from now on, and at once if one has already arrived. */
   handle(act: () => void): void {
     this.#act = act;
     if (this.#isMissed) act();
@@ -269,14 +271,14 @@ class Hangup {
 }
 
 /**
- * yamux answers frames that arrive on a connection which this side has just closed, and then throws
- * from an event listener because it cannot write the answer. That is harmless, and a peer must not
- * be able to end the process by its timing.
+ * yamux throws from an event listener when it tries to reply to a frame on a connection that this
+ * side has just closed. The error is harmless, and a peer must not be able to crash the process
+ * with it.
  */
 const isLateWrite = (thrown: unknown): boolean =>
   thrown instanceof Error && thrown.name === 'StreamStateError';
 
-/** Ends the process on an unhandled error, because the node's state is unknown afterwards (P4). */
+/** Exits on an unhandled error, because the node's state is unknown after one (P4). */
 function dieOnUnhandled(log: Logger): void {
   const die = (thrown: unknown): void => {
     const stack = thrown instanceof Error ? thrown.stack : undefined;

@@ -1,10 +1,10 @@
 /**
- * Reads and tests every file that a start of the daemon depends on: those of the data directory,
- * and those that the settings name. `bzzz config check` calls the same function, so that it never
- * accepts what the daemon then refuses. Nothing is written.
+ * Startup preflight: reads and validates every file that the daemon needs, in the data directory
+ * and elsewhere, without writing anything. `bzzz config check` runs the same code, so it cannot
+ * accept files that the daemon would reject.
  *
- * Not covered is the list of bootstrap peers, without which the daemon goes on, and whatever only
- * the open database can tell, such as whether the passphrase is the right one.
+ * It does not check the bootstrap peer list, which is optional, or anything that needs the open
+ * database, such as whether the passphrase is correct.
  * @module
  */
 
@@ -18,9 +18,10 @@ import { loadIdentity } from '../storage/identity.ts';
 import { checkPolicyProgram } from '../system/policy-program-check.ts';
 
 /**
- * @param notSetUp gives the result, or throws, when `init` or `join` has not run yet.
- * @throws BAD_CONFIG, LOOSE_PERMISSIONS, DISK_FAILED, KEYSTORE_LOCKED for the passphrase file,
- * PATH_TOO_LONG and CONFLICT for the control sockets, BAD_MESSAGE and INVALID_INVITATION.
+ * Loads the node's files and checks the paths in the settings.
+ * @param notSetUp called if neither `init` nor `join` has run. Its result is returned.
+ * @throws BAD_CONFIG, LOOSE_PERMISSIONS, DISK_FAILED, BAD_MESSAGE, INVALID_INVITATION;
+ * KEYSTORE_LOCKED for the passphrase file; PATH_TOO_LONG and CONFLICT for the control sockets.
  */
 export async function loadStartFiles<T>(
   effective: Effective,

@@ -1,5 +1,6 @@
 /**
- * Opens the parts of a node in their order, and connects them. `node.ts` starts and stops them.
+ * The composition root of a node: opens every component in dependency order and wires them
+ * together. Nothing runs until `Node.start`.
  * @module
  */
 
@@ -52,15 +53,15 @@ export interface NodeDeps {
   readonly random: Random;
   readonly log: Logger;
   readonly events: EventLog;
-  /** Writes acts to this node's audit log while it is open. */
+  /** Writes audit events to this node's audit log while the log is open. */
   readonly recorder: Recorder;
-  /** Lets programs in over HTTP; undefined while that is off. */
+  /** The HTTP listener of the control API; undefined if it is disabled. */
   readonly access?: NetworkAccess | undefined;
-  /** Options of the party service that no setting has. */
+  /** Options of the party service that have no setting. */
   readonly party?: Pick<PartyOptions, 'longestSigningMs'>;
 }
 
-/** What a node consists of. */
+/** The components of a node. */
 export interface Parts {
   readonly store: Store;
   readonly roster: RosterService;
@@ -77,12 +78,15 @@ export interface Parts {
   readonly silence: Silence | undefined;
 }
 
-/** What the parts ask the node itself. */
+/** What the components need from the node itself. */
 interface Assembled extends OwnStanding, Pick<Parts, 'leadership'> {
   joinRefusal: BzzzError | undefined;
 }
 
-/** @param make gets the parts before any of them runs. */
+/**
+ * Opens all components.
+ * @param make builds the node from them, before any of them runs.
+ */
 export async function assemble<N extends Assembled>(
   store: Store,
   files: NodeFiles,
@@ -208,7 +212,7 @@ export async function assemble<N extends Assembled>(
   });
   const facts = sessionFacts({ sessions, keyring, self });
   recorder.attach({ log: audit.log, facts, keys: auditedKeys });
-  // Before the network starts, which may bring entries at once.
+  // Subscribe before the network starts, because it may deliver roster entries at once.
   roster.onChange((_view, added) => recorder.rosterGrew(added));
   const party = new Party(
     partyOptions(liveSettings, {
@@ -297,13 +301,13 @@ export async function assemble<N extends Assembled>(
   return node;
 }
 
-/** The operator's policy program, if one is set; start-files.ts has checked it. */
+/** The operator's policy program, if one is configured. The startup preflight has checked it. */
 function judgeOf({ policyProgram: path }: Config, clock: Clock, logger: Logger) {
   if (path === undefined) return {};
   return { judge: policyGate(policyProgram(path, { clock, logger }), { clock, logger }) };
 }
 
-/** The network is created before the election. Until then there is no leader. */
+/** The network is created before the election, so it reaches the election lazily. */
 const lateElection = (node: () => Assembled | undefined) => ({
   leader: () => node()?.leadership.election.leader()?.peerId,
   handOver: async () => node()?.leadership.handOver(),
@@ -331,7 +335,7 @@ async function openRoster(store: Store, files: NodeFiles, deps: NodeDeps): Promi
   return roster;
 }
 
-/** Deletes the invitation when the node is admitted, because the file contains a secret. */
+/** Deletes the invitation file once the node is admitted, because it contains a secret. */
 function forgetInvitationOnceAdmitted(
   roster: RosterService,
   { paths, invitation }: NodeFiles,

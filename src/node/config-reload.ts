@@ -1,7 +1,7 @@
 /**
- * Reloads the configuration on SIGHUP and after `bzzz config set` or `unset`: applies the
- * settings that can change at run time, and logs the changed ones that need a restart. A bad
- * configuration must not change anything.
+ * Hot reload of the configuration, on SIGHUP and after `bzzz config set` or `unset`. Settings
+ * marked `live` take effect at once, and other changed settings are logged as needing a restart. An
+ * invalid configuration changes nothing.
  * @module
  */
 import { isDeepStrictEqual } from 'node:util';
@@ -21,15 +21,15 @@ import type { Resolver, ResolverOptions } from '../ucxl/resolver.ts';
 import type { Backends } from './records/backends.ts';
 import type { ChangedSettingDocument } from './schemas/setting-schemas.ts';
 
-/** Settings that the node reads at each use, because a reload replaces them. */
+/** The current settings. A reload replaces `current`, so read it on every use. */
 export interface LiveSettings {
   current: Config;
 }
 
-/** Longest time between two probes of a network that does not answer. */
+/** Maximum interval between probes while the DHT's circuit breaker is open. */
 const OPEN_INTERVAL_MS = 2_000;
 
-/** The options of the resolver's cache. */
+/** The options of the resolver cache. */
 export const cacheOptions = (config: Config): ResolverOptions => ({
   cacheEnabled: config.cacheEnabled,
   cacheMaxBytes: config.cacheMaxBytes,
@@ -37,8 +37,8 @@ export const cacheOptions = (config: Config): ResolverOptions => ({
 });
 
 /**
- * What the other hosts are told, to find differences. Hosts of earlier versions read the hash of
- * three settings only.
+ * The settings that this host announces for drift detection. Older releases read only `configHash`,
+ * which covers three settings.
  */
 export const announcedSettings = (config: Config): Pick<SelfState, 'configHash' | 'settings'> => {
   const { replication, sessionTimeout, signPolicy } = config;
@@ -54,13 +54,13 @@ export const hybridOptions = (config: Config): HybridOptions => ({
   openIntervalMs: Math.min(OPEN_INTERVAL_MS, config.healthCheckInterval),
 });
 
-/** Changed settings, by their names in the configuration file. */
+/** The changed settings, by configuration file key. */
 interface Changes {
   readonly applied: readonly string[];
   readonly needRestart: readonly string[];
 }
 
-/** The parts of a node that a reload changes. */
+/** The node components that a reload updates. */
 interface Reloadable {
   readonly deps: { readonly log: Logger; readonly events: EventLog };
   readonly backends: Pick<Backends, 'set'>;
@@ -73,17 +73,17 @@ interface Reloadable {
 }
 
 export interface ReloaderDeps {
-  /** @param fileText stands for the text of the configuration file. */
+  /** Loads the configuration, using `fileText` instead of the file's content if given. */
   readonly load: (fileText?: string) => Promise<Effective>;
   readonly node: Reloadable;
   readonly setLogLevel: (level: Config['logLevel']) => void;
 }
 
-/** Holds the settings in force. */
+/** Owns the running daemon's effective configuration. */
 export class ConfigReloader {
   #effective: Effective;
   readonly #deps: ReloaderDeps;
-  /** Runs reloads one after the other, because signals may come faster than files are read. */
+  /** Serializes reloads, because signals can arrive faster than the file is read. */
   #turns: Promise<unknown> = Promise.resolve();
 
   constructor(effective: Effective, deps: ReloaderDeps) {
@@ -95,17 +95,21 @@ export class ConfigReloader {
     return this.#effective;
   }
 
-  /** @returns the changes; undefined if the configuration is bad. */
+  /**
+   * Reloads the configuration.
+   * @returns the changes, or undefined if it is invalid.
+   */
   reload(): Promise<Changes | undefined> {
     return this.#inTurn(() => this.#reload());
   }
 
   /**
-   * Changes one setting or gives it its default, in the configuration file as well unless the
-   * change is `temporary`. That holds until the configuration is read again.
+   * Sets one setting, or resets it to its default. The configuration file is updated too, unless
+   * the change is `temporary`, in which case it lasts until the next reload. Nothing changes on
+   * error.
    * @throws BAD_CONFIG for an unknown setting or a bad value; CONFLICT if the setting needs a
-   *   restart and `afterRestart` is not set, or if a flag or variable beats the file; UNAUTHORISED,
-   *   DISK_FAILED for the file. Then nothing is changed.
+   * restart and `afterRestart` is not set, or if a flag or variable overrides the file;
+   * UNAUTHORISED or DISK_FAILED if the file cannot be written.
    */
   set(change: SettingChange): Promise<ChangedSettingDocument> {
     return this.#inTurn(async () => {
@@ -131,7 +135,7 @@ export class ConfigReloader {
         needsRestart: needRestart.includes(yaml),
         was: settingText(key, before.config[key]),
         wasDefault,
-        // A key without a value says nothing.
+        // A key with no value does not count as being in the file.
         wasInFile: wasInFile && !wasDefault,
         now: settingText(key, after.config[key]) || defaultText,
       };
@@ -141,7 +145,7 @@ export class ConfigReloader {
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
     const turn = this.#turns.then(work);
     this.#turns = turn.catch(() => {
-      // Whoever asked for that turn has the error.
+      // The caller of that task receives the error.
     });
     return turn;
   }
@@ -161,7 +165,10 @@ export class ConfigReloader {
     }
   }
 
-  /** @param known settings that wait for a restart since an earlier change. */
+  /**
+   * Adopts the live settings of `next`.
+   * @param known settings already reported as needing a restart.
+   */
   #take(next: Effective, known: readonly string[] = []): Changes {
     const { log, events } = this.#deps.node.deps;
     const { applied, needRestart } = changesBetween(this.#effective, next);
@@ -180,7 +187,7 @@ export class ConfigReloader {
     return changes;
   }
 
-  /** Keeps a backend that an operator switched at run time, unless its setting changed. */
+  /** Updates the components. A backend switched at run time stays, unless its setting changed. */
   #apply(before: Config, now: Config): void {
     const { node, setLogLevel } = this.#deps;
     const { backends, liveSettings, records, network } = node;
@@ -205,7 +212,7 @@ export class ConfigReloader {
   }
 }
 
-/** `before`, with the settings of `after` that need no restart. */
+/** Returns `before` with its live settings taken from `after`. */
 function withLiveSettings(before: Effective, after: Effective): Effective {
   const origins = new Map(before.origins);
   const config: Record<string, unknown> = { ...before.config };
@@ -215,7 +222,7 @@ function withLiveSettings(before: Effective, after: Effective): Effective {
     const origin = after.origins.get(key);
     if (origin !== undefined) origins.set(key, origin);
   }
-  // Each value replaces one of the same key, and so of the same type.
+  // The cast is safe: each value replaces one with the same key, and hence the same type.
   return { config: config as unknown as Config, origins };
 }
 

@@ -1,25 +1,26 @@
 /**
- * Whether keys can sign with the hosts that are there now, and what may still fail. Pure.
+ * Key availability: whether each threshold key can sign with the holders that are online now, and
+ * how many more failures it can tolerate. Pure.
  * @module
  */
 import { memoizeLast } from '../base/memoize.ts';
 import type { KeyGlance } from '../mpc/service/all-keys.ts';
 
-/** What a holder does for a key. */
+/** Whether a holder can contribute to a signature, or why not. */
 type HolderState = 'signs' | 'not ready' | 'away' | 'no share';
 
-/** Connected members, and whether they take part in signatures; this host is among them. */
+/** The connected members, including this host, and whether each is ready to sign. */
 export type Present = ReadonlyMap<string, Extract<HolderState, 'signs' | 'not ready'>>;
 
-/** A key, and the state of each of its holders. */
+/** A key and the state of each of its holders. */
 export interface KeyOutlook {
   readonly name: string;
   readonly keyId: string;
   readonly threshold: number;
   readonly holders: readonly { readonly peerId: string; readonly state: HolderState }[];
-  /** How many more holders may go. Below 0: so many are missing for a signature. */
+  /** How many more holders may fail. A negative value is the shortfall below the threshold. */
   readonly spare: number;
-  /** Why this host is no help to the key, if its own share is not in use. */
+  /** Why this host's own share is unusable; null if it is usable or the host is not a holder. */
   readonly own: Exclude<KeyGlance['standing'], 'active' | 'none'> | null;
 }
 
@@ -36,19 +37,19 @@ function outlookOf(glance: KeyGlance, self: string, present: Present): KeyOutloo
   return { name, keyId, threshold, holders, spare, own };
 }
 
-/** `device-2` before `device-10`. */
+/** Natural sort order: `device-2` before `device-10`. */
 const names = new Intl.Collator('en', { numeric: true });
 
-/** Names in one list. */
+/** The most key names listed per host. */
 const NAMED = 8;
 
-/** Keys that cannot sign without a host: how many, and the names of the first. */
+/** The keys that cannot sign without a given host: their number and the first few names. */
 interface Needed {
   readonly count: number;
   readonly names: readonly string[];
 }
 
-/** For each host the keys that could not sign without it. */
+/** For each host, the keys that could not sign without it. */
 function neededFor(keys: readonly KeyOutlook[]): ReadonlyMap<string, Needed> {
   const needed = new Map<string, { count: number; readonly names: string[] }>();
   for (const { name, spare, holders } of keys) {
@@ -65,13 +66,13 @@ function neededFor(keys: readonly KeyOutlook[]): ReadonlyMap<string, Needed> {
 }
 
 export interface Outlooks {
-  /** Those with the fewest spare hosts first: these need somebody. */
+  /** Sorted by `spare`, so that the keys that need attention come first. */
   readonly keys: readonly KeyOutlook[];
-  /** By host. */
+  /** Keyed by peer id. */
   readonly neededFor: ReadonlyMap<string, Needed>;
 }
 
-/** @returns a function for all keys, which is quick while neither they nor the hosts changed. */
+/** Creates a function that computes the availability of all keys, memoized on its last inputs. */
 export function outlooks(): (
   glances: readonly KeyGlance[],
   self: string,

@@ -1,5 +1,5 @@
 /**
- * What the parts of a node need of its settings.
+ * Maps settings to the options of the node's components.
  * @module
  */
 import { loadPeers } from '../../bootstrap/loader.ts';
@@ -16,7 +16,7 @@ interface OptionsDeps {
   readonly log: Logger;
 }
 
-/** Of the record store, the resolver and the exchange of versions. */
+/** The options of the record store, the resolver and version replication. */
 export function recordsOptions(config: Config) {
   return {
     dht: { replication: config.replication, republishMs: config.republishInterval },
@@ -28,13 +28,13 @@ export function recordsOptions(config: Config) {
   };
 }
 
-/** Which contents of old versions stay. */
+/** The retention rule for the content of old versions. */
 export const keepRule = ({ keepVersions, keepAge }: Config): KeepRule => ({
   versions: keepVersions,
   ageMs: keepAge,
 });
 
-/** Of the party service, which reads those that change at run time at each request. */
+/** The party service's options. Live settings are getters, so that a reload takes effect. */
 export const partyOptions = (
   live: LiveSettings,
   more: Partial<PartyOptions> & Pick<PartyOptions, 'boot'>,
@@ -54,7 +54,10 @@ export const partyOptions = (
   ...more,
 });
 
-/** Of the network, with the peers to connect to first. @throws BAD_CONFIG for their list. */
+/**
+ * The network's options, including bootstrap peers.
+ * @throws BAD_CONFIG for a bad peer list.
+ */
 export async function networkOptions({ key, invitation }: NodeFiles, deps: OptionsDeps) {
   const { effective, version, log } = deps;
   const { config } = effective;

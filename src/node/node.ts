@@ -1,8 +1,7 @@
 /**
- * Starts and stops one node, whose parts assembly.ts opens. `daemon.ts` and tests create it.
- *
- * All handlers must be registered before the first connection can arrive. A stop first lets running
- * sessions end.
+ * The lifecycle of one node: open, start and stop its components, and announce its readiness to the
+ * cluster. All handlers are registered before the first connection can arrive. A graceful stop
+ * hands over leadership and drains running sessions first.
  * @module
  */
 
@@ -31,16 +30,16 @@ import { isBearable } from './readiness/troubles.ts';
 import type { Backends } from './records/backends.ts';
 import { publishRoster, type Records } from './records/records.ts';
 
-/** Time for running sessions to end at a stop, which may take 5 s in all (P1). */
+/** How long a stop waits for running sessions. The whole stop may take 5 s (P1). */
 const DRAIN_MS = 2_500;
-/** Delay of a probe of the record store after peers connected or disconnected. */
+/** Delay before the record store is probed after a peer connects or disconnects. */
 const PROBE_SOON_MS = 400;
-/** Time between two probes while the record store is not healthy. */
+/** Probe interval while the record store is unhealthy. */
 const PROBE_AGAIN_MS = 2_000;
-/** Delay before this node announces a new term: a new leader has more urgent work. */
+/** Delay before a new term is announced, because a new leader has more urgent work. */
 const ANNOUNCE_TERM_MS = 300;
 
-/** A running node with all its parts. */
+/** A node and its components. */
 export class Node {
   readonly deps: NodeDeps;
   readonly startedAt: number;
@@ -51,24 +50,24 @@ export class Node {
   readonly party: Party;
   readonly network: Network;
   readonly leadership: Leadership;
-  /** Shows and switches the backends of the record store and of discovery. */
+  /** Lists and switches the components' backends. */
   readonly backends: Backends;
   readonly liveSettings: LiveSettings;
   readonly backups: BackupMaker;
   readonly audit: Audit;
-  /** By which programs reach this node over HTTP. */
+  /** The bearer tokens for the control API over HTTP. */
   readonly tokens: TokenBook;
-  /** Whether disk, clock and network let this node do its part. */
+  /** Readiness checks of disk, clock and network. */
   readonly fitness: Fitness;
-  /** Has members dial this node. */
+  /** Asks members to dial this node, to test its reachability. */
   readonly dialBack: DialBack;
-  /** Present on a voter that was restored from a backup: it must not vote. */
+  /** Set on a voter that was restored from a backup and must not vote. */
   readonly silence: Silence | undefined;
-  /** Computes which keys can sign, and caches the result for the warnings. */
+  /** Computes which keys can sign. Memoized. */
   readonly keyOutlooks = outlooks();
-  /** Why this node will not be admitted: the final refusal of its request to join. */
+  /** The permanent refusal of this node's request to join, if there was one. */
   joinRefusal: BzzzError | undefined;
-  /** Addresses to listen on that this host does not have yet. The start waits for them. */
+  /** Listen addresses that no interface has yet. Startup waits for them. */
   missingAddresses: readonly string[] = [];
   readonly #ends: Cancel[] = [];
   #probe: Cancel | undefined;
@@ -104,9 +103,9 @@ export class Node {
   }
 
   /**
-   * Opens and connects all parts. Nothing listens yet.
-   * @throws what {@link openNodeStore} throws; WRONG_PASSPHRASE, KEYSTORE_LOCKED, DISK_FAILED,
-   * LOOSE_PERMISSIONS, BAD_MESSAGE for a damaged roster. Then everything is closed again.
+   * Opens and wires all components without starting them. Closes the store again on failure.
+   * @throws WRONG_PASSPHRASE, KEYSTORE_LOCKED, DISK_FAILED, LOOSE_PERMISSIONS; BAD_MESSAGE for a
+   * corrupt roster; any error of {@link openNodeStore}.
    */
   static async open(files: NodeFiles, deps: NodeDeps): Promise<Node> {
     const store = await openNodeStore(files, deps.effective.config.keyPassphraseFile !== undefined);
@@ -122,13 +121,15 @@ export class Node {
     return this.#draining;
   }
 
-  /** Why this node cannot do its part; empty when it is ready. */
+  /** The reasons why this node is not ready; empty if it is. */
   unready(): readonly string[] {
     const troubles = this.fitness.troubles().map(({ reason }) => reason);
     return [...this.#refusals(), ...troubles, ...this.leadership.ended()];
   }
 
-  /** Whether this node takes new sessions. With a wrong clock it does, though it is not ready. */
+  /**
+   * Whether this node accepts new sessions. It does with a wrong clock, although it is not ready.
+   */
   takesWork(): boolean {
     return this.fitness.troubles().every(isBearable) && this.#refusals().length === 0;
   }
@@ -146,7 +147,7 @@ export class Node {
     return reasons;
   }
 
-  /** Resolves when this node listens, and its addresses are known. */
+  /** Resolves once this node is listening and its addresses are known. */
   get listening(): Promise<void> {
     return this.#listening.promise;
   }
@@ -209,13 +210,14 @@ export class Node {
   }
 
   /**
-   * Hands over the leadership, announces the stop, lets running sessions end, and stops all parts.
+   * Hands over leadership, announces the shutdown, drains running sessions and stops all
+   * components.
    * @param force returns true to skip the first three steps.
    */
   async stop(force: () => boolean): Promise<void> {
     this.#draining = true;
     if (!force()) {
-      // First, because changes of the roster wait while there is no leader.
+      // Hand over first, because roster changes stall while there is no leader.
       await this.leadership.handOver();
       await this.network.announcer.flush({ partyReady: false, draining: true });
       await this.party.drain(DRAIN_MS);
@@ -238,7 +240,7 @@ export class Node {
   }
 
   /**
-   * Publishes roster entries as records: the leader does so, or every voter without an election.
+   * Publishes roster entries to the DHT. The leader does this, or every voter if elections are off.
    */
   #publishRoster(): Cancel {
     const { roster, records, leadership, deps } = this;
@@ -288,7 +290,7 @@ export class Node {
   }
 
   #probeNow(): void {
-    // A failed probe is a result, not an error; this rejects only while the node stops.
+    // A failed probe resolves with its status. The promise rejects only during shutdown.
     this.records.backends.probe().then(
       ({ status }) => (status === 'healthy' ? this.#probeEvery() : this.#probeSoon(PROBE_AGAIN_MS)),
       (error: unknown) => this.deps.log.debug({ error: errorText(error) }, 'probe ended'),
@@ -296,6 +298,6 @@ export class Node {
   }
 }
 
-/** The error on a host that was removed from the roster, in the log and in every refusal. */
+/** The error that a removed host logs, and returns for every request that it refuses. */
 export const removedError = (cluster: string): BzzzError =>
   new BzzzError('REMOVED_FROM_ROSTER', `this host was removed from the roster of ${cluster}`);

@@ -1,7 +1,8 @@
 /**
- * The name that this host announces. The setting counts if the operator gave one. Otherwise it is
- * the host name; but `bzzz init --node-name` names a host without setting anything for the daemon,
- * so the name in the roster holds until the host name changes.
+ * Chooses the name that this host announces. An explicit `node.name` setting wins. Otherwise the
+ * name in the roster applies, because `bzzz init --node-name` records a name there without changing
+ * any setting. If the system's host name has changed since the first start, the new host name is
+ * used.
  * @module
  */
 import { equalBytes, utf8Bytes } from '../base/bytes.ts';
@@ -11,8 +12,8 @@ import { type Effective, isGiven } from '../config/config.ts';
 const KEY = 'host-name';
 
 /**
- * @param store keeps the host name of the first start.
- * @param admittedAs the name in the roster, if there is one.
+ * @param store remembers the system's host name at the first start.
+ * @param admittedAs the name in the roster, if any.
  */
 export async function ownName(
   effective: Pick<Effective, 'config' | 'origins'>,

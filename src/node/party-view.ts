@@ -1,6 +1,6 @@
 /**
- * Connects the party service to the network: which hosts could be parties of a key, and how far
- * away they are. `node.ts` passes these ports to the party service.
+ * Adapters that give the party service (which runs the threshold protocols) its view of the
+ * network: which members can take part in a session, and how to reach them.
  * @module
  */
 
@@ -13,22 +13,22 @@ import type { Fitness } from './readiness/fitness.ts';
 import { isBearable } from './readiness/troubles.ts';
 
 /**
- * A connected host is heard every second. One that was silent for longer may have been unplugged,
- * which shows for certain only after 5 s; a new key needs all of its parties.
+ * A connected host pings every second. After this much silence it may be unplugged, which takes 5 s
+ * to confirm. It then becomes a last choice, because key generation needs every participant.
  */
 const SILENT_MS = 2_500;
 
-/** The parts of this node that decide whether it can be a party itself. */
+/** The state that decides whether this node can be a participant. */
 export interface OwnStanding {
   readonly roster: Pick<RosterService, 'self' | 'view'>;
   readonly draining: boolean;
   readonly fitness: Pick<Fitness, 'troubles'>;
-  /** Whether it takes part in new sessions. */
+  /** Whether it accepts new sessions. */
   takesWork(): boolean;
 }
 
 /**
- * This node and all members that announce themselves.
+ * Lists this node and every member that has announced itself.
  * @param node returns undefined until the node is assembled.
  */
 export function announcementView(
@@ -63,7 +63,7 @@ function ownParty(node: OwnStanding | undefined): AnnouncedParty | undefined {
   };
 }
 
-/** Members without a connection are not `fresh`: as a party they would only delay a session. */
+/** Disconnected members are marked as not `fresh`, because they would only delay a session. */
 function announcedParties(network: Network): readonly AnnouncedParty[] {
   return network.peers().flatMap((peer) => {
     const { peerId, announcement, clockErrorMs } = peer;

@@ -1,5 +1,5 @@
 /**
- * The calls of the control API that a daemon answers before its host belongs to a cluster.
+ * The subset of the control API that a daemon serves before its host belongs to a cluster.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -12,11 +12,11 @@ const ADVICE =
 interface Known
   extends Pick<NodeServices, 'config' | 'diagnose' | 'events' | 'setup' | 'shutdown'> {
   readonly version: string;
-  /** Time since the start of the daemon. */
+  /** Time since the daemon started. */
   readonly uptimeMs: () => number;
 }
 
-/** Answers what needs no node. All other calls throw NOT_INITIALISED, which says what to type. */
+/** Serves the calls that need no node. All others throw NOT_INITIALISED with a hint. */
 export function beforeCluster({ version, uptimeMs, ...known }: Known): NodeServices {
   const answers = {
     ...known,
@@ -47,7 +47,7 @@ export function beforeCluster({ version, uptimeMs, ...known }: Known): NodeServi
   } satisfies Partial<NodeServices>;
   return new Proxy(answers as unknown as NodeServices, {
     get(target, name, receiver) {
-      // A promise of this object looks for `then`.
+      // Resolving a promise with this object reads `then`, which must not throw.
       if (Reflect.has(target, name) || name === 'then') return Reflect.get(target, name, receiver);
       throw new BzzzError('NOT_INITIALISED', NO_CLUSTER, { hint: ADVICE });
     },

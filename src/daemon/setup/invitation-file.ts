@@ -1,6 +1,6 @@
 /**
- * Joins with the invitation that a file has, for hosts where nobody types: the replicas of a
- * container, which are started before there is an invitation.
+ * Unattended join: polls a file for an invitation and joins with it. This is for container
+ * replicas, which start before the invitation exists.
  * @module
  */
 import { open } from 'node:fs/promises';
@@ -9,22 +9,22 @@ import { systemCode, toBzzzError } from '../../base/errors.ts';
 import type { Logger } from '../../base/ports.ts';
 
 const LOOK_MS = 1_000;
-/** More than any invitation has. */
+/** Larger than any invitation. */
 const MAX_BYTES = 65_536;
 
 interface FileDeps {
-  /** Whether this host needs an invitation. */
+  /** Whether this host currently needs an invitation. */
   readonly isWanted: () => boolean;
-  /** Throws for a bad invitation, which is logged. */
+  /** Joins with the invitation. Errors are logged. */
   readonly join: (invitation: string) => Promise<unknown>;
   readonly log: Logger;
-  /** Ends it. */
+  /** Stops the polling. */
   readonly signal: AbortSignal;
 }
 
 /**
- * Looks for the file while an invitation is wanted, and joins with each text that it has once. What
- * fails for another reason than the text, such as a full disk, is tried again.
+ * Polls the file while an invitation is needed. Each distinct content is tried once, unless the
+ * failure was not the invitation's fault (a full disk, say), in which case it is retried.
  */
 export async function joinFromFile(
   path: string | undefined,
@@ -49,12 +49,12 @@ export async function joinFromFile(
       if (message !== told) log.error({ path, code, why, hint }, `cannot join: ${message}`);
       told = message;
     }
-    // A daemon that fails ends all the same.
+    // The timer is unref'd, so that it does not keep a failed daemon alive.
     await sleep(LOOK_MS, undefined, { signal, ref: false }).catch(() => undefined);
   }
 }
 
-/** @returns `''` while there is no file. */
+/** Returns `''` if the file does not exist. */
 async function readText(path: string): Promise<string> {
   try {
     await using file = await open(path, 'r');

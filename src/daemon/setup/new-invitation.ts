@@ -1,6 +1,6 @@
 /**
- * Notices that `bzzz join` brought another invitation while the daemon runs: to a host that was
- * refused, or removed from the roster.
+ * Detects that `bzzz join` has stored a new invitation while the daemon is running. This is how a
+ * refused or removed host joins again without a restart.
  * @module
  */
 import { stat } from 'node:fs/promises';
@@ -12,8 +12,8 @@ import { loadInvitation, type NodeFiles } from '../../storage/cluster.ts';
 const LOOK_MS = 1_000;
 
 /**
- * @param files as the node was started with them.
- * @returns false if `signal` aborted first.
+ * Polls until a non-member's invitation differs from the one that the node started with.
+ * @returns false if `signal` aborts first.
  */
 export async function hasNewInvitation(
   { paths, invitation: old }: NodeFiles,
@@ -24,11 +24,11 @@ export async function hasNewInvitation(
   while (!signal.aborted) {
     await sleep(LOOK_MS, undefined, { signal }).catch(() => undefined);
     if (signal.aborted || roster.standing === 'member') continue;
-    // Reading one for many hosts takes 60 ms of a core.
+    // Check the metadata first, because parsing a multi-host invitation takes 60 ms of CPU.
     const now = await versionOf(paths.invitation);
     if (now === seen) continue;
     seen = now;
-    // A damaged file is what the next start complains about.
+    // Ignore a corrupt file here. The next start reports it.
     const found = await loadInvitation(paths).catch(() => undefined);
     if (found === undefined) continue;
     if (old === undefined || !equalBytes(found.secret, old.secret)) return true;
@@ -36,7 +36,7 @@ export async function hasNewInvitation(
   return false;
 }
 
-/** Differs after the file was replaced; `''` while there is none. */
+/** A string that changes when the file is replaced; `''` if the file does not exist. */
 const versionOf = (path: string): Promise<string> =>
   stat(path).then(
     ({ ino, mtimeMs }) => `${ino} ${mtimeMs}`,

@@ -1,29 +1,29 @@
 /**
- * What `bzzz daemon --wait` does until its host belongs to a cluster, as a state machine. An order
- * is an `init` or a `join` that came through a control socket. They are carried out one by one, so
- * that two of them never write one half of a node each. Pure; waiting-host.ts runs it.
+ * The pure state machine that `bzzz daemon --wait` runs until its host belongs to a cluster. A
+ * setup request is an `init` or `join` call on the control API. Requests run one at a time, so that
+ * two of them cannot interleave their writes to the data directory.
  *
- * | state | input | next state | effect |
+ * | State | Input | Next state | Effect |
  * | --- | --- | --- | --- |
- * | waiting | order | setting up | carry it out |
+ * | waiting | request | setting up | execute it |
  * | waiting | found | set up | run the node |
  * | waiting | stop | ended | end |
- * | setting up | order | setting up | it queues |
- * | setting up | done, and others queue | setting up | carry out the next |
- * | setting up | done, with a node | set up | run the node |
- * | setting up | done, without a node: it failed | waiting | |
- * | setting up | stop | stopping | refuse those that queue |
- * | stopping | order | stopping | refuse it |
+ * | setting up | request | setting up | queue it |
+ * | setting up | done, with requests queued | setting up | execute the next |
+ * | setting up | done, and a node exists | set up | run the node |
+ * | setting up | done, and no node exists | waiting | |
+ * | setting up | stop | stopping | refuse the queued requests |
+ * | stopping | request | stopping | refuse it |
  * | stopping | done | ended | end |
- * | set up | order | set up | carry it out: it finds the node, and changes no identity |
- * | ended | order | ended | refuse it |
+ * | set up | request | set up | execute it; it finds the node and keeps its identity |
+ * | ended | request | ended | refuse it |
  *
- * All other inputs change nothing. Whether there is a node is what the data directory says, never
- * the result of an order, which may fail after the identity was written.
+ * All other inputs are ignored. Whether a node exists is read from the data directory, not from the
+ * request's result, because a request can fail after it has written the identity.
  * @module
  */
 
-/** Numbers the orders of one process. */
+/** Identifies a setup request within this process. */
 export type OrderId = number;
 
 export type State =
@@ -32,9 +32,9 @@ export type State =
 
 export type Input =
   | { readonly is: 'order'; readonly id: OrderId }
-  /** An order ended, well or not. */
+  /** A request finished, successfully or not. */
   | { readonly is: 'done'; readonly hasNode: boolean }
-  /** A command that needs no daemon, such as `restore`, has written a node. */
+  /** An offline command, such as `restore`, has written a node to the data directory. */
   | { readonly is: 'found' }
   | { readonly is: 'stop' };
 
@@ -51,7 +51,7 @@ export interface Step {
 
 export const BEGIN: State = { is: 'waiting' };
 
-/** One row of the table above. */
+/** Applies one input, as in the table above. */
 export function step(state: State, input: Input): Step {
   if (input.is === 'order') return ordered(state, input.id);
   if (state.is === 'waiting') {

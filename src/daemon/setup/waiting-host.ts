@@ -1,6 +1,7 @@
 /**
- * Runs the state machine of `bzzz daemon --wait` until its host belongs to a cluster: carries
- * orders out, looks for a node in the data directory, and decides what the control sockets answer.
+ * The I/O shell around the state machine of `bzzz daemon --wait`. Until the host belongs to a
+ * cluster, it executes setup requests (`init` and `join`) one at a time and polls the data
+ * directory for a node.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -13,16 +14,16 @@ import type { EventLog } from '../../system/log/events.ts';
 import { beforeCluster } from './before-cluster.ts';
 import { BEGIN, type Effect, type Input, type OrderId, type State, step } from './states.ts';
 
-/** Pause between two looks for a node that a command wrote without this daemon. */
+/** How often to check for a node that an offline command has written. */
 const LOOK_MS = 1_000;
 
-/** @property run carries the order out; the result answers its client. */
+/** A queued setup request. `run` executes it and returns a callback that responds to the client. */
 interface Order {
   run(): Promise<() => void>;
   refuse(): void;
 }
 
-/** Does what `init` and `join` ask for, one after the other, until there is a node. */
+/** Executes `init` and `join` requests in order until a node exists. */
 export class WaitingHost {
   readonly #hasNode: () => Promise<boolean>;
   readonly #before: NodeServices;
@@ -30,25 +31,28 @@ export class WaitingHost {
   readonly #end = Promise.withResolvers<'node' | 'stopped'>();
   #state: State = BEGIN;
   #last: OrderId = 0;
-  /** Resolves at the end of the setting up that is under way. */
+  /** Resolves when the state machine leaves the state `setting up`. */
   #settled = Promise.withResolvers<void>();
 
   /**
-   * @param hasNode whether the data directory has a whole node.
-   * @param before makes what answers while there is none.
+   * @param hasNode whether the data directory contains a complete node.
+   * @param before creates the services to use until then.
    */
   constructor(hasNode: () => Promise<boolean>, before: (host: WaitingHost) => NodeServices) {
     this.#hasNode = () => hasNode().catch(() => false);
     this.#before = before(this);
   }
 
-  /** Waits for a node. @returns `stopped` if `stop` came first. */
+  /**
+   * Waits until a node exists.
+   * @returns `stopped` if `stop` resolves first.
+   */
   async wait(stop: Promise<void>): Promise<'node' | 'stopped'> {
     void stop.then(() => this.#take({ is: 'stop' }));
     let wasThere = false;
     const look = async (): Promise<void> => {
       const isThere = this.#state.is === 'waiting' && (await this.#hasNode());
-      // The second time, because the command that wrote it may still have the store open.
+      // Require two polls in a row, because the writing command may still have the store open.
       if (isThere && wasThere) this.#take({ is: 'found' });
       wasThere = isThere;
     };
@@ -57,8 +61,8 @@ export class WaitingHost {
   }
 
   /**
-   * Carries out an order when its turn comes, also if its client goes away.
-   * @throws what `work` throws; DRAINING while the daemon stops.
+   * Queues a setup request, which runs even if its client disconnects.
+   * @throws any error of `work`; DRAINING while the daemon is stopping.
    */
   order<T>(work: () => Promise<T>): Promise<T> {
     const id = ++this.#last;
@@ -76,8 +80,8 @@ export class WaitingHost {
   }
 
   /**
-   * What answers a request now. Requests wait while an order is carried out, so that `bzzz invite`
-   * right after `bzzz init` finds the node.
+   * The services that should handle an API call now. Calls wait while a setup request is running,
+   * so that `bzzz invite` right after `bzzz init` finds the node.
    */
   async services(node: Promise<NodeServices>): Promise<NodeServices> {
     while (this.#state.is === 'setting up') await this.#settled.promise;
@@ -105,7 +109,9 @@ export class WaitingHost {
     }
   }
 
-  /** Answers last: what the client asks next must find the new state. */
+  /**
+   * Responds only after the state has changed, so that the client's next call sees the new state.
+   */
   async #carryOut(order: Order): Promise<void> {
     const answer = await order.run();
     this.#take({ is: 'done', hasNode: await this.#hasNode() });
@@ -119,11 +125,11 @@ interface WaitingDeps {
   readonly clock: Clock;
   readonly events: EventLog;
   readonly diagnose: NodeServices['diagnose'];
-  /** Stops the daemon in order. */
+  /** Stops the daemon gracefully. */
   readonly shutdown: () => void;
 }
 
-/** The waiting host of a daemon with these settings. */
+/** Creates a {@link WaitingHost} for the configured data directory. */
 export function waitingHost({ effective, clock, ...deps }: WaitingDeps): WaitingHost {
   const orders = setupOrders(effective, () => null);
   const startedAt = clock.now();

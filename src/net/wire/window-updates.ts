@@ -1,17 +1,16 @@
 /**
- * Makes yamux send fewer window updates. `host.ts` calls it once for the process.
+ * Patches yamux to send fewer flow-control window updates.
  *
- * js-yamux 8.0.3 answers every data frame with a window update. A small message between two hosts
- * then costs four writes instead of two, and writes are most of the work of an idle node and of a
- * signature. The protocol lets the receiver choose the moment
- * (https://github.com/hashicorp/yamux/blob/master/spec.md, "Flow Control"). Go's implementation waits
- * until half of the window is used, and so does this one.
+ * js-yamux 8.0.3 sends a window update for every data frame. A small message then costs four writes
+ * instead of two, and writes are most of the work in an idle node and in signing. The specification
+ * lets the receiver choose when to update (https://github.com/hashicorp/yamux/blob/master/spec.md,
+ * "Flow Control"). Like the Go implementation, the patch waits until half of the window is used.
  * @module
  */
 import { StreamState, YamuxStream } from '@libp2p/yamux/stream';
 import { assert } from '../../base/errors.ts';
 
-/** Private parts of a yamux stream. The version is pinned. */
+/** Private members of a yamux stream. The version is pinned. */
 interface Window {
   readonly state: StreamState;
   readonly recvWindow: number;
@@ -22,7 +21,10 @@ type Prototype = { sendWindowUpdate(this: Window): void };
 
 let isDone = false;
 
-/** Has an effect once. @throws INTERNAL for another version of yamux. */
+/**
+ * Applies the patch to the whole process. Idempotent.
+ * @throws INTERNAL if yamux has changed.
+ */
 export function sendFewerWindowUpdates(): void {
   if (isDone) return;
   isDone = true;
@@ -31,7 +33,7 @@ export function sendFewerWindowUpdates(): void {
   assert(typeof original === 'function', 'the stream muxer sends no window updates');
   prototype.sendWindowUpdate = function (): void {
     const { state, recvWindow, recvWindowCapacity } = this;
-    // The first update of a stream also acknowledges it, so it is always sent.
+    // A stream's first update also acknowledges the stream, so it is always sent.
     const isOpen = state === StreamState.Established;
     if (isOpen && recvWindowCapacity > recvWindow / 2) return;
     original.call(this);

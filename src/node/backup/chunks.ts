@@ -1,15 +1,15 @@
 /**
- * Encrypts and decrypts a stream of any length in chunks, for form 2 of the backup file
- * (form-2.ts). No byte may reach a reader before its chunk was authenticated.
+ * Streaming authenticated encryption for version 2 backup files, using the STREAM construction (as
+ * in age). No plaintext is released before its chunk has been authenticated.
  *
  * ```
- * chunk i = AES-256-GCM of 1 MiB of plain text (the last chunk: up to 1 MiB), 16 bytes of tag
+ * chunk i = AES-256-GCM of 1 MiB of plaintext (up to 1 MiB in the last chunk), then a 16-byte tag
  * nonce   = i as 11 bytes, then 1 for the last chunk and 0 for the others
  * ```
  *
- * The nonce binds a chunk to its position, and the last chunk to the end. So a reader refuses
- * streams that were cut off, reordered, repeated or assembled from two files. Each stream has its
- * own key, so no nonce is used twice (NIST SP 800-38D).
+ * The nonce binds each chunk to its position and marks the last one, so truncation, reordering,
+ * repetition and splicing are all detected. Each stream has its own key, so a nonce is never reused
+ * (NIST SP 800-38D).
  * @module
  */
 import { createCipheriv, createDecipheriv, type KeyObject } from 'node:crypto';
@@ -17,7 +17,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { wipe } from '../../mpc/keys/sharefile.ts';
 import { wrongPassphrase } from './lock.ts';
 
-/** Plain text of every chunk except the last. */
+/** Plaintext size of every chunk except the last. */
 const CHUNK_BYTES = 1_048_576;
 
 const TAG_BYTES = 16;
@@ -25,15 +25,17 @@ const CIPHER = 'aes-256-gcm';
 
 function nonceOf(index: number, last: boolean): Uint8Array {
   const nonce = new Uint8Array(12);
-  // Eight of the eleven bytes suffice for any file.
+  // A 64-bit counter is enough for any file, so the first three bytes stay zero.
   new DataView(nonce.buffer).setBigUint64(3, BigInt(index));
   nonce[11] = last ? 1 : 0;
   return nonce;
 }
 
 /**
- * @param key used for no other stream. @param bound data that each chunk authenticates.
- * @param plain overwritten part by part after use.
+ * Encrypts a stream.
+ * @param key must not be used for any other stream.
+ * @param aad associated data that every chunk authenticates.
+ * @param plain the plaintext. Each part is wiped after use.
  */
 export async function* sealChunks(
   key: KeyObject,
@@ -63,8 +65,9 @@ async function* wiped(parts: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Arr
 }
 
 /**
- * Opens what {@link sealChunks} made. Each part is overwritten when the next one is requested.
- * @throws WRONG_PASSPHRASE when the first chunk does not open; BAD_MESSAGE when another does not.
+ * Decrypts the output of {@link encryptChunks}. Each part is wiped when the next is requested.
+ * @throws WRONG_PASSPHRASE if the first chunk fails authentication; BAD_MESSAGE if a later one
+ * does.
  */
 export async function* openChunks(
   key: KeyObject,
@@ -100,7 +103,7 @@ function openChunk(
     decipher.final();
     return plain;
   } catch {
-    // A wrong key, or altered bytes: no caller may see this plain text.
+    // Wrong key or tampered data: unauthenticated plaintext must not escape.
     wipe(plain);
     return undefined;
   }
@@ -118,8 +121,8 @@ interface Piece {
 }
 
 /**
- * Cuts a stream into pieces of `size` bytes. Only the last one may be shorter, and it is empty only
- * if the stream is. Keeps one piece in memory.
+ * Rechunks a stream into chunks of `size` bytes, buffering one at a time. Only the last chunk may
+ * be shorter, and it is empty only if the whole stream is.
  */
 export async function* piecesOf(
   source: AsyncIterable<Uint8Array>,
@@ -129,7 +132,7 @@ export async function* piecesOf(
   let filled = 0;
   for await (const part of source) {
     for (let at = 0; at < part.length; ) {
-      // Keep a full piece until another byte arrives: it may be the last.
+      // Hold back a full chunk until more data arrives, because it may be the last.
       if (filled === size) {
         yield { bytes: piece, last: false };
         piece = new Uint8Array(size);

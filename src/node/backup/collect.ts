@@ -1,14 +1,15 @@
 /**
- * Reads everything that a backup contains from a running node. `maker.ts` calls it. The backup must
- * never contain nonces or votes.
+ * Reads the contents of a backup from a running node. A backup must never contain nonces or votes.
  *
- * The order matters, because a key may change during the backup:
+ * There is no snapshot, and a key may be refreshed or reshared meanwhile, so the read order
+ * matters:
  *
- * 1. promises to take part in a change, before certificates: so at least one of the two is
- *    included;
- * 2. certificates before shares: so a share is at worst newer than its certificate, which the other
- *    holders have;
- * 3. pending shares before active ones: so a share that becomes active meanwhile is not missed.
+ * 1. Promises to take part in a key change come before key certificates, so that at least one of
+ *    the two is included.
+ * 2. Certificates come before shares. At worst a share is newer than its certificate, which the
+ *    other holders can supply.
+ * 3. Pending shares come before active ones, so that a share that is activated meanwhile is not
+ *    missed.
  * @module
  */
 import { privateKeyToProtobuf } from '@libp2p/crypto/keys';
@@ -19,7 +20,7 @@ import type { RosterService } from '../../roster/service.ts';
 import type { NodeFiles } from '../../storage/cluster.ts';
 import { type Backup, type BackupItem, type BackupShare, STOPPED } from './contents.ts';
 
-/** The parts of a node that a backup reads. */
+/** The node components that a backup reads. */
 export interface CollectDeps {
   /** The root of the embedded store. */
   readonly store: KeyValue;
@@ -34,25 +35,28 @@ export interface CollectDeps {
 }
 
 /**
- * Rows in a backup, by namespace and key prefix, in the order in which they are read. The
- * election's rows are left out, and so is everything that other hosts can send again.
+ * The rows to back up, as namespace and key prefix, in read order. Election state is excluded, as
+ * is anything that other hosts can send again.
  */
 const ROWS: readonly (readonly [table: string, prefix: string])[] = [
-  // Promises: to agree to one change of a key only, and not to attest in a refused session.
+  // Promises to agree to only one change of a key, and not to attest in a refused session.
   ['sessions', 'k/'],
   ['sessions', 'r/'],
   ['roster', ''],
-  // Certificates of keys.
+  // Key certificates.
   ['keys', ''],
-  // Keys that are stopped here. Before their shares: the next start puts those away again.
+  // Keys disabled on this host. They precede the shares, which the next start disables again.
   [STOPPED, ''],
-  // Operators' answers to changes of keys.
+  // Operators' decisions on key changes.
   ['changes', ''],
   // Members' addresses.
   ['network', ''],
 ];
 
-/** @throws (from the items) SHARE_CORRUPT: an incomplete backup would be worse than none. */
+/**
+ * Returns the backup's header and a lazy stream of its items.
+ * @throws SHARE_CORRUPT during iteration, because an incomplete backup would be worse than none.
+ */
 export function collect(deps: CollectDeps): Backup {
   const { roster, files, boot, clock } = deps;
   const { clusterId, clusterName } = roster.view;
@@ -75,7 +79,7 @@ async function* itemsOf({ store, keystore }: CollectDeps): AsyncGenerator<Backup
   for (const [table, prefix] of ROWS) {
     for await (const [key, value] of store.sub(table).entries(prefix)) {
       yield { table, row: [key, new Uint8Array(value)] };
-      // A promise is useless without the proposal that it is about.
+      // A promise is useless without the proposal that it refers to.
       if (table === 'sessions' && prefix === 'k/') yield* sessionOf(sessions, key.slice(2));
     }
   }
@@ -96,7 +100,7 @@ async function* sessionOf(sessions: KeyValue, sid: string): AsyncGenerator<Backu
   if (record !== undefined) yield { table: 'sessions', row: [`s/${sid}`, new Uint8Array(record)] };
 }
 
-/** @param stored undefined if the share changed its state after it was listed. */
+/** @param stored undefined if the share changed state after it was listed. */
 function* shareOf(
   state: BackupShare['state'],
   id: KeyId | SessionId,

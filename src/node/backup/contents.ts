@@ -1,7 +1,7 @@
 /**
- * The contents of a backup: the node's identity, rows of its store, and its key shares, with the
- * schemas for both forms of the file. There is no place for nonces, which exist in memory only, nor
- * for votes: a restored node would act as if it remembered all of them.
+ * The types and schemas of a backup's contents: the node's identity, rows from its store and its
+ * key shares. Both file format versions use them. Nonces and votes are deliberately absent. Nonces
+ * exist only in memory, and a restored node would treat a stale set of votes as complete.
  * @module
  */
 import { z } from 'zod';
@@ -14,7 +14,9 @@ import type { BackupDocument } from '../schemas/schemas.ts';
 
 const bytes = (max: number): z.ZodType<Uint8Array> => field.bytesUpTo(max);
 
-/** The passphrase has opened the backup, so nobody altered it. */
+/**
+ * For contents that decrypt but do not parse. They are authentic, so a newer release wrote them.
+ */
 export const otherVersion = (cause?: unknown): BzzzError =>
   new BzzzError('BAD_MESSAGE', 'this version cannot read what is in the backup', {
     cause,
@@ -22,7 +24,10 @@ export const otherVersion = (cause?: unknown): BzzzError =>
     hint: 'restore it with the version that made it',
   });
 
-/** Decodes a part of an opened backup. @throws BAD_MESSAGE. */
+/**
+ * Decodes part of a decrypted backup.
+ * @throws BAD_MESSAGE.
+ */
 export function decodePart<T>(schema: z.ZodType<T>, part: Uint8Array, maxBytes: number): T {
   try {
     return decode('backup', schema, part, maxBytes);
@@ -31,33 +36,33 @@ export function decodePart<T>(schema: z.ZodType<T>, part: Uint8Array, maxBytes: 
   }
 }
 
-/** Fields of {@link BackupHead}, for the schemas of both forms of the file. */
+/** The fields of {@link BackupHead}, shared by the schemas of both format versions. */
 export const headFields = {
-  /** Wall clock of the node that made the backup, for display. */
+  /** The wall-clock time of the backup, for display. */
   createdAtMs: field.uint,
   self: field.peerId,
   clusterId: field.hash<ClusterId>(),
   clusterName: field.text(LIMITS.nameBytes),
-  /** Number of the run that made the backup. */
+  /** The node's boot counter at the time of the backup. */
   boot: field.uint,
-  /** Protobuf of the identity key. */
+  /** The private identity key, in libp2p's protobuf encoding. */
   identity: bytes(128),
   genesis: bytes(LIMITS.genesisBytes),
 } as const;
 
 export const headSchema = z.strictObject(headFields);
 
-/** Whose backup it is. `identity` is secret. */
+/** The backup's header, which identifies the node. `identity` is secret. */
 export type BackupHead = Readonly<z.infer<typeof headSchema>>;
 
-/** One row of the embedded store: key and value. */
+/** A key and value from the embedded store. */
 export const rowSchema = z.tuple([z.string().max(1_024), bytes(2 * LIMITS.recordBytes)]);
 
 export const tableName = z.string().max(64);
 
 export const shareSchema = z.strictObject({
   state: z.enum(['active', 'pending']),
-  /** In hex: the key's id; for a pending share, the session's id. */
+  /** The key id in hex, or the session id for a pending share. */
   id: z.string().regex(/^[0-9a-f]{64}$/),
   epoch: field.uint,
   index: z.int().min(1).max(LIMITS.parties),
@@ -66,20 +71,20 @@ export const shareSchema = z.strictObject({
 });
 
 /**
- * The namespace of stopped keys. A backup with such rows needs form 2, because versions that know
- * only form 1 would start using these keys again.
+ * The namespace of disabled keys. A backup with such rows must use format version 2, because a
+ * release that knows only version 1 would re-enable those keys.
  */
 export const STOPPED = 'stopped';
 
-/** A share in plain text, with the data that the key store attaches to it. */
+/** A plaintext share and the metadata that the key store keeps with it. */
 export type BackupShare = Readonly<z.infer<typeof shareSchema>>;
 
-/** One item of a backup. All items together may not fit into memory. */
+/** One item of a backup. Items are streamed, because they may not all fit in memory. */
 export type BackupItem =
   | { readonly table: string; readonly row: Readonly<z.infer<typeof rowSchema>> }
   | { readonly share: BackupShare };
 
-/** Everything that a node backs up. The reader overwrites each item with {@link wipeItem}. */
+/** A backup before encryption. The consumer must wipe each item with {@link wipeItem}. */
 export interface Backup {
   readonly head: BackupHead;
   readonly items: AsyncIterable<BackupItem>;
@@ -88,20 +93,20 @@ export interface Backup {
 /** A decrypted backup file. */
 export interface OpenedBackup {
   readonly head: BackupHead;
-  /** Number of shares among the items. */
+  /** The number of shares among the items. */
   readonly shares: number;
-  /** Each call begins anew. An item is valid until the next one is requested. */
+  /** Each call iterates from the start. An item is valid only until the next one is requested. */
   items(): AsyncIterable<BackupItem>;
-  /** Overwrites the secrets in memory. */
+  /** Wipes the secrets from memory. */
   close(): void;
 }
 
-/** Overwrites the secrets in an item. */
+/** Wipes the secrets in an item. */
 export const wipeItem = (item: BackupItem): void => {
   if ('share' in item) wipe(item.share.signingShare);
 };
 
-/** A backup as the command line shows it. */
+/** The summary of a backup that the CLI prints. */
 export type BackupSummary = Omit<BackupDocument, 'backup'>;
 
 export const summaryOf = (head: BackupHead, shares: number): BackupSummary => ({

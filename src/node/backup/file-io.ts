@@ -1,7 +1,7 @@
 /**
- * Writes and reads backup files on any file system, including FAT and exFAT, which have neither
- * hard links nor file modes. Used by `bzzz backup` and `bzzz restore`. A file must never have its
- * final name before it was read back and opened.
+ * Reads and writes backup files for `bzzz backup` and `bzzz restore`. A backup is written under a
+ * temporary name, and renamed only after it has been read back and decrypted. This works on any
+ * file system, including FAT and exFAT, which have no hard links or file modes.
  * @module
  */
 import { type FileHandle, open, stat, unlink } from 'node:fs/promises';
@@ -20,15 +20,15 @@ const READ_BYTES = 262_144;
 export interface Writing<T> {
   readonly path: string;
   readonly parts: AsyncIterable<Uint8Array>;
-  /** Reads the file back before it gets its name. @throws when it does not open. */
+  /** Verifies the written file before it is renamed. Must throw if the file does not decrypt. */
   readonly check: (written: BackupSource) => Promise<T>;
 }
 
 /**
- * Writes a new file and syncs it.
+ * Writes and syncs a new backup file. No file is left behind on failure.
  * @returns the result of `check`.
- * @throws CONFLICT when the name is taken; DISK_FAILED, naming a lack of room; what `parts` and
- * `check` throw. Then no file remains.
+ * @throws CONFLICT if the file exists; DISK_FAILED, for example on a full disk; any error of
+ * `parts` or `check`.
  */
 export async function writeBackup<T>(
   { path, parts, check }: Writing<T>,
@@ -38,15 +38,14 @@ export async function writeBackup<T>(
   let file: FileHandle | undefined;
   try {
     file = await open(temporary, 'wx', 0o600);
-    // The umask may have removed bits. The file is encrypted, so a file system without modes will
-    // do.
+    // Undo the umask. Failure is fine on a file system without modes, since the file is encrypted.
     await calls.chmod(file, 0o600).catch(() => {});
     for await (const part of parts) await calls.write(file, part);
     await file.sync();
     await file.close();
     const checked = await check(fileSource(temporary));
     await renameWithoutReplacing(temporary, path, calls);
-    // Some file systems cannot sync a directory. The file itself is synced already.
+    // Some file systems cannot fsync a directory. The file itself is already synced.
     await syncDir(dirname(path)).catch(() => {});
     return checked;
   } catch (thrown) {
@@ -56,7 +55,10 @@ export async function writeBackup<T>(
   }
 }
 
-/** Lets `restore` fail early. @throws NOT_FOUND, DISK_FAILED. */
+/**
+ * Checks that `path` is a regular file, so that `restore` fails early.
+ * @throws NOT_FOUND, DISK_FAILED.
+ */
 export async function checkReadable(path: string): Promise<void> {
   const info = await stat(path).catch((thrown: unknown) => {
     if (systemCode(thrown) === 'ENOENT') {
@@ -75,7 +77,7 @@ export async function checkReadable(path: string): Promise<void> {
   }
 }
 
-/** Reads a backup file, which may have any mode and owner because it is encrypted. */
+/** Streams a backup file. Its mode and owner are not checked, because it is encrypted. */
 export function fileSource(path: string): BackupSource {
   return async function* () {
     const file = await open(path, 'r');
@@ -93,7 +95,7 @@ export function fileSource(path: string): BackupSource {
 
 const NO_ROOM: readonly string[] = ['ENOSPC', 'EDQUOT', 'EFBIG'];
 
-/** Explains errors of the file system; all others pass unchanged. */
+/** Converts file system errors to `BzzzError`, and returns other errors unchanged. */
 function diskError(thrown: unknown, path: string): unknown {
   const code = systemCode(thrown);
   if (thrown instanceof BzzzError || !/^E[A-Z]+$/.test(code)) return thrown;

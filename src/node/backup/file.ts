@@ -1,6 +1,7 @@
 /**
- * Encrypts and opens backup files. `maker.ts` writes them, `bzzz restore` reads them. A backup gets
- * form 1 (form-1.ts) if it fits, because version 0.1.0 can restore it, else form 2 (form-2.ts).
+ * Encrypts and decrypts backup files in either format version. Version 1 is a single encrypted
+ * value, and is preferred if the backup fits because release 0.1.0 can restore it. Version 2 is a
+ * stream of any size.
  * @module
  */
 import { LIMITS } from '../../base/limits.ts';
@@ -11,21 +12,21 @@ import { FORM_1_FILE_BYTES, openForm1, sealForm1 } from './form-1.ts';
 import { type BackupSource, openForm2, sealForm2 } from './form-2.ts';
 import { newLock, noBackup } from './lock.ts';
 
-/** An encrypted backup: complete, or made part by part while it is read. */
+/** An encrypted backup: a complete file, or a lazy stream. `form` is the format version. */
 export type SealedBackup =
   | { readonly form: 1; readonly file: Uint8Array }
   | {
       readonly form: 2;
       readonly parts: AsyncIterable<Uint8Array>;
-      /** Overwrites the secrets. Call it if `parts` is not read. */
+      /** Wipes the secrets. Call it if `parts` will not be read. */
       readonly discard: () => void;
     };
 
 /**
- * Encrypts a backup under a passphrase. Deriving the key takes about half a second.
- * @param passphrase overwritten by the caller.
- * @param options.form1Bytes largest content for form 1. @default 64 MiB
- * @throws BAD_REQUEST for a passphrase under 8 bytes.
+ * Encrypts a backup under a passphrase. Key derivation takes about half a second.
+ * @param passphrase the caller must wipe it.
+ * @param options.maxV1Bytes the largest content to write in format version 1; 64 MiB by default.
+ * @throws BAD_REQUEST if the passphrase is shorter than 8 bytes.
  */
 export async function sealBackup(
   { head, items }: Backup,
@@ -80,17 +81,18 @@ async function* joined(
 }
 
 /**
- * Opens a backup of either form and checks all of it, so that a restore cannot fail half-way.
- * @param passphrases the encodings of one passphrase, tried in turn, half a second each. The caller
- * overwrites them.
- * @throws BAD_MESSAGE: not a backup, a newer version's, or damaged; WRONG_PASSPHRASE, also when the
- * beginning was altered, which looks the same.
+ * Decrypts and verifies a whole backup, so that a restore cannot fail halfway on a corrupt file.
+ * @param passphrases alternative encodings of one passphrase. Each attempt takes half a second. The
+ * caller must wipe them.
+ * @throws BAD_MESSAGE if the file is not a backup, is from a newer release or is corrupt;
+ * WRONG_PASSPHRASE, which cannot be told apart from tampering with the start of the file.
  */
 export async function openBackup(
   source: BackupSource,
   passphrases: readonly Uint8Array[],
 ): Promise<OpenedBackup> {
-  // Form 1 is a DAG-CBOR map and never begins with a zero. Form 2 always does: its lock is short.
+  // Version 1 is a DAG-CBOR map, which never starts with a zero byte. Version 2 always does,
+  // because it starts with the 16-bit length of a short header.
   const begin = await firstByte(source);
   if (begin === 0) return openForm2(source, passphrases);
   const parts: Uint8Array[] = [];

@@ -1,11 +1,11 @@
 /**
- * Form 1 of a backup file: one encrypted value, which every version can restore. `file.ts` chooses
- * the form. It is limited to 64 MiB, because a reader needs all of it in memory.
+ * Backup file format version 1: a single encrypted value, which every release can restore. It is
+ * limited to 64 MiB, because the reader must hold all of it in memory.
  *
  * ```
- * file  = DAG-CBOR {v: 1, magic, kdf, body}
- * kdf   = argon2id, as for the shares (RFC 9106)
- * body  = AES-256-GCM of DAG-CBOR contents; v, magic and kdf are its authenticated data
+ * file = DAG-CBOR {v: 1, magic, kdf, body}
+ * kdf  = Argon2id parameters (RFC 9106), as for the key store
+ * body = AES-256-GCM of the DAG-CBOR contents, with v, magic and kdf as associated data
  * ```
  * @module
  */
@@ -30,7 +30,7 @@ import {
 import { kdfSchema, keyOf, type Lock, MAGIC, noBackup, wrongPassphrase } from './lock.ts';
 
 const VERSION = 1;
-/** Largest file: the body, and some bytes around it. */
+/** The maximum file size: the body plus some overhead. */
 export const FORM_1_FILE_BYTES = LIMITS.backupBytes + 1_024;
 
 const MAX_TABLES = 16;
@@ -55,7 +55,10 @@ const fileSchema = z.strictObject({
 const bound = ({ name, salt, memoryKiB, passes }: KdfParameters): Uint8Array =>
   encode([MAGIC, VERSION, name, salt, memoryKiB, passes]);
 
-/** @returns the file; undefined if the contents do not fit into this form. */
+/**
+ * Encrypts a backup.
+ * @returns the file, or undefined if this version cannot hold the contents.
+ */
 export function sealForm1(
   head: BackupHead,
   items: readonly BackupItem[],
@@ -86,7 +89,7 @@ export function sealForm1(
 }
 
 /**
- * @param passphrases tried in turn.
+ * Decrypts a file, trying each passphrase in turn.
  * @throws BAD_MESSAGE, WRONG_PASSPHRASE.
  */
 export async function openForm1(

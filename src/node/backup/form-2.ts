@@ -1,14 +1,14 @@
 /**
- * Form 2 of a backup file: of any size, written and read as a stream. `file.ts` chooses the form.
- * Neither side ever holds all of it in memory.
+ * Backup file format version 2: a stream of encrypted chunks, of any size. Neither writer nor
+ * reader holds the whole file in memory.
  *
  * ```
- * file  = length of lock (2 bytes), lock, chunks
- * lock  = DAG-CBOR {v: 2, magic, kdf}, authenticated with each chunk
- * plain = entries, each after its length (4 bytes): the head, then the items, in DAG-CBOR
+ * file      = header length (2 bytes), header, encrypted chunks
+ * header    = DAG-CBOR {v: 2, magic, kdf}, the associated data of every chunk
+ * plaintext = DAG-CBOR entries, each prefixed by its length (4 bytes): the head, then the items
  * ```
  *
- * Lengths are big-endian. Versions that know only form 1 do not accept it as a backup.
+ * Lengths are big-endian. Releases that know only version 1 report that the file is not a backup.
  * @module
  */
 import { z } from 'zod';
@@ -33,7 +33,7 @@ import {
 import { kdfSchema, keyOf, type Lock, MAGIC, noBackup, wrongPassphrase } from './lock.ts';
 
 const VERSION = 2;
-/** The largest row or share, with room for its names. */
+/** The largest entry: a row or share, plus overhead for its names. */
 const ENTRY_BYTES = 2 * LIMITS.recordBytes + 2_048;
 
 const lockSchema = z.strictObject({
@@ -47,10 +47,10 @@ const itemSchema = z.union([
   z.strictObject({ share: shareSchema }),
 ]);
 
-/** Reads a file; each call begins anew. */
+/** Streams a file. Each call starts from the beginning. */
 export type BackupSource = () => AsyncIterable<Uint8Array>;
 
-/** Makes the file part by part, as the caller reads it. */
+/** Encrypts a backup lazily, as the caller consumes the output. */
 export async function* sealForm2(
   backup: Backup,
   { kdf, key }: Lock,
@@ -82,8 +82,9 @@ function numberOf(n: number, bytes: 2 | 4): Uint8Array {
 }
 
 /**
- * Opens the file and reads all of it once, so that a damaged end is found before a restore begins.
- * @param passphrases tried in turn. @throws BAD_MESSAGE, WRONG_PASSPHRASE.
+ * Decrypts the whole file once, so that corruption near the end is found before a restore starts.
+ * Tries each passphrase in turn.
+ * @throws BAD_MESSAGE, WRONG_PASSPHRASE.
  */
 export async function openForm2(
   source: BackupSource,
@@ -134,7 +135,10 @@ async function* after(source: AsyncIterable<Uint8Array>, count: number) {
   }
 }
 
-/** @throws BAD_MESSAGE when the stream ends inside an entry. */
+/**
+ * Splits the plaintext into entries.
+ * @throws BAD_MESSAGE if it ends in the middle of one.
+ */
 async function* entriesIn(plain: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   let rest = new Uint8Array(0);
   for await (const part of plain) {
@@ -171,7 +175,7 @@ async function checked(
 }
 
 async function* itemsIn(entries: AsyncGenerator<Uint8Array>): AsyncGenerator<BackupItem> {
-  // Skips the head.
+  // Skip the head.
   await entries.next();
   for await (const bytes of entries) {
     const item = decodePart(itemSchema, bytes, ENTRY_BYTES);

@@ -1,7 +1,7 @@
 /**
- * Remembers the last backup of this host and finds the keys whose shares are newer, for the
- * warnings and the `backup` field of `bzzz status`. The node also announces a missing or
- * outdated backup, because an operator may look at another host only.
+ * Records this host's last backup and finds the key shares that it does not cover, for `bzzz
+ * status`. A missing or outdated backup is also announced to the other members, because an operator
+ * may only ever look at one host.
  * @module
  */
 import { z } from 'zod';
@@ -11,12 +11,12 @@ import type { KeyAge } from '../../mpc/keys/key-age.ts';
 
 export interface BackupRecord {
   readonly createdAtMs: number;
-  /** The epoch of the share in the backup, by key id. */
+  /** The epoch of each backed-up share, by key id. */
   readonly epochs: ReadonlyMap<string, number>;
 }
 
 const ROW = 'backup';
-/** About 70 bytes for each key of which this host ever had a share. */
+/** The record needs about 70 bytes for each key that this host has ever held a share of. */
 const ROW_BYTES = 64 * 1_048_576;
 
 const schema = z.strictObject({
@@ -25,7 +25,10 @@ const schema = z.strictObject({
   epochs: z.array(z.tuple([z.string().max(64), field.uint])),
 });
 
-/** @param node the `node` namespace. */
+/**
+ * Reads the record of the last backup.
+ * @param node the store's `node` namespace.
+ */
 export async function lastBackup(node: KeyValue): Promise<BackupRecord | undefined> {
   const bytes = await node.get(ROW);
   if (bytes === undefined) return undefined;
@@ -33,27 +36,32 @@ export async function lastBackup(node: KeyValue): Promise<BackupRecord | undefin
   return { createdAtMs, epochs: new Map(epochs) };
 }
 
-/** @param node the `node` namespace. */
+/**
+ * Durably records a backup as the last one.
+ * @param node the store's `node` namespace.
+ */
 export const rememberBackup = (
   node: KeyValue,
   { createdAtMs, epochs }: BackupRecord,
 ): Promise<void> =>
   node.put(ROW, encode({ v: 1, createdAtMs, epochs: [...epochs] }), { sync: true });
 
-/** Keys whose share on this disk is not in the last backup, or only in an older epoch. */
+/** The keys whose local share is missing from the last backup, or has a newer epoch. */
 export const keysWithoutBackup = (
   keys: readonly KeyAge[],
   last: BackupRecord | undefined,
 ): readonly KeyAge[] =>
   keys.filter(({ keyId, epoch, stored }) => stored && (last?.epochs.get(keyId) ?? -1) < epoch);
 
-/** Time after a change of a key before other hosts are told, so that operators can finish. */
+/** Operators get this long after a key change to make a backup before other hosts are warned. */
 const GRACE_MS = 3_600_000;
 
-/** `missing`: the host never made a backup. `outdated`: its last one lacks current shares. */
+/**
+ * `missing`: the host has never made a backup. `outdated`: its last backup lacks current shares.
+ */
 export type BackupGap = 'missing' | 'outdated';
 
-/** The gap in this host's backup, if a share has been without a backup for an hour or more. */
+/** Returns the gap if any share has gone without a backup for at least an hour. */
 export function overdueBackup(
   keys: readonly KeyAge[],
   last: BackupRecord | undefined,
@@ -69,15 +77,15 @@ export interface WatchDeps {
     readonly last: BackupRecord | undefined;
     onKept(listener: () => void): Cancel;
   };
-  /** The setting `node.ignore_warnings`. A gap that is accepted here is not announced. */
+  /** The value of `node.ignore_warnings`. An ignored gap is not announced. */
   readonly ignored: () => readonly string[];
-  /** Called when the gap changes; it begins as undefined. */
+  /** Called when the gap changes. Its initial value is undefined. */
   readonly tell: (gap: BackupGap | undefined) => void;
 }
 
 const LOOK_MS = 60_000;
 
-/** Checks now, after each backup, and every minute until cancelled. */
+/** Checks for a backup gap now, after each backup and every minute, until cancelled. */
 export function watchBackup({ clock, keys, backups, ignored, tell }: WatchDeps): Cancel {
   let told: BackupGap | undefined;
   let next: Cancel = () => {};

@@ -1,6 +1,6 @@
 /**
- * Derives the encryption key of a backup from its passphrase, for both forms of the file. Every
- * backup has its own salt, so no two files share a key.
+ * Derives a backup's encryption key from its passphrase with Argon2id. Every backup has a fresh
+ * salt, so no two files share a key. The errors that both format versions use are here too.
  * @module
  */
 import type { KeyObject } from 'node:crypto';
@@ -13,11 +13,11 @@ import { takeKey } from '../../mpc/keys/sharefile.ts';
 
 export const MAGIC = 'bzzz backup';
 
-/** Parameters of the key derivation; they stand unencrypted in the file. */
+/** The KDF parameters, which are stored in the file unencrypted. */
 export const kdfSchema = z.strictObject({
   name: z.literal('argon2id'),
   salt: field.bytes(16),
-  // Upper limits: an altered file must not keep the reader busy for hours.
+  // The upper bounds stop a tampered file from keeping the reader busy for hours.
   memoryKiB: z.int().min(KDF.memoryKiB).max(1_048_576),
   passes: z.int().min(KDF.passes).max(16),
 });
@@ -30,8 +30,9 @@ export interface Lock {
 }
 
 /**
- * Derives the key of a new backup, which takes about half a second.
- * @param passphrase overwritten by the caller. @throws BAD_REQUEST for less than 8 bytes.
+ * Derives the key for a new backup, which takes about half a second.
+ * @param passphrase the caller must wipe it.
+ * @throws BAD_REQUEST if the passphrase is shorter than 8 bytes.
  */
 export async function newLock(passphrase: Uint8Array, random: Random): Promise<Lock> {
   if (passphrase.length < MIN_PASSPHRASE_BYTES) {
@@ -44,7 +45,10 @@ export async function newLock(passphrase: Uint8Array, random: Random): Promise<L
   return { kdf, key: await keyOf(passphrase, kdf) };
 }
 
-/** Derives the key of an existing backup. @throws KEYSTORE_LOCKED for weakened parameters. */
+/**
+ * Derives the key of an existing backup.
+ * @throws KEYSTORE_LOCKED if the parameters are too weak.
+ */
 export const keyOf = async (passphrase: Uint8Array, kdf: KdfParameters): Promise<KeyObject> =>
   takeKey(await deriveKek(passphrase, kdf));
 
@@ -55,7 +59,7 @@ export const noBackup = (cause?: unknown): BzzzError =>
     hint: 'name a file that `bzzz backup` wrote',
   });
 
-/** A wrong passphrase and an altered file look the same, so they have one error. */
+/** A wrong passphrase is indistinguishable from a tampered file, so both get this error. */
 export const wrongPassphrase = (): BzzzError =>
   new BzzzError('WRONG_PASSPHRASE', 'the passphrase does not open this backup', {
     why: 'or the file was altered',

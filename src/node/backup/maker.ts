@@ -1,6 +1,6 @@
 /**
- * Makes the backups of a running node for `bzzz backup`, and remembers the last one that the caller
- * stored. A backup only counts as made once the caller confirms that it is stored.
+ * Creates backups of a running node for `bzzz backup`. A backup is recorded as the last one only
+ * after the client confirms that it has stored the file.
  * @module
  */
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
@@ -13,11 +13,11 @@ import { type BackupRecord, lastBackup, rememberBackup } from './last-backup.ts'
 export interface MakerDeps extends CollectDeps {
   readonly random: Random;
   readonly logger: Logger;
-  /** Called when a backup was read to its end. */
+  /** Called when all items of a backup have been read. */
   readonly made: (summary: BackupSummary) => void;
 }
 
-/** Number of recent backups that a caller can still confirm with `keep`. */
+/** How many recent backups a client can still confirm. */
 const REMEMBERED = 8;
 
 interface Noted {
@@ -25,7 +25,6 @@ interface Noted {
   shares: number;
 }
 
-/** There is one for each run of the node. */
 export class BackupMaker {
   readonly #deps: MakerDeps;
   readonly #node: KeyValue;
@@ -45,7 +44,7 @@ export class BackupMaker {
     const last = await lastBackup(node).catch((thrown: unknown) => {
       const { code, message } = toBzzzError(thrown);
       if (code !== 'BAD_MESSAGE') throw thrown;
-      // Perhaps a later version wrote it. Only a reminder is lost; the node must start.
+      // A newer release may have written the record. It is only a reminder, so start without it.
       deps.logger.warn(
         { code, hint: 'make a new one: `bzzz backup FILE --passphrase-file F`' },
         `the time of the last backup cannot be read: ${message}`,
@@ -61,9 +60,10 @@ export class BackupMaker {
   }
 
   /**
-   * @param passphrase overwritten by the caller.
-   * @throws BAD_REQUEST for a short passphrase; SHARE_CORRUPT and DISK_FAILED, also while the parts
-   * of a form 2 file are read.
+   * Creates an encrypted backup.
+   * @param passphrase the caller must wipe it.
+   * @throws BAD_REQUEST if the passphrase is too short; SHARE_CORRUPT and DISK_FAILED, which a
+   * streamed backup may also throw during iteration.
    */
   async make(
     passphrase: Uint8Array,
@@ -80,8 +80,8 @@ export class BackupMaker {
   }
 
   /**
-   * Confirms that the caller has stored a backup.
-   * @throws NOT_FOUND if this run did not make it, or has made many since.
+   * Records that the client has stored the backup created at `createdAtMs`.
+   * @throws NOT_FOUND if this process did not create it, or has created too many since.
    */
   async keep(createdAtMs: number): Promise<void> {
     const record = this.#made.get(createdAtMs);
@@ -96,7 +96,10 @@ export class BackupMaker {
     for (const listener of this.#listeners) listener();
   }
 
-  /** Calls back after each confirmed backup. @returns a function that unsubscribes. */
+  /**
+   * Calls `listener` after each confirmed backup.
+   * @returns a function that unsubscribes.
+   */
   onKept(listener: () => void): Cancel {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);

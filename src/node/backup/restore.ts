@@ -1,7 +1,7 @@
 /**
- * Writes a data directory from an opened backup, for `bzzz restore`. No daemon may run on the
- * directory. The backup was read to its end before (`openBackup`), and the identity is written
- * last, so no daemon starts on the result of an interrupted restore.
+ * Rebuilds a data directory from a decrypted and verified backup, for `bzzz restore`. No daemon may
+ * be running on the directory. The identity key is written last, so that a daemon cannot start on
+ * the result of an interrupted restore.
  * @module
  */
 import { mkdir, rename } from 'node:fs/promises';
@@ -24,16 +24,17 @@ import { BOOT_JUMP, markRestored } from './silence-after-restore.ts';
 
 export interface RestoreDeps {
   readonly random: Random;
-  /** The passphrase file or key file under which the shares are encrypted on this host. */
+  /** The passphrase file or key file that will encrypt the shares on this host. */
   readonly source: KeySource;
   /** Whether to move existing files aside. */
   readonly force: boolean;
 }
 
 /**
+ * Restores a backup into the data directory.
  * @returns the folder to which existing files were moved, if there were any.
- * @throws ALREADY_INITIALISED unless the directory is empty or `force` is set; STORE_LOCKED while a
- * daemon runs on it; DISK_FAILED, KEYSTORE_LOCKED, LOOSE_PERMISSIONS.
+ * @throws ALREADY_INITIALISED if the directory holds a node and `force` is not set; STORE_LOCKED if
+ * a daemon is running on it; DISK_FAILED, KEYSTORE_LOCKED, LOOSE_PERMISSIONS.
  */
 export async function restoreBackup(
   paths: DataDirPaths,
@@ -70,7 +71,7 @@ async function makeRoom(paths: DataDirPaths, force: boolean): Promise<string | u
   const aside = join(paths.dir, `replaced-${n}`);
   try {
     await mkdir(aside, { mode: 0o700 });
-    // The identity is moved first and written last: in between no daemon starts here.
+    // The identity key is moved first and written last, so no daemon can start in between.
     for (const path of there) await rename(path, join(aside, basename(path)));
   } catch (thrown) {
     throw toBzzzError(thrown, 'DISK_FAILED');
@@ -78,7 +79,7 @@ async function makeRoom(paths: DataDirPaths, force: boolean): Promise<string | u
   return aside;
 }
 
-/** Fails if a daemon uses the store. A damaged store does not matter: it is moved aside. */
+/** Throws if a daemon has the store open. A corrupt store is fine, since it will be moved aside. */
 async function refuseRunning(db: string): Promise<void> {
   try {
     await (await openStore(db, 'existing')).close();
@@ -118,7 +119,7 @@ async function fill(
   const node = root.sub('node');
   await rememberBackup(node, { createdAtMs, epochs });
   await markRestored(node, createdAtMs);
-  // Synced last: then all rows before it are on disk too.
+  // This synced write also makes all earlier rows durable.
   await node.put('boot', encode(boot + BOOT_JUMP), { sync: true });
 }
 

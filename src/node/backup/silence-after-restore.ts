@@ -1,15 +1,15 @@
 /**
- * Keeps a restored node from contradicting what it said after the backup. `restore.ts` sets a mark,
- * and the node reads it at its start.
+ * Stops a restored node from contradicting messages that it sent after the backup was made. The
+ * restore leaves a marker in the store, which the node reads at startup.
  *
- * - Its boot counter begins far above the backup's. So no peer mistakes a nonce commitment, an
- *   announcement or a signing attempt of the new run for one of the runs since the backup.
- * - As a voter it keeps silent, because it could give a forgotten vote or acceptance a second time
- *   (E3, E8). No question to other hosts would bring these back. Being demoted ends the silence:
- *   after another promotion it votes with a clean record.
+ * - The boot counter jumps far ahead. Peers therefore cannot confuse the new run's nonce
+ *   commitments, announcements or signing attempts with those of a run that the backup missed.
+ * - A restored voter abstains from elections and roster changes, because it has forgotten its votes
+ *   and acceptances and could cast conflicting ones (E3, E8). Other hosts cannot reconstruct them.
+ *   Demotion ends the abstention, and a later promotion starts with a clean record.
  *
- * Votes in the backup would not help: old votes are as bad as none. A start in a far higher term
- * would protect votes, but not acceptances of roster entries.
+ * Backing up votes would not help, because stale votes are as bad as none. Starting in a much
+ * higher term would protect votes, but not acceptances of roster entries.
  * @module
  */
 
@@ -22,23 +22,26 @@ import type { RestoreStage } from '../../net/announcement.ts';
 import type { RosterService } from '../../roster/service.ts';
 
 const MARK = 'restored';
-/** More runs than a node can have since its last backup. */
+/** Larger than any plausible number of restarts since the last backup. */
 export const BOOT_JUMP = 1_000_000;
 
 const schema = z.strictObject({ v: z.literal(1), createdAtMs: field.uint });
 
-/** Marks a restored store. @param node the `node` namespace. */
+/**
+ * Marks the store as restored.
+ * @param node the store's `node` namespace.
+ */
 export const markRestored = (node: KeyValue, createdAtMs: number): Promise<void> =>
   node.put(MARK, encode({ v: 1, createdAtMs }), { sync: true });
 
 /**
- * Whether a restored node must keep silent. A sole voter need not: nobody has seen its votes, and
- * nobody could demote it.
+ * Whether a restored node must abstain. A sole voter need not, because no other voter has seen its
+ * votes, and none could demote it.
  */
 const mustAbstain = (voters: readonly string[], self: string): boolean =>
   voters.length > 1 && voters.includes(self);
 
-/** The silence of a restored voter. It lasts until a restart after the demotion. */
+/** The abstention of a restored voter. It lasts until the first restart after its demotion. */
 export class Silence {
   readonly #self: string;
   #stage: RestoreStage = 'voter';
@@ -52,21 +55,21 @@ export class Silence {
     return this.#stage;
   }
 
-  /** Records the demotion: the node may vote from its next start on. */
+  /** Records the demotion. The node may vote again after its next restart. */
   demoted(): void {
     this.#stage = 'demoted';
     this.#listener();
   }
 
-  /** Sets the only listener for the demotion. */
+  /** Sets the single listener for the demotion. */
   onDemoted(listener: () => void): void {
     this.#listener = listener;
   }
 
-  /** Why this host takes no part in elections, for `bzzz health`. */
+  /** Why this host does not take part in elections, as `bzzz health` shows it. */
   readonly reason = 'restored from a backup, this host keeps silent as a voter';
 
-  /** The refusal of requests that need this host's vote. */
+  /** The error for requests that need this host's vote. */
   error(code: ErrorCode): BzzzError {
     return new BzzzError(code, 'this host keeps silent as a voter: it was restored from a backup', {
       why: 'it may have forgotten a vote that it gave after the backup',
@@ -82,15 +85,15 @@ export class Silence {
 }
 
 interface RestoredDeps {
-  /** The `node` namespace. */
+  /** The store's `node` namespace. */
   readonly store: KeyValue;
   readonly roster: RosterService;
   readonly logger: Logger;
 }
 
 /**
- * Reads the mark. As soon as the node is no voter, the mark is deleted.
- * @returns the silence for this run; undefined when the node may vote.
+ * Reads the restore marker, and deletes it as soon as the node is not a voter.
+ * @returns the abstention for this run, or undefined if the node may vote.
  */
 export async function silenceOf({
   store,

@@ -1,6 +1,6 @@
 /**
- * The `backup` field of `bzzz status`: the last backup of this host, and members whose backups are
- * outdated.
+ * Builds the `backup` field of `bzzz status`: this host's last backup, the keys that it does not
+ * cover, and the members whose backups are outdated.
  * @module
  */
 import type { Party } from '../../mpc/service/party.ts';
@@ -10,7 +10,7 @@ import type { BackupStatus } from '../schemas/schemas.ts';
 import { keysWithoutBackup, overdueBackup } from './last-backup.ts';
 import type { BackupMaker } from './maker.ts';
 
-/** The parts of a node that this needs. */
+/** The node components that the status reads. */
 interface Parts {
   readonly backups: Pick<BackupMaker, 'last'>;
   readonly network: Pick<Network, 'peers'>;
@@ -18,7 +18,6 @@ interface Parts {
   readonly roster: Pick<RosterService, 'self'>;
 }
 
-/** Reads the state of all backups from the parts of a node. */
 export function backupStatus(node: Parts): BackupStatus {
   const { last } = node.backups;
   const keys = node.party.keyAges();

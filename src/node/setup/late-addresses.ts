@@ -1,6 +1,6 @@
 /**
- * Waits for addresses to listen on that the host does not have yet, as at a boot that is faster
- * than the network.
+ * Waits until the host has all its configured listen addresses. At boot, the daemon may start
+ * before the network interfaces are up.
  * @module
  */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -9,10 +9,9 @@ import { hasAddress } from '../../system/own-address.ts';
 const LOOK_MS = 500;
 
 /**
+ * Polls until every address is assigned or `signal` aborts.
  * @param listen multiaddrs such as `/ip4/10.0.0.1/tcp/4750`.
- * @param tell called with the addresses that are missing, whenever these change, and at the end
- * with none.
- * @param signal ends the wait.
+ * @param onChange called with the missing addresses whenever they change, finally with none.
  */
 export async function waitForAddresses(
   listen: readonly string[],

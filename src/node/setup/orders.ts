@@ -1,6 +1,6 @@
 /**
- * Carries out `init` and `join` for clients of the control API, on the data directory of this
- * daemon, as the commands do by themselves where no daemon runs.
+ * Implements `init` and `join` for the control API. They do the same to this daemon's data
+ * directory as the CLI commands do when no daemon is running.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -14,9 +14,10 @@ import { initNode, joinNode } from '../../storage/setup.ts';
 import type { SetupServices } from '../schemas/services.ts';
 
 /**
- * @param standing what the running node is to its cluster; null while there is none.
- * @throws by its calls: BAD_CONFIG, before anything is written, for a cluster with which this
- * daemon could not go on under its settings; what {@link initNode} and {@link joinNode} throw.
+ * Creates the `init` and `join` handlers. They throw BAD_CONFIG, before writing anything, if the
+ * cluster conflicts with this daemon's settings, and any error of {@link initNode} or
+ * {@link joinNode}.
+ * @param status the running node's membership; null if no node is running.
  */
 export function setupOrders(
   effective: Effective,
@@ -24,7 +25,7 @@ export function setupOrders(
 ): SetupServices {
   const { dataDir, cluster: configured, nodeName: ownName } = effective.config;
   const mustSuit = (clusterName: string, role: Role | undefined): void => {
-    // A node that runs refuses another cluster by itself.
+    // A running node rejects a different cluster by itself.
     if (standing() === null) checkAgainstRoster(effective, { clusterName, role });
   };
   return {
