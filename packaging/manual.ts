@@ -64,7 +64,7 @@ function commandsBelow(parent: Command, path: string): string {
 
 /** @returns bzzz(1). */
 export function manualPage(program: Command, version: string): string {
-  const settings = SETTING_LIST.filter(([, { ofPrograms }]) => !ofPrograms).map(
+  const settings = SETTING_LIST.filter(([, { clientOnly: ofPrograms }]) => !ofPrograms).map(
     ([, { flag, env, yaml, doc, defaultText }]) =>
       item(`${flag}, ${env}, ${yaml}`, `${doc} (default: ${defaultText})`),
   );

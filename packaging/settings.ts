@@ -13,7 +13,7 @@ const OF_THE_UNIT: readonly string[] = [
   'BZZZ_GROUP_SOCKET',
 ];
 
-function entry({ yaml, doc, defaultText, kind }: Setting<unknown>): string {
+function entry({ yaml, doc, defaultText, type: kind }: Setting<unknown>): string {
   // Of `none`, `off` and defaults that depend on the host, the text may be no value.
   const isValue = defaultText !== 'none' && kind.parse(defaultText) !== undefined;
   return isValue
@@ -23,7 +23,7 @@ function entry({ yaml, doc, defaultText, kind }: Setting<unknown>): string {
 
 /** @returns the text of /etc/bzzz/config.yaml. */
 export function settingsFile(): string {
-  const shown = SETTING_LIST.filter(([, s]) => !s.ofPrograms && !OF_THE_UNIT.includes(s.env));
+  const shown = SETTING_LIST.filter(([, s]) => !s.clientOnly && !OF_THE_UNIT.includes(s.env));
   const entries = shown.map(([, setting]) => entry(setting));
   const title = '# Settings of the bzzz service. After a change: sudo systemctl restart bzzz\n';
   return title + entries.join('');

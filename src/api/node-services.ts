@@ -9,7 +9,7 @@ import { accessPointOf } from '../auth/listener/access-point.ts';
 import type { KeyId, PeerId } from '../base/brands.ts';
 import { compareText } from '../base/bytes.ts';
 import { BzzzError } from '../base/errors.ts';
-import { type Config, describeConfig, type Effective } from '../config/config.ts';
+import { type Config, describeConfig, type EffectiveConfig } from '../config/config.ts';
 import type { TermRecord } from '../election/history.ts';
 import { backupStatus } from '../node/backup/status.ts';
 import type { ConfigReloader } from '../node/config-reload.ts';
@@ -18,7 +18,7 @@ import { type Node, removedError } from '../node/node.ts';
 import { addressServices } from '../node/records/addresses.ts';
 import type { InviteRequest } from '../node/schemas/schemas.ts';
 import type { NodeServices } from '../node/schemas/services.ts';
-import { setupOrders } from '../node/setup/orders.ts';
+import { setupHandlers } from '../node/setup/orders.ts';
 import type { Entry } from '../roster/entry.ts';
 import { diagnosisOf } from '../status/doctor-answer.ts';
 import { healthOf } from '../status/health.ts';
@@ -50,7 +50,7 @@ export function nodeServices(
   opener: Opener,
 ): NodeServices {
   const { party, roster, records, leadership, deps } = node;
-  const effective = (): Effective => settings.effective;
+  const effective = (): EffectiveConfig => settings.effective;
   return {
     events: deps.events,
     tokens: tokenServices({
@@ -59,7 +59,7 @@ export function nodeServices(
       keyCalled: (name) => party.key(name).keyId as KeyId,
       patternOf: (text) => series(records.resolver.expand(parseWanted(text))),
     }),
-    setup: setupOrders(effective(), () => {
+    setup: setupHandlers(effective(), () => {
       const isMember = roster.view.members.has(roster.self);
       return isMember ? 'member' : 'guest';
     }),
@@ -120,19 +120,19 @@ export function nodeServices(
     }),
     async backup(passphrase) {
       const made = await node.backups.make(passphrase);
-      if (made.form === 2) {
+      if (made.version === 2) {
         made.discard();
         throw backupTooLargeForJson();
       }
       const summary = made.summary();
-      await node.backups.keep(Date.parse(summary.createdAt));
+      await node.backups.confirm(Date.parse(summary.createdAt));
       return { ...summary, backup: Buffer.from(made.file).toString('base64') };
     },
     async backupFile(passphrase) {
       const made = await node.backups.make(passphrase);
-      return made.form === 1 ? streamOf(made.file) : made.parts;
+      return made.version === 1 ? streamOf(made.file) : made.parts;
     },
-    keepBackup: (createdAt) => node.backups.keep(Date.parse(createdAt)),
+    keepBackup: (createdAt) => node.backups.confirm(Date.parse(createdAt)),
     config: () => describeConfig(effective()),
     changeSetting: (change) => settings.set(change),
     settingsEverywhere: () => settingsEverywhere(node),

@@ -13,7 +13,7 @@ import {
   auditVerified,
 } from '../audit/documents.ts';
 import { scoreDocument } from '../audit/score.ts';
-import { isCalled, memberCalled } from '../net/members/reference.ts';
+import { matchesMember, resolveMember } from '../net/members/reference.ts';
 import type { NodeServices } from '../node/schemas/services.ts';
 import type { Route } from './route.ts';
 import { route } from './route.ts';
@@ -22,7 +22,7 @@ import { route } from './route.ts';
 function peerCalled(services: NodeServices, name: string | undefined): string | undefined {
   if (name === undefined) return undefined;
   const { members } = services.roster();
-  return isCalled(members, name) ? memberCalled(members, name) : name;
+  return matchesMember(members, name) ? resolveMember(members, name) : name;
 }
 
 export const auditRoutes: readonly Route[] = [

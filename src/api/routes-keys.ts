@@ -10,7 +10,7 @@ import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import * as s from '../mpc/api/documents.ts';
 import * as r from '../mpc/api/requests.ts';
-import { isCalled, memberCalled } from '../net/members/reference.ts';
+import { matchesMember, resolveMember } from '../net/members/reference.ts';
 import type { NodeServices } from '../node/schemas/services.ts';
 import type { Call, Route, Told } from './route.ts';
 import { bytesOf, countParam, flagParam, messageOf, route } from './route.ts';
@@ -61,7 +61,7 @@ function messageTold(
 /** Looks up members. Unknown names stay as they are, and the party service refuses them. */
 const peersCalled = (services: NodeServices, names: readonly string[]): readonly string[] => {
   const { members } = services.roster();
-  return names.map((name) => (isCalled(members, name) ? memberCalled(members, name) : name));
+  return names.map((name) => (matchesMember(members, name) ? resolveMember(members, name) : name));
 };
 
 /** Looks up the members in a request. */

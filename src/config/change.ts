@@ -4,7 +4,13 @@
  * @module
  */
 import { BzzzError } from '../base/errors.ts';
-import { type Effective, isGiven, SETTING_LIST, SETTINGS, type SettingKey } from './config.ts';
+import {
+  type EffectiveConfig,
+  isGiven,
+  SETTING_LIST,
+  SETTINGS,
+  type SettingKey,
+} from './config.ts';
 import { withoutSetting, withSetting } from './edit.ts';
 import { readConfigFile } from './load.ts';
 import { nearest } from './nearest.ts';
@@ -29,8 +35,8 @@ export interface PlannedChange {
   /** Whether the file contained the setting before the change. */
   readonly wasInFile: boolean;
   /** The effective configuration before and after the change. */
-  readonly before: Effective;
-  readonly after: Effective;
+  readonly before: EffectiveConfig;
+  readonly after: EffectiveConfig;
 }
 
 /**
@@ -41,13 +47,13 @@ export interface PlannedChange {
  */
 export async function planChange(
   change: SettingChange,
-  load: (fileText?: string) => Promise<Effective>,
+  load: (fileText?: string) => Promise<EffectiveConfig>,
 ): Promise<PlannedChange> {
-  const key = keyCalled(change.key);
+  const key = findSettingKey(change.key);
   const { yaml, env } = SETTINGS[key];
   const { value } = change;
   if (value !== null) {
-    checkTime(key, change);
+    checkApplicable(key, change);
     checkValue(key, value);
   }
   const before = await load();
@@ -64,18 +70,18 @@ export async function planChange(
   const without = withoutSetting(parsed, yaml);
   const wasInFile = without !== old;
   // Unsetting a setting that is not in the file changes nothing, so it needs no restart.
-  if (value === null && wasInFile) checkTime(key, change);
+  if (value === null && wasInFile) checkApplicable(key, change);
   const text = value === null ? without : withSetting(parsed, yaml, value);
   return { key, file, text, wasInFile, before, after: await load(text) };
 }
 
 /** @throws BAD_CONFIG if the value does not parse. */
 function checkValue(key: SettingKey, value: string): void {
-  const { yaml, kind } = SETTINGS[key];
-  if (kind.parse(value) !== undefined) return;
-  const why = kind.complaint?.(value);
+  const { yaml, type } = SETTINGS[key];
+  if (type.parse(value) !== undefined) return;
+  const why = type.explain?.(value);
   const given = JSON.stringify(value).slice(0, 80);
-  throw new BzzzError('BAD_CONFIG', `${yaml}: ${given} is bad: expected ${kind.expects}`, {
+  throw new BzzzError('BAD_CONFIG', `${yaml}: ${given} is bad: expected ${type.expects}`, {
     ...(why === undefined ? {} : { why }),
     hint: 'nothing was changed; give another value',
   });
@@ -85,7 +91,7 @@ function checkValue(key: SettingKey, value: string): void {
  * Looks up a setting by its file key or environment variable.
  * @throws BAD_CONFIG, suggesting the most similar name.
  */
-function keyCalled(name: string): SettingKey {
+function findSettingKey(name: string): SettingKey {
   const found = SETTING_LIST.find(([, { yaml, env }]) => name === yaml || name === env);
   if (found !== undefined) return found[0];
   const near = nearest(
@@ -101,7 +107,7 @@ function keyCalled(name: string): SettingKey {
  * Checks that the setting can be changed now.
  * @throws CONFLICT if it needs a restart; BAD_CONFIG for the path of the configuration file itself.
  */
-function checkTime(key: SettingKey, { afterRestart, temporary }: SettingChange): void {
+function checkApplicable(key: SettingKey, { afterRestart, temporary }: SettingChange): void {
   const { yaml, live } = SETTINGS[key];
   if (live) return;
   if (key === 'configFile') {

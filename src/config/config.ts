@@ -36,18 +36,18 @@ export interface Origin {
 }
 
 /** The resolved value of every setting, and where each came from. */
-export interface Effective {
+export interface EffectiveConfig {
   readonly config: Config;
   readonly origins: ReadonlyMap<SettingKey, Origin>;
 }
 
 /** Whether a flag, variable or file set the value, as opposed to the default. */
-export const isGiven = ({ origins }: Pick<Effective, 'origins'>, key: SettingKey): boolean =>
+export const isGiven = ({ origins }: Pick<EffectiveConfig, 'origins'>, key: SettingKey): boolean =>
   origins.get(key)?.layer !== 'default';
 
 /** Lists the settings for `config show`. Secrets appear as file paths, never as contents. */
 export function describeConfig(
-  effective: Effective,
+  effective: EffectiveConfig,
 ): readonly { readonly key: string; readonly value: unknown; readonly origin: string }[] {
   return SETTING_LIST.map(([key, setting]) => ({
     key: setting.yaml,

@@ -12,13 +12,13 @@ export interface ParsedFile {
 }
 
 /** One segment of the path to a setting: a key-value pair and the mapping that contains it. */
-interface Step {
+interface PathSegment {
   readonly map: YAMLMap;
   readonly pair: Pair;
 }
 
 /** A range of text offsets. The end is exclusive. */
-type Part = readonly [from: number, to: number];
+type TextRange = readonly [from: number, to: number];
 
 /** Optional top-level keys under which the settings may be nested. */
 const ROOTS: readonly string[] = ['bzzz', 'rustle'];
@@ -31,8 +31,8 @@ const ROOTS: readonly string[] = ['bzzz', 'rustle'];
 export function withSetting(file: ParsedFile, name: string, value: string): string {
   const { text } = file;
   const top = isMap(file.document.contents) ? file.document.contents : undefined;
-  const found = stepsTo(file, name).at(-1);
-  const written = writtenValue(value, (found?.map ?? top)?.flow === true);
+  const found = pathTo(file, name).at(-1);
+  const written = formatScalar(value, (found?.map ?? top)?.flow === true);
   if (found !== undefined) return withValue(text, found.pair, written);
   if (top?.flow === true) {
     const at = (top.range?.[0] ?? 0) + 1;
@@ -54,14 +54,14 @@ export function withSetting(file: ParsedFile, name: string, value: string): stri
  */
 export function withoutSetting(file: ParsedFile, name: string): string {
   const { text } = file;
-  const steps = stepsTo(file, name);
+  const steps = pathTo(file, name);
   const first = steps.findLastIndex(({ map }) => map.items.length > 1);
-  const gone = steps.slice(Math.max(first, 0));
+  const removed = steps.slice(Math.max(first, 0));
   // A flow mapping (`{...}`) is removed whole. Of a block mapping, only the key's line is removed.
-  const last = gone.findIndex(({ pair: { value } }) => !isMap(value) || value.flow === true);
-  const parts = gone.slice(0, last === -1 ? undefined : last + 1).map((step, i, { length }) => {
+  const last = removed.findIndex(({ pair: { value } }) => !isMap(value) || value.flow === true);
+  const parts = removed.slice(0, last === -1 ? undefined : last + 1).map((step, i, { length }) => {
     const { map, pair } = step;
-    if (map.flow === true) return partInBraces(text, pair);
+    if (map.flow === true) return flowPairRange(text, pair);
     return linesOf(text, [startOf(pair), i === length - 1 ? endOf(pair) : keyEndOf(pair)]);
   });
   return parts.reduceRight((rest, [from, to]) => rest.slice(0, from) + rest.slice(to), text);
@@ -81,18 +81,18 @@ function withValue(text: string, pair: Pair, written: string): string {
  * Finds the path to a setting, which may be written as one dotted key (`log.level`) or as nested
  * keys (`level` under `log`). Empty if the file does not contain the setting.
  */
-function stepsTo({ document: { contents } }: ParsedFile, name: string): readonly Step[] {
-  return isMap(contents) ? stepsIn(contents, name, true) : [];
+function pathTo({ document: { contents } }: ParsedFile, name: string): readonly PathSegment[] {
+  return isMap(contents) ? pathIn(contents, name, true) : [];
 }
 
-function stepsIn(map: YAMLMap, name: string, isTop = false): readonly Step[] {
+function pathIn(map: YAMLMap, name: string, isTop = false): readonly PathSegment[] {
   for (const pair of map.items) {
     const word = isScalar(pair.key) ? String(pair.key.value) : '';
     if (word === name) return [{ map, pair }];
     if (!isMap(pair.value)) continue;
     const rest = name.startsWith(`${word}.`) ? name.slice(word.length + 1) : undefined;
     const below = isTop && ROOTS.includes(word) ? name : rest;
-    const found = below === undefined ? [] : stepsIn(pair.value, below);
+    const found = below === undefined ? [] : pathIn(pair.value, below);
     if (found.length > 0) return [{ map, pair }, ...found];
   }
   return [];
@@ -105,7 +105,7 @@ const endOf = (pair: Pair): number =>
   (isNode(pair.value) ? pair.value.range?.[1] : undefined) ?? keyEndOf(pair);
 
 /** Extends a range to whole lines. */
-function linesOf(text: string, [from, to]: Part): Part {
+function linesOf(text: string, [from, to]: TextRange): TextRange {
   const before = /[^\r\n]*$/.exec(text.slice(0, from))?.[0] ?? '';
   const after = /^[^\r\n]*(?:\r\n?|\n|$)/.exec(text.slice(to))?.[0] ?? '';
   return [from - before.length, /[\r\n]$/.test(text.slice(0, to)) ? to : to + after.length];
@@ -115,7 +115,7 @@ function linesOf(text: string, [from, to]: Part): Part {
  * The range to delete for a pair in a flow mapping: the pair and one adjacent comma, or its whole
  * lines if they contain nothing else.
  */
-function partInBraces(text: string, pair: Pair): Part {
+function flowPairRange(text: string, pair: Pair): TextRange {
   const from = startOf(pair);
   const comma = /^\s*,[ \t]*/.exec(text.slice(endOf(pair)))?.[0] ?? '';
   const to = endOf(pair) + comma.length;
@@ -127,9 +127,9 @@ function partInBraces(text: string, pair: Pair): Part {
 }
 
 /** Formats a value as YAML, with quotes only where YAML would otherwise misread it. */
-function writtenValue(value: string, isInBraces: boolean): string {
+function formatScalar(value: string, isInFlow: boolean): string {
   if (/^(?:\d+|true|false)$/.test(value)) return value;
-  if (/[\r\n]/.test(value) || (isInBraces && /[,[\]{}]/.test(value))) return JSON.stringify(value);
+  if (/[\r\n]/.test(value) || (isInFlow && /[,[\]{}]/.test(value))) return JSON.stringify(value);
   return stringify(value, { lineWidth: 0 }).trimEnd();
 }
 

@@ -14,6 +14,6 @@ export function hostAndPort(
 ): { readonly host: string; readonly port: string } | undefined {
   const [, ip6, host = '', port = ''] =
     /^(?:\[([0-9a-fA-F:.]+)\]|([^:/[\]]*)):(\d+)$/.exec(s) ?? [];
-  const isGood = isPort(port, 0) && (ip6 === undefined || isIPv6(ip6));
-  return isGood ? { host: ip6 ?? host, port } : undefined;
+  const isValid = isPort(port, 0) && (ip6 === undefined || isIPv6(ip6));
+  return isValid ? { host: ip6 ?? host, port } : undefined;
 }

@@ -12,7 +12,7 @@
 import { isIPv4 } from 'node:net';
 import { hostAndPort } from './host-and-port.ts';
 
-export interface HttpPlace {
+export interface HttpListenAddress {
   /** Empty means all interfaces. */
   readonly host: string;
   readonly port: number;
@@ -20,17 +20,21 @@ export interface HttpPlace {
   readonly isPlain: boolean;
 }
 
-const FORM = /^(http:\/\/)?(.*?)\/?$/i;
+const SYNTAX = /^(http:\/\/)?(.*?)\/?$/i;
 /** Host names that mean "all interfaces". */
-const ALL: readonly string[] = ['*', '0.0.0.0', '::'];
+const WILDCARD_HOSTS: readonly string[] = ['*', '0.0.0.0', '::'];
 
 /** Returns undefined if the value is not an address, for example `off`. */
-export function readPlace(value: string): HttpPlace | undefined {
-  const [, plain, place = ''] = FORM.exec(value) ?? [];
-  const found = hostAndPort(place);
+export function parseHttpListen(value: string): HttpListenAddress | undefined {
+  const [, plain, address = ''] = SYNTAX.exec(value) ?? [];
+  const found = hostAndPort(address);
   if (found === undefined) return undefined;
   const { host, port } = found;
-  return { host: ALL.includes(host) ? '' : host, port: Number(port), isPlain: plain !== undefined };
+  return {
+    host: WILDCARD_HOSTS.includes(host) ? '' : host,
+    port: Number(port),
+    isPlain: plain !== undefined,
+  };
 }
 
 /** Whether a socket address is a loopback address. Accepts IPv4-mapped IPv6 addresses. */
@@ -40,15 +44,15 @@ export const isLoopback = (address: string): boolean => {
 };
 
 /** Whether a libp2p listen address has the API's port and covers its host. */
-export const sharesPort = ({ host, port }: HttpPlace, listen: readonly string[]): boolean =>
+export const sharesPort = ({ host, port }: HttpListenAddress, listen: readonly string[]): boolean =>
   port !== 0 &&
   listen.some((address) => {
     const [, , peers = '', , peerPort] = address.split('/');
-    return Number(peerPort) === port && takesIn(peers, host);
+    return Number(peerPort) === port && covers(peers, host);
   });
 
-function takesIn(wide: string, host: string): boolean {
-  if (host === '' || host === wide) return true;
-  if (host === 'localhost') return wide === '0.0.0.0' || isLoopback(wide);
-  return wide === (isIPv4(host) ? '0.0.0.0' : '::');
+function covers(listenHost: string, host: string): boolean {
+  if (host === '' || host === listenHost) return true;
+  if (host === 'localhost') return listenHost === '0.0.0.0' || isLoopback(listenHost);
+  return listenHost === (isIPv4(host) ? '0.0.0.0' : '::');
 }

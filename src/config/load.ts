@@ -11,12 +11,12 @@ import { fileText } from '../base/file-text.ts';
 import { systemAdvice } from '../base/system-reason.ts';
 import { homeDirectory } from '../client/node/home.ts';
 import { closedOnWay } from '../system/permission.ts';
-import type { Effective, SettingKey } from './config.ts';
+import type { EffectiveConfig, SettingKey } from './config.ts';
 import { SETTING_LIST, SETTINGS } from './config.ts';
 import type { ConfigFile, ConfigSources } from './resolve.ts';
 import { firstGiven, resolveConfig } from './resolve.ts';
-import { usualDataDir } from './setting.ts';
-import { fromHome, type RawValue, unquoted } from './values.ts';
+import { defaultDataDir } from './setting.ts';
+import { expandHome, type RawValue, unquoted } from './values.ts';
 import { parseYaml } from './yaml-file.ts';
 
 const MAX_FILE_BYTES = 262_144;
@@ -38,7 +38,7 @@ export interface LoadOptions {
  * @throws BAD_CONFIG, listing every bad or unknown setting with its source; LOOSE_PERMISSIONS if
  * other users can write the file.
  */
-export async function loadConfig(options: LoadOptions = {}): Promise<Effective> {
+export async function loadConfig(options: LoadOptions = {}): Promise<EffectiveConfig> {
   const env = options.env ?? process.env;
   const home = homeDirectory(env) ?? NO_HOME;
   const flags = new Map(
@@ -47,15 +47,19 @@ export async function loadConfig(options: LoadOptions = {}): Promise<Effective> 
   // The XDG specification says to ignore a relative path.
   const xdg = env.XDG_DATA_HOME;
   const xdgDataHome = xdg !== undefined && isAbsolute(xdg) ? xdg : undefined;
-  const world = {
+  const hostContext = {
     home,
     xdgDataHome,
     hostName: hostname(),
     terminal: options.terminal ?? process.stderr.isTTY === true,
   };
-  const sources: Omit<ConfigSources, 'file'> = { flags, env: absolutePaths(env, home), world };
+  const sources: Omit<ConfigSources, 'file'> = {
+    flags,
+    env: absolutePaths(env, home),
+    hostContext,
+  };
   const givenDir = firstGiven(sources, 'dataDir');
-  const dataDir = String(givenDir ?? usualDataDir(world));
+  const dataDir = String(givenDir ?? defaultDataDir(hostContext));
   const named = firstGiven(sources, 'configFile');
   const path = String(named ?? `${dataDir}/config.yaml`);
   // `resolveConfig` reports a path with a NUL character as a bad value.
@@ -79,8 +83,8 @@ const isUnreachable = (dir: string): Promise<boolean> =>
 const PATHS: readonly SettingKey[] = ['dataDir', 'configFile', 'controlSocket', 'groupSocket'];
 
 function absolute(key: SettingKey, raw: RawValue, home: string): RawValue {
-  if (SETTINGS[key].kind.isPath !== true || typeof raw !== 'string') return raw;
-  const path = fromHome(unquoted(raw), home);
+  if (SETTINGS[key].type.isPath !== true || typeof raw !== 'string') return raw;
+  const path = expandHome(unquoted(raw), home);
   const isOff = key === 'groupSocket' && path === 'off';
   return PATHS.includes(key) && path !== '' && !isOff ? resolve(path) : path;
 }
@@ -89,12 +93,12 @@ function absolutePaths(
   env: NonNullable<LoadOptions['env']>,
   home: string,
 ): Record<string, string | undefined> {
-  const made = { ...env };
+  const expanded = { ...env };
   for (const [key, { env: name }] of SETTING_LIST) {
-    const raw = made[name];
-    if (raw !== undefined) made[name] = String(absolute(key, raw, home));
+    const raw = expanded[name];
+    if (raw !== undefined) expanded[name] = String(absolute(key, raw, home));
   }
-  return made;
+  return expanded;
 }
 
 async function configFile(

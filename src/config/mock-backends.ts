@@ -4,7 +4,7 @@
  * production. Pure.
  * @module
  */
-import { type Effective, SETTINGS } from './config.ts';
+import { type EffectiveConfig, SETTINGS } from './config.ts';
 
 const DAEMON_BACKENDS = [
   'discoveryBackend',
@@ -13,20 +13,20 @@ const DAEMON_BACKENDS = [
   'resolverBackend',
 ] as const;
 
-const selectsMock = ({ origins }: Effective, key: keyof typeof SETTINGS): string =>
+const selectsMock = ({ origins }: EffectiveConfig, key: keyof typeof SETTINGS): string =>
   `${SETTINGS[key].yaml} selects the mock backend (${origins.get(key)?.label})`;
 
 /**
  * Describes each daemon component that uses its mock backend, and the source of that setting.
  * @param effective the configuration after `applyAliases`.
  */
-export const daemonMocks = (effective: Effective): readonly string[] =>
+export const daemonMocks = (effective: EffectiveConfig): readonly string[] =>
   DAEMON_BACKENDS.filter((key) => effective.config[key] === 'mock').map((key) =>
     selectsMock(effective, key),
   );
 
 /** The warnings that `config check` prints when `NODE_ENV=production`. */
-export function productionWarnings(effective: Effective): readonly string[] {
+export function productionWarnings(effective: EffectiveConfig): readonly string[] {
   const { connectorBackend, useRealConnector } = effective.config;
   const warnings = daemonMocks(effective).map(
     (mock) => `${mock}, but NODE_ENV is production; set it to hybrid`,

@@ -4,13 +4,13 @@
  * @module
  */
 import { BzzzError } from '../base/errors.ts';
-import type { Config, Effective, Origin, SettingKey } from './config.ts';
+import type { Config, EffectiveConfig, Origin, SettingKey } from './config.ts';
 import { SETTING_LIST, SETTINGS } from './config.ts';
 import { nearest } from './nearest.ts';
 import { applyAliases, contradictions } from './rules.ts';
-import type { ConfigWorld, Setting } from './setting.ts';
-import { usualDataDir } from './setting.ts';
-import { fromHome, type RawValue, unquoted } from './values.ts';
+import type { HostContext, Setting } from './setting.ts';
+import { defaultDataDir } from './setting.ts';
+import { expandHome, type RawValue, unquoted } from './values.ts';
 
 /** A parsed configuration file. Mappings are Maps, which rules out prototype pollution. */
 export interface ConfigFile {
@@ -24,15 +24,15 @@ export interface ConfigSources {
   readonly flags: ReadonlyMap<SettingKey, RawValue>;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly file: ConfigFile | undefined;
-  readonly world: Omit<ConfigWorld, 'dataDir'>;
+  readonly hostContext: Omit<HostContext, 'dataDir'>;
 }
 
-interface Given {
+interface SourcedValue {
   readonly raw: unknown;
   readonly origin: Origin;
 }
 
-type Problems = string[];
+type ProblemList = string[];
 
 /** Optional top-level keys of the file, each with a test for the settings allowed under it. */
 const ROOTS: ReadonlyMap<string, (yaml: string) => boolean> = new Map([
@@ -40,19 +40,19 @@ const ROOTS: ReadonlyMap<string, (yaml: string) => boolean> = new Map([
   ['rustle', (yaml) => yaml.startsWith('connector.')],
 ]);
 
-const OURS = /^(?:BZZZ|RUSTLE)_/;
+const ENV_PREFIX = /^(?:BZZZ|RUSTLE)_/;
 
 /**
  * Whether Kubernetes injected this variable for a service named, say, `bzzz` or `bzzz-bootstrap`.
  * The value is checked too, because `BZZZ_PORT` could also be a mistyped setting.
  */
-const isOfService = (name: string, value: string): boolean =>
+const isKubernetesVariable = (name: string, value: string): boolean =>
   /_SERVICE_(?:HOST|PORT(?:_[A-Z0-9_]+)?)$/.test(name) ||
   /_PORT_\d+_(?:TCP|UDP|SCTP)(?:_(?:PROTO|PORT|ADDR))?$/.test(name) ||
   (name.endsWith('_PORT') && /^(?:tcp|udp|sctp):\/\//.test(value));
 
 /** Variables that `bzzz watch --exec` passes to its child process, which may itself run bzzz. */
-const OF_WATCH: ReadonlySet<string> = new Set(
+const WATCH_VARIABLES: ReadonlySet<string> = new Set(
   ['ADDRESS', 'VERSION', 'PIN', 'KIND'].map((name) => `BZZZ_${name}`),
 );
 
@@ -60,22 +60,22 @@ const OF_WATCH: ReadonlySet<string> = new Set(
  * Resolves every setting.
  * @throws BAD_CONFIG with all problems in `details.problems` and the first one as the message.
  */
-export function resolveConfig(sources: ConfigSources): Effective {
-  const problems: Problems = [];
+export function resolveConfig(sources: ConfigSources): EffectiveConfig {
+  const problems: ProblemList = [];
   const given = [
     fromFlags(sources.flags),
     fromEnvironment(sources.env, problems),
-    fromFile(sources.file, sources.world.home, problems),
+    fromFile(sources.file, sources.hostContext.home, problems),
   ];
   const dataDir = dataDirOf(sources, given, problems);
-  const world: ConfigWorld = { ...sources.world, dataDir };
+  const hostContext: HostContext = { ...sources.hostContext, dataDir };
   const values = new Map<SettingKey, unknown>();
   const origins = new Map<SettingKey, Origin>();
   for (const [key, setting] of SETTING_LIST) {
-    const { value, origin } = settle(
+    const { value, origin } = pickValue(
       setting,
       given.map((g) => g.get(key)),
-      world,
+      hostContext,
       problems,
     );
     values.set(key, value);
@@ -86,30 +86,35 @@ export function resolveConfig(sources: ConfigSources): Effective {
   const effective = { config, origins };
   // Bad values were replaced by defaults, which could produce spurious contradictions.
   if (problems.length === 0) problems.push(...contradictions(effective));
-  refuse(problems);
+  throwIfAny(problems);
   return applyAliases(effective);
 }
 
 /** Picks the valid value with the highest precedence. Reports bad values even if overridden. */
-function settle(
+function pickValue(
   setting: Setting<unknown>,
-  given: readonly (Given | undefined)[],
-  world: ConfigWorld,
-  problems: Problems,
+  given: readonly (SourcedValue | undefined)[],
+  hostContext: HostContext,
+  problems: ProblemList,
 ): { value: unknown; origin: Origin } {
   let found: { value: unknown; origin: Origin } | undefined;
-  for (const one of given) {
-    if (one === undefined) continue;
-    const { kind } = setting;
-    const value = isRaw(one.raw) ? kind.parse(one.raw) : undefined;
+  for (const candidate of given) {
+    if (candidate === undefined) continue;
+    const { type } = setting;
+    const value = isRaw(candidate.raw) ? type.parse(candidate.raw) : undefined;
     if (value === undefined) {
-      const detail = isRaw(one.raw) ? kind.complaint?.(one.raw) : undefined;
+      const detail = isRaw(candidate.raw) ? type.explain?.(candidate.raw) : undefined;
       const why = detail === undefined ? '' : `${detail}; `;
-      problems.push(`${one.origin.label}: ${show(one.raw)} is bad: ${why}expected ${kind.expects}`);
-    } else found ??= { value, origin: one.origin };
+      problems.push(
+        `${candidate.origin.label}: ${formatRaw(candidate.raw)} is bad: ${why}expected ${type.expects}`,
+      );
+    } else found ??= { value, origin: candidate.origin };
   }
   return (
-    found ?? { value: setting.fallback(world), origin: { layer: 'default', label: 'default' } }
+    found ?? {
+      value: setting.defaultValue(hostContext),
+      origin: { layer: 'default', label: 'default' },
+    }
   );
 }
 
@@ -120,13 +125,13 @@ const isRaw = (raw: unknown): raw is RawValue =>
   Array.isArray(raw);
 
 /** Formats a value for an error message, in at most 80 characters. */
-function show(raw: unknown): string {
+function formatRaw(raw: unknown): string {
   const text = raw instanceof Map ? 'a mapping' : (JSON.stringify(raw) ?? 'nothing');
   return text.length > 80 ? `${text.slice(0, 77)}...` : text;
 }
 
-function fromFlags(flags: ReadonlyMap<SettingKey, RawValue>): Map<SettingKey, Given> {
-  const given = new Map<SettingKey, Given>();
+function fromFlags(flags: ReadonlyMap<SettingKey, RawValue>): Map<SettingKey, SourcedValue> {
+  const given = new Map<SettingKey, SourcedValue>();
   for (const [key, raw] of flags) {
     given.set(key, { raw, origin: { layer: 'flag', label: `flag ${SETTINGS[key].flag}` } });
   }
@@ -134,20 +139,24 @@ function fromFlags(flags: ReadonlyMap<SettingKey, RawValue>): Map<SettingKey, Gi
 }
 
 /** Skips empty variables, which compose and unit files often set, and unrelated ones. */
-function fromEnvironment(env: ConfigSources['env'], problems: Problems): Map<SettingKey, Given> {
+function fromEnvironment(
+  env: ConfigSources['env'],
+  problems: ProblemList,
+): Map<SettingKey, SourcedValue> {
   const byName = new Map(SETTING_LIST.map(([key, s]) => [s.env, key] as const));
-  const given = new Map<SettingKey, Given>();
+  const given = new Map<SettingKey, SourcedValue>();
   for (const [name, raw] of Object.entries(env)) {
-    if (raw === undefined || raw === '' || !OURS.test(name)) continue;
+    if (raw === undefined || raw === '' || !ENV_PREFIX.test(name)) continue;
     const key = byName.get(name);
-    if (key === undefined && (OF_WATCH.has(name) || isOfService(name, raw))) continue;
-    if (key === undefined) problems.push(unknown(`env ${name}`, name, byName.keys()));
+    if (key === undefined && (WATCH_VARIABLES.has(name) || isKubernetesVariable(name, raw)))
+      continue;
+    if (key === undefined) problems.push(unknownSetting(`env ${name}`, name, byName.keys()));
     else given.set(key, { raw, origin: { layer: 'env', label: `env ${name}` } });
   }
   return given;
 }
 
-function unknown(where: string, word: string, known: Iterable<string>): string {
+function unknownSetting(where: string, word: string, known: Iterable<string>): string {
   const near = nearest(word, known);
   const hint = near === undefined ? '' : `; the nearest known one is ${near}`;
   return `${where}: unknown setting${hint}`;
@@ -156,31 +165,31 @@ function unknown(where: string, word: string, known: Iterable<string>): string {
 function fromFile(
   file: ConfigFile | undefined,
   home: string,
-  problems: Problems,
-): Map<SettingKey, Given> {
-  const given = new Map<SettingKey, Given>();
+  problems: ProblemList,
+): Map<SettingKey, SourcedValue> {
+  const given = new Map<SettingKey, SourcedValue>();
   if (file === undefined || file.root === null || file.root === undefined) return given;
   const byPath = new Map(
     SETTING_LIST.filter(([key]) => key !== 'configFile').map(([key, s]) => [s.yaml, key] as const),
   );
   const groups = new Set([...byPath.keys()].flatMap(prefixes));
-  const take = (path: string, inRoot: string | undefined, raw: unknown): void => {
+  const addValue = (path: string, inRoot: string | undefined, raw: unknown): void => {
     const full = inRoot === undefined ? path : `${inRoot}.${path}`;
     const label = `file ${file.path}: ${full}`;
     const key = byPath.get(path);
     if (key === undefined || (inRoot !== undefined && ROOTS.get(inRoot)?.(path) !== true)) {
-      const meant = [...byPath].find(([, known]) => SETTINGS[known].env === path)?.[0];
+      const fileKey = [...byPath].find(([, known]) => SETTINGS[known].env === path)?.[0];
       problems.push(
-        meant === undefined
-          ? unknown(label, path, byPath.keys())
-          : `${label} is an environment variable; in the file it is called ${meant}`,
+        fileKey === undefined
+          ? unknownSetting(label, path, byPath.keys())
+          : `${label} is an environment variable; in the file it is called ${fileKey}`,
       );
     } else if (given.has(key)) {
       problems.push(`${label} contradicts ${given.get(key)?.origin.label}: give it once`);
     } else {
-      const { mapping, isPath } = SETTINGS[key].kind;
+      const { mapping, isPath } = SETTINGS[key].type;
       const flat = raw instanceof Map && mapping === true ? listOf(raw) : raw;
-      const full = isPath && typeof flat === 'string' ? fromHome(unquoted(flat), home) : flat;
+      const full = isPath && typeof flat === 'string' ? expandHome(unquoted(flat), home) : flat;
       given.set(key, { raw: full, origin: { layer: 'file', label } });
     }
   };
@@ -198,7 +207,7 @@ function fromFile(
       const path = prefix === '' ? String(word) : `${prefix}.${word}`;
       if (prefix === '' && inRoot === undefined && ROOTS.has(path)) walk('', path, child);
       else if (groups.has(path)) walk(path, inRoot, child);
-      else if (child !== null) take(path, inRoot, child);
+      else if (child !== null) addValue(path, inRoot, child);
     }
   };
   walk('', undefined, file.root);
@@ -218,24 +227,24 @@ const prefixes = (path: string): string[] =>
  */
 function dataDirOf(
   sources: ConfigSources,
-  given: readonly Map<SettingKey, Given>[],
-  problems: Problems,
+  given: readonly Map<SettingKey, SourcedValue>[],
+  problems: ProblemList,
 ): string {
   const [flag, env, file] = given.map((g) => g.get('dataDir')?.raw);
-  const stated = [flag, env, sources.file?.named === true ? file : undefined].find(
+  const explicit = [flag, env, sources.file?.named === true ? file : undefined].find(
     (raw) => typeof raw === 'string',
   );
-  const inForce = stated ?? usualDataDir(sources.world);
-  if (sources.file?.named === false && typeof file === 'string' && file !== inForce) {
+  const effectiveDir = explicit ?? defaultDataDir(sources.hostContext);
+  if (sources.file?.named === false && typeof file === 'string' && file !== effectiveDir) {
     problems.push(
-      `file ${sources.file.path}: node.data_dir = ${show(file)} contradicts the data directory` +
-        ` ${inForce} that the file was found in; name the file with ${SETTINGS.configFile.env}`,
+      `file ${sources.file.path}: node.data_dir = ${formatRaw(file)} contradicts the data directory` +
+        ` ${effectiveDir} that the file was found in; name the file with ${SETTINGS.configFile.env}`,
     );
   }
-  return inForce;
+  return effectiveDir;
 }
 
-function refuse(problems: Problems): void {
+function throwIfAny(problems: ProblemList): void {
   const [first, ...more] = problems;
   if (first === undefined) return;
   throw new BzzzError('BAD_CONFIG', first, {

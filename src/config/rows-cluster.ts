@@ -6,12 +6,12 @@ import { LIMITS } from '../base/limits.ts';
 import { DEFAULT_WEIGHTS, type Weights } from '../election/machine/weights.ts';
 import { POLICIES, type PolicyMode } from '../mpc/types.ts';
 import { ROLES } from '../roster/types.ts';
-import { D, H, M, optional, row, S } from './setting.ts';
+import { D, defineSetting, H, M, optional, S } from './setting.ts';
 import * as is from './values.ts';
 import { formatWeights, weights } from './weights.ts';
 
 export const CLUSTER = {
-  partyRole: row(
+  partyRole: defineSetting(
     'sessions.party_role',
     'BZZZ_PARTY_ROLE',
     optional(is.oneOf(ROLES)),
@@ -19,7 +19,7 @@ export const CLUSTER = {
     'role of this node; must agree with the roster',
     { defaultText: 'as in the roster' },
   ),
-  sessionTimeout: row(
+  sessionTimeout: defineSetting(
     'sessions.timeout',
     'BZZZ_SESSION_TIMEOUT',
     is.duration(100, LIMITS.sessionTtlMs),
@@ -27,7 +27,7 @@ export const CLUSTER = {
     'life of a session',
     { defaultText: '60s', live: true, shared: true },
   ),
-  delegateTtl: row(
+  delegateTtl: defineSetting(
     'sessions.delegate_ttl',
     'BZZZ_DELEGATE_TTL',
     is.duration(S, 15 * M),
@@ -35,7 +35,7 @@ export const CLUSTER = {
     'longest life of a delegated share in memory',
     { defaultText: '15m' },
   ),
-  keyRefresh: row(
+  keyRefresh: defineSetting(
     'sessions.key_refresh',
     'BZZZ_KEY_REFRESH',
     optional(is.duration(S, 10 * 365 * 24 * H)),
@@ -43,7 +43,7 @@ export const CLUSTER = {
     'the leader has keys refreshed whose shares are older than this',
     { defaultText: 'off', live: true, shared: true },
   ),
-  keyMaxAge: row(
+  keyMaxAge: defineSetting(
     'sessions.key_max_age',
     'BZZZ_KEY_MAX_AGE',
     optional(is.duration(S, 10 * 365 * 24 * H)),
@@ -51,7 +51,7 @@ export const CLUSTER = {
     'this host refuses to sign with keys whose shares are older than this',
     { defaultText: 'off', live: true, shared: true },
   ),
-  signPolicy: row<PolicyMode>(
+  signPolicy: defineSetting<PolicyMode>(
     'sessions.sign_policy',
     'BZZZ_SIGN_POLICY',
     is.oneOf(POLICIES),
@@ -59,7 +59,7 @@ export const CLUSTER = {
     'policy of a new key that names none: auto, or approve by an operator on each node',
     { live: true, shared: true },
   ),
-  policyProgram: row(
+  policyProgram: defineSetting(
     'sessions.policy_program',
     'BZZZ_POLICY_PROGRAM',
     optional(is.absolutePath),
@@ -67,7 +67,7 @@ export const CLUSTER = {
     'program that judges every signing request: JSON on stdin, exit code 0 is yes',
   ),
 
-  electionEnabled: row(
+  electionEnabled: defineSetting(
     'election.enabled',
     'BZZZ_ELECTION_ENABLED',
     is.bool,
@@ -75,7 +75,7 @@ export const CLUSTER = {
     'take part in electing a leader',
     { shared: true },
   ),
-  heartbeatInterval: row(
+  heartbeatInterval: defineSetting(
     'election.heartbeat_interval',
     'BZZZ_HEARTBEAT_INTERVAL',
     is.duration(10, M),
@@ -83,7 +83,7 @@ export const CLUSTER = {
     'how often a leader is heard',
     { defaultText: '100ms', shared: true },
   ),
-  electionTimeout: row(
+  electionTimeout: defineSetting(
     'election.timeout',
     'BZZZ_ELECTION_TIMEOUT',
     is.duration(50, 10 * M),
@@ -91,7 +91,7 @@ export const CLUSTER = {
     'silence of the leader that starts an election',
     { defaultText: '1s', shared: true },
   ),
-  minTerm: row(
+  minTerm: defineSetting(
     'election.min_term',
     'BZZZ_MIN_TERM',
     is.duration(0, D),
@@ -99,7 +99,7 @@ export const CLUSTER = {
     'shortest term before a voluntary transfer',
     { defaultText: '30s', shared: true },
   ),
-  electionWeights: row<Weights>(
+  electionWeights: defineSetting<Weights>(
     'election.weights',
     'BZZZ_ELECTION_WEIGHTS',
     weights,
@@ -107,7 +107,7 @@ export const CLUSTER = {
     'what makes a voter stand early: all five parts, 1 together',
     { defaultText: formatWeights(DEFAULT_WEIGHTS), shared: true },
   ),
-  autoPromote: row(
+  autoPromote: defineSetting(
     'election.auto_promote',
     'BZZZ_AUTO_PROMOTE',
     is.bool,

@@ -6,7 +6,7 @@
 import type { Backend } from '../base/backend-names.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { LogOptions } from '../system/log/log.ts';
-import { H, optional, row, S } from './setting.ts';
+import { defineSetting, H, optional, S } from './setting.ts';
 import * as is from './values.ts';
 
 /** The `bzzz doctor` findings that an operator may choose to ignore. */
@@ -21,67 +21,67 @@ const plainHostName = (text: string): string =>
     .slice(0, 63) || 'node';
 
 export const HOST = {
-  dataDir: row(
+  dataDir: defineSetting(
     'node.data_dir',
     'BZZZ_DATA_DIR',
     is.path,
-    (w) => w.dataDir,
+    (context) => context.dataDir,
     'directory of identity, roster, shares and database, mode 0700',
     { defaultText: '$XDG_DATA_HOME/bzzz (~/.local/share/bzzz)' },
   ),
-  configFile: row(
+  configFile: defineSetting(
     'node.config',
     'BZZZ_CONFIG',
     is.path,
-    (w) => `${w.dataDir}/config.yaml`,
+    (context) => `${context.dataDir}/config.yaml`,
     'the configuration file',
     { defaultText: '<data dir>/config.yaml' },
   ),
-  controlSocket: row(
+  controlSocket: defineSetting(
     'control.socket',
     'BZZZ_CONTROL_SOCKET',
     is.path,
-    (w) => `${w.dataDir}/control.sock`,
+    (context) => `${context.dataDir}/control.sock`,
     'the control socket, at most 107 bytes long',
     { flag: '--socket', defaultText: '<data dir>/control.sock' },
   ),
-  groupSocket: row(
+  groupSocket: defineSetting(
     'control.group_socket',
     'BZZZ_GROUP_SOCKET',
     is.pathOrOff,
     'off',
     "a second control socket, for members of the daemon's group",
   ),
-  agentEnabled: row(
+  agentEnabled: defineSetting(
     'agent.enabled',
     'BZZZ_AGENT_ENABLED',
     is.bool,
     true,
     'serve ssh and git on agent.sock, beside each control socket',
   ),
-  nodeName: row(
+  nodeName: defineSetting(
     'node.name',
     'BZZZ_NODE_NAME',
     is.hostName,
-    (w) => plainHostName(w.hostName),
+    (context) => plainHostName(context.hostName),
     'what people call this node',
     { defaultText: 'host name' },
   ),
-  cluster: row(
+  cluster: defineSetting(
     'node.cluster',
     'BZZZ_CLUSTER',
     optional(is.name),
     undefined,
     'name of the cluster; must agree with the roster',
   ),
-  invitationFile: row(
+  invitationFile: defineSetting(
     'node.invitation_file',
     'BZZZ_INVITATION_FILE',
     optional(is.path),
     undefined,
     'file with an invitation that `daemon --wait` joins with, as soon as it is there',
   ),
-  httpListen: row(
+  httpListen: defineSetting(
     'http.listen',
     'BZZZ_HTTP_LISTEN',
     is.httpListen,
@@ -89,21 +89,21 @@ export const HOST = {
     'where programs reach the control API with a token; TLS off loopback',
     { flag: '--http' },
   ),
-  httpNames: row(
+  httpNames: defineSetting(
     'http.names',
     'BZZZ_HTTP_NAMES',
     is.listOf(is.hostName, 16),
     [],
     'further names of this host, for programs and browsers',
   ),
-  httpCertificate: row(
+  httpCertificate: defineSetting(
     'http.cert',
     'BZZZ_HTTP_CERT',
     optional(is.path),
     undefined,
     'certificate in PEM for http.listen, in place of the one that this host makes',
   ),
-  httpKey: row(
+  httpKey: defineSetting(
     'http.key',
     'BZZZ_HTTP_KEY',
     optional(is.path),
@@ -111,7 +111,7 @@ export const HOST = {
     'private key of that certificate, in PEM',
     { secret: true },
   ),
-  keyPassphraseFile: row(
+  keyPassphraseFile: defineSetting(
     'keys.passphrase_file',
     'BZZZ_KEY_PASSPHRASE_FILE',
     optional(is.path),
@@ -119,21 +119,21 @@ export const HOST = {
     'file with the passphrase that the shares are encrypted under',
     { secret: true },
   ),
-  listen: row(
+  listen: defineSetting(
     'node.listen',
     'BZZZ_LISTEN',
     is.listOf(is.listenAddress, 16),
     ['/ip4/0.0.0.0/tcp/4750', '/ip6/::/tcp/4750'],
     'addresses to listen on',
   ),
-  announceAddrs: row(
+  announceAddrs: defineSetting(
     'node.announce_addrs',
     'BZZZ_ANNOUNCE_ADDRS',
     is.listOf(is.announceAddress, LIMITS.addressesPerPeer),
     [],
     'addresses to announce in place of the ones listened on',
   ),
-  logLevel: row<LogOptions['level']>(
+  logLevel: defineSetting<LogOptions['level']>(
     'log.level',
     'BZZZ_LOG_LEVEL',
     is.oneOf(['error', 'warn', 'info', 'debug', 'silent'], { warning: 'warn' }),
@@ -141,15 +141,15 @@ export const HOST = {
     'least level that is logged',
     { live: true },
   ),
-  logFormat: row<LogOptions['format']>(
+  logFormat: defineSetting<LogOptions['format']>(
     'log.format',
     'BZZZ_LOG_FORMAT',
     is.oneOf(['json', 'pretty']),
-    (w) => (w.terminal ? 'pretty' : 'json'),
+    (context) => (context.terminal ? 'pretty' : 'json'),
     'form of the log on stderr',
     { defaultText: 'json (pretty on a terminal)' },
   ),
-  ignoreWarnings: row(
+  ignoreWarnings: defineSetting(
     'node.ignore_warnings',
     'BZZZ_IGNORE_WARNINGS',
     is.listOf(is.oneOf(IGNORABLE_WARNINGS), 16),
@@ -157,14 +157,14 @@ export const HOST = {
     `accepted risks that status and doctor do not report: ${IGNORABLE_WARNINGS.join(', ')}`,
     { live: true },
   ),
-  maxConnections: row(
+  maxConnections: defineSetting(
     'node.max_connections',
     'BZZZ_MAX_CONNECTIONS',
     is.integer(1, 10_000),
     300,
     'most connections with members at once',
   ),
-  auditReads: row(
+  auditReads: defineSetting(
     'audit.reads',
     'BZZZ_AUDIT_READS',
     is.bool,
@@ -172,7 +172,7 @@ export const HOST = {
     'also record reads of content in the audit log',
     { live: true },
   ),
-  metricsEnabled: row(
+  metricsEnabled: defineSetting(
     'metrics.enabled',
     'BZZZ_METRICS_ENABLED',
     is.bool,
@@ -181,35 +181,35 @@ export const HOST = {
     { live: true },
   ),
 
-  forbidMock: row(
+  forbidMock: defineSetting(
     'node.forbid_mock',
     'BZZZ_FORBID_MOCK',
     is.bool,
     false,
     'refuse settings that select the local (mock) backend for a component',
   ),
-  mdnsEnabled: row(
+  mdnsEnabled: defineSetting(
     'discovery.mdns_enabled',
     'BZZZ_MDNS_ENABLED',
     is.bool,
     true,
     'find peers by multicast DNS',
   ),
-  bootstrapNodes: row(
+  bootstrapNodes: defineSetting(
     'dht.bootstrap_nodes',
     'BZZZ_DHT_BOOTSTRAP_NODES',
     is.listOf(is.bootstrapAddress, 64),
     [],
     'peers to begin with: multiaddrs, host:port, or srv:NAME',
   ),
-  bootstrapFile: row(
+  bootstrapFile: defineSetting(
     'discovery.bootstrap_file',
     'BZZZ_BOOTSTRAP_FILE',
     optional(is.path),
     undefined,
     'file with a list of peers to begin with',
   ),
-  discoveryRefresh: row(
+  discoveryRefresh: defineSetting(
     'discovery.refresh',
     'BZZZ_DISCOVERY_REFRESH',
     is.duration(S, H),
@@ -217,7 +217,7 @@ export const HOST = {
     'how often all sources of peers are swept',
     { defaultText: '30s' },
   ),
-  announceInterval: row(
+  announceInterval: defineSetting(
     'discovery.announce_interval',
     'BZZZ_ANNOUNCE_INTERVAL',
     // The next announcement must arrive before the previous one expires.
@@ -227,7 +227,7 @@ export const HOST = {
     { defaultText: '10s', live: true },
   ),
 
-  discoveryBackend: row<Backend>(
+  discoveryBackend: defineSetting<Backend>(
     'discovery.backend',
     'BZZZ_DISCOVERY_BACKEND',
     is.backend,

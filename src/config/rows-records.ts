@@ -4,11 +4,11 @@
  */
 import type { Backend } from '../base/backend-names.ts';
 import { LIMITS } from '../base/limits.ts';
-import { D, H, M, optional, row, S } from './setting.ts';
+import { D, defineSetting, H, M, optional, S } from './setting.ts';
 import * as is from './values.ts';
 
 export const RECORDS = {
-  dhtBackend: row<Backend>(
+  dhtBackend: defineSetting<Backend>(
     'dht.backend',
     'BZZZ_DHT_BACKEND',
     is.backend,
@@ -16,7 +16,7 @@ export const RECORDS = {
     'where records go: local (the embedded store), dht (the network) or hybrid',
     { live: true, shared: true },
   ),
-  useRealDht: row(
+  useRealDht: defineSetting(
     'dht.enabled',
     'BZZZ_USE_REAL_DHT',
     optional(is.bool),
@@ -24,7 +24,7 @@ export const RECORDS = {
     'older name: false is backend local; true is dht, or hybrid with the fallback on',
     { live: true },
   ),
-  fallbackOnError: row(
+  fallbackOnError: defineSetting(
     'dht.fallback.enabled',
     'BZZZ_FALLBACK_ON_ERROR',
     is.bool,
@@ -32,7 +32,7 @@ export const RECORDS = {
     'fall back to the local store when the network fails: hybrid, else dht',
     { live: true },
   ),
-  fallbackThresholdErrors: row(
+  fallbackThresholdErrors: defineSetting(
     'dht.fallback.threshold_errors',
     'BZZZ_FALLBACK_THRESHOLD_ERRORS',
     is.integer(1, 1_000),
@@ -40,7 +40,7 @@ export const RECORDS = {
     'failures in a row after which hybrid falls back',
     { live: true },
   ),
-  fallbackBackoff: row(
+  fallbackBackoff: defineSetting(
     'dht.fallback.backoff_ms',
     'BZZZ_FALLBACK_BACKOFF',
     is.duration(1, H),
@@ -48,7 +48,7 @@ export const RECORDS = {
     'wait before the network is tried again',
     { defaultText: '1000ms', live: true },
   ),
-  healthCheckInterval: row(
+  healthCheckInterval: defineSetting(
     'dht.health_check_interval',
     'BZZZ_HEALTH_CHECK_INTERVAL',
     is.duration(100, D),
@@ -56,7 +56,7 @@ export const RECORDS = {
     'how often backends are probed',
     { defaultText: '30s', live: true },
   ),
-  rolloutPercent: row(
+  rolloutPercent: defineSetting(
     'dht.rollout_percent',
     'BZZZ_ROLLOUT_PERCENT',
     is.integer(0, 100),
@@ -64,7 +64,7 @@ export const RECORDS = {
     'share of the records that use the network',
     { live: true, shared: true },
   ),
-  replication: row(
+  replication: defineSetting(
     'dht.replication',
     'BZZZ_REPLICATION',
     is.integer(1, 20),
@@ -72,7 +72,7 @@ export const RECORDS = {
     'copies of a record, at most one for each member',
     { shared: true },
   ),
-  republishInterval: row(
+  republishInterval: defineSetting(
     'dht.republish_interval',
     'BZZZ_REPUBLISH_INTERVAL',
     is.duration(S, 7 * D),
@@ -81,7 +81,7 @@ export const RECORDS = {
     { defaultText: '1h' },
   ),
 
-  syncBackend: row<Backend>(
+  syncBackend: defineSetting<Backend>(
     'sync.backend',
     'BZZZ_SYNC_BACKEND',
     is.backend,
@@ -89,7 +89,7 @@ export const RECORDS = {
     'who gets versions: local (this host), dht (a majority, or writes fail) or hybrid',
     { live: true, shared: true },
   ),
-  keepVersions: row(
+  keepVersions: defineSetting(
     'versions.keep',
     'BZZZ_KEEP_VERSIONS',
     optional(is.integer(1, 1_000_000)),
@@ -97,7 +97,7 @@ export const RECORDS = {
     'newest versions of each address whose content stays here; without it, all',
     { live: true },
   ),
-  keepAge: row(
+  keepAge: defineSetting(
     'versions.keep_age',
     'BZZZ_KEEP_AGE',
     is.duration(S, 3_650 * D),
@@ -105,7 +105,7 @@ export const RECORDS = {
     'younger content stays as well, while there is room',
     { defaultText: '90d', live: true },
   ),
-  resolverBackend: row<Backend>(
+  resolverBackend: defineSetting<Backend>(
     'resolver.backend',
     'BZZZ_RESOLVER_BACKEND',
     is.backend,
@@ -113,7 +113,7 @@ export const RECORDS = {
     "what is read: local (this host's disk), dht (what a majority has) or hybrid",
     { live: true },
   ),
-  cacheEnabled: row(
+  cacheEnabled: defineSetting(
     'resolver.cache_enabled',
     'BZZZ_CACHE_ENABLED',
     is.bool,
@@ -121,7 +121,7 @@ export const RECORDS = {
     'keep resolved records in memory',
     { live: true },
   ),
-  cacheTtl: row(
+  cacheTtl: defineSetting(
     'resolver.cache_ttl',
     'BZZZ_CACHE_TTL',
     is.duration(1, 7 * D),
@@ -129,7 +129,7 @@ export const RECORDS = {
     'longest life of a cached head; immutable records never expire',
     { defaultText: '5m', live: true },
   ),
-  cacheMaxBytes: row(
+  cacheMaxBytes: defineSetting(
     'resolver.cache_max_bytes',
     'BZZZ_CACHE_MAX_BYTES',
     is.size(16 * 1_073_741_824),
@@ -137,7 +137,7 @@ export const RECORDS = {
     'size of the cache',
     { defaultText: '64MiB', live: true },
   ),
-  useDistributedResolver: row(
+  useDistributedResolver: defineSetting(
     'resolver.distributed',
     'BZZZ_USE_DISTRIBUTED_RESOLVER',
     is.bool,

@@ -2,7 +2,7 @@
  * The `Setting` type, and `defineSetting`, which the settings-*.ts files use to declare one. Pure.
  * @module
  */
-import type { Kind } from './values.ts';
+import type { ValueType } from './values.ts';
 
 /** Durations in ms. */
 export const S = 1_000;
@@ -11,7 +11,7 @@ export const H = 60 * M;
 export const D = 24 * H;
 
 /** Properties of the host and process that defaults may depend on. */
-export interface ConfigWorld {
+export interface HostContext {
   readonly home: string;
   readonly xdgDataHome: string | undefined;
   readonly hostName: string;
@@ -26,8 +26,8 @@ export interface Setting<T> {
   readonly yaml: string;
   readonly env: string;
   readonly flag: string;
-  readonly kind: Kind<T>;
-  readonly fallback: (world: ConfigWorld) => T;
+  readonly type: ValueType<T>;
+  readonly defaultValue: (hostContext: HostContext) => T;
   /** The default as shown in the documentation. */
   readonly defaultText: string;
   /** One-line description for `--help` and the packaged configuration file. */
@@ -35,7 +35,7 @@ export interface Setting<T> {
   /** The value is the path of a secret file, which must be readable by its owner only. */
   readonly secret: boolean;
   /** Only the client library reads the setting. The daemon and the CLI ignore it. */
-  readonly ofPrograms: boolean;
+  readonly clientOnly: boolean;
   /** A running daemon applies a change at once. Other settings need a restart. */
   readonly live: boolean;
   /**
@@ -46,11 +46,11 @@ export interface Setting<T> {
   readonly shared: boolean;
 }
 
-interface Extra {
+interface SettingOptions {
   readonly flag?: string;
   readonly defaultText?: string;
   readonly secret?: boolean;
-  readonly ofPrograms?: boolean;
+  readonly clientOnly?: boolean;
   readonly live?: boolean;
   readonly shared?: boolean;
 }
@@ -59,15 +59,15 @@ interface Extra {
  * Defines a setting. Unless `extra.flag` is given, the flag is derived from the variable's name.
  * @param defaultValue the default, or a function that computes it.
  */
-export function row<T>(
+export function defineSetting<T>(
   yaml: string,
   env: string,
-  kind: Kind<T>,
-  fallback: T | ((world: ConfigWorld) => T),
+  type: ValueType<T>,
+  defaultValue: T | ((hostContext: HostContext) => T),
   doc: string,
-  extra: Extra = {},
+  extra: SettingOptions = {},
 ): Setting<T> {
-  const derived = typeof fallback === 'function';
+  const isComputed = typeof defaultValue === 'function';
   return {
     yaml,
     env,
@@ -77,25 +77,27 @@ export function row<T>(
         .replace(/^BZZZ_/, '')
         .toLowerCase()
         .replaceAll('_', '-')}`,
-    kind,
-    fallback: derived ? (fallback as (world: ConfigWorld) => T) : () => fallback,
-    defaultText: extra.defaultText ?? textOfDefault(fallback),
+    type,
+    defaultValue: isComputed
+      ? (defaultValue as (hostContext: HostContext) => T)
+      : () => defaultValue,
+    defaultText: extra.defaultText ?? formatDefault(defaultValue),
     doc,
     secret: extra.secret ?? false,
-    ofPrograms: extra.ofPrograms ?? false,
+    clientOnly: extra.clientOnly ?? false,
     live: extra.live ?? false,
     shared: extra.shared ?? false,
   };
 }
 
-function textOfDefault(value: unknown): string {
+function formatDefault(value: unknown): string {
   if (value === undefined) return 'none';
   return Array.isArray(value) ? value.join(',') || 'none' : String(value);
 }
 
 /** Widens a value type for a setting that may be unset. */
-export const optional = <T>(kind: Kind<T>): Kind<T | undefined> => kind;
+export const optional = <T>(type: ValueType<T>): ValueType<T | undefined> => type;
 
 /** The default data directory, `$XDG_DATA_HOME/bzzz`. */
-export const usualDataDir = (world: Pick<ConfigWorld, 'home' | 'xdgDataHome'>): string =>
-  `${world.xdgDataHome ?? `${world.home}/.local/share`}/bzzz`;
+export const defaultDataDir = (hostContext: Pick<HostContext, 'home' | 'xdgDataHome'>): string =>
+  `${hostContext.xdgDataHome ?? `${hostContext.home}/.local/share`}/bzzz`;

@@ -15,16 +15,17 @@ const SHARED = SETTING_LIST.filter(([, { shared }]) => shared);
 export type SharedSetting = readonly [name: string, value: string];
 
 /** The default of a shared setting, which never depends on the host. */
-const defaultOf = ({ fallback }: Setting<unknown>): unknown => (fallback as () => unknown)();
+const defaultOf = ({ defaultValue }: Setting<unknown>): unknown =>
+  (defaultValue as () => unknown)();
 
 /** Formats a value. An unset value is shown as the setting's default text, such as `off`. */
-const textOf = (key: SettingKey, { defaultText }: Setting<unknown>, value: unknown): string =>
+const formatValue = (key: SettingKey, { defaultText }: Setting<unknown>, value: unknown): string =>
   value === undefined ? defaultText : settingText(key, value);
 
 /** The shared settings with non-default values, which this host announces. */
 export const sharedSettings = (config: Config): readonly SharedSetting[] =>
   SHARED.filter(([key, setting]) => !isDeepStrictEqual(config[key], defaultOf(setting))).map(
-    ([key, setting]) => [setting.yaml, textOf(key, setting, config[key])],
+    ([key, setting]) => [setting.yaml, formatValue(key, setting, config[key])],
   );
 
 export interface HostSettings {
@@ -34,7 +35,7 @@ export interface HostSettings {
 }
 
 /** One setting's values across all hosts that announced theirs. */
-export interface SettingEverywhere {
+export interface SettingComparison {
   readonly key: string;
   readonly same: boolean;
   /** The most common value comes first. */
@@ -42,15 +43,15 @@ export interface SettingEverywhere {
 }
 
 /** Compares all shared settings across hosts. Those that differ are listed first. */
-export function compareSettings(hosts: readonly HostSettings[]): readonly SettingEverywhere[] {
-  const told = hosts.flatMap(({ peerId, settings }) =>
+export function compareSettings(hosts: readonly HostSettings[]): readonly SettingComparison[] {
+  const reported = hosts.flatMap(({ peerId, settings }) =>
     settings === undefined ? [] : [{ peerId, values: valuesOf(settings) }],
   );
-  const all = SHARED.map(([key, setting]): SettingEverywhere => {
-    const usual = textOf(key, setting, defaultOf(setting));
+  const all = SHARED.map(([key, setting]): SettingComparison => {
+    const defaultText = formatValue(key, setting, defaultOf(setting));
     const byValue = new Map<string, PeerId[]>();
-    for (const { peerId, values } of told) {
-      const value = values.get(key) ?? usual;
+    for (const { peerId, values } of reported) {
+      const value = values.get(key) ?? defaultText;
       byValue.set(value, [...(byValue.get(value) ?? []), peerId]);
     }
     const values = [...byValue].map(([value, names]) => ({ value, hosts: names }));
@@ -65,7 +66,7 @@ function valuesOf(settings: readonly SharedSetting[]): ReadonlyMap<SettingKey, s
   const values = new Map<SettingKey, string>();
   for (const [name, text] of settings) {
     const [key, setting] = SHARED.find(([, { yaml }]) => yaml === name) ?? [];
-    const value = setting?.kind.parse(text);
+    const value = setting?.type.parse(text);
     // Reformat the value, so that text from a peer is never displayed as is.
     if (key !== undefined && value !== undefined) values.set(key, settingText(key, value));
   }
@@ -73,16 +74,18 @@ function valuesOf(settings: readonly SharedSetting[]): ReadonlyMap<SettingKey, s
 }
 
 /** The most hosts that a warning lists for one value. */
-const NAMED = 3;
+const MAX_NAMED_HOSTS = 3;
 
 /** Returns a warning for each setting that differs between hosts. */
 export function driftWarnings(
-  settings: readonly SettingEverywhere[],
-  called: (peer: PeerId) => string,
+  settings: readonly SettingComparison[],
+  nameOf: (peer: PeerId) => string,
 ): readonly string[] {
   const where = (hosts: readonly PeerId[]): string => {
-    const named = hosts.slice(0, NAMED).map(called).join(', ');
-    return hosts.length > NAMED ? `${named} and ${hosts.length - NAMED} more` : named;
+    const named = hosts.slice(0, MAX_NAMED_HOSTS).map(nameOf).join(', ');
+    return hosts.length > MAX_NAMED_HOSTS
+      ? `${named} and ${hosts.length - MAX_NAMED_HOSTS} more`
+      : named;
   };
   return settings.flatMap(({ key, same, values }) => {
     if (same) return [];

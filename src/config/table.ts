@@ -2,19 +2,25 @@
  * Formats settings for display, in the syntax in which they are entered. Pure.
  * @module
  */
-import { type Effective, isGiven, SETTING_LIST, SETTINGS, type SettingKey } from './config.ts';
-import type { Kind } from './values.ts';
+import {
+  type EffectiveConfig,
+  isGiven,
+  SETTING_LIST,
+  SETTINGS,
+  type SettingKey,
+} from './config.ts';
+import type { ValueType } from './values.ts';
 
 /** Formats a value so that it parses back. Returns `''` for an unset value. */
 export function settingText(key: SettingKey, value: unknown): string {
   if (value === undefined) return '';
-  const { format = String } = SETTINGS[key].kind as Kind<unknown>;
+  const { format = String } = SETTINGS[key].type as ValueType<unknown>;
   return format(value);
 }
 
 /** Table rows of key, value, variable and origin. Client-only settings appear only if set. */
-export const settingRows = (effective: Effective): readonly (readonly string[])[] =>
-  SETTING_LIST.filter(([key, { ofPrograms }]) => !ofPrograms || isGiven(effective, key)).map(
+export const settingRows = (effective: EffectiveConfig): readonly (readonly string[])[] =>
+  SETTING_LIST.filter(([key, { clientOnly }]) => !clientOnly || isGiven(effective, key)).map(
     ([key, { yaml, env }]) => [
       yaml,
       settingText(key, effective.config[key]),

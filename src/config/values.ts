@@ -6,18 +6,18 @@
 import { isIP, isIPv4, isIPv6 } from 'node:net';
 import { BACKEND_SYNONYMS, BACKENDS, type Backend, backendAlias } from '../base/backend-names.ts';
 import { hostAndPort, isPort } from './host-and-port.ts';
-import { readPlace } from './http-place.ts';
+import { parseHttpListen } from './http-place.ts';
 
 /** An unparsed value. Flags and variables give strings; YAML can give the other types too. */
 export type RawValue = string | number | boolean | readonly unknown[];
 
-export interface Kind<T> {
+export interface ValueType<T> {
   /** Completes the error message `expected ...`. */
   readonly expects: string;
   /** Returns undefined if `raw` is invalid. */
   parse(raw: RawValue): T | undefined;
   /** Explains why `parse` rejected a value, where `expects` is not enough. */
-  complaint?(raw: RawValue): string | undefined;
+  explain?(raw: RawValue): string | undefined;
   /** Accept a YAML mapping, which is converted to a list of `key=value` strings. */
   readonly mapping?: true;
   /** Formats a value so that `parse` reads it back. */
@@ -49,7 +49,7 @@ export function unquoted(value: string): string {
 const text = (raw: RawValue): string | undefined =>
   typeof raw === 'string' ? unquoted(raw) : typeof raw === 'number' ? String(raw) : undefined;
 
-const textOf = (expects: string, accept: (s: string) => boolean): Kind<string> => ({
+const stringType = (expects: string, accept: (s: string) => boolean): ValueType<string> => ({
   expects,
   parse(raw) {
     const s = text(raw);
@@ -58,35 +58,35 @@ const textOf = (expects: string, accept: (s: string) => boolean): Kind<string> =
 });
 
 /** Expands a leading `~` or `$HOME`. No shell does this for unit and configuration files. */
-export const fromHome = (path: string, home: string): string =>
+export const expandHome = (path: string, home: string): string =>
   path.replace(/^(?:~|\$HOME|\$\{HOME\})(?=\/|$)/, () => home);
 
 /** A non-empty file system path without NUL characters. */
-export const path: Kind<string> = {
-  ...textOf('a path', (s) => !s.includes('\0')),
+export const path: ValueType<string> = {
+  ...stringType('a path', (s) => !s.includes('\0')),
   isPath: true,
 };
 
-export const pathOrOff: Kind<string> = {
+export const pathOrOff: ValueType<string> = {
   isPath: true,
   expects: 'off, or a path',
   parse: (raw) => (raw === false ? 'off' : path.parse(raw)),
 };
 
-export const absolutePath: Kind<string> = {
-  ...textOf('an absolute path', (s) => s.startsWith('/') && !s.includes('\0')),
+export const absolutePath: ValueType<string> = {
+  ...stringType('an absolute path', (s) => s.startsWith('/') && !s.includes('\0')),
   isPath: true,
 };
 
 /** A name that can be part of a UCXL address. */
-export const name: Kind<string> = textOf(
+export const name: ValueType<string> = stringType(
   'a name of a-z, 0-9, - and _ that begins with a letter or digit, at most 63 characters; ' +
     '"any" is taken',
   (s) => /^[a-z0-9][a-z0-9_-]{0,62}$/.test(s) && s !== 'any',
 );
 
 /** A node name. Other hosts print it, so spaces and control characters are not allowed. */
-export const hostName: Kind<string> = textOf(
+export const hostName: ValueType<string> = stringType(
   'a host name: letters, digits, ".", "_" and "-", a letter or digit first, at most 63',
   (s) => /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/.test(s),
 );
@@ -95,7 +95,7 @@ const YES = new Set(['true', '1', 'yes', 'on']);
 const NO = new Set(['false', '0', 'no', 'off']);
 
 /** Accepts `true`, `1`, `yes`, `on` and their opposites, case-insensitively. */
-export const bool: Kind<boolean> = {
+export const bool: ValueType<boolean> = {
   expects: 'true or false',
   parse(raw) {
     if (typeof raw === 'boolean') return raw;
@@ -105,7 +105,7 @@ export const bool: Kind<boolean> = {
 };
 
 /** An integer from `min` to `max`, inclusive. */
-export const integer = (min: number, max: number): Kind<number> => ({
+export const integer = (min: number, max: number): ValueType<number> => ({
   expects: `a whole number from ${min} to ${max}`,
   parse(raw) {
     const s = text(raw);
@@ -151,8 +151,8 @@ export function parseDuration(raw: RawValue): number | undefined {
   const parts = [...given.matchAll(TIME_PART)];
   if (parts.length === 0 || given.replaceAll(TIME_PART, '').trim() !== '') return undefined;
   const sizes = parts.map(([, , word = '']) => TIME_UNITS.get(unitOf(word) ?? '') ?? 0);
-  const areGood = sizes.every((size, i) => size > 0 && (i === 0 || size < (sizes[i - 1] ?? 0)));
-  if (!areGood) return undefined;
+  const areValid = sizes.every((size, i) => size > 0 && (i === 0 || size < (sizes[i - 1] ?? 0)));
+  if (!areValid) return undefined;
   return Math.round(parts.reduce((sum, [, n], i) => sum + Number(n) * (sizes[i] ?? 0), 0));
 }
 
@@ -166,7 +166,7 @@ export function formatDuration(ms: number): string {
 }
 
 /** A duration from `min` to `max` ms, inclusive. */
-export const duration = (min: number, max: number): Kind<number> => ({
+export const duration = (min: number, max: number): ValueType<number> => ({
   format: formatDuration,
   expects:
     `a duration from ${formatDuration(min)} to ${formatDuration(max)}` +
@@ -191,7 +191,7 @@ const SIZE_UNITS: ReadonlyMap<string, number> = new Map([
 const MIB = 1_048_576;
 
 /** A size in bytes, with an optional unit: B, KB, MB, GB, KiB, MiB or GiB. */
-export const size = (max: number): Kind<number> => ({
+export const size = (max: number): ValueType<number> => ({
   format: (bytes) => (bytes > 0 && bytes % MIB === 0 ? `${bytes / MIB}MiB` : `${bytes}`),
   expects: `a size of at most ${max} bytes (such as 64MiB, or bytes)`,
   parse(raw) {
@@ -207,7 +207,7 @@ export const size = (max: number): Kind<number> => ({
 export const oneOf = <T extends string>(
   words: readonly T[],
   synonyms: Readonly<Record<string, T>> = {},
-): Kind<T> => {
+): ValueType<T> => {
   const known = new Map<string, T>([
     ...Object.entries(synonyms),
     ...words.map((w) => [w, w] as const),
@@ -219,24 +219,24 @@ export const oneOf = <T extends string>(
 };
 
 /** Accepts `local` and `dht` as synonyms of the documented names `mock` and `real`. */
-export const backend: Kind<Backend> = {
+export const backend: ValueType<Backend> = {
   ...oneOf(BACKENDS, BACKEND_SYNONYMS),
   format: backendAlias,
 };
 
 /** A comma-separated string or a YAML list, with at most `limit` items. */
 export const listOf = (
-  item: Kind<string | readonly string[]>,
+  item: ValueType<string | readonly string[]>,
   limit: number,
-): Kind<readonly string[]> => ({
+): ValueType<readonly string[]> => ({
   expects: `at most ${limit} items, separated by commas, each ${item.expects}`,
   parse(raw) {
     const items: readonly unknown[] = Array.isArray(raw) ? raw : (text(raw)?.split(',') ?? [raw]);
     const read = items
       .filter((s) => s !== '')
       .map((s) => (typeof s === 'string' ? item.parse(s) : undefined));
-    const good = read.filter((s) => s !== undefined);
-    return good.length === read.length && good.length <= limit ? good.flat() : undefined;
+    const valid = read.filter((s) => s !== undefined);
+    return valid.length === read.length && valid.length <= limit ? valid.flat() : undefined;
   },
 });
 
@@ -266,22 +266,22 @@ function isTcpMultiaddr(
 }
 
 /** A value type that accepts a multiaddr, or `host:port`, which it converts to multiaddrs. */
-const addressOf = (
+const multiaddrType = (
   expects: string,
   accept: (multiaddr: string) => boolean,
   hosts: (host: string) => readonly string[],
-): Kind<readonly string[]> => ({
+): ValueType<readonly string[]> => ({
   expects,
   parse(raw) {
     const s = text(raw) ?? '';
-    const typed = hostAndPort(s);
+    const parsed = hostAndPort(s);
     const addrs =
-      typed === undefined ? [s] : hosts(typed.host).map((host) => `${host}/tcp/${typed.port}`);
+      parsed === undefined ? [s] : hosts(parsed.host).map((host) => `${host}/tcp/${parsed.port}`);
     return addrs.length > 0 && addrs.every(accept) ? addrs : undefined;
   },
 });
 
-const ipOf = (host: string): readonly string[] =>
+const ipPrefixes = (host: string): readonly string[] =>
   isIPv4(host) ? [`/ip4/${host}`] : isIPv6(host) ? [`/ip6/${host}`] : [];
 
 /** The multiaddr hosts to listen on for an empty host, `*` and `localhost`. */
@@ -292,24 +292,24 @@ const LISTEN_HOSTS: ReadonlyMap<string, readonly string[]> = new Map([
 ]);
 
 /** A local address to listen on. Port 0 lets the system choose. */
-export const listenAddress = addressOf(
+export const listenAddress = multiaddrType(
   'IP:port, :port, or a multiaddr such as /ip4/0.0.0.0/tcp/4750',
   (s) => isTcpMultiaddr(s, { dns: false, peer: false, minPort: 0 }),
-  (host) => LISTEN_HOSTS.get(host) ?? ipOf(host),
+  (host) => LISTEN_HOSTS.get(host) ?? ipPrefixes(host),
 );
 
 /** An address at which others can reach this host. */
-export const announceAddress = addressOf(
+export const announceAddress = multiaddrType(
   'host:port, or a multiaddr such as /ip4/192.168.1.7/tcp/4750 or /dns4/host.lan/tcp/4750',
   (s) => isTcpMultiaddr(s, { dns: true, peer: true, minPort: 1 }),
-  (host) => (isIP(host) === 0 ? [`/dns/${host}`] : ipOf(host)),
+  (host) => (isIP(host) === 0 ? [`/dns/${host}`] : ipPrefixes(host)),
 );
 
 /**
  * A bootstrap peer: a multiaddr with or without a peer id, `host:port`, or `srv:NAME` for the peers
  * in that name's DNS SRV records.
  */
-export const bootstrapAddress: Kind<string> = textOf(
+export const bootstrapAddress: ValueType<string> = stringType(
   'a multiaddr such as /ip4/192.168.1.7/tcp/4750/p2p/12D3KooW..., host:port or srv:NAME',
   (s) =>
     isTcpMultiaddr(s, { dns: true, peer: true, minPort: 1 }) ||
@@ -323,19 +323,19 @@ function isHostPort(s: string): boolean {
 }
 
 /** `off`, or a local address in the syntax of {@link parseHttpListen}. */
-export const httpListen: Kind<string> = {
+export const httpListen: ValueType<string> = {
   expects: 'off, or an address of this host and a port, such as 127.0.0.1:8750 or :8750',
   parse(raw) {
     if (raw === false || raw === 'off') return 'off';
     const s = text(raw) ?? '';
-    const { host } = readPlace(s) ?? {};
+    const { host } = parseHttpListen(s) ?? {};
     const isOwn = host !== undefined && (host === '' || host === 'localhost' || isIP(host) !== 0);
     return isOwn ? s : undefined;
   },
 };
 
 /** A daemon address for the client library: a socket path, `unix:PATH` or an http(s) URL. */
-export const endpoint: Kind<string> = textOf(
+export const endpoint: ValueType<string> = stringType(
   'a socket path, unix:PATH, or an http or https URL',
   (s) => /^(unix:)?\/[^\0]+$/.test(s) || (/^https?:\/\/[^\s@]+$/.test(s) && URL.canParse(s)),
 );

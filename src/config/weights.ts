@@ -5,7 +5,7 @@
  */
 import { DEFAULT_WEIGHTS, type Weights } from '../election/machine/weights.ts';
 import { nearest } from './nearest.ts';
-import type { Kind, RawValue } from './values.ts';
+import type { RawValue, ValueType } from './values.ts';
 
 /** The components of the score, in display order. */
 const PARTS = ['uptime', 'capabilities', 'resources', 'network', 'experience'] as const;
@@ -19,22 +19,22 @@ export const formatWeights = (weights: Weights): string =>
   PARTS.map((part) => `${part}=${weights[part]}`).join(',');
 
 /** Accepts all five weights as a string, a YAML list or a YAML mapping. */
-export const weights: Kind<Weights> = {
+export const weights: ValueType<Weights> = {
   expects: `five weights of at least 0 that add up to 1, such as ${formatWeights(DEFAULT_WEIGHTS)}`,
   mapping: true,
   format: formatWeights,
   parse(raw) {
-    const read = readWeights(raw);
+    const read = parseWeights(raw);
     return typeof read === 'string' ? undefined : read;
   },
-  complaint(raw) {
-    const read = readWeights(raw);
+  explain(raw) {
+    const read = parseWeights(raw);
     return typeof read === 'string' ? read : undefined;
   },
 };
 
 /** Returns the weights, or an error message. */
-function readWeights(raw: RawValue): Weights | string {
+function parseWeights(raw: RawValue): Weights | string {
   const entries: readonly unknown[] =
     typeof raw === 'string' ? raw.split(',') : Array.isArray(raw) ? raw : [raw];
   const found = new Map<Part, number>();

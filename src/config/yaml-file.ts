@@ -44,9 +44,9 @@ export async function documentOf(path: string, text: string): Promise<Document.P
     .replaceAll(/\r(?!\n)/g, '\n')
     .split('\n')
     .map((line) => line.replace(AFTER_KEY, (_, key, blanks) => key + ' '.repeat(blanks.length)));
-  const asItStands = parse(lines.join('\n'));
-  const isGood = asItStands.errors.length === 0;
-  const document = isGood ? asItStands : parse(repaired(path, lines).join('\n'));
+  const unrepaired = parse(lines.join('\n'));
+  const isValid = unrepaired.errors.length === 0;
+  const document = isValid ? unrepaired : parse(repaired(path, lines).join('\n'));
   const [problem] = [...document.errors, ...document.warnings];
   if (problem !== undefined) {
     const line = problem.message.split('\n')[0];

@@ -10,7 +10,7 @@ import { Recorder } from '../audit/recorder.ts';
 import { openNetworkAccess } from '../auth/listener/network-access.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Logger } from '../base/ports.ts';
-import type { Config, Effective } from '../config/config.ts';
+import type { Config, EffectiveConfig } from '../config/config.ts';
 import { createControlServer } from '../frontends/http/server.ts';
 import { createAgent } from '../frontends/ssh-agent/agent.ts';
 import type { NodeDeps } from '../node/assembly.ts';
@@ -47,8 +47,8 @@ const STOP_MS = 4_800;
  * use; any error of {@link loadStartFiles} or {@link Node.open}.
  */
 export async function runDaemon(
-  effective: Effective,
-  reload: (fileText?: string) => Promise<Effective>,
+  effective: EffectiveConfig,
+  reload: (fileText?: string) => Promise<EffectiveConfig>,
   wait: boolean,
   party: NodeDeps['party'] = {},
 ): Promise<void> {
@@ -61,8 +61,8 @@ export async function runDaemon(
 }
 
 async function run(
-  effective: Effective,
-  reload: () => Promise<Effective>,
+  effective: EffectiveConfig,
+  reload: () => Promise<EffectiveConfig>,
   wait: boolean,
   party: NonNullable<NodeDeps['party']>,
 ): Promise<void> {
@@ -73,7 +73,7 @@ async function run(
     clock,
   );
   dieOnUnhandled(log);
-  const hangup = new Hangup();
+  const hangup = new HangupHandler();
   // Log rotation scripts often send SIGUSR1, which would otherwise end the process.
   process.on('SIGUSR1', () => undefined);
   const found = await loadFiles(effective, wait);
@@ -83,7 +83,7 @@ async function run(
   const events = new EventLog(clock);
   const recorder = new Recorder(events, clock, log.child({ component: 'audit' }));
   const version = programVersion();
-  const end = endSignal(log);
+  const end = shutdownSignal(log);
   const host =
     found ??
     waitingHost({
@@ -117,7 +117,7 @@ async function run(
       auditsReads: () => (node?.liveSettings.current ?? config).auditReads,
     },
   );
-  const agent = createAgent(config.agentEnabled ? controlPlaces(config) : [], {
+  const agent = createAgent(config.agentEnabled ? controlSockets(config) : [], {
     services,
     clock,
     log: log.child({ component: 'agent' }),
@@ -129,7 +129,7 @@ async function run(
   let isWaiting = host instanceof WaitingHost;
   void joinFromFile(config.invitationFile, {
     // A removed host must not rejoin automatically.
-    isWanted: () => isWaiting || node?.joinRefusal !== undefined,
+    isNeeded: () => isWaiting || node?.joinRefusal !== undefined,
     join: async (invitation) => (await services()).setup.join(invitation),
     log,
     signal: end.signal,
@@ -138,7 +138,7 @@ async function run(
     if (host instanceof WaitingHost) {
       await openControl();
       log.info({}, 'this host belongs to no cluster: waiting for `bzzz init` or `bzzz join`');
-      if ((await host.wait(end.asked)) === 'stopped') return;
+      if ((await host.wait(end.requested)) === 'stopped') return;
       isWaiting = false;
     }
     let files = host instanceof WaitingHost ? await loadFiles(effective) : host;
@@ -177,7 +177,7 @@ async function run(
   }
 }
 
-async function start(node: Node, effective: Effective): Promise<void> {
+async function start(node: Node, effective: EffectiveConfig): Promise<void> {
   await node.start();
   const { log } = node.deps;
   log.info({ peerId: node.roster.self, addresses: node.network.addresses() }, 'started');
@@ -185,7 +185,7 @@ async function start(node: Node, effective: Effective): Promise<void> {
 }
 
 /** The configured control sockets. */
-const controlPlaces = ({ controlSocket, groupSocket }: Config): readonly SocketPlace[] => [
+const controlSockets = ({ controlSocket, groupSocket }: Config): readonly SocketPlace[] => [
   { path: controlSocket, access: 'owner' },
   ...(groupSocket === 'off' ? [] : [{ path: groupSocket, access: 'group' as const }]),
 ];
@@ -208,9 +208,9 @@ const waitToListen = (node: Node, listen: readonly string[], stop: AbortSignal):
   );
 
 /** Creates the data directory if needed, so that an error names a path that exists. */
-async function loadFiles(effective: Effective): Promise<NodeFiles>;
-async function loadFiles(effective: Effective, wait: boolean): Promise<NodeFiles | undefined>;
-async function loadFiles(effective: Effective, wait = false): Promise<NodeFiles | undefined> {
+async function loadFiles(effective: EffectiveConfig): Promise<NodeFiles>;
+async function loadFiles(effective: EffectiveConfig, wait: boolean): Promise<NodeFiles | undefined>;
+async function loadFiles(effective: EffectiveConfig, wait = false): Promise<NodeFiles | undefined> {
   const { dir } = await prepareDataDir(effective.config.dataDir);
   return loadStartFiles(effective, () => {
     if (wait) return undefined;
@@ -218,9 +218,9 @@ async function loadFiles(effective: Effective, wait = false): Promise<NodeFiles 
   });
 }
 
-interface End {
+interface Shutdown {
   /** Resolves when a shutdown is requested. */
-  readonly asked: Promise<void>;
+  readonly requested: Promise<void>;
   /** Aborts when a shutdown is requested. */
   readonly signal: AbortSignal;
   /** Requests a shutdown, like SIGTERM. */
@@ -229,10 +229,10 @@ interface End {
   readonly forced: () => boolean;
 }
 
-function endSignal(log: Logger): End {
+function shutdownSignal(log: Logger): Shutdown {
   let count = 0;
   let resolve = (): void => {};
-  const asked = new Promise<void>((done) => {
+  const requested = new Promise<void>((done) => {
     resolve = done;
   });
   const abort = new AbortController();
@@ -246,26 +246,26 @@ function endSignal(log: Logger): End {
     }
   };
   for (const signal of SIGNALS) process.on(signal, now);
-  return { asked, signal: abort.signal, now, forced: () => count > 1 };
+  return { requested, signal: abort.signal, now, forced: () => count > 1 };
 }
 
 /**
  * Handles SIGHUP, which requests a configuration reload. SIGHUP also arrives when the daemon's
  * terminal closes, so it must never end the process, even during startup.
  */
-class Hangup {
+class HangupHandler {
   #isMissed = false;
-  #act = (): void => {
+  #handler = (): void => {
     this.#isMissed = true;
   };
 
   constructor() {
-    process.on('SIGHUP', () => this.#act());
+    process.on('SIGHUP', () => this.#handler());
   }
 
   /** Calls `handler` on every SIGHUP from now on, and at once if one has already arrived. */
   handle(act: () => void): void {
-    this.#act = act;
+    this.#handler = act;
     if (this.#isMissed) act();
   }
 }

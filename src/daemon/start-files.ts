@@ -8,7 +8,7 @@
  * @module
  */
 
-import type { Effective } from '../config/config.ts';
+import type { EffectiveConfig } from '../config/config.ts';
 import { checkAgainstRoster } from '../config/rules.ts';
 import { readPassphrase } from '../mpc/keys/keyfile.ts';
 import { checkSocketPath } from '../node/control-socket/socket.ts';
@@ -24,7 +24,7 @@ import { checkPolicyProgram } from '../system/policy-program-check.ts';
  * KEYSTORE_LOCKED for the passphrase file; PATH_TOO_LONG and CONFLICT for the control sockets.
  */
 export async function loadStartFiles<T>(
-  effective: Effective,
+  effective: EffectiveConfig,
   notSetUp: () => T,
 ): Promise<NodeFiles | T> {
   const { dataDir, keyPassphraseFile, policyProgram, controlSocket, groupSocket } =
@@ -35,7 +35,7 @@ export async function loadStartFiles<T>(
     checkAgainstRoster(effective, { clusterName: found.genesis.name, role: undefined });
   }
   if (keyPassphraseFile !== undefined) {
-    for (const form of await readPassphrase(keyPassphraseFile)) form.fill(0);
+    for (const encoding of await readPassphrase(keyPassphraseFile)) encoding.fill(0);
   }
   if (policyProgram !== undefined) await checkPolicyProgram(policyProgram);
   await checkSocketPath({ path: controlSocket, access: 'owner' });

@@ -70,14 +70,14 @@ export interface Announcement {
   readonly restored?: RestoreStage;
 }
 
-const words = z.array(z.string().min(1).max(64)).max(32);
+const names = z.array(z.string().min(1).max(64)).max(32);
 
-const MOST_CPUS = 65_536;
-const MOST_LOAD = 1_000_000;
+const MAX_CPUS = 65_536;
+const MAX_LOAD = 1_000_000;
 const resources = wireObject({
   freeMemory: z.number().min(0).max(1),
-  cpus: z.int().min(1).max(MOST_CPUS),
-  load1: z.number().min(0).max(MOST_LOAD),
+  cpus: z.int().min(1).max(MAX_CPUS),
+  load1: z.number().min(0).max(MAX_LOAD),
 });
 
 const sharedSetting = z.tuple([z.string().min(1).max(64), z.string().max(128)]);
@@ -92,7 +92,7 @@ const schema = wireObject({
   role: z.enum(ROLES).nullable(),
   partyReady: z.boolean(),
   draining: z.boolean(),
-  capabilities: wireObject({ suites: words, protocols: words }),
+  capabilities: wireObject({ suites: names, protocols: names }),
   load: z.int().min(0).max(1_000_000),
   term: field.term.exactOptional(),
   resources: resources.exactOptional(),
@@ -112,13 +112,13 @@ const schema = wireObject({
  * invalidate the whole announcement. Rounds to two decimals.
  */
 export function boundedResources({ freeMemory, cpus, load1 }: Resources): Resources {
-  const within = (n: number, least: number, most: number): number =>
-    Number.isNaN(n) ? least : Math.min(most, Math.max(least, n));
+  const clamp = (n: number, min: number, max: number): number =>
+    Number.isNaN(n) ? min : Math.min(max, Math.max(min, n));
   const rounded = (n: number): number => Math.round(n * 100) / 100;
   return {
-    freeMemory: rounded(within(freeMemory, 0, 1)),
-    cpus: Math.round(within(cpus, 1, MOST_CPUS)),
-    load1: rounded(within(load1, 0, MOST_LOAD)),
+    freeMemory: rounded(clamp(freeMemory, 0, 1)),
+    cpus: Math.round(clamp(cpus, 1, MAX_CPUS)),
+    load1: rounded(clamp(load1, 0, MAX_LOAD)),
   };
 }
 
@@ -128,15 +128,15 @@ const domain = (clusterId: ClusterId): string => `bzzz/${clusterId}/announce/1`;
  * Encodes and signs an announcement.
  * @throws TOO_LARGE.
  */
-export function sealAnnouncement(
+export function signAnnouncement(
   clusterId: ClusterId,
   signer: Signer,
   announcement: Announcement,
 ): Uint8Array {
-  const sealed = signer.seal(domain(clusterId), encode(announcement));
-  if (sealed.length <= LIMITS.announcementBytes) return sealed;
+  const signed = signer.seal(domain(clusterId), encode(announcement));
+  if (signed.length <= LIMITS.announcementBytes) return signed;
   throw new BzzzError('TOO_LARGE', 'this host has too much to announce to the others', {
-    why: `${sealed.length} bytes, at most ${LIMITS.announcementBytes}`,
+    why: `${signed.length} bytes, at most ${LIMITS.announcementBytes}`,
     hint: 'name fewer addresses in BZZZ_LISTEN',
   });
 }
@@ -146,11 +146,11 @@ export function sealAnnouncement(
  * @throws BAD_MESSAGE if it is malformed, badly signed, from another cluster, or not signed by the
  * peer that it describes.
  */
-export function openAnnouncement(clusterId: ClusterId, sealed: Uint8Array): Announcement {
-  if (sealed.length > LIMITS.announcementBytes) {
-    throw new BzzzError('BAD_MESSAGE', `an announcement is too long: ${sealed.length} bytes`);
+export function verifyAnnouncement(clusterId: ClusterId, signed: Uint8Array): Announcement {
+  if (signed.length > LIMITS.announcementBytes) {
+    throw new BzzzError('BAD_MESSAGE', `an announcement is too long: ${signed.length} bytes`);
   }
-  const { signer, payload } = openEnvelope(domain(clusterId), sealed);
+  const { signer, payload } = openEnvelope(domain(clusterId), signed);
   const announcement = decode('announcement', schema, payload, LIMITS.announcementBytes);
   if (announcement.peerId !== signer) {
     throw new BzzzError('BAD_MESSAGE', `${signer} announced itself as ${announcement.peerId}`);
@@ -159,31 +159,31 @@ export function openAnnouncement(clusterId: ClusterId, sealed: Uint8Array): Anno
 }
 
 /** A decoded announcement and its signed bytes, which are forwarded unchanged. */
-export interface Entry {
+export interface AnnouncementEntry {
   readonly announcement: Announcement;
-  readonly sealed: Uint8Array;
+  readonly signed: Uint8Array;
   /** On this host's monotonic clock, in ms. */
   readonly receivedAt: number;
 }
 
 /** The age of an announcement, in ms. */
-export const ageOf = ({ receivedAt }: Entry, nowMs: number): number =>
+export const ageOf = ({ receivedAt }: AnnouncementEntry, nowMs: number): number =>
   Math.max(0, Math.round(nowMs - receivedAt));
 
-export interface Verdict {
+export interface AddResult {
   /** Whether this became the peer's latest announcement. */
   readonly isNew: boolean;
   /**
    * Whether a different run with the same or a higher boot counter has announced before. If so, two
    * processes share the identity, or the peer runs on an old copy of its data directory.
    */
-  readonly isCopy: boolean;
+  readonly isDuplicate: boolean;
 }
 
 /** An announcement with details of how it arrived. */
-export interface Received {
+export interface ReceivedAnnouncement {
   readonly announcement: Announcement;
-  readonly sealed: Uint8Array;
+  readonly signed: Uint8Array;
   /** Its age in ms, as reported by the forwarder. Negative values are ignored. */
   readonly ageMs?: number;
   /** Whether it came directly from the peer that it describes. */
@@ -191,13 +191,13 @@ export interface Received {
 }
 
 interface PeerRecord {
-  readonly entry: Entry;
+  readonly entry: AnnouncementEntry;
   /** The last `seq` of each run, keyed by hex run id, with the most recent run last. */
   readonly runs: ReadonlyMap<string, number>;
 }
 
 /** How many runs to track per peer. */
-const RUNS = 4;
+const MAX_RUNS = 4;
 
 /**
  * The latest announcement of each peer. Pure: the caller passes the time. The first matching row
@@ -213,7 +213,7 @@ const RUNS = 4;
  * `seq` is never compared across runs. Otherwise, once a clone had run and stopped, the original
  * host would look dead until its `seq` overtook the clone's.
  */
-export class AnnouncementBook {
+export class AnnouncementTable {
   readonly #peers = new Map<PeerId, PeerRecord>();
   readonly #maxAgeMs: number;
 
@@ -222,7 +222,10 @@ export class AnnouncementBook {
   }
 
   /** Stores a verified announcement if it is new. */
-  take({ announcement, sealed, ageMs = 0, own = false }: Received, nowMs: number): Verdict {
+  add(
+    { announcement, signed, ageMs = 0, own = false }: ReceivedAnnouncement,
+    nowMs: number,
+  ): AddResult {
     const { peerId, boot, seq } = announcement;
     const run = toHex(announcement.run);
     const known = this.#peers.get(peerId);
@@ -230,21 +233,21 @@ export class AnnouncementBook {
     const latest = known?.entry.announcement;
     const inOrder = latest === undefined || boot >= latest.boot || own;
     const isNew = inOrder && seq > (runs.get(run) ?? -1);
-    const isCopy =
+    const isDuplicate =
       latest !== undefined && inOrder && boot <= latest.boot && toHex(latest.run) !== run;
     if (isNew) {
       runs.delete(run);
       runs.set(run, seq);
       const [oldest] = runs.keys();
-      if (runs.size > RUNS && oldest !== undefined) runs.delete(oldest);
-      const entry = { announcement, sealed, receivedAt: nowMs - Math.max(0, ageMs) };
+      if (runs.size > MAX_RUNS && oldest !== undefined) runs.delete(oldest);
+      const entry = { announcement, signed, receivedAt: nowMs - Math.max(0, ageMs) };
       this.#peers.set(peerId, { entry, runs });
     }
-    return { isNew, isCopy };
+    return { isNew, isDuplicate };
   }
 
   /** The peer's latest announcement, regardless of age. */
-  get(peer: PeerId): Entry | undefined {
+  get(peer: PeerId): AnnouncementEntry | undefined {
     return this.#peers.get(peer)?.entry;
   }
 
@@ -254,13 +257,13 @@ export class AnnouncementBook {
   }
 
   /** All announcements that have not expired. */
-  fresh(nowMs: number): readonly Entry[] {
+  fresh(nowMs: number): readonly AnnouncementEntry[] {
     const entries = [...this.#peers.values()].map(({ entry }) => entry);
     return entries.filter((entry) => nowMs - entry.receivedAt < this.#maxAgeMs);
   }
 
   /** Drops peers that are no longer members. */
-  keep(isMember: (peer: PeerId) => boolean): void {
+  retain(isMember: (peer: PeerId) => boolean): void {
     for (const peer of this.#peers.keys()) if (!isMember(peer)) this.#peers.delete(peer);
   }
 }

@@ -17,15 +17,15 @@ import type { Resources } from '../election/machine/score.ts';
 import type { RosterView } from '../roster/types.ts';
 import {
   type Announcement,
-  AnnouncementBook,
+  type AnnouncementEntry,
+  AnnouncementTable,
   ageOf,
   boundedResources,
-  type Entry,
-  openAnnouncement,
   type RestoreStage,
-  sealAnnouncement,
+  signAnnouncement,
+  verifyAnnouncement,
 } from './announcement.ts';
-import { Echoes } from './echoes.ts';
+import { GossipProbe } from './echoes.ts';
 
 /** The part of an announcement that changes while the node runs. */
 export interface SelfState {
@@ -72,13 +72,13 @@ export interface AnnouncerDeps {
   /** Samples memory and CPU load for each announcement. If absent, they are not announced. */
   readonly resources?: () => Resources;
   /** Whether all members accept the fields added after release 0.1.0. */
-  readonly newFields: () => boolean;
+  readonly supportsNewFields: () => boolean;
   /** Whether a member acknowledges gossip probes. If absent, no probes are sent. */
-  readonly answers?: (peer: PeerId) => boolean;
+  readonly supportsProbe?: (peer: PeerId) => boolean;
   /** Called for each new announcement from a member. */
-  readonly heard: (announcement: Announcement) => void;
+  readonly onAnnouncement: (announcement: Announcement) => void;
   /** Called when two processes share an identity. `peer` may be this node itself. */
-  readonly copied: (peer: PeerId) => void;
+  readonly onDuplicateIdentity: (peer: PeerId) => void;
 }
 
 /** Counts of discarded announcements. */
@@ -90,47 +90,47 @@ export interface AnnouncerCounters {
 /**
  * Settings are announced only if the addresses are shorter than this in total, to fit the limit.
  */
-const SHORT_ADDRESSES = 2_048;
+const MAX_ADDRESS_CHARS = 2_048;
 const TOPIC = 'announce';
 const SYNC = 'announce/sync';
-const HEARD = 'announce/heard';
+const ACK = 'announce/heard';
 /** Announcements per sync message. This keeps a message well below the frame limit. */
-const BATCH = 64;
+const BATCH_SIZE = 64;
 /**
  * How many already known announcements a member may send in a row. Every new connection brings some
  * duplicates, but more than this is a flood.
  */
-const STALE = 8 * LIMITS.rosterMembers;
+const MAX_DUPLICATES = 8 * LIMITS.rosterMembers;
 
 export const syncSchema = z
   .array(wireObject({ age: field.uint, sealed: z.instanceof(Uint8Array) }))
-  .max(BATCH);
+  .max(BATCH_SIZE);
 
 /** Acknowledges a gossip probe with the announcement's sequence number. */
-export const heardSchema = wireObject({ seq: field.uint });
+export const ackSchema = wireObject({ seq: field.uint });
 /**
  * Time to live of a probe acknowledgement. A late one is useless. This is also shorter than a
  * restart, so a host that is downgraded never receives a queued one, which it would reject.
  */
-const HEARD_MS = 500;
+const ACK_TTL_MS = 500;
 
 /** The constructor registers the handlers. Announcing begins at `start`. */
 export class Announcer {
   readonly #options: AnnouncerOptions;
   readonly #deps: AnnouncerDeps;
-  readonly #book = new AnnouncementBook();
+  readonly #table = new AnnouncementTable();
   readonly #listeners = new Set<(announcement: Announcement) => void>();
   readonly #warned = new Set<PeerId>();
   /** Per member, the number of duplicates received since its last new announcement. */
-  readonly #stale = new Map<PeerId, number>();
+  readonly #duplicates = new Map<PeerId, number>();
   readonly counters: AnnouncerCounters = { forged: 0, old: 0 };
   /** Checks that this node's gossip reaches other members. */
-  readonly echoes: Echoes;
+  readonly probe: GossipProbe;
   #state: SelfState;
   #intervalMs: number;
   #seq = 0;
   /** This node's latest announcement. */
-  #own: Entry | undefined;
+  #own: AnnouncementEntry | undefined;
   #tick: Cancel | undefined;
   #soon: Cancel | undefined;
   #unsubscribe: Cancel | undefined;
@@ -141,12 +141,13 @@ export class Announcer {
     this.#deps = deps;
     this.#state = options.state;
     this.#intervalMs = options.intervalMs;
-    this.echoes = new Echoes({
+    this.probe = new GossipProbe({
       clock: deps.clock,
-      candidates: () => deps.direct.connected().filter((peer) => deps.answers?.(peer) === true),
+      candidates: () =>
+        deps.direct.connected().filter((peer) => deps.supportsProbe?.(peer) === true),
     });
-    deps.direct.handle(HEARD, async (from, body) => {
-      this.echoes.heard(from, decode('answer to an announcement', heardSchema, body, 256).seq);
+    deps.direct.handle(ACK, async (from, body) => {
+      this.probe.acknowledge(from, decode('answer to an announcement', ackSchema, body, 256).seq);
       return undefined;
     });
     deps.direct.handle(SYNC, async (from, body) => {
@@ -155,16 +156,16 @@ export class Announcer {
     });
     deps.gossip.subscribe(
       TOPIC,
-      (from, body) => this.#accept(from, body),
-      (_from, body) => this.#answer(this.#hear(body, 0)),
+      (from, body) => this.#validate(from, body),
+      (_from, body) => this.#acknowledge(this.#receive(body, 0)),
     );
   }
 
   async start(): Promise<void> {
     this.#unsubscribe = this.#deps.direct.onPeer((peer, live) => {
-      if (live) void this.#greet(peer);
+      if (live) void this.#sendAll(peer);
     });
-    this.#beat();
+    this.#tickNow();
   }
 
   async stop(): Promise<void> {
@@ -177,61 +178,61 @@ export class Announcer {
   /** Updates this node's state and schedules an announcement. */
   update(change: Partial<SelfState>): void {
     this.#state = { ...this.#state, ...change };
-    this.poke();
+    this.announceSoon();
   }
 
   /** Changes the announcement interval. */
-  every(intervalMs: number): void {
+  setInterval(intervalMs: number): void {
     if (intervalMs === this.#intervalMs) return;
     this.#intervalMs = intervalMs;
     if (this.#tick === undefined) return;
     this.#tick();
-    this.#beat();
+    this.#tickNow();
   }
 
   /** Schedules an announcement. Call it when this node's addresses, role or roster change. */
-  poke(): void {
+  announceSoon(): void {
     if (this.#stopped || this.#soon !== undefined) return;
     this.#soon = this.#deps.clock.after(this.#options.coalesceMs ?? 50, () => {
       this.#soon = undefined;
-      this.#say();
-      this.#sayDirectly();
+      this.#publish();
+      this.#sendDirectly();
     });
   }
 
   /** Announces at once, by gossip and directly to each connected member. Used at shutdown. */
   async flush(change: Partial<SelfState> = {}): Promise<void> {
     this.#state = { ...this.#state, ...change };
-    this.#say();
+    this.#publish();
     const { direct } = this.#deps;
-    await Promise.allSettled(direct.connected().map((peer) => this.#greet(peer, 500)));
+    await Promise.allSettled(direct.connected().map((peer) => this.#sendAll(peer, 500)));
   }
 
   /** The other members' announcements that are at most 30 s old. */
   fresh(): readonly Announcement[] {
-    return this.#book.fresh(this.#deps.clock.now()).map((entry) => entry.announcement);
+    return this.#table.fresh(this.#deps.clock.now()).map((entry) => entry.announcement);
   }
 
   /** A member's latest announcement, and whether it is still fresh. */
   latest(
     peer: PeerId,
   ): { readonly announcement: Announcement; readonly fresh: boolean } | undefined {
-    const entry = this.#book.get(peer);
+    const entry = this.#table.get(peer);
     if (entry === undefined) return undefined;
-    const fresh = this.#book.isFresh(peer, this.#deps.clock.now());
+    const fresh = this.#table.isFresh(peer, this.#deps.clock.now());
     return { announcement: entry.announcement, fresh };
   }
 
   /** The latest signed announcement of a member or of this node, regardless of age. */
-  entry(peer: PeerId): Entry | undefined {
-    if (peer !== this.#deps.signer.peerId) return this.#book.get(peer);
-    return this.#own ?? this.#seal();
+  entry(peer: PeerId): AnnouncementEntry | undefined {
+    if (peer !== this.#deps.signer.peerId) return this.#table.get(peer);
+    return this.#own ?? this.#sign();
   }
 
   /** False if the peer (which may be this node) last announced that it accepts no new work. */
   isReady(peer: PeerId): boolean {
     const isSelf = peer === this.#deps.signer.peerId;
-    const state = isSelf ? this.#state : this.#book.get(peer)?.announcement;
+    const state = isSelf ? this.#state : this.#table.get(peer)?.announcement;
     return state === undefined || (state.partyReady && !state.draining);
   }
 
@@ -243,21 +244,21 @@ export class Announcer {
 
   /** Builds this node's current announcement. */
   self(): Announcement {
-    const { signer, roster, addrs, resources, newFields } = this.#deps;
+    const { signer, roster, addrs, resources, supportsNewFields } = this.#deps;
     const { boot, run, version, name } = this.#options;
     const { partyReady, draining, suites, protocols, load, term, configHash } = this.#state;
     const { settings, backupOutdated = false, backupMissing = false, restored } = this.#state;
-    const isNewer = newFields();
+    const useNewFields = supportsNewFields();
     const view = roster();
-    const places = addrs().slice(0, LIMITS.addressesPerPeer);
-    const hasRoom = places.join('').length < SHORT_ADDRESSES;
+    const addresses = addrs().slice(0, LIMITS.addressesPerPeer);
+    const settingsFit = addresses.join('').length < MAX_ADDRESS_CHARS;
     return {
       v: 1,
       peerId: signer.peerId,
       boot,
       seq: this.#seq,
       run,
-      addrs: places,
+      addrs: addresses,
       role: view.members.get(signer.peerId)?.role ?? null,
       partyReady,
       draining,
@@ -269,33 +270,35 @@ export class Announcer {
       configHash,
       version,
       ...(name === undefined || name === '' ? {} : { name: name.slice(0, LIMITS.nameBytes) }),
-      ...(settings !== undefined && hasRoom && isNewer ? { settings } : {}),
-      ...(backupOutdated && isNewer ? { backupOutdated } : {}),
-      ...(backupMissing && isNewer ? { backupMissing } : {}),
-      ...(restored !== undefined && isNewer ? { restored } : {}),
+      ...(settings !== undefined && settingsFit && useNewFields ? { settings } : {}),
+      ...(backupOutdated && useNewFields ? { backupOutdated } : {}),
+      ...(backupMissing && useNewFields ? { backupMissing } : {}),
+      ...(restored !== undefined && useNewFields ? { restored } : {}),
     };
   }
 
   membersChanged(): void {
-    this.#book.keep((peer) => this.#isMember(peer));
-    for (const peer of this.#stale.keys()) if (!this.#isMember(peer)) this.#stale.delete(peer);
-    this.poke();
+    this.#table.retain((peer) => this.#isMember(peer));
+    for (const peer of this.#duplicates.keys())
+      if (!this.#isMember(peer)) this.#duplicates.delete(peer);
+    this.announceSoon();
   }
 
   // -- sending
 
-  #beat(): void {
+  #tickNow(): void {
     if (this.#stopped) return;
-    this.#say();
-    this.#tick = this.#deps.clock.after(this.#intervalMs, () => this.#beat());
+    this.#publish();
+    this.#tick = this.#deps.clock.after(this.#intervalMs, () => this.#tickNow());
   }
 
-  #say(): void {
+  #publish(): void {
     const isMember = this.#isMember(this.#deps.signer.peerId);
-    const echo = isMember && this.#deps.newFields() ? this.echoes.ask(this.#seq + 1) : undefined;
-    const { sealed } = this.#seal(echo);
+    const echo =
+      isMember && this.#deps.supportsNewFields() ? this.probe.begin(this.#seq + 1) : undefined;
+    const { signed } = this.#sign(echo);
     if (!isMember) return;
-    this.#deps.gossip.publish(TOPIC, sealed).catch((thrown: unknown) => {
+    this.#deps.gossip.publish(TOPIC, signed).catch((thrown: unknown) => {
       this.#deps.log.warn(
         { error: errorText(thrown) },
         'this host could not tell the others what it can do; it is tried again',
@@ -304,11 +307,11 @@ export class Announcer {
   }
 
   /** Also sends a change over the direct streams, because gossip may not reach every member yet. */
-  #sayDirectly(): void {
+  #sendDirectly(): void {
     const { direct, log } = this.#deps;
-    const news = encode([{ age: 0, sealed: (this.#own ?? this.#seal()).sealed }]);
+    const body = encode([{ age: 0, sealed: (this.#own ?? this.#sign()).signed }]);
     for (const peer of direct.connected()) {
-      direct.send(peer, SYNC, news).catch((thrown: unknown) => {
+      direct.send(peer, SYNC, body).catch((thrown: unknown) => {
         log.debug({ peer, error: errorText(thrown) }, 'could not tell a member of a change');
       });
     }
@@ -318,28 +321,28 @@ export class Announcer {
    * Signs the next announcement.
    * @param echo the member that should acknowledge it.
    */
-  #seal(echo?: PeerId): Entry {
+  #sign(echo?: PeerId): AnnouncementEntry {
     this.#seq++;
     const { roster, signer } = this.#deps;
     const announcement = { ...this.self(), ...(echo === undefined ? {} : { echo }) };
-    const sealed = sealAnnouncement(roster().clusterId, signer, announcement);
-    this.#own = { announcement, sealed, receivedAt: this.#now() };
+    const signed = signAnnouncement(roster().clusterId, signer, announcement);
+    this.#own = { announcement, signed, receivedAt: this.#now() };
     return this.#own;
   }
 
   /** Sends a member all fresh announcements, starting with this node's own. */
-  async #greet(peer: PeerId, ttlMs?: number): Promise<void> {
+  async #sendAll(peer: PeerId, ttlMs?: number): Promise<void> {
     const { clock, direct, log } = this.#deps;
     const now = clock.now();
-    const own = { age: 0, sealed: (this.#own ?? this.#seal()).sealed };
-    const others = this.#book
+    const own = { age: 0, sealed: (this.#own ?? this.#sign()).signed };
+    const others = this.#table
       .fresh(now)
       .filter((entry) => entry.announcement.peerId !== peer)
-      .map((entry) => ({ age: ageOf(entry, now), sealed: entry.sealed }));
+      .map((entry) => ({ age: ageOf(entry, now), sealed: entry.signed }));
     const all = [own, ...others];
     try {
-      for (let at = 0; at < all.length; at += BATCH) {
-        await direct.send(peer, SYNC, encode(all.slice(at, at + BATCH)), ttlMs);
+      for (let at = 0; at < all.length; at += BATCH_SIZE) {
+        await direct.send(peer, SYNC, encode(all.slice(at, at + BATCH_SIZE)), ttlMs);
       }
     } catch (thrown) {
       // They are sent again when the stream to this member reopens.
@@ -350,9 +353,9 @@ export class Announcer {
   // -- receiving
 
   /** Gossipsub validator: forward an announcement only if its publisher also signed it. */
-  #accept(from: PeerId, body: Uint8Array): boolean {
+  #validate(from: PeerId, body: Uint8Array): boolean {
     try {
-      return openAnnouncement(this.#deps.roster().clusterId, body).peerId === from;
+      return verifyAnnouncement(this.#deps.roster().clusterId, body).peerId === from;
     } catch {
       this.counters.forged++;
       return false;
@@ -364,27 +367,27 @@ export class Announcer {
    * @throws BAD_MESSAGE for a forged one or a flood of duplicates.
    */
   #sync(from: PeerId, body: Uint8Array): void {
-    const most = BATCH * (LIMITS.announcementBytes + 64);
-    let refusal: unknown;
-    for (const { age, sealed } of decode('announcements', syncSchema, body, most)) {
+    const maxBytes = BATCH_SIZE * (LIMITS.announcementBytes + 64);
+    let firstError: unknown;
+    for (const { age, sealed: signed } of decode('announcements', syncSchema, body, maxBytes)) {
       try {
-        this.#hear(sealed, age, from);
+        this.#receive(signed, age, from);
       } catch (thrown) {
         // Keep going: the rest of the batch may be valid.
-        refusal ??= thrown;
+        firstError ??= thrown;
       }
     }
-    if (refusal !== undefined) throw refusal;
-    if ((this.#stale.get(from) ?? 0) < STALE) return;
-    this.#stale.delete(from);
-    throw new BzzzError('BAD_MESSAGE', `${from} sent ${STALE} old announcements in a row`);
+    if (firstError !== undefined) throw firstError;
+    if ((this.#duplicates.get(from) ?? 0) < MAX_DUPLICATES) return;
+    this.#duplicates.delete(from);
+    throw new BzzzError('BAD_MESSAGE', `${from} sent ${MAX_DUPLICATES} old announcements in a row`);
   }
 
   /** Acknowledges a gossiped announcement if its probe names this node. */
-  #answer({ peerId, seq, echo }: Announcement): void {
+  #acknowledge({ peerId, seq, echo }: Announcement): void {
     const { direct, signer, log } = this.#deps;
     if (echo !== signer.peerId || !this.#isMember(peerId)) return;
-    direct.send(peerId, HEARD, encode({ seq }), HEARD_MS).catch((thrown: unknown) => {
+    direct.send(peerId, ACK, encode({ seq }), ACK_TTL_MS).catch((thrown: unknown) => {
       log.debug({ peer: peerId, error: String(thrown) }, 'an announcement was not answered');
     });
   }
@@ -393,50 +396,50 @@ export class Announcer {
    * Verifies an announcement and records it if it is new.
    * @throws BAD_MESSAGE.
    */
-  #hear(sealed: Uint8Array, ageMs: number, from?: PeerId): Announcement {
+  #receive(signed: Uint8Array, ageMs: number, from?: PeerId): Announcement {
     let announcement: Announcement;
     try {
-      announcement = openAnnouncement(this.#deps.roster().clusterId, sealed);
+      announcement = verifyAnnouncement(this.#deps.roster().clusterId, signed);
     } catch (thrown) {
       this.counters.forged++;
       throw thrown;
     }
     const { peerId } = announcement;
     if (peerId === this.#deps.signer.peerId) {
-      this.#mirror(announcement);
+      this.#checkOwnIdentity(announcement);
       return announcement;
     }
     if (!this.#isMember(peerId)) return announcement;
-    const word = { announcement, sealed: new Uint8Array(sealed), ageMs, own: from === peerId };
-    const { isNew, isCopy } = this.#book.take(word, this.#now());
-    if (isCopy) this.#copied(peerId);
+    const received = { announcement, signed: new Uint8Array(signed), ageMs, own: from === peerId };
+    const { isNew, isDuplicate } = this.#table.add(received, this.#now());
+    if (isDuplicate) this.#reportDuplicate(peerId);
     if (!isNew) {
       this.counters.old++;
-      if (from !== undefined) this.#stale.set(from, (this.#stale.get(from) ?? 0) + 1);
+      if (from !== undefined) this.#duplicates.set(from, (this.#duplicates.get(from) ?? 0) + 1);
       return announcement;
     }
-    if (from !== undefined) this.#stale.delete(from);
-    this.#deps.heard(announcement);
+    if (from !== undefined) this.#duplicates.delete(from);
+    this.#deps.onAnnouncement(announcement);
     for (const listener of this.#listeners) listener(announcement);
     return announcement;
   }
 
   /** Inspects an announcement signed with this node's own key, to detect a duplicate process. */
-  #mirror(announcement: Announcement): void {
+  #checkOwnIdentity(announcement: Announcement): void {
     const { boot, run } = this.#options;
-    const former = announcement.boot < boot;
-    if (former || toHex(announcement.run) === toHex(run)) return;
-    this.#copied(announcement.peerId);
+    const isEarlierRun = announcement.boot < boot;
+    if (isEarlierRun || toHex(announcement.run) === toHex(run)) return;
+    this.#reportDuplicate(announcement.peerId);
   }
 
-  #copied(peer: PeerId): void {
+  #reportDuplicate(peer: PeerId): void {
     if (this.#warned.has(peer)) return;
     this.#warned.add(peer);
     this.#deps.log.error(
       { peer, hint: 'stop one of the two hosts for good' },
       'one identity runs twice: its data directory was copied',
     );
-    this.#deps.copied(peer);
+    this.#deps.onDuplicateIdentity(peer);
   }
 
   #isMember(peer: PeerId): boolean {

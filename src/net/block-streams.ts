@@ -10,7 +10,7 @@ import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { BlockNet, BlockStream } from '../dht/blocks/wire.ts';
 import type { DirectHost } from './direct/direct.ts';
-import type { Gate } from './members/gate.ts';
+import type { MemberGate } from './members/gate.ts';
 import { frameStream } from './wire/frames.ts';
 
 export interface BlockStreamsOptions {
@@ -21,7 +21,7 @@ export interface BlockStreamsOptions {
 
 export interface BlockStreamsDeps {
   readonly host: DirectHost;
-  readonly gate: Pick<Gate, 'guard'>;
+  readonly gate: Pick<MemberGate, 'guard'>;
 }
 
 /** Stream limit per connection and direction. The block store's own limit is lower. */

@@ -13,7 +13,7 @@ import type { Cancel, Clock, Direct } from '../base/ports.ts';
 
 /** Clocks may differ by ten minutes, and an invitation lasts an hour by default. */
 const TOLERANCE_MS = 15 * 60_000;
-const EVERY_MS = 60_000;
+const INTERVAL_MS = 60_000;
 const TOPIC = 'clock';
 const BYTES = 8;
 
@@ -23,7 +23,7 @@ const BYTES = 8;
  * @param offsets how far each clock is ahead of this host's, in ms, including 0 for this host.
  * @returns undefined if there is no majority, for example with two clocks that disagree.
  */
-export function commonTime(
+export function majorityOffset(
   offsets: readonly number[],
   toleranceMs = TOLERANCE_MS,
 ): number | undefined {
@@ -34,38 +34,38 @@ export function commonTime(
 }
 
 /** A clock's distance from the majority's time, or 0 if it is within the tolerance. */
-function errorOf(offset: number, common: number | undefined): number {
-  const error = common === undefined ? 0 : offset - common;
+function errorOf(offset: number, majority: number | undefined): number {
+  const error = majority === undefined ? 0 : offset - majority;
   return Math.abs(error) > TOLERANCE_MS ? error : 0;
 }
 
-export interface ClocksDeps {
+export interface ClockSkewDeps {
   readonly direct: Pick<Direct, 'note' | 'onNote' | 'connected' | 'onPeer'>;
   readonly clock: Clock;
 }
 
 /** Tracks the clock offsets of connected members. */
-export class Clocks {
-  readonly #deps: ClocksDeps;
+export class ClockSkew {
+  readonly #deps: ClockSkewDeps;
   /**
    * Each member's wall clock minus this host's monotonic clock. Because the reference is monotonic,
    * correcting this host's wall clock takes effect immediately.
    */
-  readonly #told = new Map<PeerId, number>();
+  readonly #reported = new Map<PeerId, number>();
   #timer: Cancel | undefined;
   #unsubscribe: Cancel | undefined;
 
-  constructor(deps: ClocksDeps) {
+  constructor(deps: ClockSkewDeps) {
     this.#deps = deps;
-    deps.direct.onNote(TOPIC, (from, body) => this.#hear(from, body));
+    deps.direct.onNote(TOPIC, (from, body) => this.#receive(from, body));
   }
 
   start(): void {
     this.#unsubscribe = this.#deps.direct.onPeer((peer, live) => {
-      if (live) this.#tell([peer]);
-      else this.#told.delete(peer);
+      if (live) this.#send([peer]);
+      else this.#reported.delete(peer);
     });
-    this.#tellAll();
+    this.#broadcast();
   }
 
   stop(): void {
@@ -78,20 +78,20 @@ export class Clocks {
    * tolerance or there is no majority.
    */
   ownErrorMs(): number {
-    return errorOf(0, commonTime([0, ...this.offsetsMs().values()]));
+    return errorOf(0, majorityOffset([0, ...this.offsetsMs().values()]));
   }
 
   /** Like {@link ownErrorMs}, for each member that has reported its time. */
   errorsMs(): ReadonlyMap<PeerId, number> {
     const offsets = this.offsetsMs();
-    const common = commonTime([0, ...offsets.values()]);
-    return new Map([...offsets].map(([peer, offset]) => [peer, errorOf(offset, common)]));
+    const majority = majorityOffset([0, ...offsets.values()]);
+    return new Map([...offsets].map(([peer, offset]) => [peer, errorOf(offset, majority)]));
   }
 
   /** If there is no majority: the members whose clocks are far from this host's, with offsets. */
   disputed(): ReadonlyMap<PeerId, number> {
     const offsets = this.offsetsMs();
-    if (commonTime([0, ...offsets.values()]) !== undefined) return new Map();
+    if (majorityOffset([0, ...offsets.values()]) !== undefined) return new Map();
     return new Map([...offsets].filter(([, offset]) => Math.abs(offset) > TOLERANCE_MS));
   }
 
@@ -99,26 +99,26 @@ export class Clocks {
   offsetsMs(): ReadonlyMap<PeerId, number> {
     const { clock } = this.#deps;
     const own = clock.wallMs() - clock.now();
-    return new Map([...this.#told].map(([peer, told]) => [peer, told - own]));
+    return new Map([...this.#reported].map(([peer, reported]) => [peer, reported - own]));
   }
 
-  #tellAll(): void {
-    this.#tell(this.#deps.direct.connected());
-    this.#timer = this.#deps.clock.after(EVERY_MS, () => this.#tellAll());
+  #broadcast(): void {
+    this.#send(this.#deps.direct.connected());
+    this.#timer = this.#deps.clock.after(INTERVAL_MS, () => this.#broadcast());
   }
 
-  #tell(peers: readonly PeerId[]): void {
+  #send(peers: readonly PeerId[]): void {
     const { direct, clock } = this.#deps;
     const body = Buffer.alloc(BYTES);
     body.writeDoubleBE(clock.wallMs());
     for (const peer of peers) direct.note(peer, TOPIC, new Uint8Array(body));
   }
 
-  #hear(from: PeerId, body: Uint8Array): void {
+  #receive(from: PeerId, body: Uint8Array): void {
     const wallMs = body.length === BYTES ? Buffer.from(body).readDoubleBE() : Number.NaN;
     if (!Number.isFinite(wallMs)) {
       throw new BzzzError('BAD_MESSAGE', `${from} sent a time that is none`);
     }
-    this.#told.set(from, wallMs - this.#deps.clock.now());
+    this.#reported.set(from, wallMs - this.#deps.clock.now());
   }
 }

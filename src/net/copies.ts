@@ -9,23 +9,23 @@ import type { Clock, Logger } from '../base/ports.ts';
 /** After this long without a sighting, assume that one of the two processes has stopped. */
 const RECENT_MS = 120_000;
 
-export interface CopiesDeps {
+export interface DuplicateIdentitiesDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
 }
 
 /** Logs and emits an event only once per identity. */
-export class Copies {
-  readonly #deps: CopiesDeps;
+export class DuplicateIdentities {
+  readonly #deps: DuplicateIdentitiesDeps;
   /** Time of the last sighting of each identity. */
   readonly #seen = new Map<PeerId, number>();
 
-  constructor(deps: CopiesDeps) {
+  constructor(deps: DuplicateIdentitiesDeps) {
     this.#deps = deps;
   }
 
-  seen(peerId: PeerId): void {
+  report(peerId: PeerId): void {
     const { clock, log, emit } = this.#deps;
     const isKnown = this.#seen.has(peerId);
     this.#seen.set(peerId, clock.now());

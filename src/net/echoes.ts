@@ -7,13 +7,13 @@
 import type { PeerId } from '../base/brands.ts';
 import type { Clock } from '../base/ports.ts';
 
-export interface EchoesDeps {
+export interface GossipProbeDeps {
   readonly clock: Pick<Clock, 'now' | 'wallMs'>;
   /** The connected members that support probes. */
   readonly candidates: () => readonly PeerId[];
 }
 
-export interface EchoState {
+export interface GossipProbeState {
   /** Round-trip time of the last acknowledged probe in ms; undefined before the first. */
   readonly roundTripMs: number | undefined;
   /** When that acknowledgement arrived, in Unix ms. */
@@ -24,25 +24,30 @@ export interface EchoState {
   readonly missed: number;
 }
 
-interface Question {
+interface Probe {
   readonly peer: PeerId;
   readonly seq: number;
-  readonly askedAt: number;
+  readonly sentAt: number;
 }
 
 /** A probe fails if it is not acknowledged within this time. */
-const ANSWER_MS = 5_000;
+const TIMEOUT_MS = 5_000;
 /** The most entries kept in `silent`. */
-const SILENT = 8;
+const MAX_SILENT = 8;
 
 /** Has at most one probe outstanding. */
-export class Echoes {
-  readonly #deps: EchoesDeps;
-  #open: Question | undefined;
+export class GossipProbe {
+  readonly #deps: GossipProbeDeps;
+  #pending: Probe | undefined;
   #last: PeerId | undefined;
-  #state: EchoState = { roundTripMs: undefined, answeredAt: undefined, silent: [], missed: 0 };
+  #state: GossipProbeState = {
+    roundTripMs: undefined,
+    answeredAt: undefined,
+    silent: [],
+    missed: 0,
+  };
 
-  constructor(deps: EchoesDeps) {
+  constructor(deps: GossipProbeDeps) {
     this.#deps = deps;
   }
 
@@ -50,48 +55,48 @@ export class Echoes {
    * Starts a probe with announcement `seq`.
    * @returns its target; undefined if a probe is outstanding.
    */
-  ask(seq: number): PeerId | undefined {
-    this.#settle();
-    if (this.#open !== undefined) return undefined;
+  begin(seq: number): PeerId | undefined {
+    this.#expire();
+    if (this.#pending !== undefined) return undefined;
     const all = [...this.#deps.candidates()].sort();
     const after = this.#last ?? '';
-    const peer = all.find((one) => one > after) ?? all[0];
+    const peer = all.find((candidate) => candidate > after) ?? all[0];
     if (peer === undefined) return undefined;
     this.#last = peer;
-    this.#open = { peer, seq, askedAt: this.#deps.clock.now() };
+    this.#pending = { peer, seq, sentAt: this.#deps.clock.now() };
     return peer;
   }
 
   /** Records an acknowledgement. Late and unsolicited ones are ignored. */
-  heard(peer: PeerId, seq: number): void {
-    this.#settle();
-    const open = this.#open;
-    if (open?.peer !== peer || open.seq !== seq) return;
+  acknowledge(peer: PeerId, seq: number): void {
+    this.#expire();
+    const pending = this.#pending;
+    if (pending?.peer !== peer || pending.seq !== seq) return;
     const { clock } = this.#deps;
-    this.#open = undefined;
+    this.#pending = undefined;
     this.#state = {
       ...this.#state,
-      roundTripMs: clock.now() - open.askedAt,
+      roundTripMs: clock.now() - pending.sentAt,
       answeredAt: clock.wallMs(),
       silent: [],
     };
   }
 
-  get state(): EchoState {
-    this.#settle();
+  get state(): GossipProbeState {
+    this.#expire();
     // Omit disconnected members, which would otherwise be reported forever.
     const candidates = this.#deps.candidates();
     const silent = this.#state.silent.filter((peer) => candidates.includes(peer));
     return { ...this.#state, silent };
   }
 
-  #settle(): void {
-    const open = this.#open;
-    if (open === undefined || this.#deps.clock.now() - open.askedAt < ANSWER_MS) return;
-    this.#open = undefined;
+  #expire(): void {
+    const pending = this.#pending;
+    if (pending === undefined || this.#deps.clock.now() - pending.sentAt < TIMEOUT_MS) return;
+    this.#pending = undefined;
     // A target that disconnected says nothing about gossip.
-    if (!this.#deps.candidates().includes(open.peer)) return;
-    const silent = [...this.#state.silent, open.peer].slice(-SILENT);
+    if (!this.#deps.candidates().includes(pending.peer)) return;
+    const silent = [...this.#state.silent, pending.peer].slice(-MAX_SILENT);
     this.#state = { ...this.#state, silent, missed: this.#state.missed + 1 };
   }
 }

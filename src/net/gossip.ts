@@ -27,9 +27,9 @@ export interface GossipDeps {
   readonly dispatcher: PeerDispatcher;
   readonly isMember: (peer: PeerId) => boolean;
   /** Disconnects a flooding peer. */
-  readonly cut: (peer: PeerId, reason: string) => void;
+  readonly disconnect: (peer: PeerId, reason: string) => void;
   /** Records an invalid message against the member that published or forwarded it. */
-  readonly refused: (peer: PeerId, reason: BzzzError) => void;
+  readonly onInvalid: (peer: PeerId, reason: BzzzError) => void;
 }
 
 /** Counts of messages that reached no handler. */
@@ -42,13 +42,13 @@ export interface GossipCounters {
 /** Messages and control entries allowed per peer per second. The excess is dropped unverified. */
 const RPC_BUDGET = 1_000;
 /** A peer is disconnected after this many consecutive seconds over budget. */
-const STRIKES = 3;
+const MAX_STRIKES = 3;
 
 /**
  * Private members of gossipsub, which we need in order to allow topics after construction and to
  * count messages before signature verification. The library's version is pinned.
  */
-interface Insides {
+interface GossipInternals {
   readonly streamsOutbound: Map<string, { readonly rawStream: { readonly status: string } }>;
   readonly allowedTopics: Set<string> | null;
   readonly score: {
@@ -77,15 +77,15 @@ export class GossipService implements Gossip {
 
   constructor(deps: GossipDeps) {
     this.#deps = deps;
-    budget(deps, this.counters, (peer, rpc) => {
+    installRateLimit(deps, this.counters, (peer, rpc) => {
       this.#frames.set(peer, deps.clock.now());
       this.#checkTopics(peer as PeerId, rpc);
     });
-    const { score } = insidesOf(deps.pubsub);
+    const { score } = internalsOf(deps.pubsub);
     const reject = score.rejectInvalidMessage.bind(score);
     score.rejectInvalidMessage = (from, topic) => {
       // The forwarder is at fault, because an honest peer verifies before it forwards.
-      this.#refuse(from as PeerId, `gossip without a valid signature: ${topic}`);
+      this.#reject(from as PeerId, `gossip without a valid signature: ${topic}`);
       reject(from, topic);
     };
     deps.pubsub.addEventListener('message', this.#onMessage);
@@ -120,8 +120,8 @@ export class GossipService implements Gossip {
     const name = names.topic(topic);
     if (this.#handlers.has(name)) throw new BzzzError('INTERNAL', `${topic} has a subscriber`);
     this.#handlers.set(name, handler);
-    insidesOf(pubsub).allowedTopics?.add(name);
-    pubsub.topicValidators.set(name, (_source, message) => this.#judge(topic, message, accept));
+    internalsOf(pubsub).allowedTopics?.add(name);
+    pubsub.topicValidators.set(name, (_source, message) => this.#validate(topic, message, accept));
     if (this.#started) pubsub.subscribe(name);
   }
 
@@ -131,7 +131,7 @@ export class GossipService implements Gossip {
   }
 
   /** Drops peers that are no longer members. */
-  forget(isMember: (peer: PeerId) => boolean): void {
+  retain(isMember: (peer: PeerId) => boolean): void {
     for (const peer of this.#frames.keys()) {
       if (!isMember(peer as PeerId)) this.#frames.delete(peer);
     }
@@ -142,7 +142,7 @@ export class GossipService implements Gossip {
    * keep writing to them forever. The member gate's next sweep makes it open new ones.
    */
   dropDeadStreams(): void {
-    const { streamsOutbound } = insidesOf(this.#deps.pubsub);
+    const { streamsOutbound } = internalsOf(this.#deps.pubsub);
     for (const [peer, { rawStream }] of streamsOutbound) {
       if (rawStream.status !== 'open') streamsOutbound.delete(peer);
     }
@@ -150,21 +150,21 @@ export class GossipService implements Gossip {
 
   /** Counts a message on an unsubscribed topic as a violation. Gossipsub only ignores it. */
   #checkTopics(peer: PeerId, { messages }: Rpc): void {
-    const { allowedTopics } = insidesOf(this.#deps.pubsub);
+    const { allowedTopics } = internalsOf(this.#deps.pubsub);
     const foreign = messages.find(({ topic }) => allowedTopics?.has(topic) === false);
-    if (foreign !== undefined) this.#refuse(peer, `gossip of no topic here: ${foreign.topic}`);
+    if (foreign !== undefined) this.#reject(peer, `gossip of no topic here: ${foreign.topic}`);
   }
 
-  #refuse(peer: PeerId, reason: string): void {
+  #reject(peer: PeerId, reason: string): void {
     this.counters.rejected++;
     this.#deps.log.warn(
       { peer, reason: reason.slice(0, 200) },
       'a message that another host passed on is not valid, and is dropped',
     );
-    this.#deps.refused(peer, new BzzzError('BAD_MESSAGE', reason.slice(0, 200)));
+    this.#deps.onInvalid(peer, new BzzzError('BAD_MESSAGE', reason.slice(0, 200)));
   }
 
-  #judge(topic: Topic, message: Message, accept: (from: PeerId, body: Uint8Array) => boolean) {
+  #validate(topic: Topic, message: Message, accept: (from: PeerId, body: Uint8Array) => boolean) {
     if (message.type !== 'signed' || message.data.length > LIMITS.gossipBytes) {
       this.counters.rejected++;
       return TopicValidatorResult.Reject;
@@ -186,7 +186,7 @@ export class GossipService implements Gossip {
       if (!isBadMessage(thrown)) throw thrown;
     }
     // Blame the author: forwarders on another release may have accepted it in good faith.
-    this.#refuse(from, `gossip of wrong form: ${message.topic}`);
+    this.#reject(from, `gossip of wrong form: ${message.topic}`);
     return TopicValidatorResult.Reject;
   }
 
@@ -207,20 +207,20 @@ export class GossipService implements Gossip {
 
 const authorOf = (message: SignedMessage): PeerId => message.from.toString() as PeerId;
 
-function insidesOf(pubsub: GossipSub): Insides {
-  return pubsub as unknown as Insides;
+function internalsOf(pubsub: GossipSub): GossipInternals {
+  return pubsub as unknown as GossipInternals;
 }
 
 /** Wraps gossipsub's RPC handler with a per-peer rate limit that applies before verification. */
-function budget(
+function installRateLimit(
   deps: GossipDeps,
   counters: GossipCounters,
   arrived: (peer: string, rpc: Rpc) => void,
 ): void {
-  const insides = insidesOf(deps.pubsub);
-  const process = insides.handleReceivedRpc.bind(deps.pubsub);
+  const internals = internalsOf(deps.pubsub);
+  const process = internals.handleReceivedRpc.bind(deps.pubsub);
   const windows = new Map<string, { second: number; spent: number; strikes: number }>();
-  insides.handleReceivedRpc = async (from, rpc) => {
+  internals.handleReceivedRpc = async (from, rpc) => {
     const peer = from.toString();
     arrived(peer, rpc);
     const second = Math.floor(deps.clock.now() / 1_000);
@@ -232,8 +232,8 @@ function budget(
     window.spent += weight(rpc);
     if (window.spent <= RPC_BUDGET) return process(from, rpc);
     counters.flooded++;
-    insides.score.addPenalty(peer, 1, 'flood');
-    if (window.strikes >= STRIKES) deps.cut(peer as PeerId, 'gossip flood');
+    internals.score.addPenalty(peer, 1, 'flood');
+    if (window.strikes >= MAX_STRIKES) deps.disconnect(peer as PeerId, 'gossip flood');
     return undefined;
   };
 }

@@ -32,18 +32,18 @@ import { LIMITS } from '../base/limits.ts';
 import type { Logger } from '../base/ports.ts';
 import { systemReason } from '../base/system-reason.ts';
 import { chanceOf, systemClock, systemRandom } from '../system/system.ts';
-import { MdnsService, type Whereabouts } from './mdns/mdns.ts';
+import { MdnsService, type MemberConnectivity } from './mdns/mdns.ts';
 import { ConnectionLimit, hostOf } from './members/connection-limit.ts';
-import type { Gate } from './members/gate.ts';
+import type { MemberGate } from './members/gate.ts';
 import { normalise } from './peering/address-book.ts';
 import { isLoopback } from './peering/dial-order.ts';
-import { PATIENCE_MS } from './peering/peering-core.ts';
+import { DIAL_TIMEOUT_MS } from './peering/peering-core.ts';
 import { PingService } from './ping.ts';
 import { relayTransport } from './relay.ts';
-import { sharedPort, type Visitors } from './shared-port.ts';
-import { overGatheredWrites } from './wire/gathered-writes.ts';
+import { type HttpHandler, sharedPort } from './shared-port.ts';
+import { withWriteCoalescing } from './wire/gathered-writes.ts';
 import type { ProtocolNames } from './wire/protocols.ts';
-import { ReusedStreams, type StreamOpener } from './wire/reused-streams.ts';
+import { type StreamOpener, StreamPool } from './wire/reused-streams.ts';
 import { sendFewerWindowUpdates } from './wire/window-updates.ts';
 
 /** `listen` and `announce` are multiaddrs without a peer id. An empty `announce` means all. */
@@ -58,7 +58,7 @@ export interface HostOptions {
 }
 
 export interface HostDeps {
-  readonly gate: Gate;
+  readonly gate: MemberGate;
   readonly log: Logger;
   /** The DHT's protocol id, validators and timeouts. */
   readonly kad: KadDHTInit;
@@ -68,13 +68,13 @@ export interface HostDeps {
    */
   readonly datastore: NonNullable<Libp2pOptions['datastore']>;
   /** Called whenever mDNS or the DHT reports a peer. */
-  readonly sighted: (source: 'mdns' | 'dht', peer: PeerId, addrs: readonly string[]) => void;
+  readonly onPeerFound: (source: 'mdns' | 'dht', peer: PeerId, addrs: readonly string[]) => void;
   /** Tells mDNS which members to query for, and which to list as known answers. */
-  readonly whereabouts: () => Whereabouts;
+  readonly connectivity: () => MemberConnectivity;
   /** Whether peering is dialling this peer. The connection gater denies all other dials. */
   readonly mayDial: (peer: PeerId) => boolean;
   /** Receives HTTP and TLS connections if the control API shares the libp2p port. */
-  readonly visitors?: Visitors | undefined;
+  readonly onHttp?: HttpHandler | undefined;
 }
 
 interface HostServices extends Record<string, unknown> {
@@ -90,20 +90,20 @@ const GOSSIP_RPC_BYTES = 4 * LIMITS.gossipBytes;
 const GOSSIP_LIST = 512;
 
 /** Headroom above `maxConnections` for non-members, duplicates and closing connections. */
-const SPARE = 4 * LIMITS.nonMembers;
+const CONNECTION_HEADROOM = 4 * LIMITS.nonMembers;
 
 /** A connection gater that limits connections still in the handshake, evicting the oldest. */
-function limitUnidentified(): ConnectionGater {
-  const places = new ConnectionLimit<MultiaddrConnection>(LIMITS.nonMembers);
+function limitHandshakes(): ConnectionGater {
+  const limit = new ConnectionLimit<MultiaddrConnection>(LIMITS.nonMembers);
   return {
     denyInboundConnection(connection) {
-      connection.addEventListener('close', () => places.leave(connection));
-      const oldest = places.take(connection, hostOf(connection));
+      connection.addEventListener('close', () => limit.remove(connection));
+      const oldest = limit.add(connection, hostOf(connection));
       oldest?.abort(new BzzzError('BUSY', 'too many connections without a greeting'));
       return false;
     },
     denyInboundUpgradedConnection(_peer, connection) {
-      places.leave(connection);
+      limit.remove(connection);
       return false;
     },
   };
@@ -121,29 +121,31 @@ export async function createHost(options: HostOptions, deps: HostDeps): Promise<
       listen: [...options.listen],
       announce: [...options.announce],
       announceFilter: (checked) =>
-        announced(options.announce.length > 0 ? checked : listenedOn(listeners, checked)),
+        withoutLoopback(
+          options.announce.length > 0 ? checked : withListenAddresses(listeners, checked),
+        ),
     },
     transports: [
-      deps.visitors === undefined ? tcp() : sharedPort(tcp(), deps.visitors),
+      deps.onHttp === undefined ? tcp() : sharedPort(tcp(), deps.onHttp),
       relayTransport(options.names.relay, deps),
     ],
     streamMuxers: [yamux()],
-    connectionEncrypters: [overGatheredWrites(noise())],
-    connectionGater: { denyDialPeer: (peer) => !deps.mayDial(idOf(peer)), ...limitUnidentified() },
+    connectionEncrypters: [withWriteCoalescing(noise())],
+    connectionGater: { denyDialPeer: (peer) => !deps.mayDial(idOf(peer)), ...limitHandshakes() },
     // By default an address expires an hour after it was first seen, even for a connected peer, and
     // the DHT then omits it from responses.
     peerStore: { maxAddressAge: Number.POSITIVE_INFINITY },
     connectionManager: {
       // Keep these high, because libp2p's own limits would reject members too.
-      maxConnections: options.maxConnections + SPARE,
+      maxConnections: options.maxConnections + CONNECTION_HEADROOM,
       inboundConnectionThreshold: 100,
-      maxIncomingPendingConnections: SPARE,
+      maxIncomingPendingConnections: CONNECTION_HEADROOM,
       // These are upper bounds. Peering sets a shorter timeout on each dial.
-      dialTimeout: PATIENCE_MS.longest,
-      addressDialTimeout: PATIENCE_MS.longest,
+      dialTimeout: DIAL_TIMEOUT_MS.longest,
+      addressDialTimeout: DIAL_TIMEOUT_MS.longest,
       // Only peering decides when to redial.
       reconnectRetries: 0,
-      inboundUpgradeTimeout: PATIENCE_MS.longest,
+      inboundUpgradeTimeout: DIAL_TIMEOUT_MS.longest,
       outboundStreamProtocolNegotiationTimeout: 3_000,
       inboundStreamProtocolNegotiationTimeout: 3_000,
     },
@@ -165,7 +167,7 @@ export async function startHost(host: Host, listen: readonly string[]): Promise<
     await host.start();
   } catch (cause) {
     throw new BzzzError('BAD_CONFIG', `cannot listen on ${listen.join(', ')}`, {
-      why: reasonsOf(cause instanceof Error ? cause.message : String(cause)),
+      why: listenErrorsOf(cause instanceof Error ? cause.message : String(cause)),
       hint: 'set BZZZ_LISTEN to an address that `ip addr` lists, with a free port',
       cause,
     });
@@ -177,7 +179,7 @@ export async function startHost(host: Host, listen: readonly string[]): Promise<
  * traces and advice about libp2p's own options. A relevant line looks like `/ip4/10.0.0.1/tcp/4750:
  * Error: listen EADDRINUSE: address already in use`.
  */
-function reasonsOf(message: string): string {
+function listenErrorsOf(message: string): string {
   const lines = message.matchAll(/^ *(\/\S+): (?:\w*Error: )?(?:listen (E[A-Z]+): )?(.+)$/gm);
   const reasons = [...lines].map(([, address, code = '', reason]) => {
     return `${address}: ${systemReason(Object.assign(new Error(), { code })) ?? reason}`;
@@ -201,11 +203,11 @@ function services(options: HostOptions, deps: HostDeps): Factories {
       const events = dht as unknown as TypedEventTarget<PeerDiscoveryEvents>;
       events.addEventListener('peer', (event) => {
         const { id, multiaddrs } = event.detail;
-        deps.sighted('dht', idOf(id), multiaddrs.map(String));
+        deps.onPeerFound('dht', idOf(id), multiaddrs.map(String));
       });
       return dht;
     },
-    pubsub: (components) => ownWire(pubsub(gate.components(components)), names.gossip),
+    pubsub: (components) => withProtocolId(pubsub(gate.components(components)), names.gossip),
   };
   if (options.mdns) factories.mdns = (components) => mdns(names.mdns, components, deps);
   return factories;
@@ -218,10 +220,10 @@ function mdns(service: string, components: Components, deps: HostDeps): MdnsServ
     {
       clock: systemClock,
       log: deps.log,
-      members: deps.whereabouts,
-      chance: chanceOf(systemRandom),
+      members: deps.connectivity,
+      jitter: chanceOf(systemRandom),
       addrs: () => addressManager.getAddresses().flatMap((addr) => normalise(String(addr)) ?? []),
-      seen: (peer, addrs) => deps.sighted('mdns', peer, addrs),
+      onPeerFound: (peer, addrs) => deps.onPeerFound('mdns', peer, addrs),
     },
   );
   events.addEventListener('peer:connect', () => found.membersChanged());
@@ -252,7 +254,7 @@ const pubsub = gossipsub({
 });
 
 /** Replaces gossipsub's protocol ids with a cluster-specific one. It has no option for this. */
-function ownWire(service: GossipSub, protocol: string): GossipSub {
+function withProtocolId(service: GossipSub, protocol: string): GossipSub {
   Reflect.set(service, 'protocols', [protocol]);
   return service;
 }
@@ -263,9 +265,9 @@ function ownWire(service: GossipSub, protocol: string): GossipSub {
  */
 function membersOnly<M extends { getConnections(peer: LibPeerId): unknown[] }>(
   manager: M,
-  gate: Gate,
+  gate: MemberGate,
 ): M {
-  const streams = new ReusedStreams(systemClock);
+  const streams = new StreamPool(systemClock);
   const openStream = async (peer: LibPeerId, protocol: string, options?: object) => {
     const connections = manager.getConnections(peer) as OpenConnection[];
     const open = connections.find((c) => c.status === 'open');
@@ -293,14 +295,17 @@ const idOf = (peer: LibPeerId): PeerId => peer.toString() as PeerId;
  * Adds the listen addresses that libp2p withholds. It announces a public address only after an
  * internet host has confirmed it, which never happens on a LAN that uses public addresses.
  */
-function listenedOn(listeners: ReadonlySet<Listener>, checked: readonly Multiaddr[]): Multiaddr[] {
+function withListenAddresses(
+  listeners: ReadonlySet<Listener>,
+  checked: readonly Multiaddr[],
+): Multiaddr[] {
   const known = new Set(checked.map((addr) => addr.decapsulateCode(CODE_P2P).toString()));
   const others = [...listeners].flatMap((listener) => listener.getAddrs());
   return [...checked, ...others.filter((addr) => !known.has(addr.toString()))];
 }
 
 /** Omits loopback addresses, unless the node has no others, as in tests and the demo. */
-function announced(addrs: Multiaddr[]): Multiaddr[] {
+function withoutLoopback(addrs: Multiaddr[]): Multiaddr[] {
   const outside = addrs.filter((addr) => !isLoopback(addr.toString()));
   return (outside.length > 0 ? outside : addrs).slice(0, LIMITS.addressesPerPeer);
 }

@@ -15,17 +15,17 @@ import type { Clock, Direct, Logger } from '../base/ports.ts';
 import type { TagSupport } from '../base/tags.ts';
 import { majority } from '../roster/entry.ts';
 import type { RosterView } from '../roster/types.ts';
-import { ageOf, type Entry, openAnnouncement } from './announcement.ts';
+import { type AnnouncementEntry, ageOf, verifyAnnouncement } from './announcement.ts';
 import type { Announcer } from './announcer.ts';
 
 /** The request names a member, and the response has the latest known announcement of it. */
 const TOPIC = 'announce/ask';
 /** How many other members to ask, in addition to the member itself. */
-const WITNESSES = 3;
-const ASK_MS = 1_000;
+const FANOUT = 3;
+const TIMEOUT_MS = 1_000;
 
-export const questionSchema = wireObject({ v: z.literal(1), peer: field.peerId });
-export const answerSchema = wireObject({
+export const requestSchema = wireObject({ v: z.literal(1), peer: field.peerId });
+export const responseSchema = wireObject({
   v: z.literal(1),
   heard: wireObject({
     age: field.uint,
@@ -34,10 +34,10 @@ export const answerSchema = wireObject({
 });
 
 /** The latest announcement found. */
-export interface LastWord {
-  readonly entry: Entry;
+export interface LookupResult {
+  readonly entry: AnnouncementEntry;
   /** Whether it has expired, so that the member counts as offline. */
-  readonly isOld: boolean;
+  readonly isExpired: boolean;
   /** The host that supplied it: this one, the member itself or a third member. */
   readonly holder: PeerId;
 }
@@ -49,9 +49,9 @@ export interface LastWord {
  * - `fresh`: also ask peers, unless the cached announcement is fresh.
  * - `quorum`: always ask, and fail unless the member itself or a majority of members responds.
  */
-export type Search = 'here' | 'anywhere' | 'heard';
+export type LookupLevel = 'local' | 'fresh' | 'quorum';
 
-export interface LastWordsDeps {
+export interface AnnouncementLookupDeps {
   readonly announcer: Pick<Announcer, 'entry'>;
   readonly direct: Pick<Direct, 'handle' | 'request' | 'connected'>;
   readonly tags: Pick<TagSupport, 'supports'>;
@@ -62,82 +62,93 @@ export interface LastWordsDeps {
 }
 
 /** The constructor registers the request handler. */
-export class LastWords {
-  readonly #deps: LastWordsDeps;
+export class AnnouncementLookup {
+  readonly #deps: AnnouncementLookupDeps;
 
-  constructor(deps: LastWordsDeps) {
+  constructor(deps: AnnouncementLookupDeps) {
     this.#deps = deps;
     deps.direct.handle(TOPIC, async (_from, body) => {
-      const { peer } = decode('question about a member', questionSchema, body, 256);
+      const { peer } = decode('question about a member', requestSchema, body, 256);
       const entry = this.#isMember(peer) ? deps.announcer.entry(peer) : undefined;
-      const heard = entry && { age: ageOf(entry, deps.clock.now()), sealed: entry.sealed };
+      const heard = entry && { age: ageOf(entry, deps.clock.now()), sealed: entry.signed };
       return encode({ v: 1, heard: heard ?? null });
     });
   }
 
   /** The cached announcements of all members, including this host. */
-  known(): readonly LastWord[] {
-    return [...this.#deps.roster().members.keys()].flatMap((peer) => this.#here(peer) ?? []);
+  known(): readonly LookupResult[] {
+    return [...this.#deps.roster().members.keys()].flatMap((peer) => this.#cached(peer) ?? []);
   }
 
   /** @throws NO_QUORUM at level `quorum` if too few members respond. */
-  async find(peer: PeerId, where: Search): Promise<LastWord | undefined> {
-    const here = this.#here(peer);
-    if (where === 'here' || peer === this.#deps.self) return here;
-    if (where === 'anywhere' && here?.isOld === false) return here;
-    const asked = this.#witnesses(peer, where);
-    const answers = await Promise.all(asked.map((holder) => this.#ask(holder, peer)));
-    const heard = answers.filter((one) => one !== undefined);
-    const need = majority(this.#deps.roster().members.size) - 1;
-    if (where === 'heard' && heard.length < need && !heard.some(({ holder }) => holder === peer)) {
+  async find(peer: PeerId, level: LookupLevel): Promise<LookupResult | undefined> {
+    const cached = this.#cached(peer);
+    if (level === 'local' || peer === this.#deps.self) return cached;
+    if (level === 'fresh' && cached?.isExpired === false) return cached;
+    const asked = this.#peersToAsk(peer, level);
+    const responses = await Promise.all(asked.map((holder) => this.#request(holder, peer)));
+    const heard = responses.filter((one) => one !== undefined);
+    const needed = majority(this.#deps.roster().members.size) - 1;
+    if (
+      level === 'quorum' &&
+      heard.length < needed &&
+      !heard.some(({ holder }) => holder === peer)
+    ) {
       throw new BzzzError('NO_QUORUM', 'too few members answered');
     }
-    const all = [...(here === undefined ? [] : [here]), ...heard.flatMap(({ word }) => word ?? [])];
-    return all.reduce<LastWord | undefined>((a, b) => (a && !isLater(b, a) ? a : b), undefined);
+    const all = [
+      ...(cached === undefined ? [] : [cached]),
+      ...heard.flatMap(({ result }) => result ?? []),
+    ];
+    return all.reduce<LookupResult | undefined>((a, b) => (a && !isLater(b, a) ? a : b), undefined);
   }
 
-  #here(peer: PeerId): LastWord | undefined {
+  #cached(peer: PeerId): LookupResult | undefined {
     const { announcer, self } = this.#deps;
     const entry = announcer.entry(peer);
     if (entry === undefined) return undefined;
-    return peer === self ? { entry, isOld: false, holder: self } : this.#word(entry, self);
+    return peer === self ? { entry, isExpired: false, holder: self } : this.#toResult(entry, self);
   }
 
-  #word(entry: Entry, holder: PeerId): LastWord {
-    return { entry, holder, isOld: ageOf(entry, this.#deps.clock.now()) >= LIMITS.announceAgeMs };
+  #toResult(entry: AnnouncementEntry, holder: PeerId): LookupResult {
+    return {
+      entry,
+      holder,
+      isExpired: ageOf(entry, this.#deps.clock.now()) >= LIMITS.announceAgeMs,
+    };
   }
 
   /** The members to ask, starting with the member itself. */
-  #witnesses(peer: PeerId, where: Search): readonly PeerId[] {
+  #peersToAsk(peer: PeerId, level: LookupLevel): readonly PeerId[] {
     const { direct, tags, roster } = this.#deps;
-    const able = direct
+    const capable = direct
       .connected()
       .filter((one) => this.#isMember(one) && tags.supports(one, 'registry/1'));
-    const others = able.filter((one) => one !== peer);
-    const count = where === 'heard' ? majority(roster().members.size) : WITNESSES;
-    return [...able.filter((one) => one === peer), ...others.slice(0, count)];
+    const others = capable.filter((one) => one !== peer);
+    const count = level === 'quorum' ? majority(roster().members.size) : FANOUT;
+    return [...capable.filter((one) => one === peer), ...others.slice(0, count)];
   }
 
   /**
    * Returns undefined if `holder` does not respond, or sends an invalid or unrelated announcement.
    */
-  async #ask(
+  async #request(
     holder: PeerId,
     peer: PeerId,
-  ): Promise<{ readonly holder: PeerId; readonly word: LastWord | undefined } | undefined> {
+  ): Promise<{ readonly holder: PeerId; readonly result: LookupResult | undefined } | undefined> {
     const { direct, roster, clock, log } = this.#deps;
     try {
-      const body = await direct.request(holder, TOPIC, encode({ v: 1, peer }), ASK_MS);
-      const most = LIMITS.announcementBytes + 256;
-      const { heard } = decode('answer about a member', answerSchema, body, most);
-      if (heard === null) return { holder, word: undefined };
-      const announcement = openAnnouncement(roster().clusterId, heard.sealed);
+      const body = await direct.request(holder, TOPIC, encode({ v: 1, peer }), TIMEOUT_MS);
+      const maxBytes = LIMITS.announcementBytes + 256;
+      const { heard } = decode('answer about a member', responseSchema, body, maxBytes);
+      if (heard === null) return { holder, result: undefined };
+      const announcement = verifyAnnouncement(roster().clusterId, heard.sealed);
       if (announcement.peerId !== peer) {
         throw new BzzzError('BAD_MESSAGE', `${holder} was asked about another member`);
       }
       const receivedAt = clock.now() - heard.age;
-      const entry = { announcement, sealed: new Uint8Array(heard.sealed), receivedAt };
-      return { holder, word: this.#word(entry, holder) };
+      const entry = { announcement, signed: new Uint8Array(heard.sealed), receivedAt };
+      return { holder, result: this.#toResult(entry, holder) };
     } catch (thrown) {
       log.debug(
         { peer: holder, error: errorText(thrown) },
@@ -155,7 +166,7 @@ export class LastWords {
 /**
  * Compares the signed counters, so that a peer cannot pass off an old announcement as the latest.
  */
-function isLater({ entry: a }: LastWord, { entry: b }: LastWord): boolean {
+function isLater({ entry: a }: LookupResult, { entry: b }: LookupResult): boolean {
   const [one, other] = [a.announcement, b.announcement];
   return (one.boot - other.boot || one.seq - other.seq) > 0;
 }

@@ -27,9 +27,9 @@ export interface NetworkOptions {
   readonly maxConnections: number;
   readonly mdns: boolean;
   /** The configured bootstrap peers. */
-  readonly entrances: readonly Entrance[];
+  readonly bootstrapPeers: readonly Entrance[];
   /** DNS names whose SRV records list more bootstrap peers. */
-  readonly services?: readonly string[];
+  readonly srvNames?: readonly string[];
   readonly discoveryRefreshMs: number;
   /** @default hybrid */
   readonly discoveryBackend?: Backend;
@@ -42,8 +42,8 @@ export interface NetworkOptions {
   readonly invitation: Invitation | undefined;
   /** Shorter timeouts and lower limits, for tests. */
   readonly timing?: {
-    readonly strangerMs?: number;
-    readonly strangers?: number;
+    readonly nonMemberMs?: number;
+    readonly maxNonMembers?: number;
     readonly helloMs?: number;
     readonly frameMs?: number;
   };
@@ -65,11 +65,11 @@ export interface NetworkDeps {
   /** The configuration of kad-dht. `datastore` holds its records. */
   readonly kad: HostDeps['kad'];
   readonly datastore: HostDeps['datastore'];
-  readonly visitors?: HostDeps['visitors'];
+  readonly onHttp?: HostDeps['onHttp'];
   /** Emits a node event, such as `peer.connected`, `identity.copied` or `join.refused`. */
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
   /** Defaults to `node:dns`. */
   readonly resolveSrv?: ResolveSrv;
   /** Called when this node's request to join is permanently refused. */
-  readonly joinRefused: (reason: BzzzError) => void;
+  readonly onJoinRefused: (reason: BzzzError) => void;
 }

@@ -17,85 +17,86 @@ import { PeerDispatcher } from '../system/limits/peer-dispatcher.ts';
 import { chanceOf } from '../system/system.ts';
 import type { Announcement } from './announcement.ts';
 import { Announcer } from './announcer.ts';
-import { Clocks } from './clocks.ts';
-import { Copies } from './copies.ts';
+import { ClockSkew } from './clocks.ts';
+import { DuplicateIdentities } from './copies.ts';
 import { DirectService } from './direct/direct.ts';
 import { GossipService } from './gossip.ts';
 import { createHost, type Host, startHost } from './host.ts';
-import { LastWords } from './last-words.ts';
-import type { Whereabouts } from './mdns/mdns.ts';
+import { AnnouncementLookup } from './last-words.ts';
+import type { MemberConnectivity } from './mdns/mdns.ts';
 import { Admission } from './members/admission.ts';
-import { Gate } from './members/gate.ts';
+import { MemberGate } from './members/gate.ts';
 import { Joining } from './members/joining.ts';
 import { MemberNames } from './members/names.ts';
-import { Offences } from './members/offences.ts';
+import { ProtocolViolations } from './members/offences.ts';
 import { joinPort, rosterPort } from './members/ports.ts';
 import type { NetworkDeps, NetworkOptions } from './network-ports.ts';
 import { isOwnAddress, ownAddresses, ownResources } from './own-host.ts';
 import { type PeerStatus, statusOf } from './peer-status.ts';
 import { normalise } from './peering/address-book.ts';
 import { Discovery } from './peering/discovery.ts';
-import { finderOf, tableOf } from './peering/finder.ts';
+import { finderOf, routingTableOf } from './peering/finder.ts';
 import { Peering } from './peering/peering.ts';
 import { Presence } from './presence.ts';
-import { Pulse } from './pulse.ts';
-import { detoursTo } from './relay.ts';
+import { ConnectionMonitor } from './pulse.ts';
+import { relayAddressesOf } from './relay.ts';
 import { protocolNames } from './wire/protocols.ts';
 import { UnreadStreams } from './wire/unread-streams.ts';
 
 /** How often broken gossip and DHT streams are replaced. */
 const SWEEP_MS = 2_000;
 /** Delay before a removed member's streams are closed, so that it still gets its last response. */
-const FAREWELL_MS = 300;
+const REMOVAL_GRACE_MS = 300;
 /** `deadMs` is long enough for a busy host, and short enough to notice an unplugged one. */
-const PULSE = { everyMs: 1_000, deadMs: 5_000, mutedMs: 10_000, measureMs: 10_000 };
+const MONITOR_OPTIONS = { everyMs: 1_000, deadMs: 5_000, noStreamMs: 10_000, measureMs: 10_000 };
 
 export class Network implements Service {
   readonly name = 'network';
   readonly host: Host;
-  readonly gate: Gate;
+  readonly gate: MemberGate;
   readonly admission: Admission;
   readonly direct: DirectService;
   readonly gossip: GossipService;
   readonly announcer: Announcer;
-  readonly lastWords: LastWords;
+  readonly announcementLookup: AnnouncementLookup;
   readonly presence: Presence;
   readonly discovery: Discovery;
   readonly peering: Peering;
   /** The protocol features that each member supports. */
   readonly tags: TagSupport;
-  readonly offences: Offences;
+  readonly violations: ProtocolViolations;
   readonly names: MemberNames;
-  readonly clocks: Clocks;
-  readonly copies: Copies;
+  readonly clockSkew: ClockSkew;
+  readonly duplicateIdentities: DuplicateIdentities;
   /** Handles requests to join and leave the cluster. */
   readonly petitions: Petitions;
   readonly #joining: Joining;
   readonly #services: Services;
   readonly #unread: UnreadStreams;
-  readonly #pulse: Pulse;
+  readonly #monitor: ConnectionMonitor;
   readonly #options: NetworkOptions;
   readonly #deps: NetworkDeps;
   #unsubscribe: (() => void)[] = [];
   #closing: Cancel | undefined;
 
-  private constructor(host: Host, gate: Gate, options: NetworkOptions, deps: NetworkDeps) {
+  private constructor(host: Host, gate: MemberGate, options: NetworkOptions, deps: NetworkDeps) {
     const { roster, signer, clock, random, log } = deps;
     const names = protocolNames(roster.view.tag);
     const self = signer.peerId;
-    const chance = chanceOf(random);
+    const jitter = chanceOf(random);
     this.#options = options;
     this.#deps = deps;
-    this.offences = new Offences({
+    this.violations = new ProtocolViolations({
       clock,
       reset: (peer, reason) => this.direct.reset(peer, reason),
-      cut: (peer, reason) => this.admission.cut(peer, reason),
+      disconnect: (peer, reason) => this.admission.disconnect(peer, reason),
     });
     this.host = host;
     this.gate = gate;
-    const cut = (peer: PeerId, reason: string): void => this.admission.cut(peer, reason);
+    const disconnect = (peer: PeerId, reason: string): void =>
+      this.admission.disconnect(peer, reason);
     const isMember = (peer: PeerId): boolean => this.#isMember(peer);
-    this.copies = new Copies(deps);
+    this.duplicateIdentities = new DuplicateIdentities(deps);
     const dispatcher = new PeerDispatcher({ clock, log });
 
     this.direct = new DirectService(
@@ -111,13 +112,13 @@ export class Network implements Service {
         clock,
         log,
         isMember,
-        offences: this.offences,
+        violations: this.violations,
         dispatcher,
-        anomaly: (peer) => this.copies.seen(peer),
+        anomaly: (peer) => this.duplicateIdentities.report(peer),
       },
     );
     this.presence = new Presence(this.direct, clock);
-    this.clocks = new Clocks({ direct: this.direct, clock });
+    this.clockSkew = new ClockSkew({ direct: this.direct, clock });
     this.names = new MemberNames({
       self,
       ownName: options.name,
@@ -126,12 +127,12 @@ export class Network implements Service {
       clock,
       log,
     });
-    this.#pulse = new Pulse(PULSE, {
+    this.#monitor = new ConnectionMonitor(MONITOR_OPTIONS, {
       direct: this.direct,
       clock,
       log,
-      linked: () => this.#linked(),
-      cut: (peer, reason) => {
+      connectedMembers: () => this.#connectedMembers(),
+      disconnect: (peer, reason) => {
         for (const connection of host.getConnections(peerIdFromString(peer))) {
           connection.abort(reason);
         }
@@ -141,8 +142,8 @@ export class Network implements Service {
       ...deps,
       logger: log,
       ...deps.election,
-      forward: (to, petition) => this.#ask(to, PETITION_TOPIC, petition),
-      askIssuer: (issuer, query) => this.#ask(issuer, INVITATION_TOPIC, query),
+      forward: (to, petition) => this.#request(to, PETITION_TOPIC, petition),
+      askIssuer: (issuer, query) => this.#request(issuer, INVITATION_TOPIC, query),
     });
     this.direct.handle(PETITION_TOPIC, (from, bytes) => this.petitions.serveForwarded(bytes, from));
     this.direct.handle(INVITATION_TOPIC, (from, query) => this.petitions.serveQuery(query, from));
@@ -158,7 +159,7 @@ export class Network implements Service {
         host,
         clock,
         log,
-        chance,
+        jitter,
         isMember,
         serveJoin: port.serveJoin,
         // A host that was removed while offline still believes that it is a member, until it has
@@ -168,7 +169,7 @@ export class Network implements Service {
             ? undefined
             : joinPort(roster, options.invitation, signer, options.name),
         isAdmitted: () => isMember(self) && roster.checkpointReached,
-        refused: (reason) => this.#refused(reason),
+        onRefused: (reason) => this.#onJoinRefused(reason),
       },
     );
     this.gossip = new GossipService({
@@ -178,8 +179,8 @@ export class Network implements Service {
       clock,
       log,
       isMember,
-      cut,
-      refused: (peer, reason) => this.offences.refused(peer, reason),
+      disconnect,
+      onInvalid: (peer, reason) => this.violations.recordInvalid(peer, reason),
     });
     this.#unread = new UnreadStreams({
       host,
@@ -203,32 +204,32 @@ export class Network implements Service {
         isConnected: (peer) => this.peering.isConnected(peer),
         finder: finderOf(host.services.dht),
         store: deps.store,
-        found: (peer, fresh) => this.peering.hint(peer, fresh),
+        onPeerFound: (peer, fresh) => this.peering.hint(peer, fresh),
         changed: (change) => deps.emit(`backend.${change}`, { component: 'discovery' }),
       },
     );
     this.peering = new Peering(
-      { self, entrances: entrancesOf(options) },
+      { self, bootstrapPeers: bootstrapPeersOf(options) },
       {
         host,
         clock,
         log,
-        chance,
+        jitter,
         roster: () => roster.view,
-        isJoining: () => this.#joining.isAsking,
-        addrs: (peer) => this.discovery.book.choice(peer),
-        detours: (peer) => detoursTo(peer, this.#linked(), this),
+        isJoining: () => this.#joining.isJoining,
+        addrs: (peer) => this.discovery.addressBook.byTrust(peer),
+        relayAddresses: (peer) => relayAddressesOf(peer, this.#connectedMembers(), this),
         isOwn: (addr) => isOwnAddress(host, options.listen, addr),
-        entered: (peer, addr) => this.discovery.sighted('bootstrap', peer, [addr]),
-        evict: (peer) => tableOf(host.services.dht).remove(peer),
+        onBootstrapPeer: (peer, addr) => this.discovery.record('bootstrap', peer, [addr]),
+        evict: (peer) => routingTableOf(host.services.dht).remove(peer),
       },
     );
-    this.#services = new Services(options.services ?? [], {
+    this.#services = new Services(options.srvNames ?? [], {
       clock,
       log,
       resolve: deps.resolveSrv,
       isNeeded: () => this.peering.isIncomplete(),
-      found: (entrances) => this.peering.useEntrances(entrances),
+      found: (entrances) => this.peering.setDiscoveredBootstrapPeers(entrances),
     });
     this.announcer = new Announcer(
       {
@@ -248,10 +249,10 @@ export class Network implements Service {
         roster: () => roster.view,
         addrs: () => ownAddresses(host),
         resources: ownResources,
-        newFields: () => this.tags.allSupport('wire/2'),
-        answers: (peer) => this.tags.supports(peer, 'echo/1'),
-        heard: (announcement) => this.#heard(announcement),
-        copied: (peer) => this.copies.seen(peer),
+        supportsNewFields: () => this.tags.allSupport('wire/2'),
+        supportsProbe: (peer) => this.tags.supports(peer, 'echo/1'),
+        onAnnouncement: (announcement) => this.#onAnnouncement(announcement),
+        onDuplicateIdentity: (peer) => this.duplicateIdentities.report(peer),
       },
     );
     this.tags = tagSupport({
@@ -260,7 +261,7 @@ export class Network implements Service {
       announced: (peer) => this.announcer.latest(peer)?.announcement.capabilities.protocols,
     });
     const { announcer, direct, tags } = this;
-    this.lastWords = new LastWords({
+    this.announcementLookup = new AnnouncementLookup({
       announcer,
       direct,
       tags,
@@ -277,7 +278,7 @@ export class Network implements Service {
     // The host's callbacks need the network, which is created later. None fires before `start`.
     const late: { network?: Network } = {};
     const beforeSweep = () => late.network?.sweepStreams();
-    const gate = new Gate({ sweepMs: SWEEP_MS }, { clock, log, beforeSweep });
+    const gate = new MemberGate({ sweepMs: SWEEP_MS }, { clock, log, beforeSweep });
     const host = await createHost(
       {
         key: options.key,
@@ -293,9 +294,9 @@ export class Network implements Service {
         log,
         kad: deps.kad,
         datastore: deps.datastore,
-        visitors: deps.visitors,
-        sighted: (source, peer, addrs) => late.network?.discovery.sighted(source, peer, addrs),
-        whereabouts: () => late.network?.whereabouts() ?? { missing: [], connected: [] },
+        onHttp: deps.onHttp,
+        onPeerFound: (source, peer, addrs) => late.network?.discovery.record(source, peer, addrs),
+        connectivity: () => late.network?.connectivity() ?? { missing: [], connected: [] },
         mayDial: (peer) => late.network?.peering.mayDial(peer) ?? false,
       },
     );
@@ -317,14 +318,14 @@ export class Network implements Service {
       this.gossip.start();
       this.gate.start();
       await this.discovery.start();
-      for (const { peerId, addr } of this.#options.entrances) {
-        if (peerId !== undefined) this.discovery.sighted('bootstrap', peerId, [addr]);
+      for (const { peerId, addr } of this.#options.bootstrapPeers) {
+        if (peerId !== undefined) this.discovery.record('bootstrap', peerId, [addr]);
       }
       await this.peering.start();
       this.#services.start();
       await this.announcer.start();
-      this.#pulse.start();
-      this.clocks.start();
+      this.#monitor.start();
+      this.clockSkew.start();
     } catch (thrown) {
       await this.stop();
       throw thrown;
@@ -341,8 +342,8 @@ export class Network implements Service {
     for (const end of this.#unsubscribe) end();
     this.#unsubscribe = [];
     this.#closing?.();
-    this.#pulse.stop();
-    this.clocks.stop();
+    this.#monitor.stop();
+    this.clockSkew.stop();
     this.presence.stop();
     await this.names.stop();
     await this.announcer.stop();
@@ -370,20 +371,27 @@ export class Network implements Service {
 
   /** The last round-trip time to a peer in ms, or null if none was measured. */
   roundTrip(peer: PeerId): number | null {
-    return this.#pulse.rtt(peer);
+    return this.#monitor.rtt(peer);
   }
 
   /** The status of every other member. */
   peers(): readonly PeerStatus[] {
     const { roster, signer } = this.#deps;
     const others = [...roster.view.members.keys()].filter((peer) => peer !== signer.peerId);
-    const { direct, announcer, discovery, names, clocks } = this;
-    const sources = { direct, announcer, discovery, names, clocks, pulse: this.#pulse };
+    const { direct, announcer, discovery, names, clockSkew } = this;
+    const sources = {
+      direct,
+      announcer,
+      discovery,
+      names,
+      clockSkew,
+      monitor: this.#monitor,
+    };
     return statusOf(others, sources);
   }
 
   /** Sends a request, but fails fast if the peer is not connected, because a client is waiting. */
-  async #ask(to: PeerId, topic: Topic, body: Uint8Array): Promise<Uint8Array> {
+  async #request(to: PeerId, topic: Topic, body: Uint8Array): Promise<Uint8Array> {
     if (this.direct.connected().includes(to)) return this.direct.request(to, topic, body);
     throw new BzzzError('PEER_UNREACHABLE', `${to} is not connected`);
   }
@@ -391,16 +399,16 @@ export class Network implements Service {
   /**
    * Tells mDNS whom to look for. A joining host lists itself as missing, to keep the queries going.
    */
-  whereabouts(): Whereabouts {
+  connectivity(): MemberConnectivity {
     const { roster, signer } = this.#deps;
-    const connected = this.#linked();
+    const connected = this.#connectedMembers();
     if (!this.peering.isIncomplete()) return { missing: [], connected };
-    const here = new Set([signer.peerId, ...connected]);
-    const away = [...roster.view.members.keys()].filter((peer) => !here.has(peer));
-    return { missing: away.length > 0 ? away : [signer.peerId], connected };
+    const present = new Set([signer.peerId, ...connected]);
+    const missing = [...roster.view.members.keys()].filter((peer) => !present.has(peer));
+    return { missing: missing.length > 0 ? missing : [signer.peerId], connected };
   }
 
-  #linked(): readonly PeerId[] {
+  #connectedMembers(): readonly PeerId[] {
     const peers = this.host.getConnections().map(({ remotePeer }) => remotePeer.toString());
     return [...new Set(peers as PeerId[])].filter((peer) => this.#isMember(peer));
   }
@@ -413,45 +421,45 @@ export class Network implements Service {
   #listen(): void {
     this.host.addEventListener('peer:identify', (event) => {
       const { peerId, listenAddrs } = event.detail;
-      this.discovery.sighted(undefined, peerId.toString() as PeerId, listenAddrs.map(String));
+      this.discovery.record(undefined, peerId.toString() as PeerId, listenAddrs.map(String));
     });
-    this.host.addEventListener('self:peer:update', () => this.announcer.poke());
+    this.host.addEventListener('self:peer:update', () => this.announcer.announceSoon());
     this.host.addEventListener('connection:open', (event) => {
       const { direction, remotePeer, remoteAddr } = event.detail;
       if (direction !== 'outbound') return;
-      this.discovery.sighted(undefined, remotePeer.toString() as PeerId, [remoteAddr.toString()]);
+      this.discovery.record(undefined, remotePeer.toString() as PeerId, [remoteAddr.toString()]);
     });
   }
 
   #rosterChanged(): void {
     // Delayed, so that a leaving host gets its response. Removed hosts are disconnected within 2 s.
     this.#closing?.();
-    this.#closing = this.#deps.clock.after(FAREWELL_MS, () => this.direct.membersChanged());
+    this.#closing = this.#deps.clock.after(REMOVAL_GRACE_MS, () => this.direct.membersChanged());
     this.announcer.membersChanged();
     const isMember = (peer: PeerId) => this.#isMember(peer);
-    this.gossip.forget(isMember);
-    this.presence.keep(isMember);
-    this.offences.keep(isMember);
+    this.gossip.retain(isMember);
+    this.presence.retain(isMember);
+    this.violations.retain(isMember);
     this.peering.refresh();
-    this.discovery.lookSoon();
+    this.discovery.searchSoon();
   }
 
-  #heard(announcement: Announcement): void {
+  #onAnnouncement(announcement: Announcement): void {
     const { peerId, addrs, rosterEpoch, name } = announcement;
-    this.names.hear(peerId, name);
-    this.discovery.sighted('announce', peerId, addrs);
+    this.names.record(peerId, name);
+    this.discovery.record('announce', peerId, addrs);
     if (rosterEpoch !== this.#deps.roster.view.epoch) void this.admission.exchange(peerId);
   }
 
-  #refused(reason: BzzzError): void {
+  #onJoinRefused(reason: BzzzError): void {
     const { code, message } = reason;
     this.#deps.emit('join.refused', { code, message });
-    this.#deps.joinRefused(reason);
+    this.#deps.onJoinRefused(reason);
   }
 }
 
 /** The bootstrap peers from the invitation and from the settings. */
-function entrancesOf(options: NetworkOptions): readonly Entrance[] {
+function bootstrapPeersOf(options: NetworkOptions): readonly Entrance[] {
   const invited = options.invitation?.addresses ?? [];
-  return [...invited.map(parseEntrance), ...options.entrances];
+  return [...invited.map(parseEntrance), ...options.bootstrapPeers];
 }

@@ -6,12 +6,12 @@
 import type { PeerId } from '../base/brands.ts';
 import type { Announcement } from './announcement.ts';
 import type { Announcer } from './announcer.ts';
-import type { Clocks } from './clocks.ts';
+import type { ClockSkew } from './clocks.ts';
 import type { DirectService } from './direct/direct.ts';
 import type { MemberNames } from './members/names.ts';
 import type { Source } from './peering/address-book.ts';
 import type { Discovery } from './peering/discovery.ts';
-import type { Pulse } from './pulse.ts';
+import type { ConnectionMonitor } from './pulse.ts';
 
 export interface PeerStatus {
   readonly peerId: PeerId;
@@ -23,7 +23,7 @@ export interface PeerStatus {
   /** The last round-trip time on the direct stream; null if none was measured. */
   readonly rttMs: number | null;
   /** The minimum of the last five round-trip times; null until there are five. */
-  readonly lineMs: number | null;
+  readonly minRttMs: number | null;
   /** Time since the last ping or pong on the direct stream; null if there is no stream. */
   readonly silentMs: number | null;
   readonly sources: readonly Source[];
@@ -37,29 +37,29 @@ export interface PeerStatus {
 export interface PeerSources {
   readonly direct: Pick<DirectService, 'connected'>;
   readonly announcer: Pick<Announcer, 'latest'>;
-  readonly discovery: Pick<Discovery, 'book'>;
+  readonly discovery: Pick<Discovery, 'addressBook'>;
   readonly names: Pick<MemberNames, 'of'>;
-  readonly clocks: Pick<Clocks, 'errorsMs'>;
-  readonly pulse: Pick<Pulse, 'rtt' | 'lineMs' | 'silentMs'>;
+  readonly clockSkew: Pick<ClockSkew, 'errorsMs'>;
+  readonly monitor: Pick<ConnectionMonitor, 'rtt' | 'minRttMs' | 'silentMs'>;
 }
 
 export function statusOf(
   peers: readonly PeerId[],
-  { direct, announcer, discovery, names, clocks, pulse }: PeerSources,
+  { direct, announcer, discovery, names, clockSkew, monitor }: PeerSources,
 ): readonly PeerStatus[] {
   const live = new Set(direct.connected());
-  const clockErrors = clocks.errorsMs();
+  const clockErrors = clockSkew.errorsMs();
   return peers.map((peerId) => {
     const latest = announcer.latest(peerId);
     return {
       peerId,
       name: names.of(peerId).name,
-      addrs: discovery.book.addrs(peerId),
+      addrs: discovery.addressBook.addrs(peerId),
       connected: live.has(peerId),
-      rttMs: pulse.rtt(peerId),
-      lineMs: pulse.lineMs(peerId),
-      silentMs: pulse.silentMs(peerId),
-      sources: discovery.book.sources(peerId),
+      rttMs: monitor.rtt(peerId),
+      minRttMs: monitor.minRttMs(peerId),
+      silentMs: monitor.silentMs(peerId),
+      sources: discovery.addressBook.sources(peerId),
       announcement: latest?.announcement,
       fresh: latest?.fresh ?? false,
       clockErrorMs: clockErrors.get(peerId) ?? 0,

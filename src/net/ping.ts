@@ -17,7 +17,7 @@ import type {
 import { equalBytes } from '../base/bytes.ts';
 import { BzzzError } from '../base/errors.ts';
 
-const leftEarly = (): BzzzError =>
+const closedEarly = (): BzzzError =>
   new BzzzError('PEER_UNREACHABLE', 'the other host ended a ping before it answered', {
     hint: 'try again',
   });
@@ -54,7 +54,7 @@ export class PingService {
   }
 
   async start(): Promise<void> {
-    await this.#components.registrar.handle(this.#protocol, answer, {
+    await this.#components.registrar.handle(this.#protocol, echoPings, {
       maxInboundStreams: 4,
       maxOutboundStreams: 4,
     });
@@ -79,7 +79,7 @@ export class PingService {
     const started = performance.now();
     try {
       const sent = new Uint8Array(randomBytes(PING_BYTES));
-      const echo = received(stream, signal);
+      const echo = readEcho(stream, signal);
       // If `send` throws, nobody awaits `echo`, so avoid an unhandled rejection.
       echo.catch(() => {});
       stream.send(sent);
@@ -99,7 +99,7 @@ export class PingService {
  * Reads 32 bytes.
  * @throws PEER_UNREACHABLE if the stream ends first; TIMEOUT.
  */
-function received(stream: Stream, signal: AbortSignal): Promise<Uint8Array> {
+function readEcho(stream: Stream, signal: AbortSignal): Promise<Uint8Array> {
   return new Promise((resolve, reject) => {
     const parts: Uint8Array[] = [];
     let length = 0;
@@ -117,7 +117,7 @@ function received(stream: Stream, signal: AbortSignal): Promise<Uint8Array> {
       if (length < PING_BYTES) return;
       end(() => resolve(new Uint8Array(Buffer.concat(parts)).subarray(0, PING_BYTES)));
     };
-    const onEnd = (): void => end(() => reject(leftEarly()));
+    const onEnd = (): void => end(() => reject(closedEarly()));
     const onAbort = (): void => end(() => reject(new BzzzError('TIMEOUT', 'a ping took too long')));
     stream.addEventListener('message', onMessage);
     stream.addEventListener('close', onEnd);
@@ -132,7 +132,7 @@ function received(stream: Stream, signal: AbortSignal): Promise<Uint8Array> {
  * Echoes every byte until the peer closes. It pauses reading while it cannot send, so a peer that
  * never reads only fills its own flow-control window and uses no memory here.
  */
-function answer(stream: Stream): void {
+function echoPings(stream: Stream): void {
   let idle = setTimeout(onIdle, IDLE_MS).unref();
   function onIdle(): void {
     stream.abort(new BzzzError('TIMEOUT', `no ping for ${IDLE_MS} ms`));

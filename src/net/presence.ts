@@ -7,7 +7,7 @@
 import type { PeerId } from '../base/brands.ts';
 import type { Cancel, Clock, Direct } from '../base/ports.ts';
 
-interface Seen {
+interface PeerState {
   readonly live: boolean;
   readonly since: number;
 }
@@ -16,41 +16,41 @@ interface Seen {
 export class Presence {
   readonly #clock: Clock;
   readonly #startedAt: number;
-  readonly #seen = new Map<PeerId, Seen>();
-  readonly #end: Cancel;
+  readonly #states = new Map<PeerId, PeerState>();
+  readonly #unsubscribe: Cancel;
 
   constructor(direct: Pick<Direct, 'onPeer'>, clock: Clock) {
     this.#clock = clock;
     this.#startedAt = clock.now();
-    this.#end = direct.onPeer((peer, live) => {
-      this.#seen.set(peer, { live, since: clock.now() });
+    this.#unsubscribe = direct.onPeer((peer, live) => {
+      this.#states.set(peer, { live, since: clock.now() });
     });
   }
 
   /** How long the peer has been continuously connected, in ms; 0 if it is disconnected. */
   connectedMs(peer: PeerId): number {
-    const seen = this.#seen.get(peer);
-    return seen?.live === true ? this.#clock.now() - seen.since : 0;
+    const state = this.#states.get(peer);
+    return state?.live === true ? this.#clock.now() - state.since : 0;
   }
 
   /** How long the peer has been disconnected, in ms; 0 if it is connected. */
   absentMs(peer: PeerId): number {
-    const seen = this.#seen.get(peer);
-    if (seen?.live === true) return 0;
-    return this.#clock.now() - (seen?.since ?? this.#startedAt);
+    const state = this.#states.get(peer);
+    if (state?.live === true) return 0;
+    return this.#clock.now() - (state?.since ?? this.#startedAt);
   }
 
   /** Like {@link absentMs}, but null if the peer has never connected since this node started. */
   goneMs(peer: PeerId): number | null {
-    return this.#seen.has(peer) ? this.absentMs(peer) : null;
+    return this.#states.has(peer) ? this.absentMs(peer) : null;
   }
 
   /** Drops peers that are no longer members. */
-  keep(isMember: (peer: PeerId) => boolean): void {
-    for (const peer of this.#seen.keys()) if (!isMember(peer)) this.#seen.delete(peer);
+  retain(isMember: (peer: PeerId) => boolean): void {
+    for (const peer of this.#states.keys()) if (!isMember(peer)) this.#states.delete(peer);
   }
 
   stop(): void {
-    this.#end();
+    this.#unsubscribe();
   }
 }

@@ -31,12 +31,12 @@ import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Logger } from '../base/ports.ts';
 import type { TagSupport } from '../base/tags.ts';
 import type { Announcer } from './announcer.ts';
-import type { Gate, RegistrarLike } from './members/gate.ts';
+import type { MemberGate, RegistrarLike } from './members/gate.ts';
 import type { Peering } from './peering/peering.ts';
 import { frameStream } from './wire/frames.ts';
 
 export interface RelayDeps {
-  readonly gate: Pick<Gate, 'guard'>;
+  readonly gate: Pick<MemberGate, 'guard'>;
   readonly log: Logger;
 }
 
@@ -49,24 +49,25 @@ interface Components {
 
 type Dial = Parameters<Transport['dial']>[1];
 
-export const wordSchema = wireObject({ way: z.enum(['to', 'from']), peer: field.peerId });
-type Word = z.infer<typeof wordSchema>;
+export const headerSchema = wireObject({ way: z.enum(['to', 'from']), peer: field.peerId });
+type Header = z.infer<typeof headerSchema>;
 
-const WORD_BYTES = 256;
+const HEADER_BYTES = 256;
 const OK = new Uint8Array([1]);
 const STEP_MS = 3_000;
 /** The most relayed connections per direct connection and direction. */
 const STREAMS = 64;
 /** The limit per pair of members. The old circuit may still be open when a new one arrives. */
-const STREAMS_OF_ONE = 2;
+const STREAMS_PER_PAIR = 2;
 /** Flow-control window of a circuit. yamux allows 16 MiB, but libp2p buffers at most 4 MiB. */
 const WINDOW_BYTES = 1_048_576;
 
 /** The multiaddr of `target` through `relay`. */
-const detour = (relay: PeerId, target: PeerId): string => `/p2p/${relay}/p2p-circuit/p2p/${target}`;
+const relayAddress = (relay: PeerId, target: PeerId): string =>
+  `/p2p/${relay}/p2p-circuit/p2p/${target}`;
 
 /** The components needed to choose relays. */
-interface Knowledge {
+interface RelaySources {
   readonly announcer: Pick<Announcer, 'latest'>;
   readonly tags: Pick<TagSupport, 'supports'>;
   /** Lists the members that this host itself reaches only through a relay. */
@@ -74,16 +75,16 @@ interface Knowledge {
 }
 
 /** Relay addresses for an online member. Both it and the relay must support `relay/1`. */
-export function detoursTo(
+export function relayAddressesOf(
   target: PeerId,
   connected: readonly PeerId[],
-  { announcer, tags, peering }: Knowledge,
+  { announcer, tags, peering }: RelaySources,
 ): readonly string[] {
   const canRelay = (peer: PeerId): boolean => tags.supports(peer, 'relay/1');
   if (announcer.latest(target)?.fresh !== true || !canRelay(target)) return [];
-  const behind = new Set(peering.relayed());
-  const relays = connected.filter((p) => p !== target && canRelay(p) && !behind.has(p));
-  return relays.map((relay) => detour(relay, target));
+  const relayed = new Set(peering.relayed());
+  const relays = connected.filter((p) => p !== target && canRelay(p) && !relayed.has(p));
+  return relays.map((relay) => relayAddress(relay, target));
 }
 
 /** The transport factory for `createLibp2p`. The transport also relays for other members. */
@@ -99,7 +100,7 @@ class Relay {
   readonly #deps: RelayDeps;
   readonly #components: Components;
   /** The number of circuits that this host is relaying, per sender and target. */
-  readonly #passing = new Map<string, number>();
+  readonly #circuits = new Map<string, number>();
 
   constructor(protocol: string, deps: RelayDeps, components: Components) {
     this.#protocol = protocol;
@@ -136,8 +137,8 @@ class Relay {
         why: 'expected /p2p/HOST-BETWEEN/p2p-circuit/p2p/HOST',
       });
     }
-    const word: Word = { way: 'to', peer: ends.target };
-    const stream = await this.#ask(peerIdFromString(ends.relay), word, options.signal);
+    const header: Header = { way: 'to', peer: ends.target };
+    const stream = await this.#openHop(peerIdFromString(ends.relay), header, options.signal);
     try {
       return await options.upgrader.upgradeOutbound(asConnection(stream, addr), options);
     } catch (thrown) {
@@ -150,7 +151,7 @@ class Relay {
    * Opens a relay stream and sends the header.
    * @returns the stream, ready for raw bytes.
    */
-  async #ask(peer: LibPeerId, word: Word, signal?: AbortSignal): Promise<Stream> {
+  async #openHop(peer: LibPeerId, header: Header, signal?: AbortSignal): Promise<Stream> {
     const open = this.#components.connectionManager.getConnections(peer);
     const connection = open.find(({ status, direct }) => status === 'open' && direct);
     if (connection === undefined) {
@@ -158,9 +159,9 @@ class Relay {
     }
     const limit = AbortSignal.any([AbortSignal.timeout(STEP_MS), ...(signal ? [signal] : [])]);
     const stream = await connection.newStream(this.#protocol, { signal: limit });
-    const frames = frameStream(stream, { maxBytes: WORD_BYTES, stepMs: STEP_MS });
+    const frames = frameStream(stream, { maxBytes: HEADER_BYTES, stepMs: STEP_MS });
     try {
-      await frames.write(encode(word));
+      await frames.write(encode(header));
       await frames.read();
       frames.release();
       return stream;
@@ -175,18 +176,18 @@ class Relay {
    * @throws BUSY at the per-pair limit, which stops one member from using up all streams to
    * another.
    */
-  #onward(stream: Stream, sender: PeerId, target: PeerId): Promise<Stream> {
+  #forward(stream: Stream, sender: PeerId, target: PeerId): Promise<Stream> {
     const way = `${sender} ${target}`;
-    const count = this.#passing.get(way) ?? 0;
-    if (count >= STREAMS_OF_ONE)
+    const count = this.#circuits.get(way) ?? 0;
+    if (count >= STREAMS_PER_PAIR)
       throw new BzzzError('BUSY', `${sender} has ${count} streams over this host already`);
-    this.#passing.set(way, count + 1);
+    this.#circuits.set(way, count + 1);
     stream.addEventListener('close', () => {
-      const left = (this.#passing.get(way) ?? 1) - 1;
-      if (left > 0) this.#passing.set(way, left);
-      else this.#passing.delete(way);
+      const left = (this.#circuits.get(way) ?? 1) - 1;
+      if (left > 0) this.#circuits.set(way, left);
+      else this.#circuits.delete(way);
     });
-    return this.#ask(peerIdFromString(target), { way: 'from', peer: sender });
+    return this.#openHop(peerIdFromString(target), { way: 'from', peer: sender });
   }
 
   async #serve(stream: Stream, { remotePeer, direct }: Connection): Promise<void> {
@@ -203,21 +204,21 @@ class Relay {
       );
       return;
     }
-    const frames = frameStream(stream, { maxBytes: WORD_BYTES, stepMs: STEP_MS });
+    const frames = frameStream(stream, { maxBytes: HEADER_BYTES, stepMs: STEP_MS });
     let onward: Stream | undefined;
     try {
-      const { way, peer } = decode('relay', wordSchema, await frames.read(), WORD_BYTES);
+      const { way, peer } = decode('relay', headerSchema, await frames.read(), HEADER_BYTES);
       const sender = remotePeer.toString() as PeerId;
-      if (way === 'to') onward = await this.#onward(stream, sender, peer);
+      if (way === 'to') onward = await this.#forward(stream, sender, peer);
       await frames.write(OK);
       frames.release();
       if (onward !== undefined) {
-        join(stream, onward);
+        pipe(stream, onward);
         return;
       }
       const ended = new AbortController();
       stream.addEventListener('close', () => ended.abort());
-      const connection = asConnection(stream, multiaddr(detour(sender, peer)));
+      const connection = asConnection(stream, multiaddr(relayAddress(sender, peer)));
       await this.#components.upgrader.upgradeInbound(connection, { signal: ended.signal });
     } catch (thrown) {
       const error = toBzzzError(thrown, 'PEER_UNREACHABLE');
@@ -245,7 +246,7 @@ function asConnection(stream: Stream, remoteAddr: Multiaddr): MultiaddrConnectio
 }
 
 /** Pipes two streams into each other, with backpressure. */
-function join(one: Stream, other: Stream): void {
+function pipe(one: Stream, other: Stream): void {
   for (const [from, to] of [
     [one, other],
     [other, one],

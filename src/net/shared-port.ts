@@ -11,7 +11,7 @@ import { FirstBytes, type Speech } from '../auth/listener/first-byte.ts';
 import { BzzzError } from '../base/errors.ts';
 
 /** Receives the connections that are not libp2p. */
-export type Visitors = (connection: Socket, speech: Exclude<Speech, 'peer'>) => void;
+export type HttpHandler = (connection: Socket, protocol: Exclude<Speech, 'peer'>) => void;
 
 type Factory = ReturnType<typeof tcp>;
 
@@ -20,20 +20,20 @@ const GRACE_MS = 500;
 
 /** Wraps the TCP transport so that its listeners pass non-libp2p connections to `onHttp`. */
 export const sharedPort =
-  (factory: Factory, visitors: Visitors): Factory =>
+  (factory: Factory, onHttp: HttpHandler): Factory =>
   (components) => {
     const transport: Transport = factory(components);
     const create = transport.createListener.bind(transport);
     transport.createListener = (options: CreateListenerOptions): Listener => {
       const listener = create(options);
-      const others = share(serverOf(listener), visitors);
+      const others = demultiplex(serverOf(listener), onHttp);
       const close = listener.close.bind(listener);
       listener.close = async () => {
         // The server closes only once all connections have, and the transport ends only its own.
-        const late = setTimeout(() => {
+        const timer = setTimeout(() => {
           for (const connection of others) connection.destroy();
         }, GRACE_MS);
-        await close().finally(() => clearTimeout(late));
+        await close().finally(() => clearTimeout(timer));
       };
       return listener;
     };
@@ -52,7 +52,7 @@ function serverOf(listener: Listener): Server {
  * Installs the demultiplexer.
  * @returns a live set of the connections not known to be libp2p.
  */
-function share(server: Server, visitors: Visitors): ReadonlySet<Socket> {
+function demultiplex(server: Server, onHttp: HttpHandler): ReadonlySet<Socket> {
   const others = new Set<Socket>();
   const peers = server.listeners('connection');
   server.removeAllListeners('connection');
@@ -60,11 +60,11 @@ function share(server: Server, visitors: Visitors): ReadonlySet<Socket> {
   server.on('connection', (connection: Socket) => {
     others.add(connection);
     connection.once('close', () => others.delete(connection));
-    firstBytes.sort(connection, (speech) => {
-      if (speech === 'peer') others.delete(connection);
-      if (speech !== 'peer') visitors(connection, speech);
+    firstBytes.sort(connection, (protocol) => {
+      if (protocol === 'peer') others.delete(connection);
+      if (protocol !== 'peer') onHttp(connection, protocol);
       // The transport throws if it gets a connection while closing.
-      else if (server.listening) for (const take of peers) take.call(server, connection);
+      else if (server.listening) for (const listener of peers) listener.call(server, connection);
       else connection.destroy();
     });
   });

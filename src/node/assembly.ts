@@ -13,7 +13,7 @@ import { createSigner } from '../base/envelope.ts';
 import { BzzzError, errorText } from '../base/errors.ts';
 import type { Clock, Logger, Random } from '../base/ports.ts';
 import { TAGS } from '../base/tags.ts';
-import type { Config, Effective } from '../config/config.ts';
+import type { Config, EffectiveConfig } from '../config/config.ts';
 import { checkAgainstRoster } from '../config/rules.ts';
 import { Keyring } from '../mpc/keys/keyring.ts';
 import { StoppedKeys } from '../mpc/keys/stopped-keys.ts';
@@ -36,18 +36,18 @@ import type { EventLog } from '../system/log/events.ts';
 import { policyProgram } from '../system/policy-program.ts';
 import { nextTurn } from '../system/system.ts';
 import { BackupMaker } from './backup/maker.ts';
-import { type Silence, silenceOf } from './backup/silence-after-restore.ts';
+import { type Abstention, loadAbstention } from './backup/silence-after-restore.ts';
 import { announcedSettings, type LiveSettings } from './config-reload.ts';
 import { Leadership, PROTOCOLS } from './leader-tasks/leadership.ts';
 import { keepRule, networkOptions, partyOptions, recordsOptions } from './node-options.ts';
 import { ownName } from './own-name.ts';
-import { announcementView, type OwnStanding, reachPort } from './party-view.ts';
+import { announcementView, type OwnStatus, reachPort } from './party-view.ts';
 import { Backends } from './records/backends.ts';
 import { planRecords, type Records, recordsPort } from './records/records.ts';
 import { openVersionRows } from './records/versions.ts';
 
 export interface NodeDeps {
-  readonly effective: Effective;
+  readonly effective: EffectiveConfig;
   readonly version: string;
   readonly clock: Clock;
   readonly random: Random;
@@ -62,7 +62,7 @@ export interface NodeDeps {
 }
 
 /** The components of a node. */
-export interface Parts {
+export interface NodeComponents {
   readonly store: Store;
   readonly roster: RosterService;
   readonly invitations: InvitationBook;
@@ -75,11 +75,11 @@ export interface Parts {
   readonly backups: BackupMaker;
   readonly audit: Audit;
   readonly tokens: TokenBook;
-  readonly silence: Silence | undefined;
+  readonly abstention: Abstention | undefined;
 }
 
 /** What the components need from the node itself. */
-interface Assembled extends OwnStanding, Pick<Parts, 'leadership'> {
+interface Assembled extends OwnStatus, Pick<NodeComponents, 'leadership'> {
   joinRefusal: BzzzError | undefined;
 }
 
@@ -91,20 +91,20 @@ export async function assemble<N extends Assembled>(
   store: Store,
   files: NodeFiles,
   deps: NodeDeps,
-  make: (parts: Parts) => N,
+  make: (parts: NodeComponents) => N,
 ): Promise<N> {
   const { clock, random, log, events, recorder } = deps;
   const signer = createSigner(files.key);
   const logOf = (component: string): Logger => log.child({ component });
   const boot = await beginRun(store.root, formatFile(files.paths.db));
   const roster = await openRoster(store, files, deps);
-  const silence = await silenceOf({
+  const abstention = await loadAbstention({
     store: store.root.sub('node'),
     roster,
-    logger: logOf('roster'),
+    log: logOf('roster'),
   });
   const { config } = deps.effective;
-  const isElecting = config.electionEnabled && silence === undefined;
+  const isElecting = config.electionEnabled && abstention === undefined;
   const invitations = new InvitationBook({
     store: store.root.sub('invitations'),
     roster,
@@ -127,9 +127,9 @@ export async function assemble<N extends Assembled>(
     versions: await openVersionRows(store.root.sub('versions'), roster, random),
     keepVersions: () => keepRule(liveSettings.current),
     acceptedCertificate: (found) => keyring.accepted(found),
-    unpublished: (place) => outbox.at(place),
+    unpublished: (address) => outbox.at(address),
     refused: (peer, why) => recorder.violated(peer, 'records', why),
-    isSilent: silence !== undefined,
+    isSilent: abstention !== undefined,
     openSpoolFile: spoolFiles(files.paths.spool),
   });
   const networkStore = store.root.sub('network');
@@ -160,15 +160,15 @@ export async function assemble<N extends Assembled>(
       store: networkStore,
       kad: plan.kad,
       datastore: plan.guard,
-      visitors: deps.access?.visitors,
+      onHttp: deps.access?.visitors,
       emit,
-      joinRefused: (reason) => {
+      onJoinRefused: (reason) => {
         if (node !== undefined) node.joinRefusal = reason;
       },
       ...(isElecting ? { election: lateElection(() => node) } : {}),
     },
   );
-  network.offences.watch((peer, what, reason) => recorder.violated(peer, what, reason));
+  network.violations.watch((peer, what, reason) => recorder.violated(peer, what, reason));
   const records = plan.open(network.host.services.dht, network);
   const { clusterId } = roster.view;
   const self = signer.peerId;
@@ -247,7 +247,7 @@ export async function assemble<N extends Assembled>(
       reach: reachPort(network),
       tags: network.tags,
       records: recordsPort(records),
-      ...judgeOf(config, clock, logOf('policy')),
+      ...policyProgramOf(config, clock, logOf('policy')),
       emit,
     },
   );
@@ -264,7 +264,7 @@ export async function assemble<N extends Assembled>(
     store: store.root,
     party: () => party,
     emit,
-    silence,
+    silence: abstention,
   });
   const backups = await BackupMaker.open({
     store: store.root,
@@ -274,8 +274,8 @@ export async function assemble<N extends Assembled>(
     boot,
     clock,
     random,
-    logger: log,
-    made: ({ peerId, shares }) => {
+    log,
+    onCreated: ({ peerId, shares }) => {
       log.info({ peerId, shares }, 'a backup was made');
       emit('node.backup', { shares });
     },
@@ -295,14 +295,14 @@ export async function assemble<N extends Assembled>(
     backups,
     audit,
     tokens,
-    silence,
+    abstention,
   });
   forgetInvitationOnceAdmitted(roster, files, log);
   return node;
 }
 
 /** The operator's policy program, if one is configured. The startup preflight has checked it. */
-function judgeOf({ policyProgram: path }: Config, clock: Clock, logger: Logger) {
+function policyProgramOf({ policyProgram: path }: Config, clock: Clock, logger: Logger) {
   if (path === undefined) return {};
   return { judge: policyGate(policyProgram(path, { clock, logger }), { clock, logger }) };
 }

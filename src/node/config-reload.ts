@@ -10,7 +10,13 @@ import { encode } from '../base/codec.ts';
 import { toBzzzError } from '../base/errors.ts';
 import type { Logger } from '../base/ports.ts';
 import { planChange, type SettingChange } from '../config/change.ts';
-import { type Config, type Effective, isGiven, SETTING_LIST, SETTINGS } from '../config/config.ts';
+import {
+  type Config,
+  type EffectiveConfig,
+  isGiven,
+  SETTING_LIST,
+  SETTINGS,
+} from '../config/config.ts';
 import { replaceFile } from '../config/replace-file.ts';
 import { sharedSettings } from '../config/shared.ts';
 import { settingText } from '../config/table.ts';
@@ -69,29 +75,29 @@ interface Reloadable {
     readonly backends: { configure(options: HybridOptions): void };
     readonly resolver: Pick<Resolver, 'configure'>;
   };
-  readonly network: { readonly announcer: Pick<Announcer, 'every' | 'update'> };
+  readonly network: { readonly announcer: Pick<Announcer, 'setInterval' | 'update'> };
 }
 
 export interface ReloaderDeps {
   /** Loads the configuration, using `fileText` instead of the file's content if given. */
-  readonly load: (fileText?: string) => Promise<Effective>;
+  readonly load: (fileText?: string) => Promise<EffectiveConfig>;
   readonly node: Reloadable;
   readonly setLogLevel: (level: Config['logLevel']) => void;
 }
 
 /** Owns the running daemon's effective configuration. */
 export class ConfigReloader {
-  #effective: Effective;
+  #effective: EffectiveConfig;
   readonly #deps: ReloaderDeps;
   /** Serializes reloads, because signals can arrive faster than the file is read. */
-  #turns: Promise<unknown> = Promise.resolve();
+  #queue: Promise<unknown> = Promise.resolve();
 
-  constructor(effective: Effective, deps: ReloaderDeps) {
+  constructor(effective: EffectiveConfig, deps: ReloaderDeps) {
     this.#effective = effective;
     this.#deps = deps;
   }
 
-  get effective(): Effective {
+  get effective(): EffectiveConfig {
     return this.#effective;
   }
 
@@ -127,7 +133,7 @@ export class ConfigReloader {
         await replaceFile(file, text, hint);
       }
       const earlier = changesBetween(this.#effective, before).needRestart;
-      const { needRestart } = this.#take(after, without(earlier, yaml));
+      const { needRestart } = this.#adopt(after, without(earlier, yaml));
       return {
         key: yaml,
         value: after.config[key] ?? null,
@@ -143,8 +149,8 @@ export class ConfigReloader {
   }
 
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const turn = this.#turns.then(work);
-    this.#turns = turn.catch(() => {
+    const turn = this.#queue.then(work);
+    this.#queue = turn.catch(() => {
       // The caller of that task receives the error.
     });
     return turn;
@@ -153,7 +159,7 @@ export class ConfigReloader {
   async #reload(): Promise<Changes | undefined> {
     const { log, events } = this.#deps.node.deps;
     try {
-      return this.#take(await this.#deps.load());
+      return this.#adopt(await this.#deps.load());
     } catch (thrown) {
       const { code, message } = toBzzzError(thrown);
       log.error(
@@ -169,7 +175,7 @@ export class ConfigReloader {
    * Adopts the live settings of `next`.
    * @param known settings already reported as needing a restart.
    */
-  #take(next: Effective, known: readonly string[] = []): Changes {
+  #adopt(next: EffectiveConfig, known: readonly string[] = []): Changes {
     const { log, events } = this.#deps.node.deps;
     const { applied, needRestart } = changesBetween(this.#effective, next);
     const changes = { applied, needRestart: without(needRestart, ...known) };
@@ -195,7 +201,7 @@ export class ConfigReloader {
     setLogLevel(now.logLevel);
     records.backends.configure(hybridOptions(now));
     records.resolver.configure(cacheOptions(now));
-    network.announcer.every(now.announceInterval);
+    network.announcer.setInterval(now.announceInterval);
     const announced = announcedSettings(now);
     if (!isDeepStrictEqual(announced, announcedSettings(before))) {
       network.announcer.update(announced);
@@ -213,7 +219,7 @@ export class ConfigReloader {
 }
 
 /** Returns `before` with its live settings taken from `after`. */
-function withLiveSettings(before: Effective, after: Effective): Effective {
+function withLiveSettings(before: EffectiveConfig, after: EffectiveConfig): EffectiveConfig {
   const origins = new Map(before.origins);
   const config: Record<string, unknown> = { ...before.config };
   for (const [key, { live }] of SETTING_LIST) {
@@ -229,7 +235,7 @@ function withLiveSettings(before: Effective, after: Effective): Effective {
 const without = (names: readonly string[], ...left: readonly string[]): readonly string[] =>
   names.filter((name) => !left.includes(name));
 
-function changesBetween(before: Effective, after: Effective): Changes {
+function changesBetween(before: EffectiveConfig, after: EffectiveConfig): Changes {
   const changed = SETTING_LIST.filter(
     ([key]) => JSON.stringify(before.config[key]) !== JSON.stringify(after.config[key]),
   ).map(([, setting]) => setting);

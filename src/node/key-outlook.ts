@@ -10,10 +10,10 @@ import type { KeyGlance } from '../mpc/service/all-keys.ts';
 type HolderState = 'signs' | 'not ready' | 'away' | 'no share';
 
 /** The connected members, including this host, and whether each is ready to sign. */
-export type Present = ReadonlyMap<string, Extract<HolderState, 'signs' | 'not ready'>>;
+export type OnlineMembers = ReadonlyMap<string, Extract<HolderState, 'signs' | 'not ready'>>;
 
 /** A key and the state of each of its holders. */
-export interface KeyOutlook {
+export interface KeyAvailability {
   readonly name: string;
   readonly keyId: string;
   readonly threshold: number;
@@ -24,14 +24,14 @@ export interface KeyOutlook {
   readonly own: Exclude<KeyGlance['standing'], 'active' | 'none'> | null;
 }
 
-const ownOf = ({ standing }: KeyGlance): KeyOutlook['own'] =>
+const ownShareProblem = ({ standing }: KeyGlance): KeyAvailability['own'] =>
   standing === 'active' || standing === 'none' ? null : standing;
 
-function outlookOf(glance: KeyGlance, self: string, present: Present): KeyOutlook {
-  const own = ownOf(glance);
-  const { name, keyId, threshold, parties } = glance.key;
+function availabilityOf(summary: KeyGlance, self: string, online: OnlineMembers): KeyAvailability {
+  const own = ownShareProblem(summary);
+  const { name, keyId, threshold, parties } = summary.key;
   const stateOf = (peerId: string): HolderState =>
-    peerId === self && own !== null ? 'no share' : (present.get(peerId) ?? 'away');
+    peerId === self && own !== null ? 'no share' : (online.get(peerId) ?? 'away');
   const holders = parties.map(({ peerId }) => ({ peerId, state: stateOf(peerId) }));
   const spare = holders.filter(({ state }) => state === 'signs').length - threshold;
   return { name, keyId, threshold, holders, spare, own };
@@ -41,48 +41,48 @@ function outlookOf(glance: KeyGlance, self: string, present: Present): KeyOutloo
 const names = new Intl.Collator('en', { numeric: true });
 
 /** The most key names listed per host. */
-const NAMED = 8;
+const MAX_NAMES = 8;
 
 /** The keys that cannot sign without a given host: their number and the first few names. */
-interface Needed {
+interface DependentKeys {
   readonly count: number;
   readonly names: readonly string[];
 }
 
 /** For each host, the keys that could not sign without it. */
-function neededFor(keys: readonly KeyOutlook[]): ReadonlyMap<string, Needed> {
+function neededFor(keys: readonly KeyAvailability[]): ReadonlyMap<string, DependentKeys> {
   const needed = new Map<string, { count: number; readonly names: string[] }>();
   for (const { name, spare, holders } of keys) {
     if (spare !== 0) continue;
     for (const { peerId, state } of holders) {
       if (state !== 'signs') continue;
-      const its = needed.get(peerId) ?? { count: 0, names: [] };
-      its.count++;
-      if (its.names.length < NAMED) its.names.push(name);
-      needed.set(peerId, its);
+      const entry = needed.get(peerId) ?? { count: 0, names: [] };
+      entry.count++;
+      if (entry.names.length < MAX_NAMES) entry.names.push(name);
+      needed.set(peerId, entry);
     }
   }
   return needed;
 }
 
-export interface Outlooks {
+export interface Availability {
   /** Sorted by `spare`, so that the keys that need attention come first. */
-  readonly keys: readonly KeyOutlook[];
+  readonly keys: readonly KeyAvailability[];
   /** Keyed by peer id. */
-  readonly neededFor: ReadonlyMap<string, Needed>;
+  readonly neededFor: ReadonlyMap<string, DependentKeys>;
 }
 
 /** Creates a function that computes the availability of all keys, memoized on its last inputs. */
-export function outlooks(): (
-  glances: readonly KeyGlance[],
+export function memoizedAvailability(): (
+  summaries: readonly KeyGlance[],
   self: string,
-  present: Present,
-) => Outlooks {
-  const keep = memoizeLast<Outlooks>();
-  return (glances, self, present) =>
-    keep([glances, self, [...present].sort().join()], () => {
-      const keys = glances
-        .map((glance) => outlookOf(glance, self, present))
+  online: OnlineMembers,
+) => Availability {
+  const memoized = memoizeLast<Availability>();
+  return (summaries, self, online) =>
+    memoized([summaries, self, [...online].sort().join()], () => {
+      const keys = summaries
+        .map((summary) => availabilityOf(summary, self, online))
         .sort((a, b) => a.spare - b.spare || names.compare(a.name, b.name));
       return { keys, neededFor: neededFor(keys) };
     });

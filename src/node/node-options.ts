@@ -4,14 +4,14 @@
  */
 import { loadPeers } from '../../bootstrap/loader.ts';
 import type { Logger } from '../base/ports.ts';
-import type { Config, Effective } from '../config/config.ts';
+import type { Config, EffectiveConfig } from '../config/config.ts';
 import type { PartyOptions } from '../mpc/runtime/ports.ts';
 import type { NodeFiles } from '../storage/cluster.ts';
 import type { KeepRule } from '../ucxl/versions/retention.ts';
 import { cacheOptions, hybridOptions, type LiveSettings } from './config-reload.ts';
 
 interface OptionsDeps {
-  readonly effective: Effective;
+  readonly effective: EffectiveConfig;
   readonly version: string;
   readonly log: Logger;
 }
@@ -69,8 +69,8 @@ export async function networkOptions({ key, invitation }: NodeFiles, deps: Optio
     key,
     version,
     invitation,
-    entrances,
-    services,
+    bootstrapPeers: entrances,
+    srvNames: services,
     listen: config.listen,
     announce: config.announceAddrs,
     maxConnections: config.maxConnections,

@@ -17,12 +17,12 @@ import type { RosterService } from '../roster/service.ts';
 import type { NodeFiles } from '../storage/cluster.ts';
 import { openNodeStore } from '../storage/creation.ts';
 import type { Store } from '../storage/store.ts';
-import { assemble, type NodeDeps, type Parts } from './assembly.ts';
+import { assemble, type NodeComponents, type NodeDeps } from './assembly.ts';
 import { watchBackup } from './backup/last-backup.ts';
 import type { BackupMaker } from './backup/maker.ts';
-import type { Silence } from './backup/silence-after-restore.ts';
+import type { Abstention } from './backup/silence-after-restore.ts';
 import type { LiveSettings } from './config-reload.ts';
-import { outlooks } from './key-outlook.ts';
+import { memoizedAvailability } from './key-outlook.ts';
 import type { Leadership } from './leader-tasks/leadership.ts';
 import { refreshRivalShares } from './leader-tasks/rival-shares.ts';
 import { Fitness } from './readiness/fitness.ts';
@@ -62,20 +62,20 @@ export class Node {
   /** Asks members to dial this node, to test its reachability. */
   readonly dialBack: DialBack;
   /** Set on a voter that was restored from a backup and must not vote. */
-  readonly silence: Silence | undefined;
+  readonly abstention: Abstention | undefined;
   /** Computes which keys can sign. Memoized. */
-  readonly keyOutlooks = outlooks();
+  readonly keyAvailability = memoizedAvailability();
   /** The permanent refusal of this node's request to join, if there was one. */
   joinRefusal: BzzzError | undefined;
   /** Listen addresses that no interface has yet. Startup waits for them. */
   missingAddresses: readonly string[] = [];
-  readonly #ends: Cancel[] = [];
+  readonly #cleanups: Cancel[] = [];
   #probe: Cancel | undefined;
   #announcement: Cancel | undefined;
   readonly #listening = Promise.withResolvers<void>();
   #draining = false;
 
-  private constructor(parts: Parts, deps: NodeDeps) {
+  private constructor(parts: NodeComponents, deps: NodeDeps) {
     this.deps = deps;
     this.startedAt = deps.clock.now();
     this.store = parts.store;
@@ -90,7 +90,7 @@ export class Node {
     this.backups = parts.backups;
     this.audit = parts.audit;
     this.tokens = parts.tokens;
-    this.silence = parts.silence;
+    this.abstention = parts.abstention;
     this.dialBack = new DialBack({ ...parts, ...deps });
     this.fitness = new Fitness({
       store: parts.store,
@@ -130,7 +130,7 @@ export class Node {
   /**
    * Whether this node accepts new sessions. It does with a wrong clock, although it is not ready.
    */
-  takesWork(): boolean {
+  acceptsSessions(): boolean {
     return this.fitness.troubles().every(isBearable) && this.#refusals().length === 0;
   }
 
@@ -161,7 +161,7 @@ export class Node {
     records.exchange.start();
     this.#listening.resolve();
     await this.leadership.start();
-    this.#ends.push(
+    this.#cleanups.push(
       network.announcer.onChange(({ peerId }) => this.audit.witness.meet(peerId)),
       network.announcer.onChange(({ peerId }) => party.peerAnnounced(peerId)),
       roster.onChange((view) => {
@@ -185,16 +185,16 @@ export class Node {
         keys: () => party.keyAges(),
         backups: this.backups,
         ignored: () => this.liveSettings.current.ignoreWarnings,
-        tell: (gap) =>
+        onChange: (gap) =>
           network.announcer.update({
             backupOutdated: gap === 'outdated',
             backupMissing: gap === 'missing',
           }),
       }),
     );
-    this.silence?.onDemoted(() => this.#announce());
+    this.abstention?.onDemoted(() => this.#announce());
     const stopped = new AbortController();
-    this.#ends.push(() => stopped.abort());
+    this.#cleanups.push(() => stopped.abort());
     void refreshRivalShares(
       {
         keys: () => party.keysWithRivalShares(),
@@ -223,7 +223,7 @@ export class Node {
       await this.party.drain(DRAIN_MS);
     }
     this.fitness.stop();
-    for (const end of this.#ends) end();
+    for (const end of this.#cleanups) end();
     this.#probe?.();
     this.#announcement?.();
     await this.leadership.stop();
@@ -244,11 +244,11 @@ export class Node {
    */
   #publishRoster(): Cancel {
     const { roster, records, leadership, deps } = this;
-    const isTurn = () =>
+    const isPublisher = () =>
       leadership.isEnabled
         ? leadership.election.isLeader
         : roster.view.voters.includes(roster.self);
-    const publisher = publishRoster(roster, records, { ...deps, isTurn });
+    const publisher = publishRoster(roster, records, { ...deps, isTurn: isPublisher });
     const unsubscribe = leadership.onLeader(() => publisher.newest());
     return () => {
       unsubscribe();
@@ -264,10 +264,10 @@ export class Node {
   }
 
   #announce(): void {
-    const partyReady = this.takesWork();
+    const partyReady = this.acceptsSessions();
     const { isEnabled } = this.leadership;
     const term = isEnabled ? { term: this.leadership.election.term } : {};
-    const restored = this.silence === undefined ? {} : { restored: this.silence.stage };
+    const restored = this.abstention === undefined ? {} : { restored: this.abstention.stage };
     this.network.announcer.update({ partyReady, draining: this.#draining, ...term, ...restored });
   }
 

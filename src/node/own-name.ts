@@ -7,7 +7,7 @@
  */
 import { equalBytes, utf8Bytes } from '../base/bytes.ts';
 import type { KeyValue } from '../base/ports.ts';
-import { type Effective, isGiven } from '../config/config.ts';
+import { type EffectiveConfig, isGiven } from '../config/config.ts';
 
 const KEY = 'host-name';
 
@@ -16,7 +16,7 @@ const KEY = 'host-name';
  * @param admittedAs the name in the roster, if any.
  */
 export async function ownName(
-  effective: Pick<Effective, 'config' | 'origins'>,
+  effective: Pick<EffectiveConfig, 'config' | 'origins'>,
   store: KeyValue,
   admittedAs: string | undefined,
 ): Promise<string> {

@@ -19,12 +19,12 @@ import { isBearable } from './readiness/troubles.ts';
 const SILENT_MS = 2_500;
 
 /** The state that decides whether this node can be a participant. */
-export interface OwnStanding {
+export interface OwnStatus {
   readonly roster: Pick<RosterService, 'self' | 'view'>;
   readonly draining: boolean;
   readonly fitness: Pick<Fitness, 'troubles'>;
   /** Whether it accepts new sessions. */
-  takesWork(): boolean;
+  acceptsSessions(): boolean;
 }
 
 /**
@@ -32,7 +32,7 @@ export interface OwnStanding {
  * @param node returns undefined until the node is assembled.
  */
 export function announcementView(
-  node: () => OwnStanding | undefined,
+  node: () => OwnStatus | undefined,
   network: Network,
 ): AnnouncementView {
   return {
@@ -46,16 +46,16 @@ export const reachPort = (network: Network): ReachPort => ({
   roundTrip: (peer) => network.roundTrip(peer),
   isReady: (peer) => network.announcer.isReady(peer),
   addresses: () => network.addresses(),
-  sighted: (peer, addresses) => network.discovery.sighted('token', peer, addresses),
+  sighted: (peer, addresses) => network.discovery.record('token', peer, addresses),
 });
 
-function ownParty(node: OwnStanding | undefined): AnnouncedParty | undefined {
+function ownParty(node: OwnStatus | undefined): AnnouncedParty | undefined {
   const role = node?.roster.view.members.get(node.roster.self)?.role;
   if (node === undefined || role === undefined) return undefined;
   return {
     peerId: node.roster.self,
     role,
-    ready: node.takesWork(),
+    ready: node.acceptsSessions(),
     isLastChoice: node.fitness.troubles().some(isBearable),
     draining: node.draining,
     suites: [...SUITE_TABLE.keys()],

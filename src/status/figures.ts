@@ -147,17 +147,17 @@ export const FIGURES: readonly Figure[] = [
   gauge(
     'announce_round_trip_seconds',
     'From the last announcement that a member answered to its answer',
-    ({ network }) => seconds(network.announcer.echoes.state.roundTripMs),
+    ({ network }) => seconds(network.announcer.probe.state.roundTripMs),
   ),
   gauge(
     'announce_last_answer_timestamp_seconds',
     'When a member last answered an announcement',
-    ({ network }) => seconds(network.announcer.echoes.state.answeredAt),
+    ({ network }) => seconds(network.announcer.probe.state.answeredAt),
   ),
   counter(
     'announce_unanswered_total',
     'Announcements that the named member did not answer',
-    ({ network }) => network.announcer.echoes.state.missed,
+    ({ network }) => network.announcer.probe.state.missed,
   ),
   gauge(
     'settings_differing',

@@ -7,10 +7,10 @@ import { mainBackend } from '../base/switch.ts';
 import type { HealthStatus } from '../dht/health.ts';
 import { type HealthCheck, toHealthStatus } from '../dht/health.ts';
 import type { Announcer } from '../net/announcer.ts';
-import type { Echoes } from '../net/echoes.ts';
 import type { MemberNames } from '../net/members/names.ts';
 import { shortNameOf } from '../net/members/reference.ts';
 import type { PeerStatus } from '../net/peer-status.ts';
+import type { GossipProbe } from '../net/echoes.ts';
 import type { Node } from '../node/node.ts';
 
 type Finding = Pick<HealthCheck, 'status' | 'reason'>;
@@ -79,7 +79,7 @@ const DEAF = 2;
  */
 function announceHealth(network: AnnounceView, now: number): HealthStatus {
   const { announcer, gossip, names } = network;
-  const { roundTripMs, answeredAt, silent, missed } = announcer.echoes.state;
+  const { roundTripMs, answeredAt, silent, missed } = announcer.probe.state;
   const connected = network.peers().filter((peer) => peer.connected);
   const quiet = connected.filter((peer) => !peer.fresh).length;
   const since = answeredAt === undefined ? '' : ` since ${new Date(answeredAt).toISOString()}`;
@@ -103,7 +103,7 @@ function announceHealth(network: AnnounceView, now: number): HealthStatus {
 /** The parts of the network that this needs. */
 interface AnnounceView {
   peers(): readonly Pick<PeerStatus, 'connected' | 'fresh'>[];
-  readonly announcer: Pick<Announcer, 'counters'> & { readonly echoes: Pick<Echoes, 'state'> };
+  readonly announcer: Pick<Announcer, 'counters'> & { readonly probe: Pick<GossipProbe, 'state'> };
   readonly gossip: { readonly counters: { readonly rejected: number } };
   readonly names: Pick<MemberNames, 'list'>;
 }
@@ -121,9 +121,9 @@ function roster(node: Node): Finding {
 export function electionHealth({
   leadership,
   roster,
-  silence,
-}: Pick<Node, 'leadership' | 'roster' | 'silence'>): Finding {
-  if (silence !== undefined) return degraded(silence.reason);
+  abstention,
+}: Pick<Node, 'leadership' | 'roster' | 'abstention'>): Finding {
+  if (abstention !== undefined) return degraded(abstention.reason);
   if (!leadership.isEnabled) {
     const alone = roster.view.voters.length === 1;
     return alone ? HEALTHY : degraded('switched off: the roster cannot change');

@@ -5,7 +5,7 @@
  */
 import type { PeerId } from '../base/brands.ts';
 import { bestOf, dial } from '../net/diagnostics/dial.ts';
-import type { Dialled, MemberFacts, NodeFacts } from '../net/diagnostics/types.ts';
+import type { DialResult, MemberFacts, NodeFacts } from '../net/diagnostics/types.ts';
 import { shortNameOf } from '../net/members/reference.ts';
 import type { PeerStatus } from '../net/peer-status.ts';
 import { addressesToDial } from '../net/peering/dial-order.ts';
@@ -33,7 +33,7 @@ export async function nodeFacts(node: Node): Promise<NodeFacts> {
     ...(givenName === undefined ? {} : { givenName }),
     isVoter: view.voters.includes(self),
     ...(joinRefusal === undefined ? {} : { refusal: joinRefusal.toShape() }),
-    copies: network.copies.recent(),
+    copies: network.duplicateIdentities.recent(),
     ...(disk === undefined ? {} : { disk }),
     ...(slowDisk === undefined ? {} : { slowDisk }),
     ...(electionStop === undefined ? {} : { electionStop }),
@@ -48,7 +48,7 @@ async function memberFacts(node: Node, peer: PeerStatus): Promise<MemberFacts> {
   const { peerId, name, connected, rttMs, announcement } = peer;
   const [there, back] = await Promise.all([
     dialMember(node, peerId),
-    connected ? dialBack.ask(peerId) : null,
+    connected ? dialBack.request(peerId) : null,
   ]);
   return {
     peerId,
@@ -61,13 +61,13 @@ async function memberFacts(node: Node, peer: PeerStatus): Promise<MemberFacts> {
     isConnected: connected,
     isDetour: network.peering.relayed().includes(peerId),
     version: announcement?.version ?? null,
-    aheadMs: network.clocks.offsetsMs().get(peerId) ?? null,
+    aheadMs: network.clockSkew.offsetsMs().get(peerId) ?? null,
   };
 }
 
 /** Dials the addresses that peering would. */
-async function dialMember({ network }: Node, peer: PeerId): Promise<Dialled | null> {
-  const known = { ...network.discovery.book.choice(peer), listed: [] };
+async function dialMember({ network }: Node, peer: PeerId): Promise<DialResult | null> {
+  const known = { ...network.discovery.addressBook.byTrust(peer), listed: [] };
   const own = new Set(network.addresses().map((addr) => addr.replace(/\/p2p\/.*/, '')));
   const addrs = addressesToDial(known, 0, (addr) => own.has(addr));
   return bestOf(await Promise.all(addrs.map((addr) => dial(addr, DIAL_MS))));

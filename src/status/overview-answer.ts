@@ -7,7 +7,7 @@ import { BzzzError } from '../base/errors.ts';
 import type { Config } from '../config/config.ts';
 import { isOverdue } from '../mpc/policy/max-age.ts';
 import { isReady } from '../net/peer-status.ts';
-import { outlooks } from '../node/key-outlook.ts';
+import { memoizedAvailability } from '../node/key-outlook.ts';
 import type { Node } from '../node/node.ts';
 import type { LeaderDocument } from '../node/schemas/schemas.ts';
 import type { NodeServices } from '../node/schemas/services.ts';
@@ -25,7 +25,7 @@ export function overviewOn(node: Node, config: () => Config): NodeServices['over
     () => deps.clock.wallMs(),
     ['key.signed', 'backend.switched'],
   );
-  const weigh = outlooks();
+  const weigh = memoizedAvailability();
   return async (find) => {
     const peers = network.peers();
     const silent = new Map(peers.map(({ peerId, silentMs }) => [peerId, silentMs]));
@@ -38,7 +38,7 @@ export function overviewOn(node: Node, config: () => Config): NodeServices['over
     const { keyMaxAge } = config();
     const overdue = party.keyAges().filter(({ ageMs }) => isOverdue(ageMs, keyMaxAge));
     const input: OverviewInput = {
-      working: new Set(node.takesWork() ? [roster.self, ...working] : working),
+      working: new Set(node.acceptsSessions() ? [roster.self, ...working] : working),
       self: roster.self,
       version: deps.version,
       wallMs: deps.clock.wallMs(),

@@ -6,7 +6,7 @@ import type { PeerId } from '../base/brands.ts';
 import { shortNameOf } from '../net/members/reference.ts';
 import { isReady, type PeerStatus } from '../net/peer-status.ts';
 import { keysWithoutBackup } from '../node/backup/last-backup.ts';
-import type { Present } from '../node/key-outlook.ts';
+import type { OnlineMembers } from '../node/key-outlook.ts';
 import type { Node } from '../node/node.ts';
 import type { RiskFacts, RiskHost } from './risks.ts';
 
@@ -29,7 +29,7 @@ export function riskFacts(node: Node): RiskFacts {
   const self: RiskHost = {
     ...member(roster.self),
     isDown: false,
-    restored: node.silence?.stage,
+    restored: node.abstention?.stage,
     backup: undefined,
   };
   const others = peers.map((peer): RiskHost => {
@@ -45,7 +45,7 @@ export function riskFacts(node: Node): RiskFacts {
   });
   return {
     hosts: [self, ...others],
-    keys: node.keyOutlooks(party.glances(), roster.self, presentOf(node, peers)).keys,
+    keys: node.keyAvailability(party.glances(), roster.self, presentOf(node, peers)).keys,
     backupAtMs: backups.last?.createdAtMs,
     notInBackup: keysWithoutBackup(party.keyAges(), backups.last).map(({ name }) => name),
     ignored: node.liveSettings.current.ignoreWarnings,
@@ -63,10 +63,10 @@ function isSettling({ network, roster, deps }: Node, { peerId, connected }: Peer
   return Math.min(presence.absentMs(peerId), sinceAdmissionMs) < SETTLE_MS;
 }
 
-function presentOf(node: Node, peers: readonly PeerStatus[]): Present {
+function presentOf(node: Node, peers: readonly PeerStatus[]): OnlineMembers {
   const present = new Map<string, 'signs' | 'not ready'>();
   const isStarting = node.deps.clock.now() - node.startedAt < SETTLE_MS;
-  present.set(node.roster.self, isStarting || node.takesWork() ? 'signs' : 'not ready');
+  present.set(node.roster.self, isStarting || node.acceptsSessions() ? 'signs' : 'not ready');
   for (const peer of peers) {
     // A host with a wrong clock still signs.
     const signs = peer.connected && isReady({ ...peer, clockErrorMs: 0 });

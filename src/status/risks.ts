@@ -12,7 +12,7 @@ import { reshareCommand } from '../mpc/keys/key-age.ts';
 import type { RestoreStage } from '../net/announcement.ts';
 import type { Risk } from '../net/diagnostics/types.ts';
 import type { BackupGap } from '../node/backup/last-backup.ts';
-import type { KeyOutlook } from '../node/key-outlook.ts';
+import type { KeyAvailability } from '../node/key-outlook.ts';
 import { majority } from '../roster/entry.ts';
 
 /** A member of the cluster, possibly this host. */
@@ -33,7 +33,7 @@ export interface RiskHost {
 
 export interface RiskFacts {
   readonly hosts: readonly RiskHost[];
-  readonly keys: readonly KeyOutlook[];
+  readonly keys: readonly KeyAvailability[];
   /** When this host's last backup was made; undefined if there is none. */
   readonly backupAtMs: number | undefined;
   /** Names of the keys whose current share on this host is not in that backup. */
@@ -97,7 +97,7 @@ function restoredHosts({ hosts }: RiskFacts): readonly Risk[] {
 }
 
 /** Such as `key ca has` or `5 keys (a, b, c and 2 more) have`. */
-const keysThat = (keys: readonly KeyOutlook[], singular: string, plural: string): string =>
+const keysThat = (keys: readonly KeyAvailability[], singular: string, plural: string): string =>
   keys.length === 1
     ? `key ${someOf(keys)} ${singular}`
     : `${keys.length} keys (${someOf(keys)}) ${plural}`;
@@ -140,7 +140,7 @@ function keyRisks(facts: RiskFacts): readonly Risk[] {
 }
 
 /** The remedy for keys that lack holders: one step for each reason that a holder is missing. */
-function restoreHolders(keys: readonly KeyOutlook[], { hosts }: RiskFacts): string {
+function restoreHolders(keys: readonly KeyAvailability[], { hosts }: RiskFacts): string {
   const holders = keys.flatMap((key) => key.holders);
   const states = Map.groupBy(holders, ({ state }) => state);
   const hostsThatAre = (state: 'away' | 'not ready' | 'no share'): readonly RiskHost[] => {

@@ -6,7 +6,7 @@ import {
   compareSettings,
   driftWarnings,
   type HostSettings,
-  type SettingEverywhere,
+  type SettingComparison,
 } from '../config/shared.ts';
 import { shortNameOf } from '../net/members/reference.ts';
 import type { Node } from '../node/node.ts';
@@ -24,7 +24,7 @@ function hostsOf({ network }: Watched): readonly HostSettings[] {
   return [{ peerId, settings }, ...others];
 }
 
-export const differingSettings = (node: Watched): readonly SettingEverywhere[] =>
+export const differingSettings = (node: Watched): readonly SettingComparison[] =>
   compareSettings(hostsOf(node)).filter(({ same }) => !same);
 
 /** For `bzzz config diff`. */

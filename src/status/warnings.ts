@@ -15,7 +15,7 @@ import { voterWarnings } from '../election/status.ts';
 import { keyReminders } from '../mpc/keys/key-age.ts';
 import { maxAgeWarnings } from '../mpc/policy/max-age.ts';
 import { shortNameOf } from '../net/members/reference.ts';
-import { linkWarnings } from '../net/warnings.ts';
+import { networkWarnings } from '../net/warnings.ts';
 import type { Node } from '../node/node.ts';
 import type { BackendDocument } from '../node/schemas/schemas.ts';
 import type { LogLosses } from '../system/log/lines.ts';
@@ -56,7 +56,7 @@ export function warningsOf(node: Node, config: Config, questions?: number): read
   if (roster.standing !== 'member') return out;
   out.push(...risksOf(riskFacts(node)).map(({ text, remedy }) => `${text}: ${remedy}`));
   out.push(...questionWarnings(questions ?? party.questions));
-  out.push(...linkWarnings(node.network));
+  out.push(...networkWarnings(node.network));
   out.push(...voterWarnings(roster.view.voters.length));
   if (leadership.isEnabled) {
     const { status, reason } = leadership.election.health();

@@ -22,7 +22,7 @@ import { requestIdOf } from '../../src/mpc/protocols/sign/machine/result.ts';
 import { encodeNonceRequest, sealBatch } from '../../src/mpc/protocols/sign/nonces/batch.ts';
 import { wire as mpc } from '../../src/mpc/runtime/wire.ts';
 import { signEvent } from '../../src/mpc/sessions/events.ts';
-import { type Announcement, sealAnnouncement } from '../../src/net/announcement.ts';
+import { type Announcement, signAnnouncement } from '../../src/net/announcement.ts';
 import { encodeQuery, encodeReply } from '../../src/roster/invitation-wire.ts';
 import { encodeLeave } from '../../src/roster/join-wire.ts';
 import { encodeAsk, encodeSignatures } from '../../src/roster/recovery-wire.ts';
@@ -62,7 +62,7 @@ function keyOf({ target }: World) {
 function announcement(n: number, world: World): Uint8Array {
   const { node, peerId, signer } = world.mallory;
   const own = node.network.announcer.entry(peerId)?.announcement as Announcement;
-  return sealAnnouncement(clusterOf(world), signer, { ...own, seq: 1_000_000 + n });
+  return signAnnouncement(clusterOf(world), signer, { ...own, seq: 1_000_000 + n });
 }
 
 function proposal(n: number, world: World, purpose: string) {

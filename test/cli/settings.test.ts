@@ -44,7 +44,7 @@ async function daemon(text?: string): Promise<void> {
       backends: { set: () => [] as never },
       liveSettings: { current: effective.config },
       records: { backends: { configure: nothing }, resolver: { configure: nothing } },
-      network: { announcer: { every: nothing, update: nothing } },
+      network: { announcer: { setInterval: nothing, update: nothing } },
     },
   });
   h.node.set('changeSetting', (change) => settings.set(change));

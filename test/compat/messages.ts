@@ -50,10 +50,10 @@ async function announced(): Promise<Uint8Array> {
       },
       gossip: { publish: async (_topic, body) => void published.push(body), subscribe: () => {} },
       addrs: () => ['/ip4/192.0.2.1/tcp/4750'],
-      heard: () => {},
-      copied: () => {},
+      onAnnouncement: () => {},
+      onDuplicateIdentity: () => {},
       resources: () => ({ freeMemory: 0.5, cpus: 4, load1: 0.25 }),
-      newFields: () => false,
+      supportsNewFields: () => false,
     },
   );
   await announcer.flush({ draining: true });

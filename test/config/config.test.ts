@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { BzzzError } from '../../src/base/errors.ts';
-import type { Config, Effective, SettingKey } from '../../src/config/config.ts';
+import type { Config, EffectiveConfig, SettingKey } from '../../src/config/config.ts';
 import { describeConfig, SETTING_LIST, SETTINGS } from '../../src/config/config.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { nearest } from '../../src/config/nearest.ts';
@@ -20,10 +20,10 @@ beforeEach(async () => {
 });
 afterEach(() => rm(home, { recursive: true }));
 
-const load = (env: Env = {}, flags: [SettingKey, string][] = []): Promise<Effective> =>
+const load = (env: Env = {}, flags: [SettingKey, string][] = []): Promise<EffectiveConfig> =>
   loadConfig({ env: { HOME: home, ...env }, flags: new Map(flags), terminal: false });
 
-async function loadFile(text: string, env: Env = {}): Promise<Effective> {
+async function loadFile(text: string, env: Env = {}): Promise<EffectiveConfig> {
   const path = join(home, 'c.yaml');
   await writeFile(path, text, { mode: 0o600 });
   return load({ BZZZ_CONFIG: path, ...env });

@@ -6,7 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { resolve } from 'node:path';
 import { expect, it } from 'vitest';
 import { loadPeers } from '../../bootstrap/loader.ts';
-import type { Effective } from '../../src/config/config.ts';
+import type { EffectiveConfig } from '../../src/config/config.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { quietLogger } from '../support/world.ts';
 
@@ -21,7 +21,7 @@ function exported(): Record<string, string> {
   return Object.fromEntries(entries.map((entry) => entry.split(/=(.*)/s).slice(0, 2)));
 }
 
-const load = (env: Record<string, string>): Promise<Effective> =>
+const load = (env: Record<string, string>): Promise<EffectiveConfig> =>
   loadConfig({ env: { HOME: '/nowhere', ...env }, terminal: false });
 
 const EVERYWHERE = {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { readPlace, sharesPort } from '../../src/config/http-place.ts';
+import { parseHttpListen, sharesPort } from '../../src/config/http-place.ts';
 
 it.each([
   [':8750', '', false],
@@ -9,12 +9,12 @@ it.each([
   ['127.0.0.1:8750', '127.0.0.1', false],
   ['HTTP://10.0.0.5:8750/', '10.0.0.5', true],
 ])('%s is a place to listen', (typed, host, isPlain) => {
-  expect(readPlace(typed)).toEqual({ host, port: 8_750, isPlain });
+  expect(parseHttpListen(typed)).toEqual({ host, port: 8_750, isPlain });
 });
 
 it.each(['[127.0.0.1]:8750', '::1:8750', '127.0.0.1', ':70000', 'https://10.0.0.5:8750', ''])(
   '%j is none',
-  (typed) => expect(readPlace(typed)).toBeUndefined(),
+  (typed) => expect(parseHttpListen(typed)).toBeUndefined(),
 );
 
 it.each([
@@ -25,6 +25,6 @@ it.each([
   ['[::1]:4750', '/ip4/0.0.0.0/tcp/4750', false],
   ['127.0.0.1:4750', '/ip4/0.0.0.0/tcp/4751', false],
 ])('%s and peers at %s share a port: %s', (typed, listen, shares) => {
-  const place = readPlace(typed);
+  const place = parseHttpListen(typed);
   expect(place && sharesPort(place, [listen])).toBe(shares);
 });

@@ -28,7 +28,7 @@ it('joins once with each text, as soon as it is there, and tells a bad one', asy
   const end = new AbortController();
   let isWanted = true;
   const ended = joinFromFile(path, {
-    isWanted: () => isWanted,
+    isNeeded: () => isWanted,
     join: take,
     log,
     signal: end.signal,

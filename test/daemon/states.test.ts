@@ -3,11 +3,17 @@
  */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { BEGIN, type Effect, type Input, type State, step } from '../../src/daemon/setup/states.ts';
+import {
+  type Effect,
+  INITIAL_STATE,
+  type Input,
+  type State,
+  step,
+} from '../../src/daemon/setup/states.ts';
 
 /** Takes inputs one after the other. */
 function play(...inputs: Input[]): { state: State; effects: Effect[] } {
-  let state = BEGIN;
+  let state = INITIAL_STATE;
   const effects = inputs.flatMap((input) => {
     const next = step(state, input);
     state = next.state;
@@ -16,25 +22,25 @@ function play(...inputs: Input[]): { state: State; effects: Effect[] } {
   return { state, effects };
 }
 
-const order = (id: number): Input => ({ is: 'order', id });
-const done = (hasNode: boolean): Input => ({ is: 'done', hasNode });
-const stop: Input = { is: 'stop' };
-const found: Input = { is: 'found' };
+const order = (id: number): Input => ({ type: 'request', id });
+const done = (hasNode: boolean): Input => ({ type: 'done', hasNode });
+const stop: Input = { type: 'stop' };
+const found: Input = { type: 'found' };
 
-it.each<[string, Input[], State['is'], string[]]>([
-  ['an order', [order(1), done(true)], 'set up', ['carry out 1', 'run the node']],
-  ['a failed order', [order(1), done(false)], 'waiting', ['carry out 1']],
+it.each<[string, Input[], State['type'], string[]]>([
+  ['an order', [order(1), done(true)], 'set up', ['execute 1', 'run the node']],
+  ['a failed order', [order(1), done(false)], 'waiting', ['execute 1']],
   [
     'two orders',
     [order(1), order(2), done(true), done(true)],
     'set up',
-    ['carry out 1', 'carry out 2', 'run the node'],
+    ['execute 1', 'execute 2', 'run the node'],
   ],
   [
     'an order after a failed one',
     [order(1), order(2), done(false), done(true)],
     'set up',
-    ['carry out 1', 'carry out 2', 'run the node'],
+    ['execute 1', 'execute 2', 'run the node'],
   ],
   ['a node that was restored', [found, found], 'set up', ['run the node']],
   ['a stop', [stop, order(1)], 'ended', ['end', 'refuse 1']],
@@ -42,13 +48,15 @@ it.each<[string, Input[], State['is'], string[]]>([
     'a stop in between',
     [order(1), order(2), stop, order(3), done(true)],
     'ended',
-    ['carry out 1', 'refuse 2', 'refuse 3', 'end'],
+    ['execute 1', 'refuse 2', 'refuse 3', 'end'],
   ],
-  ['an order to a node', [found, order(1), done(true)], 'set up', ['run the node', 'carry out 1']],
+  ['an order to a node', [found, order(1), done(true)], 'set up', ['run the node', 'execute 1']],
 ])('%s', (_, inputs, is, expected) => {
   const { state, effects } = play(...inputs);
-  expect(state.is).toBe(is);
-  const text = effects.map((effect) => ('id' in effect ? `${effect.do} ${effect.id}` : effect.do));
+  expect(state.type).toBe(is);
+  const text = effects.map((effect) =>
+    'id' in effect ? `${effect.type} ${effect.id}` : effect.type,
+  );
   expect(text).toEqual(expected);
 });
 
@@ -56,7 +64,7 @@ it('never carries out two orders at once before there is a node, and answers eac
   const what = fc.constantFrom('order', 'good', 'bad', 'found', 'stop');
   fc.assert(
     fc.property(fc.array(what, { maxLength: 30 }), (script) => {
-      let state = BEGIN;
+      let state = INITIAL_STATE;
       let [last, underWay, ends] = [0, 0, 0];
       const answered: number[] = [];
       const take = (input: Input): void => {
@@ -65,9 +73,9 @@ it('never carries out two orders at once before there is a node, and answers eac
         for (const effect of next.effects) {
           if ('id' in effect) answered.push(effect.id);
           else ends++;
-          if (effect.do === 'carry out') underWay++;
+          if (effect.type === 'execute') underWay++;
         }
-        if (state.is !== 'set up') expect(underWay).toBeLessThanOrEqual(1);
+        if (state.type !== 'set up') expect(underWay).toBeLessThanOrEqual(1);
       };
       const finish = (hasNode: boolean): void => {
         if (underWay === 0) return;

@@ -15,9 +15,9 @@ const B = '/ip4/192.168.1.8/tcp/4750';
 describe('the address book', () => {
   it('merges sources, without repetitions, what is proven first', () => {
     const book = new AddressBook();
-    expect(book.sighted('mdns', ada, [A], 1)).toEqual([A]);
-    expect(book.sighted('announce', ada, [`${A}/p2p/${ada}`, B], 2)).toEqual([B]);
-    expect(book.sighted('dht', ada, [A], 3)).toEqual([]);
+    expect(book.record('mdns', ada, [A], 1)).toEqual([A]);
+    expect(book.record('announce', ada, [`${A}/p2p/${ada}`, B], 2)).toEqual([B]);
+    expect(book.record('dht', ada, [A], 3)).toEqual([]);
     expect(book.addrs(ada)).toEqual([B, A]);
     expect(book.sources(ada)).toEqual(['mdns', 'dht', 'announce']);
   });
@@ -37,9 +37,9 @@ describe('the address book', () => {
           let last: string | undefined;
           for (const [i, { source, port }] of sightings.entries()) {
             const addr = `/ip4/10.0.0.1/tcp/${port}`;
-            all.sighted(source, ada, [addr], i);
+            all.record(source, ada, [addr], i);
             if (source !== only) continue;
-            one.sighted(source, ada, [addr], i);
+            one.record(source, ada, [addr], i);
             last = addr;
           }
           expect(all.addrs(ada).length).toBeGreaterThan(0);
@@ -55,20 +55,20 @@ describe('the address book', () => {
   it('keeps a bounded number of addresses, the newest, and four claims of each kind', () => {
     const book = new AddressBook();
     const at = (port: number) => `/ip4/10.0.0.1/tcp/${port}`;
-    for (let i = 1; i <= 100; i++) book.sighted('announce', ada, [at(i)], i);
-    for (let i = 101; i <= 200; i++) book.sighted('mdns', ada, [at(i)], i);
+    for (let i = 1; i <= 100; i++) book.record('announce', ada, [at(i)], i);
+    for (let i = 101; i <= 200; i++) book.record('mdns', ada, [at(i)], i);
     expect(book.addrs(ada)).toHaveLength(LIMITS.addressesPerPeer + 4);
-    expect(book.choice(ada).proven[0]).toBe(at(100));
-    expect(book.choice(ada).claimed).toEqual([at(200), at(199), at(198), at(197)]);
+    expect(book.byTrust(ada).proven[0]).toBe(at(100));
+    expect(book.byTrust(ada).claimed).toEqual([at(200), at(199), at(198), at(197)]);
   });
 
   it('tries a true address in each dial, whatever mDNS claims twice a second', () => {
     const book = new AddressBook();
-    book.sighted('announce', ada, [A], 0);
+    book.record('announce', ada, [A], 0);
     for (let i = 0; i < 200; i++) {
       const made = Array.from({ length: 16 }, (_, j) => `/ip4/10.${i}.0.${j}/tcp/4750`);
-      expect(book.sighted('mdns', ada, made, i + 1)).toHaveLength(4);
-      const tried = addressesToDial({ ...book.choice(ada), listed: [] }, i, () => false);
+      expect(book.record('mdns', ada, made, i + 1)).toHaveLength(4);
+      const tried = addressesToDial({ ...book.byTrust(ada), listed: [] }, i, () => false);
       expect(tried).toHaveLength(4);
       expect(tried.indexOf(A)).toBe(i % 2);
     }
@@ -77,9 +77,9 @@ describe('the address book', () => {
   it('keeps members for ever and strangers within a bound, whatever mDNS is flooded with', () => {
     const book = new AddressBook();
     const isMember = (peer: PeerId): boolean => peer === ada;
-    book.sighted('mdns', ada, [A], 0);
+    book.record('mdns', ada, [A], 0);
     for (let i = 0; i < 2_000; i++) {
-      book.sighted('mdns', `stranger${i}` as PeerId, [B], i + 1);
+      book.record('mdns', `stranger${i}` as PeerId, [B], i + 1);
       book.prune(isMember);
     }
     expect(book.peers().length).toBeLessThanOrEqual(257);

@@ -3,7 +3,7 @@
 import type { PeerId } from '@libp2p/interface';
 import { peerIdFromString } from '@libp2p/peer-id';
 import { afterEach, describe, expect, it } from 'vitest';
-import { tableOf } from '../../src/net/peering/finder.ts';
+import { routingTableOf } from '../../src/net/peering/finder.ts';
 import { encodeFrame } from '../../src/net/wire/frames.ts';
 import { protocolNames } from '../../src/net/wire/protocols.ts';
 import { entriesFrom } from '../../src/roster/chain.ts';
@@ -11,8 +11,8 @@ import { steadyClock } from '../support/steady-clock.ts';
 import { memoryKeyValue } from '../support/world.ts';
 import {
   bareHost,
+  bootstrapPeerOf,
   ended,
-  entranceOf,
   genesisOf,
   invite,
   Lab,
@@ -42,7 +42,7 @@ async function stranger() {
 describe('a stranger', () => {
   it('is refused gossip, DHT and direct streams, while members are served', async () => {
     const ada = await lab.start('ada', chain);
-    const ben = await lab.start('ben', chain, { entrances: [entranceOf(ada)] });
+    const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
     const host = await stranger();
     const names = protocolNames(ada.roster.view.tag);
     const kad = `/${names.prefix}/kad/1.0.0`;
@@ -67,7 +67,7 @@ describe('a stranger', () => {
       stream.abort(new Error('counted'));
     });
     await rawStream(host, ada, names.roster);
-    expect(tableOf(ada.network.host.services.dht).size).toBe(0);
+    expect(routingTableOf(ada.network.host.services.dht).size).toBe(0);
     const network = Reflect.get(ada.network.host.services.dht, 'network') as {
       sendRequest(to: PeerId, message: object, options: object): AsyncIterable<{ name: string }>;
     };
@@ -81,7 +81,7 @@ describe('a stranger', () => {
   });
 
   it('is disconnected when its time is up, and no sooner', async () => {
-    const ada = await lab.start('ada', chain, { timing: { strangerMs: 600 } });
+    const ada = await lab.start('ada', chain, { timing: { nonMemberMs: 600 } });
     const host = await stranger();
     const started = performance.now();
     const stream = await rawStream(host, ada, protocolNames(ada.roster.view.tag).roster);
@@ -107,7 +107,7 @@ describe('a stranger', () => {
     const flood = await rawStream(host, ada, names.join);
     for (let i = 0; i < 2_000 && flood.status === 'open'; i++) flood.send(encodeFrame(garbage));
     await until('the flood is closed', () => flood.status !== 'open');
-    const ben = await lab.start('ben', chain, { entrances: [entranceOf(ada)] });
+    const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
     await until('others are served', () => meshed([ada, ben]));
   });
 
@@ -115,7 +115,7 @@ describe('a stranger', () => {
     const ada = await lab.start('ada', chain);
     const host = await stranger();
     const id = host.peerId.toString() as typeof ada.peerId;
-    ada.network.discovery.sighted('mdns', id, ['/ip4/127.0.0.1/tcp/9']);
+    ada.network.discovery.record('mdns', id, ['/ip4/127.0.0.1/tcp/9']);
     await sleep(300);
     expect(ada.roster.view.standing(id)).toBe('stranger');
     expect(ada.network.peers().map((p) => p.peerId)).not.toContain(id);
@@ -133,7 +133,7 @@ describe('a member that was away', () => {
     await ada.network.stop();
     await dov.roster.extend(newer);
     await dov.network.start();
-    const ben = await lab.start('ben', chain, { entrances: [entranceOf(dov)] });
+    const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(dov)] });
     await until('both speak', () => meshed([ben, dov]));
     expect(ben.roster.view.epoch).toBe(dov.roster.view.epoch);
     await until('gossip too', () => ben.network.announcer.fresh().length === 1);
@@ -143,7 +143,7 @@ describe('a member that was away', () => {
 describe('joining', () => {
   it('needs one string: the founder admits, and the others learn it at once', async () => {
     const ada = await lab.start('ada', chain);
-    const ben = await lab.start('ben', chain, { entrances: [entranceOf(ada)] });
+    const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
     await until('members', () => meshed([ada, ben]));
     const dov = await lab.start('dov', [], { invitation: await invite(ada) });
     await until('dov is in', () => meshed([ada, ben, dov]));
@@ -153,7 +153,7 @@ describe('joining', () => {
 
   it('of somebody else is known to every connected member soon', async () => {
     const ada = await lab.start('ada', chain);
-    const ben = await lab.start('ben', chain, { entrances: [entranceOf(ada)] });
+    const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
     await until('members', () => meshed([ada, ben]));
     const { peerId } = await lab.make('dov', []);
     await ada.roster.admit(peerId, { role: 'observer' });
@@ -162,7 +162,7 @@ describe('joining', () => {
 
   it('works through a member that is no voter, which passes the request on', async () => {
     const ada = await lab.start('ada', chain);
-    const ben = await lab.start('ben', chain, { entrances: [entranceOf(ada)] });
+    const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
     await until('members', () => meshed([ada, ben]));
     const invitation = { ...(await invite(ada)), addresses: ben.network.addresses() };
     const dov = await lab.start('dov', [], { invitation });
@@ -173,7 +173,7 @@ describe('joining', () => {
     const store = memoryKeyValue();
     const ada = await lab.start('ada', chain, { store });
     const invitation = await invite(ada);
-    const { addr } = entranceOf(ada);
+    const { addr } = bootstrapPeerOf(ada);
     await ada.network.stop();
     const dov = await lab.start('dov', [], { invitation });
     await sleep(500);
@@ -199,8 +199,8 @@ describe('joining', () => {
 describe('a removed member', () => {
   it('gets the entry that removed it and is cut off within 2 s, on every member', async () => {
     const ada = await lab.start('ada', chain);
-    const ben = await lab.start('ben', chain, { entrances: [entranceOf(ada)] });
-    const cyd = await lab.start('cyd', chain, { entrances: [entranceOf(ada)] });
+    const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
+    const cyd = await lab.start('cyd', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
     await until('members', () => meshed([ada, ben, cyd]));
     const started = steadyClock.now();
     await ada.roster.remove(cyd.peerId);
@@ -225,7 +225,7 @@ describe('a removed member', () => {
   it('cannot put its end off by exchanging rosters without end', async () => {
     // Far beyond the limit of `until`: it is the removal that ends the connection. That takes 1 s
     // of this process' own time, which may be many by the wall.
-    const ada = await lab.start('ada', chain, { timing: { strangerMs: 3_600_000 } });
+    const ada = await lab.start('ada', chain, { timing: { nonMemberMs: 3_600_000 } });
     const host = await bareHost('ben');
     cleanups.push(async () => void (await host.stop()));
     const names = protocolNames(ada.roster.view.tag);

@@ -6,10 +6,10 @@ import { encode } from '../../src/base/codec.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import {
   type Announcement,
-  AnnouncementBook,
+  AnnouncementTable,
   boundedResources,
-  openAnnouncement,
-  sealAnnouncement,
+  signAnnouncement,
+  verifyAnnouncement,
 } from '../../src/net/announcement.ts';
 import { testSigner } from '../support/world.ts';
 
@@ -38,14 +38,14 @@ const announcement = (extra: Partial<Announcement> = {}): Announcement => ({
 
 describe('an announcement', () => {
   it('survives sealing and opening', () => {
-    const sealed = sealAnnouncement(CLUSTER, ada, announcement({ name: 'host-a' }));
-    expect(openAnnouncement(CLUSTER, sealed)).toEqual(announcement({ name: 'host-a' }));
+    const sealed = signAnnouncement(CLUSTER, ada, announcement({ name: 'host-a' }));
+    expect(verifyAnnouncement(CLUSTER, sealed)).toEqual(announcement({ name: 'host-a' }));
   });
 
   it('may say what its host has to spare; one that does not is as good', () => {
     const resources = { freeMemory: 0.25, cpus: 4, load1: 1.5 };
     const open = (value: Announcement) =>
-      openAnnouncement(CLUSTER, sealAnnouncement(CLUSTER, ada, value));
+      verifyAnnouncement(CLUSTER, signAnnouncement(CLUSTER, ada, value));
     expect(open(announcement({ resources })).resources).toEqual(resources);
     expect(open(announcement({ resources: { freeMemory: 1, cpus: 1, load1: 0 } })).load).toBe(0);
     expect(open(announcement()).resources).toBeUndefined();
@@ -56,8 +56,8 @@ describe('an announcement', () => {
     fc.assert(
       fc.property(reading, reading, reading, (freeMemory, cpus, load1) => {
         const resources = boundedResources({ freeMemory, cpus, load1 });
-        const sealed = sealAnnouncement(CLUSTER, ada, announcement({ resources }));
-        expect(openAnnouncement(CLUSTER, sealed).resources).toEqual(resources);
+        const sealed = signAnnouncement(CLUSTER, ada, announcement({ resources }));
+        expect(verifyAnnouncement(CLUSTER, sealed).resources).toEqual(resources);
       }),
       { numRuns: 200 },
     );
@@ -66,16 +66,16 @@ describe('an announcement', () => {
   });
 
   it('is refused when somebody else signed it, for another cluster, or with a bit flipped', () => {
-    const forged = sealAnnouncement(CLUSTER, ben, announcement());
-    expect(() => openAnnouncement(CLUSTER, forged)).toThrow(/announced itself as/);
-    const foreign = sealAnnouncement(OTHER, ada, announcement());
-    expect(() => openAnnouncement(CLUSTER, foreign)).toThrow(/signature/);
-    const sealed = sealAnnouncement(CLUSTER, ada, announcement());
+    const forged = signAnnouncement(CLUSTER, ben, announcement());
+    expect(() => verifyAnnouncement(CLUSTER, forged)).toThrow(/announced itself as/);
+    const foreign = signAnnouncement(OTHER, ada, announcement());
+    expect(() => verifyAnnouncement(CLUSTER, foreign)).toThrow(/signature/);
+    const sealed = signAnnouncement(CLUSTER, ada, announcement());
     fc.assert(
       fc.property(fc.nat(sealed.length * 8 - 1), (bit) => {
         const altered = new Uint8Array(sealed);
         altered[bit >> 3] = (altered[bit >> 3] ?? 0) ^ (1 << (bit & 7));
-        expect(() => openAnnouncement(CLUSTER, altered)).toThrow();
+        expect(() => verifyAnnouncement(CLUSTER, altered)).toThrow();
       }),
       { numRuns: 300 },
     );
@@ -97,7 +97,7 @@ describe('an announcement', () => {
       { ...announcement(), resources: { freeMemory: 0.5, cpus: 1, load1: 0, must: ['x'] } },
       { ...announcement(), name: 'x'.repeat(LIMITS.nameBytes + 1) },
     ];
-    for (const value of bad) expect(() => openAnnouncement(CLUSTER, seal(value))).toThrow();
+    for (const value of bad) expect(() => verifyAnnouncement(CLUSTER, seal(value))).toThrow();
   });
 
   it('is refused when it is too large, on both sides', () => {
@@ -106,9 +106,9 @@ describe('an announcement', () => {
       capabilities: { suites: words, protocols: words },
       addrs: Array(16).fill(`/dns/${'a'.repeat(60)}/tcp/4750`),
     });
-    expect(() => sealAnnouncement(CLUSTER, ada, large)).toThrow(/too much/);
+    expect(() => signAnnouncement(CLUSTER, ada, large)).toThrow(/too much/);
     const sealed = ada.seal(`bzzz/${CLUSTER}/announce/1`, encode(large));
-    expect(() => openAnnouncement(CLUSTER, sealed)).toThrow(/bytes/);
+    expect(() => verifyAnnouncement(CLUSTER, sealed)).toThrow(/bytes/);
   });
 });
 
@@ -117,10 +117,10 @@ describe('the announcement book', () => {
   type Said = Partial<Announcement> & { readonly ageMs?: number; readonly own?: boolean };
 
   function bookOf() {
-    const book = new AnnouncementBook();
+    const book = new AnnouncementTable();
     const verdict = ({ ageMs = 0, own = false, ...said }: Said, now = 0) => {
-      const word = { announcement: announcement(said), sealed: new Uint8Array([1]), ageMs, own };
-      return book.take(word, now);
+      const word = { announcement: announcement(said), signed: new Uint8Array([1]), ageMs, own };
+      return book.add(word, now);
     };
     const take = (said: Said, now = 0): boolean => verdict(said, now).isNew;
     return { book, take, verdict, held: () => book.get(ada.peerId)?.announcement };
@@ -149,9 +149,12 @@ describe('the announcement book', () => {
   it('takes a restart for newer, whatever its sequence number, and for no copy', () => {
     const { verdict } = bookOf();
     verdict({ boot: 1, seq: 900, run: runOf(1) });
-    expect(verdict({ boot: 2, seq: 1, run: runOf(2) }, 1)).toEqual({ isNew: true, isCopy: false });
+    expect(verdict({ boot: 2, seq: 1, run: runOf(2) }, 1)).toEqual({
+      isNew: true,
+      isDuplicate: false,
+    });
     const late = verdict({ boot: 1, seq: 901, run: runOf(1) }, 1);
-    expect(late).toEqual({ isNew: false, isCopy: false });
+    expect(late).toEqual({ isNew: false, isDuplicate: false });
   });
 
   it('believes that second-hand news is old, never that it is younger', () => {
@@ -167,7 +170,7 @@ describe('the announcement book', () => {
   it('hears both of two runs with one boot counter, and the one that is left at once', () => {
     const { book, verdict, held } = bookOf();
     verdict({ boot: 3, seq: 1, run: runOf(1) });
-    const both = { isNew: true, isCopy: true };
+    const both = { isNew: true, isDuplicate: true };
     expect(verdict({ boot: 3, seq: 40, run: runOf(2), draining: true }, 1)).toEqual(both);
     expect(verdict({ boot: 3, seq: 2, run: runOf(1) }, 2)).toEqual(both);
     expect(held()).toMatchObject({ seq: 2, draining: false });
@@ -179,8 +182,8 @@ describe('the announcement book', () => {
     const { take, verdict, held } = bookOf();
     take({ boot: 9, seq: 7, run: runOf(9) });
     const back = { boot: 4, run: runOf(4) };
-    expect(verdict({ ...back, seq: 1 })).toEqual({ isNew: false, isCopy: false });
-    expect(verdict({ ...back, seq: 1, own: true })).toEqual({ isNew: true, isCopy: true });
+    expect(verdict({ ...back, seq: 1 })).toEqual({ isNew: false, isDuplicate: false });
+    expect(verdict({ ...back, seq: 1, own: true })).toEqual({ isNew: true, isDuplicate: true });
     expect(take({ ...back, seq: 2 })).toBe(true);
     expect(take({ boot: 9, seq: 7, run: runOf(9) })).toBe(false);
     expect(held()).toMatchObject({ boot: 4, seq: 2 });
@@ -209,7 +212,7 @@ describe('the announcement book', () => {
   it('forgets who left the roster', () => {
     const { book, take } = bookOf();
     take({});
-    book.keep((peer: PeerId) => peer !== ada.peerId);
+    book.retain((peer: PeerId) => peer !== ada.peerId);
     expect(book.get(ada.peerId)).toBeUndefined();
   });
 });

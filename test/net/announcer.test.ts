@@ -5,7 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { encode } from '../../src/base/codec.ts';
-import { openAnnouncement } from '../../src/net/announcement.ts';
+import { verifyAnnouncement } from '../../src/net/announcement.ts';
 import { Announcer, type AnnouncerDeps } from '../../src/net/announcer.ts';
 import { ada, admit, ben, chainWith, cyd } from '../roster/support.ts';
 import { quietLogger, testClock } from '../support/world.ts';
@@ -62,9 +62,9 @@ function announcerWith(deps: Partial<AnnouncerDeps>) {
         },
       },
       addrs: () => [],
-      heard: () => {},
-      copied: () => {},
-      newFields: () => true,
+      onAnnouncement: () => {},
+      onDuplicateIdentity: () => {},
+      supportsNewFields: () => true,
       ...deps,
     },
   );
@@ -85,7 +85,7 @@ it('says what its host has to spare, asked anew at each announcement and bounded
   load1 = Number.NaN;
   await announcer.flush();
   await announcer.stop();
-  const said = published.map((body) => openAnnouncement(view.clusterId, body).resources);
+  const said = published.map((body) => verifyAnnouncement(view.clusterId, body).resources);
   expect(said).toEqual([
     { freeMemory: 1, cpus: 4, load1: 0.5 },
     { freeMemory: 1, cpus: 4, load1: 0 },
@@ -100,13 +100,13 @@ it.each([{ backupOutdated: true }, { backupMissing: true }, { restored: 'voter' 
   'announces %o, but not while a member would reject the field',
   async (state) => {
     let areAllNew = false;
-    const { announcer, published } = announcerWith({ newFields: () => areAllNew });
+    const { announcer, published } = announcerWith({ supportsNewFields: () => areAllNew });
     await announcer.flush(state);
     areAllNew = true;
     await announcer.flush();
     await announcer.flush({ backupOutdated: false, backupMissing: false });
     await announcer.stop();
-    const [first, second, last] = published.map((body) => openAnnouncement(view.clusterId, body));
+    const [first, second, last] = published.map((body) => verifyAnnouncement(view.clusterId, body));
     expect(first).not.toMatchObject(state);
     expect(second).toMatchObject(state);
     expect(Object.keys(last ?? {}).filter((field) => field.startsWith('backup'))).toEqual([]);

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import type { Clock, NoteHandler } from '../../src/base/ports.ts';
-import { Clocks, commonTime } from '../../src/net/clocks.ts';
+import { ClockSkew, majorityOffset } from '../../src/net/clocks.ts';
 import { testClock } from '../support/world.ts';
 
 const MINUTE_MS = 60_000;
@@ -19,7 +19,7 @@ describe('the time on which most clocks agree', () => {
     ['all different, as after a power cut', [0, 100, 200], undefined],
     ['two liars among five', [0, 1, 2, 9_999, -9_999], 1],
   ])('%s', (_name, minutes, common) => {
-    const result = commonTime(minutes.map((n) => n * MINUTE_MS));
+    const result = majorityOffset(minutes.map((n) => n * MINUTE_MS));
     expect(result).toBe(common === undefined ? undefined : common * MINUTE_MS);
   });
 });
@@ -34,7 +34,7 @@ function hosts(names: readonly string[]) {
     names.map((name) => {
       const others = names.filter((other) => other !== name) as PeerId[];
       const clock: Clock = { ...time, wallMs: () => time.wallMs() + (ahead.get(name) ?? 0) };
-      const clocks = new Clocks({
+      const clocks = new ClockSkew({
         clock,
         direct: {
           connected: () => others,
@@ -53,7 +53,7 @@ function hosts(names: readonly string[]) {
     }),
   );
   for (const clocks of all.values()) clocks.start();
-  const of = (name: string): Clocks => all.get(name) ?? expect.unreachable(name);
+  const of = (name: string): ClockSkew => all.get(name) ?? expect.unreachable(name);
   return { ahead, handlers, links, of, time };
 }
 

@@ -7,7 +7,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { ConnectionLimit } from '../../src/net/members/connection-limit.ts';
 import {
   bareHost,
-  entranceOf,
+  bootstrapPeerOf,
   genesisOf,
   Lab,
   meshed,
@@ -49,11 +49,11 @@ async function crowd(count: number, node: Node): Promise<readonly Libp2p[]> {
 
 describe('a member that starts', () => {
   it('is connected while more strangers than connections are allowed stay at the door', async () => {
-    const ada = await lab.start('ada', chain, { maxConnections: 8, timing: { strangers: 4 } });
+    const ada = await lab.start('ada', chain, { maxConnections: 8, timing: { maxNonMembers: 4 } });
     await crowd(16, ada);
     const strangers = () => ada.network.host.getConnections().length;
     await until('the places are taken', () => strangers() >= 4);
-    const ben = await lab.start('ben', chain, { entrances: [entranceOf(ada)] });
+    const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
     await until('the members have met', () => meshed([ada, ben]), 30_000);
     await until('strangers have four places', () => strangers() <= 5);
   });
@@ -70,7 +70,7 @@ describe('a member that starts', () => {
       await once(socket, 'connect');
     }
     await sleep(1_100);
-    const ben = await lab.start('ben', chain, { entrances: [entranceOf(ada)] });
+    const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
     await until('the members have met', () => meshed([ada, ben]));
     expect(silent.filter((socket) => !socket.closed).length).toBeGreaterThan(30);
   });
@@ -80,11 +80,11 @@ describe('places', () => {
   it('go to the newcomer, from the oldest of the address that has most', () => {
     const places = new ConnectionLimit<string>(3);
     for (const guest of ['a1', 'b1', 'a2'])
-      expect(places.take(guest, guest[0] ?? '')).toBe(undefined);
-    expect(places.take('b2', 'b')).toBe('a1');
-    expect(places.take('b3', 'b')).toBe('b1');
-    places.leave('b2');
-    expect(places.take('c1', 'c')).toBe(undefined);
+      expect(places.add(guest, guest[0] ?? '')).toBe(undefined);
+    expect(places.add('b2', 'b')).toBe('a1');
+    expect(places.add('b3', 'b')).toBe('b1');
+    places.remove('b2');
+    expect(places.add('c1', 'c')).toBe(undefined);
     expect(places.size).toBe(3);
   });
 });

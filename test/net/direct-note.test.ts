@@ -14,8 +14,8 @@ import { encodeFrame } from '../../src/net/wire/frames.ts';
 import { protocolNames } from '../../src/net/wire/protocols.ts';
 import {
   bareHost,
+  bootstrapPeerOf,
   ended,
-  entranceOf,
   genesisOf,
   Lab,
   meshed,
@@ -40,7 +40,7 @@ afterEach(async () => {
 
 async function pair(): Promise<readonly [Node, Node]> {
   const ada = await lab.start('ada', chain);
-  const ben = await lab.start('ben', chain, { entrances: [entranceOf(ada)] });
+  const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
   await until('connected', () => meshed([ada, ben]));
   return [ada, ben];
 }
@@ -85,7 +85,7 @@ describe('a note', () => {
     const benId = await peerIdOf('ben');
     expect(ada.network.direct.note(benId, NOTE, text('early'))).toBe(false);
     expect(ada.network.direct.counters.lostNotes).toBe(1);
-    const ben = await lab.make('ben', chain, { entrances: [entranceOf(ada)] });
+    const ben = await lab.make('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
     const got: string[] = [];
     ben.network.direct.onNote(NOTE, (_from, body) => {
       got.push(Buffer.from(body).toString());
@@ -166,7 +166,7 @@ describe('a member that sends notes', () => {
       handled++;
     });
     await ada.network.start();
-    const cyd = await lab.start('cyd', chain, { entrances: [entranceOf(ada)] });
+    const cyd = await lab.start('cyd', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
     cyd.network.direct.handle(ECHO, async (_from, body) => body);
     await until('connected', () => meshed([ada, cyd]));
     const stream = await rawStream(await rogue(), ada, directOf(ada));
@@ -205,7 +205,7 @@ describe('a member that is killed', () => {
   /** A node in a process of its own; resolves when its process holds a connection to `server`. */
   function victim(name: string, ada: Node, port: number): ChildProcess {
     const file = join(import.meta.dirname, 'direct-victim.ts');
-    const args = [file, name, entranceOf(ada).addr, String(port)];
+    const args = [file, name, bootstrapPeerOf(ada).addr, String(port)];
     const child = spawn(process.execPath, args, { stdio: ['pipe', 'inherit', 'inherit'] });
     child.stdin?.end(chain.map(toHex).join('\n'));
     spawned.push(child);

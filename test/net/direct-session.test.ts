@@ -26,8 +26,8 @@ class Wire {
   #streams: { down: Frame[]; up: Frame[] }[] = [];
 
   open(): void {
-    const { acked } = this.a.greeted(this.b.greeting());
-    this.b.greeted(this.a.greeting());
+    const { acked } = this.a.onHello(this.b.hello());
+    this.b.onHello(this.a.hello());
     void acked;
     this.#streams.push({ down: [], up: [] });
     this.a.rewind();
@@ -149,7 +149,7 @@ describe('a direct session', () => {
     wire.send();
     wire.arrive(0);
     wire.break(0);
-    const { acked } = wire.a.greeted(wire.b.greeting());
+    const { acked } = wire.a.onHello(wire.b.hello());
     expect(acked).toEqual([1]);
   });
 
@@ -158,20 +158,20 @@ describe('a direct session', () => {
     former.enqueue(payload(1));
     former.next();
     const b = new DirectSession(B, BOUNDS);
-    b.greeted(former.greeting());
+    b.onHello(former.hello());
     b.delivered(run(1, 0xa0).instance, 1);
     const reborn = new DirectSession(run(2, 0xa1), BOUNDS);
     reborn.enqueue(payload(7));
     reborn.next();
-    expect(reborn.greeted(b.greeting()).acked).toEqual([]);
+    expect(reborn.onHello(b.hello()).acked).toEqual([]);
     expect(reborn.pending).toBe(1);
   });
 
   it('delivers anew to and from a peer that runs anew', () => {
     const b = new DirectSession(B, BOUNDS);
-    b.greeted(new DirectSession(run(1, 1), BOUNDS).greeting());
+    b.onHello(new DirectSession(run(1, 1), BOUNDS).hello());
     b.delivered(run(1, 1).instance, 9);
-    expect(b.greeted(new DirectSession(run(2, 2), BOUNDS).greeting())).toEqual({
+    expect(b.onHello(new DirectSession(run(2, 2), BOUNDS).hello())).toEqual({
       acked: [],
       restarted: true,
     });
@@ -181,13 +181,13 @@ describe('a direct session', () => {
 
   it('sees an identity that runs twice, and a boot counter that did not grow', () => {
     const hello = (boot: number, fill: number) =>
-      new DirectSession(run(boot, fill), BOUNDS).greeting();
+      new DirectSession(run(boot, fill), BOUNDS).hello();
     const twice = new DirectSession(B, BOUNDS);
-    twice.greeted(hello(1, 1));
-    expect(twice.greeted(hello(2, 2)).anomaly).toBeUndefined();
-    expect(twice.greeted(hello(1, 1)).anomaly).toBe('two-runs');
+    twice.onHello(hello(1, 1));
+    expect(twice.onHello(hello(2, 2)).anomaly).toBeUndefined();
+    expect(twice.onHello(hello(1, 1)).anomaly).toBe('two-runs');
     const copied = new DirectSession(B, BOUNDS);
-    copied.greeted(hello(5, 1));
-    expect(copied.greeted(hello(5, 2)).anomaly).toBe('boot-not-higher');
+    copied.onHello(hello(5, 1));
+    expect(copied.onHello(hello(5, 2)).anomaly).toBe('boot-not-higher');
   });
 });

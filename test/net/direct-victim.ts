@@ -12,4 +12,4 @@ const lines = (await text(process.stdin)).trim().split('\n');
 const chain = lines.map((line) => fromHex(line) ?? new Uint8Array());
 const lab = new Lab(await genesisOf('ada'));
 const socket = connect(Number(port), '127.0.0.1', () => socket.write(name));
-await lab.start(name, chain, { entrances: [{ addr }] });
+await lab.start(name, chain, { bootstrapPeers: [{ addr }] });

@@ -11,8 +11,8 @@ import { encodeFrame } from '../../src/net/wire/frames.ts';
 import { protocolNames } from '../../src/net/wire/protocols.ts';
 import {
   bareHost,
+  bootstrapPeerOf,
   ended,
-  entranceOf,
   genesisOf,
   Lab,
   meshed,
@@ -36,7 +36,10 @@ afterEach(async () => {
 
 async function pair(settings: NodeSettings = {}): Promise<readonly [Node, Node]> {
   const ada = await lab.start('ada', chain, settings);
-  const ben = await lab.start('ben', chain, { entrances: [entranceOf(ada)], ...settings });
+  const ben = await lab.start('ben', chain, {
+    bootstrapPeers: [bootstrapPeerOf(ada)],
+    ...settings,
+  });
   await until('connected', () => meshed([ada, ben]));
   return [ada, ben];
 }
@@ -142,7 +145,7 @@ describe('direct messages', () => {
       sends.push(ada.network.direct.send(ben.peerId, DATA, body, 20_000));
       if (i % 50 === 12) resetStreams(ada, ben.peerId);
       if (i % 50 === 37) resetStreams(ben, ada.peerId);
-      if (i === 200) ada.network.admission.cut(ben.peerId, 'test');
+      if (i === 200) ada.network.admission.disconnect(ben.peerId, 'test');
       await sleep(1);
     }
     await Promise.all(sends);
@@ -161,7 +164,7 @@ describe('direct messages', () => {
       code: 'PEER_UNREACHABLE',
     });
     const waiting = direct.send(ben.peerId, DATA, text('y'), 20_000);
-    const again = await lab.make('ben', chain, { entrances: [entranceOf(ada)], boot: 2 });
+    const again = await lab.make('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)], boot: 2 });
     const got: Uint8Array[] = [];
     again.network.direct.handle(DATA, async (_from, body) => {
       got.push(body);
@@ -183,7 +186,7 @@ describe('direct messages', () => {
     });
     await sleep(100);
     await ben.network.stop();
-    await lab.start('ben', chain, { entrances: [entranceOf(ada)], boot: 2 });
+    await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)], boot: 2 });
     await outcome;
   });
 
@@ -224,7 +227,7 @@ describe('a member that breaks the protocol', () => {
     'and %s: the stream is reset, counted, and others are served',
     async (_what, sent) => {
       const ada = await lab.start('ada', chain);
-      const cyd = await lab.start('cyd', chain, { entrances: [entranceOf(ada)] });
+      const cyd = await lab.start('cyd', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
       const host = await rogue();
       const stream = await rawStream(host, ada, directOf(ada));
       for (const bytes of sent) stream.send(bytes);
@@ -299,7 +302,7 @@ describe('a member that breaks the protocol', () => {
       return undefined;
     });
     await ada.network.start();
-    const cyd = await lab.start('cyd', chain, { entrances: [entranceOf(ada)] });
+    const cyd = await lab.start('cyd', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
     cyd.network.direct.handle(ECHO, async (_from, body) => body);
     await until('connected', () => meshed([ada, cyd]));
     const host = await rogue();

@@ -56,7 +56,7 @@ function world(inDht: ReadonlyMap<PeerId, string> = new Map()) {
         isConnected: (peer) => connected.has(peer),
         finder,
         store,
-        found: (peer, fresh) => void found.push([peer, fresh]),
+        onPeerFound: (peer, fresh) => void found.push([peer, fresh]),
         changed: (change) => void changes.push(change),
       },
     );
@@ -72,8 +72,8 @@ describe('discovery', () => {
     w.clock.advance(1_500);
     await sleep(20);
     expect(w.asked).toEqual([ben]);
-    expect(discovery.book.addrs(ben)).toEqual([at(2)]);
-    expect(discovery.book.sources(ben)).toEqual(['dht']);
+    expect(discovery.addressBook.addrs(ben)).toEqual([at(2)]);
+    expect(discovery.addressBook.sources(ben)).toEqual(['dht']);
     expect(w.found[0]).toEqual([ben, false]);
     w.clock.advance(30_000);
     await sleep(20);
@@ -105,8 +105,8 @@ describe('discovery', () => {
     w.clock.advance(1_500);
     await sleep(20);
     expect(w.asked.sort()).toEqual([ben, cyd].sort());
-    discovery.sighted('mdns', ben, [at(2)]);
-    expect(discovery.book.addrs(ben)).toEqual([at(2)]);
+    discovery.record('mdns', ben, [at(2)]);
+    expect(discovery.addressBook.addrs(ben)).toEqual([at(2)]);
     await discovery.stop();
   });
 
@@ -114,13 +114,13 @@ describe('discovery', () => {
     const w = world();
     const first = w.make();
     await first.start();
-    first.sighted('announce', ben, [at(2)]);
-    first.sighted('mdns', 'stranger' as PeerId, [at(9)]);
+    first.record('announce', ben, [at(2)]);
+    first.record('mdns', 'stranger' as PeerId, [at(9)]);
     await first.stop();
     const second = w.make();
     await second.start();
-    expect(second.book.addrs(ben)).toEqual([at(2)]);
-    expect(second.book.peers()).toEqual([ben]);
+    expect(second.addressBook.addrs(ben)).toEqual([at(2)]);
+    expect(second.addressBook.peers()).toEqual([ben]);
     expect(w.found.at(-1)).toEqual([ben, true]);
     await second.stop();
   });
@@ -131,7 +131,7 @@ describe('discovery', () => {
       await w.store.put('addresses', bytes);
       const discovery = w.make();
       await discovery.start();
-      expect(discovery.book.peers()).toEqual([]);
+      expect(discovery.addressBook.peers()).toEqual([]);
       await discovery.stop();
     }
   });
@@ -139,8 +139,8 @@ describe('discovery', () => {
   it('does not count itself', async () => {
     const w = world();
     const discovery = w.make();
-    discovery.sighted('mdns', ada, [at(1)]);
-    expect(discovery.book.peers()).toEqual([]);
+    discovery.record('mdns', ada, [at(1)]);
+    expect(discovery.addressBook.peers()).toEqual([]);
     expect(w.found).toEqual([]);
   });
 });
@@ -153,14 +153,14 @@ describe('discovery on its backends', () => {
   it('local: listens to bootstrap peers, peers themselves and its own book alone', async () => {
     const w = world(new Map([[ben, at(2)]]));
     const earlier = w.make();
-    earlier.sighted('announce', cyd, [at(3)]);
+    earlier.record('announce', cyd, [at(3)]);
     await earlier.stop();
     w.found.length = 0;
     const discovery = w.make('mock');
     await discovery.start();
-    expect(discovery.book.addrs(cyd)).toEqual([at(3)]);
-    for (const [n, source] of sources.entries()) discovery.sighted(source, ben, [at(20 + n)]);
-    expect(discovery.book.addrs(ben)).toEqual([at(24), at(23)]);
+    expect(discovery.addressBook.addrs(cyd)).toEqual([at(3)]);
+    for (const [n, source] of sources.entries()) discovery.record(source, ben, [at(20 + n)]);
+    expect(discovery.addressBook.addrs(ben)).toEqual([at(24), at(23)]);
     w.found.length = 0;
     w.clock.advance(1_500);
     await sleep(20);
@@ -179,13 +179,13 @@ describe('discovery on its backends', () => {
   it('real: listens to the live sources, and brings back no address of an earlier run', async () => {
     const w = world(new Map([[ben, at(2)]]));
     const earlier = w.make();
-    earlier.sighted('announce', cyd, [at(3)]);
+    earlier.record('announce', cyd, [at(3)]);
     await earlier.stop();
     const discovery = w.make('real');
     await discovery.start();
-    expect(discovery.book.addrs(cyd)).toEqual([]);
-    for (const [n, source] of sources.entries()) discovery.sighted(source, ben, [at(20 + n)]);
-    expect(discovery.book.addrs(ben)).toHaveLength(5);
+    expect(discovery.addressBook.addrs(cyd)).toEqual([]);
+    for (const [n, source] of sources.entries()) discovery.record(source, ben, [at(20 + n)]);
+    expect(discovery.addressBook.addrs(ben)).toHaveLength(5);
     w.clock.advance(1_500);
     await sleep(20);
     expect(w.asked).toEqual([ben, cyd]);
@@ -198,7 +198,7 @@ describe('discovery on its backends', () => {
       const w = world();
       const discovery = w.make(backend);
       await discovery.start();
-      discovery.sighted(undefined, ben, [at(2)]);
+      discovery.record(undefined, ben, [at(2)]);
       for (const ms of [1_500, 30_000]) {
         w.clock.advance(ms);
         await sleep(5);
@@ -206,9 +206,9 @@ describe('discovery on its backends', () => {
       const { trouble } = discovery;
       expect(trouble === undefined, backend).toBe(backend === 'mock');
       w.found.length = 0;
-      discovery.sighted('token', ben, [at(2)]);
+      discovery.record('token', ben, [at(2)]);
       expect(w.found).toEqual([[ben, true]]);
-      expect(discovery.book.sources(ben)).toEqual(['token']);
+      expect(discovery.addressBook.sources(ben)).toEqual(['token']);
       expect(discovery.trouble).toBe(trouble);
       await discovery.stop();
     }
@@ -218,7 +218,7 @@ describe('discovery on its backends', () => {
     const w = world();
     const discovery = w.make('real');
     await discovery.start();
-    discovery.sighted(undefined, ben, [at(2)]);
+    discovery.record(undefined, ben, [at(2)]);
     w.found.length = 0;
     for (const ms of [1_500, 30_000]) {
       w.clock.advance(ms);
@@ -234,7 +234,7 @@ describe('discovery on its backends', () => {
     const w = world();
     const discovery = w.make();
     await discovery.start();
-    discovery.sighted(undefined, ben, [at(2)]);
+    discovery.record(undefined, ben, [at(2)]);
     w.found.length = 0;
     w.clock.advance(1_500);
     await sleep(5);
@@ -247,7 +247,7 @@ describe('discovery on its backends', () => {
     w.clock.advance(2_000);
     await sleep(5);
     expect(w.found).toHaveLength(2);
-    discovery.sighted('mdns', cyd, [at(3)]);
+    discovery.record('mdns', cyd, [at(3)]);
     expect([discovery.hybridArm, w.changes]).toEqual(['real', ['fallback', 'recovery']]);
     expect(discovery.trouble).toBeUndefined();
     expect(discovery.meter.metrics()).toMatchObject({ fallback_events: 1, recovery_events: 1 });
@@ -280,9 +280,9 @@ describe('discovery on its backends', () => {
     discovery.choice.apply({ kind: 'isolate' });
     await sleep(20);
     expect(w.asked).toEqual([ben, cyd]);
-    expect(discovery.book.addrs(ben)).toEqual([at(2)]);
-    discovery.sighted('announce', cyd, [at(3)]);
-    expect(discovery.book.addrs(cyd)).toEqual([]);
+    expect(discovery.addressBook.addrs(ben)).toEqual([at(2)]);
+    discovery.record('announce', cyd, [at(3)]);
+    expect(discovery.addressBook.addrs(cyd)).toEqual([]);
     // The next look is the local one, and comes soon.
     w.clock.advance(50);
     await sleep(20);
@@ -301,13 +301,13 @@ describe('discovery on its backends', () => {
   it('reads the addresses of earlier runs when it leaves real, once', async () => {
     const w = world();
     const earlier = w.make();
-    earlier.sighted('announce', cyd, [at(3)]);
+    earlier.record('announce', cyd, [at(3)]);
     await earlier.stop();
     const discovery = w.make('real');
     await discovery.start();
     set(discovery, 'hybrid');
     await sleep(5);
-    expect(discovery.book.addrs(cyd)).toEqual([at(3)]);
+    expect(discovery.addressBook.addrs(cyd)).toEqual([at(3)]);
     await discovery.stop();
   });
 });

@@ -3,7 +3,7 @@ import { peerIdFromString } from '@libp2p/peer-id';
 import { multiaddr } from '@multiformats/multiaddr';
 import { afterEach, expect, it, vi } from 'vitest';
 import { finderOf } from '../../src/net/peering/finder.ts';
-import { entranceOf, genesisOf, Lab, meshed, until } from './support.ts';
+import { bootstrapPeerOf, genesisOf, Lab, meshed, until } from './support.ts';
 
 const lab = new Lab(await genesisOf('ada'));
 const chain = await lab.entries('ada', ['ben', 'cyd']);
@@ -15,9 +15,9 @@ afterEach(async () => {
 
 it('the DHT gives the address of a member that moved, also after hours', async () => {
   const ada = await lab.start('ada', chain);
-  const entrances = [entranceOf(ada)];
-  const ben = await lab.start('ben', chain, { entrances });
-  const cyd = await lab.start('cyd', chain, { entrances });
+  const bootstrapPeers = [bootstrapPeerOf(ada)];
+  const ben = await lab.start('ben', chain, { bootstrapPeers });
+  const cyd = await lab.start('cyd', chain, { bootstrapPeers });
   await until('full mesh', () => meshed([ada, ben, cyd]));
   const { host } = ada.network;
   const finder = finderOf(host.services.dht);
@@ -30,7 +30,7 @@ it('the DHT gives the address of a member that moved, also after hours', async (
     return multiaddrs.map(String);
   };
   await host.peerStore.patch(moved, { multiaddrs: [old] });
-  await until('ben tells', async () => (await found()).includes(entranceOf(cyd).addr));
+  await until('ben tells', async () => (await found()).includes(bootstrapPeerOf(cyd).addr));
   vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 2 * 3_600_000 });
-  expect(await found()).toContain(entranceOf(cyd).addr);
+  expect(await found()).toContain(bootstrapPeerOf(cyd).addr);
 });

@@ -2,7 +2,7 @@
 import type { Socket } from 'node:net';
 import { Writable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
-import { gatherWrites } from '../../src/net/wire/gathered-writes.ts';
+import { coalesceWrites } from '../../src/net/wire/gathered-writes.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
@@ -33,7 +33,7 @@ function connected() {
 describe('a connection that gathers its writes', () => {
   it('writes what is sent in one turn at once, in its order, and waits for no more', async () => {
     const { connection, writes, turn } = connected();
-    gatherWrites(connection as never);
+    coalesceWrites(connection as never);
     expect(connection.sendData([bytes('1'), bytes('one')])).toEqual({ sentBytes: 4 });
     connection.sendData([bytes('2'), bytes('two')]);
     expect(writes).toEqual([]);
@@ -46,7 +46,7 @@ describe('a connection that gathers its writes', () => {
 
   it('loses nothing when it ends in the turn of a message', async () => {
     const { connection, socket, writes, turn } = connected();
-    gatherWrites(connection as never);
+    coalesceWrites(connection as never);
     connection.sendData([bytes('1'), bytes('last')]);
     socket.end();
     await turn();
@@ -55,6 +55,8 @@ describe('a connection that gathers its writes', () => {
   });
 
   it('says so when the library is another one', () => {
-    expect(() => gatherWrites({ sendData: () => undefined } as never)).toThrow(/without a socket/);
+    expect(() => coalesceWrites({ sendData: () => undefined } as never)).toThrow(
+      /without a socket/,
+    );
   });
 });

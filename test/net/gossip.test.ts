@@ -7,10 +7,10 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { encode } from '../../src/base/codec.ts';
 import { createSigner } from '../../src/base/envelope.ts';
 import { LIMITS } from '../../src/base/limits.ts';
-import { sealAnnouncement } from '../../src/net/announcement.ts';
+import { signAnnouncement } from '../../src/net/announcement.ts';
 import { protocolNames } from '../../src/net/wire/protocols.ts';
 import { testKey } from '../support/world.ts';
-import { entranceOf, genesisOf, Lab, meshed, type Node, sleep, until } from './support.ts';
+import { bootstrapPeerOf, genesisOf, Lab, meshed, type Node, sleep, until } from './support.ts';
 import { GOSSIP } from './topics.ts';
 
 const lab = new Lab(await genesisOf('ada'));
@@ -26,7 +26,11 @@ interface Heard {
 
 /** A node that subscribes to topic `t` and accepts messages that do not begin with `bad`. */
 async function listener(name: string, to: Node | undefined): Promise<[Node, Heard[]]> {
-  const node = await lab.make(name, chain, to === undefined ? {} : { entrances: [entranceOf(to)] });
+  const node = await lab.make(
+    name,
+    chain,
+    to === undefined ? {} : { bootstrapPeers: [bootstrapPeerOf(to)] },
+  );
   const heard: Heard[] = [];
   node.network.gossip.subscribe(
     GOSSIP,
@@ -137,7 +141,7 @@ describe('announcements between nodes', () => {
     const { clusterId, tag } = ben.roster.view;
     const signer = createSigner(await testKey('ben'));
     const own = ben.network.announcer.self();
-    const forged = sealAnnouncement(clusterId, signer, { ...own, peerId: ada.peerId, seq: 99 });
+    const forged = signAnnouncement(clusterId, signer, { ...own, peerId: ada.peerId, seq: 99 });
     const pubsub: GossipSub = ben.network.host.services.pubsub;
     await pubsub.publish(protocolNames(tag).topic('announce'), forged);
     await until('refused', () => ada.network.announcer.counters.forged > 0);
@@ -157,7 +161,7 @@ describe('announcements between nodes', () => {
     const [ben] = await listener('ben', ada);
     await until('mesh', () => meshed([ada, ben]));
     const own = ada.network.announcer.self();
-    const twin = sealAnnouncement(ada.roster.view.clusterId, createSigner(await testKey('ada')), {
+    const twin = signAnnouncement(ada.roster.view.clusterId, createSigner(await testKey('ada')), {
       ...own,
       run: new Uint8Array(8).fill(9),
       seq: own.seq + 100,

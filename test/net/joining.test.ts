@@ -3,7 +3,16 @@ import { multiaddr } from '@multiformats/multiaddr';
 import { afterEach, describe, expect, it } from 'vitest';
 import { protocolNames } from '../../src/net/wire/protocols.ts';
 import { memoryKeyValue } from '../support/world.ts';
-import { bareHost, entranceOf, genesisOf, invite, Lab, meshed, sleep, until } from './support.ts';
+import {
+  bareHost,
+  bootstrapPeerOf,
+  genesisOf,
+  invite,
+  Lab,
+  meshed,
+  sleep,
+  until,
+} from './support.ts';
 
 const lab = new Lab(await genesisOf('ada'));
 const cleanups: (() => Promise<unknown>)[] = [];
@@ -19,7 +28,7 @@ async function founderAway() {
   const store = memoryKeyValue();
   const ada = await lab.start('ada', [], { store });
   const invitation = await invite(ada);
-  const { addr } = entranceOf(ada);
+  const { addr } = bootstrapPeerOf(ada);
   await ada.network.stop();
   const back = (aheadMs = 0) => lab.start('ada', [], { store, listen: addr, boot: 2, aheadMs });
   return { invitation, back };

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   emptyMdns,
-  LONGEST_MS,
+  MAX_INTERVAL_MS,
   type MdnsEffect,
   type MdnsEvent,
   stepMdns,
@@ -24,7 +24,7 @@ function host(chance: () => number = () => 0.5) {
   let state = emptyMdns;
   let cancel = (): void => undefined;
   const step = (event: MdnsEvent): void => {
-    const next = stepMdns(state, { ...event, now: time.now }, { chance });
+    const next = stepMdns(state, { ...event, now: time.now }, { jitter: chance });
     state = next.state;
     cancel();
     for (const effect of next.effects) {
@@ -38,17 +38,17 @@ function host(chance: () => number = () => 0.5) {
   const links = (...names: string[]) =>
     step({ type: 'links', links: new Map(names.map((name) => [name, 0])) });
   const misses = (...peers: string[]) => step({ type: 'missing', peers });
-  const asked = (more: Partial<Extract<MdnsEvent, { type: 'asked' }>> = {}) =>
+  const asked = (more: Partial<Extract<MdnsEvent, { type: 'query' }>> = {}) =>
     step({
-      type: 'asked',
+      type: 'query',
       link: 'a',
       from: 'ben',
-      knowsMe: false,
-      same: false,
+      listsSelf: false,
+      isDuplicate: false,
       truncated: false,
       ...more,
     });
-  const times = (type: 'ask' | 'answer', link = 'a') =>
+  const times = (type: 'query' | 'respond', link = 'a') =>
     spoken.filter((s) => s.type === type && s.link === link).map((s) => s.at);
   return { time, step, links, misses, asked, times, spoken };
 }
@@ -70,7 +70,7 @@ describe('a question', () => {
         h.misses('ben');
         h.links('a');
         h.time.run(24 * HOUR);
-        const asked = h.times('ask');
+        const asked = h.times('query');
         const waits = asked.slice(1).map((at, i) => Math.round(at - (asked[i] ?? 0)));
         expect(asked[0]).toBeGreaterThanOrEqual(20);
         expect(asked[0]).toBeLessThanOrEqual(120);
@@ -78,9 +78,9 @@ describe('a question', () => {
         for (const [i, wait] of waits.entries()) {
           if (i > 0)
             expect(wait).toBeGreaterThanOrEqual(
-              Math.min(LONGEST_MS, 2 * (waits[i - 1] ?? 0) - 1) - 0.001,
+              Math.min(MAX_INTERVAL_MS, 2 * (waits[i - 1] ?? 0) - 1) - 0.001,
             );
-          expect(wait).toBeLessThanOrEqual(LONGEST_MS);
+          expect(wait).toBeLessThanOrEqual(MAX_INTERVAL_MS);
         }
       }),
       { seed: 1, numRuns: 200 },
@@ -91,14 +91,14 @@ describe('a question', () => {
     const h = host();
     h.links('a');
     h.time.run(HOUR);
-    expect(h.times('ask')).toEqual([]);
+    expect(h.times('query')).toEqual([]);
     h.misses('ben', 'cyd');
     h.time.run(5_000);
-    const count = h.times('ask').length;
+    const count = h.times('query').length;
     expect(count).toBeGreaterThan(1);
     h.misses();
     h.time.run(24 * HOUR);
-    expect(h.times('ask')).toHaveLength(count);
+    expect(h.times('query')).toHaveLength(count);
   });
 
   it('begins anew when another member disappears, not when one of several comes back', () => {
@@ -106,13 +106,13 @@ describe('a question', () => {
     h.links('a');
     h.misses('ben', 'cyd');
     h.time.run(HOUR);
-    const before = h.times('ask').length;
+    const before = h.times('query').length;
     h.misses('ben');
     h.time.run(MINUTE);
-    expect(h.times('ask')).toHaveLength(before);
+    expect(h.times('query')).toHaveLength(before);
     h.misses('ben', 'dan');
     h.time.run(MINUTE);
-    expect(h.times('ask').length).toBeGreaterThan(before + 3);
+    expect(h.times('query').length).toBeGreaterThan(before + 3);
   });
 
   it('never comes twice in one second, however often members come and go', () => {
@@ -122,7 +122,7 @@ describe('a question', () => {
       h.misses(...(i % 2 === 0 ? ['ben'] : []));
       h.time.run(37);
     }
-    const asked = h.times('ask');
+    const asked = h.times('query');
     expect(asked.length).toBeGreaterThan(5);
     for (const [i, at] of asked.entries()) {
       if (i > 0) expect(at - (asked[i - 1] ?? 0)).toBeGreaterThanOrEqual(1_000);
@@ -134,15 +134,15 @@ describe('a question', () => {
     h.links('a');
     h.misses('ben');
     h.time.run(HOUR);
-    const before = h.times('ask', 'a').length;
+    const before = h.times('query', 'a').length;
     h.links('a', 'b');
     h.time.run(MINUTE);
-    expect(h.times('ask', 'a')).toHaveLength(before);
-    expect(h.times('ask', 'b').length).toBeGreaterThan(4);
+    expect(h.times('query', 'a')).toHaveLength(before);
+    expect(h.times('query', 'b').length).toBeGreaterThan(4);
     h.links('a');
-    const last = h.times('ask', 'b').length;
+    const last = h.times('query', 'b').length;
     h.time.run(24 * HOUR);
-    expect(h.times('ask', 'b')).toHaveLength(last);
+    expect(h.times('query', 'b')).toHaveLength(last);
   });
 
   it('waits for a link that leaves the first word to others', () => {
@@ -158,8 +158,8 @@ describe('a question', () => {
     h.time.run(1_000);
     h.misses();
     h.time.run(MINUTE);
-    expect(h.times('ask', 'a')).toHaveLength(1);
-    expect(h.times('ask', 'b')).toHaveLength(0);
+    expect(h.times('query', 'a')).toHaveLength(1);
+    expect(h.times('query', 'b')).toHaveLength(0);
   });
 
   it('that another host asks counts as its own when it is nearly due, three times of four', () => {
@@ -168,9 +168,9 @@ describe('a question', () => {
       h.misses('ben');
       h.links('a');
       h.time.run(200 + afterMs);
-      h.asked({ same });
+      h.asked({ isDuplicate: same });
       h.time.run(10_000);
-      return h.times('ask')[1];
+      return h.times('query')[1];
     };
     const own = second(0.5, false, 700) ?? 0;
     expect(second(0.5, true, 700)).toBeGreaterThan(own + 500);
@@ -185,7 +185,7 @@ describe('an answer', () => {
     const h = host();
     h.links('a');
     h.time.run(HOUR);
-    const [first = 0, second, ...more] = h.times('answer');
+    const [first = 0, second, ...more] = h.times('respond');
     expect(first).toBeLessThanOrEqual(120);
     expect(second).toBe(first + 1_000);
     expect(more).toEqual([]);
@@ -196,12 +196,12 @@ describe('an answer', () => {
     h.asked({ from: 'ben' });
     h.asked({ from: 'cyd' });
     h.time.run(MINUTE);
-    expect(h.times('answer')).toEqual([10_070]);
+    expect(h.times('respond')).toEqual([10_070]);
   });
 
   it('is not given to an asker who knows this host', () => {
     const h = settled();
-    h.asked({ knowsMe: true });
+    h.asked({ listsSelf: true });
     h.time.run(MINUTE);
     expect(h.spoken).toEqual([]);
   });
@@ -210,15 +210,15 @@ describe('an answer', () => {
     const h = settled();
     h.asked({ truncated: true });
     h.time.run(300);
-    h.step({ type: 'knows', link: 'a', from: 'ben' });
+    h.step({ type: 'known-answer', link: 'a', from: 'ben' });
     h.time.run(MINUTE);
-    expect(h.times('answer')).toEqual([]);
+    expect(h.times('respond')).toEqual([]);
     const asked = h.time.now;
     h.asked({ truncated: true });
     h.asked({ truncated: true, from: 'cyd' });
-    h.step({ type: 'knows', link: 'a', from: 'ben' });
+    h.step({ type: 'known-answer', link: 'a', from: 'ben' });
     h.time.run(MINUTE);
-    expect(h.times('answer')).toEqual([asked + 450]);
+    expect(h.times('respond')).toEqual([asked + 450]);
   });
 
   it('is never given twice in one second, even to a thousand askers', () => {
@@ -227,7 +227,7 @@ describe('an answer', () => {
       h.asked({ from: `10.0.0.${i}` });
       h.time.run(10);
     }
-    const answers = h.times('answer');
+    const answers = h.times('respond');
     expect(answers.length).toBeGreaterThan(8);
     expect(answers.length).toBeLessThanOrEqual(11);
   });
@@ -269,7 +269,7 @@ describe('a LAN of ten hosts', () => {
       ];
       expect(first, `seed ${seed}`).toBeLessThan(110);
       expect(second, `seed ${seed}`).toBeLessThan(20);
-      expect(hosts.sent.filter((p) => p.at > MINUTE && p.type === 'answer')).toEqual([]);
+      expect(hosts.sent.filter((p) => p.at > MINUTE && p.type === 'respond')).toEqual([]);
       hosts.start(9);
       time.run(2_000);
       expect(hosts.isMeshed(), `seed ${seed}`).toBe(true);

@@ -4,12 +4,12 @@ import fc from 'fast-check';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import {
-  answerPacket,
   asksForHost,
   instanceOf,
   PACKET_BYTES,
-  questionPackets,
+  queryPackets,
   readPacket,
+  responsePacket,
   unicastPacket,
 } from '../../src/net/mdns/packets.ts';
 import { peerIdOf } from './support.ts';
@@ -25,10 +25,10 @@ beforeAll(async () => {
 });
 
 const read = (bytes: Uint8Array | undefined) => readPacket(SERVICE, Buffer.from(bytes ?? []));
-const answerOf = (addrs: readonly string[]) => answerPacket(SERVICE, { peer: ada, addrs });
+const answerOf = (addrs: readonly string[]) => responsePacket(SERVICE, { peer: ada, addrs });
 function hostsIn(bytes: Uint8Array | undefined) {
   const heard = read(bytes);
-  return heard?.type === 'answer' ? heard.hosts : [];
+  return heard?.type === 'response' ? heard.hosts : [];
 }
 const peers = (count: number) =>
   Array.from({ length: count }, (_, i) => `${ada.slice(0, -3)}${String(i + 111)}` as PeerId);
@@ -37,9 +37,9 @@ describe('a question', () => {
   it('names the known hosts, in as many packets as it takes', () => {
     for (const count of [0, 1, 10, 11, 255]) {
       const known = peers(count);
-      const packets = questionPackets(SERVICE, known);
+      const packets = queryPackets(SERVICE, known);
       const heard = packets.map(read);
-      expect(heard.flatMap((h) => (h?.type === 'question' ? h.known : []))).toEqual(
+      expect(heard.flatMap((h) => (h?.type === 'query' ? h.known : []))).toEqual(
         known.map(instanceOf),
       );
       expect(heard).toEqual(
@@ -175,7 +175,7 @@ describe('a one-shot query', () => {
   function ask(addrs: readonly string[], ...questions: readonly (readonly [string, string])[]) {
     const asked = questions.map(([name, type]) => ({ name, type }) as Question);
     const query = read(encode({ type: 'query', id: 77, questions: asked }));
-    if (query?.type !== 'question') throw new Error('the query was not read');
+    if (query?.type !== 'query') throw new Error('the query was not read');
     const packet = unicastPacket(SERVICE, { peer: ada, addrs }, query);
     expect(packet?.length ?? 0).toBeLessThanOrEqual(512);
     const response = packet && decode(Buffer.from(packet));

@@ -4,8 +4,8 @@ import { networkInterfaces } from 'node:os';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { type Interfaces, LinkSocket, linksOf } from '../../src/net/mdns/links.ts';
-import { MdnsService, type Whereabouts } from '../../src/net/mdns/mdns.ts';
-import { answerPacket, readPacket } from '../../src/net/mdns/packets.ts';
+import { MdnsService, type MemberConnectivity } from '../../src/net/mdns/mdns.ts';
+import { readPacket, responsePacket } from '../../src/net/mdns/packets.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 import { quietLogger } from '../support/world.ts';
 import { peerIdOf, sleep, until } from './support.ts';
@@ -38,13 +38,11 @@ describe('the links of a host', () => {
     const [link] = linksOf({
       eth0: [info('192.168.1.2'), info('2001:db8::2'), info('fe80::2')],
     } as unknown as Interfaces);
-    expect(['2001:db8::7', 'fe80::7%eth0', '2001:db8:1::7'].map((a) => link?.isNear(a))).toEqual([
-      true,
-      true,
-      false,
-    ]);
-    expect(link?.isNear('192.168.1.77')).toBe(true);
-    expect(link?.isNear('192.168.2.77')).toBe(false);
+    expect(
+      ['2001:db8::7', 'fe80::7%eth0', '2001:db8:1::7'].map((a) => link?.isInSubnet(a)),
+    ).toEqual([true, true, false]);
+    expect(link?.isInSubnet('192.168.1.77')).toBe(true);
+    expect(link?.isInSubnet('192.168.2.77')).toBe(false);
   });
 });
 
@@ -54,7 +52,11 @@ describe('services on one link', () => {
     await Promise.all(running.splice(0).map((service) => service.stop()));
   });
 
-  async function start(name: string, members: () => Whereabouts, interfaces?: () => Interfaces) {
+  async function start(
+    name: string,
+    members: () => MemberConnectivity,
+    interfaces?: () => Interfaces,
+  ) {
     const self = await peerIdOf(name);
     const seen = new Map<PeerId, readonly string[]>();
     const lo = () => ({ lo: networkInterfaces().lo });
@@ -63,10 +65,10 @@ describe('services on one link', () => {
       {
         clock: steadyClock,
         log: quietLogger,
-        chance: Math.random,
+        jitter: Math.random,
         members,
         addrs: () => [`/ip4/127.0.0.1/tcp/${1_000 + name.length}`],
-        seen: (peer, addrs) => void seen.set(peer, addrs),
+        onPeerFound: (peer, addrs) => void seen.set(peer, addrs),
         interfaces: interfaces ?? lo,
       },
     );
@@ -101,21 +103,21 @@ describe('services on one link', () => {
     if (link === undefined) throw new Error('no loopback interface');
     const heard: string[] = [];
     const listener = new LinkSocket(link, PORT, {
-      heard: (bytes) => void heard.push(readPacket(SERVICE, bytes)?.type ?? 'other'),
-      failed: (error) => void heard.push(error.message),
+      onPacket: (bytes) => void heard.push(readPacket(SERVICE, bytes)?.type ?? 'other'),
+      onError: (error) => void heard.push(error.message),
     });
     await start('ada', () => ({ missing: ['ben'], connected: [] }));
-    await until('the third question', () => heard.filter((t) => t === 'question').length === 3);
+    await until('the third question', () => heard.filter((t) => t === 'query').length === 3);
     await sleep(300);
     listener.close();
-    expect(heard.filter((type) => type === 'answer')).toHaveLength(2);
+    expect(heard.filter((type) => type === 'response')).toHaveLength(2);
   });
 
   it('take no answer from another port', async () => {
     const ada = await start('ada', () => ({ missing: ['ben'], connected: [] }));
     const ben = await peerIdOf('ben');
     const packet =
-      answerPacket(SERVICE, { peer: ben, addrs: ['/ip4/127.0.0.1/tcp/1'] }) ?? new Uint8Array();
+      responsePacket(SERVICE, { peer: ben, addrs: ['/ip4/127.0.0.1/tcp/1'] }) ?? new Uint8Array();
     const forger = createSocket({ type: 'udp4', reuseAddr: true });
     const send = () => new Promise((done) => forger.send(packet, PORT, '224.0.0.251', done));
     await new Promise<void>((done) => forger.bind(PORT + 1, '127.0.0.1', done));

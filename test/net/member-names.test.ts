@@ -34,25 +34,25 @@ function world() {
 
 it('the name announced last counts, and the one in the roster is the former name', async () => {
   const names = await world().again('attic');
-  names.hear(ben, 'cellar');
+  names.record(ben, 'cellar');
   expect(names.list()).toEqual([
     { peerId: ada, name: 'attic', formerName: 'vm' },
     { peerId: ben, name: 'cellar', formerName: 'vm' },
     { peerId: cyd },
   ]);
-  names.hear(ben, 'vm');
+  names.record(ben, 'vm');
   expect(names.of(ben)).toEqual({ peerId: ben, name: 'vm' });
 });
 
 it('a host that is away keeps its new name over a restart, until it leaves the roster', async () => {
   const { again, clock, members } = world();
   const names = await again('attic');
-  names.hear(ben, 'cellar');
-  names.hear(cyd, 'roof');
+  names.record(ben, 'cellar');
+  names.record(cyd, 'roof');
   clock.advance(1_000);
   expect((await again('attic')).of(ben).name).toBe('cellar');
   members.delete(cyd);
-  names.hear(ben, 'shed');
+  names.record(ben, 'shed');
   await names.stop();
   members.set(cyd, {});
   const later = await again('loft');
@@ -61,7 +61,7 @@ it('a host that is away keeps its new name over a restart, until it leaves the r
 
 it.each(['a\u001b[2Jb', 'two words', '', '-rf', 'x'.repeat(64)])('%j is no name', async (name) => {
   const names = await world().again('attic');
-  names.hear(ben, name);
+  names.record(ben, name);
   expect(names.of(ben)).toEqual({ peerId: ben, name: 'vm' });
 });
 

@@ -1,6 +1,6 @@
 /** Which member a word means: never another one by accident. */
 import { describe, expect, it } from 'vitest';
-import { memberCalled, shortNameOf } from '../../src/net/members/reference.ts';
+import { resolveMember, shortNameOf } from '../../src/net/members/reference.ts';
 import { PEER_A, PEER_B } from '../api/fake-services.ts';
 
 /** Begins like PEER_B for eleven letters and ends like it. */
@@ -20,11 +20,11 @@ describe('memberCalled', () => {
     ['shelf', PEER_B],
     ['vm', PEER_B],
   ])('%s', (who, peer) => {
-    expect(memberCalled(MEMBERS, who)).toBe(peer);
+    expect(resolveMember(MEMBERS, who)).toBe(peer);
   });
 
   it('a whole id that no member has is left for others to judge', () => {
-    expect(memberCalled(MEMBERS, TWIN)).toBe(TWIN);
+    expect(resolveMember(MEMBERS, TWIN)).toBe(TWIN);
   });
 
   it.each([
@@ -36,7 +36,7 @@ describe('memberCalled', () => {
     ['a cut id that says too little', `12D3KooW..${PEER_A.slice(-3)}`],
     ['another case', 'Shelf'],
   ])('%s is nobody', (_name, who) => {
-    expect(() => memberCalled(MEMBERS, who)).toThrow(
+    expect(() => resolveMember(MEMBERS, who)).toThrow(
       expect.objectContaining({
         code: 'NOT_FOUND',
         hint: expect.stringContaining('roster --full'),
@@ -51,7 +51,7 @@ describe('memberCalled', () => {
     ['the former name of another', 'vm'],
   ])('%s is refused, and both are named', (_name, who) => {
     const members = [...MEMBERS, { peerId: TWIN, name: 'shelf', formerName: 'vm' }];
-    expect(() => memberCalled(members, who)).toThrow(
+    expect(() => resolveMember(members, who)).toThrow(
       expect.objectContaining({ code: 'CONFLICT', why: `${PEER_B} ${TWIN}` }),
     );
   });
@@ -61,7 +61,7 @@ describe('memberCalled', () => {
     ['its shortened id', `${PEER_A.slice(0, 8)}..${PEER_A.slice(-6)}`],
     ['its name', 'node-10'],
   ])('a host that names itself after another one, by %s, is not taken for it', (_what, name) => {
-    expect(() => memberCalled([...MEMBERS, { peerId: TWIN, name }], name)).toThrow(
+    expect(() => resolveMember([...MEMBERS, { peerId: TWIN, name }], name)).toThrow(
       expect.objectContaining({ code: 'CONFLICT' }),
     );
   });

@@ -2,7 +2,7 @@
 
 import { afterEach, describe, expect, it } from 'vitest';
 import { memoryKeyValue } from '../support/world.ts';
-import { entranceOf, genesisOf, Lab, meshed, sleep, until } from './support.ts';
+import { bootstrapPeerOf, genesisOf, Lab, meshed, sleep, until } from './support.ts';
 import { ECHO, UNKNOWN } from './topics.ts';
 
 const NAMES = ['ada', 'ben', 'cyd', 'dov', 'eve'] as const;
@@ -18,7 +18,7 @@ describe('five members', () => {
     const rest = await Promise.all(
       NAMES.slice(1).map((name) =>
         lab.start(name, chain, {
-          entrances: [entranceOf(ada)],
+          bootstrapPeers: [bootstrapPeerOf(ada)],
           ...(name === 'eve' ? { store } : {}),
         }),
       ),
@@ -60,7 +60,7 @@ describe('five members', () => {
     const isUp = new Promise<void>((resolve) => {
       answer = resolve;
     });
-    const port = Number(entranceOf(ada).addr.split('/').at(-1));
+    const port = Number(bootstrapPeerOf(ada).addr.split('/').at(-1));
     const ben = await lab.start('ben', chain, {
       services: ['lab.example'],
       resolveSrv: async () => {
@@ -75,8 +75,8 @@ describe('five members', () => {
 
   it('connect to a member that they know from announcements alone', async () => {
     const ada = await lab.start('ada', chain);
-    const ben = await lab.start('ben', chain, { entrances: [entranceOf(ada)] });
-    const cyd = await lab.start('cyd', chain, { entrances: [entranceOf(ben)] });
+    const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
+    const cyd = await lab.start('cyd', chain, { bootstrapPeers: [bootstrapPeerOf(ben)] });
     await until('a mesh of three', () => meshed([ada, ben, cyd]));
     expect(cyd.network.peers().find((p) => p.peerId === ada.peerId)?.sources).toContain('announce');
   });
@@ -84,10 +84,10 @@ describe('five members', () => {
   it('keep one connection to each other although both sides dialled', async () => {
     const [ada, ben] = await Promise.all([lab.make('ada', chain), lab.make('ben', chain)]);
     await Promise.all([ada.network.start(), ben.network.start()]);
-    const at = (n: typeof ada): readonly string[] => [entranceOf(n).addr];
+    const at = (n: typeof ada): readonly string[] => [bootstrapPeerOf(n).addr];
     const count = (n: typeof ada): number => n.network.host.getConnections().length;
-    ada.network.discovery.sighted('mdns', ben.peerId, at(ben));
-    ben.network.discovery.sighted('mdns', ada.peerId, at(ada));
+    ada.network.discovery.record('mdns', ben.peerId, at(ben));
+    ben.network.discovery.record('mdns', ada.peerId, at(ada));
     await until('connected', () => meshed([ada, ben]));
     await sleep(1_200);
     expect([count(ada), count(ben)]).toEqual([1, 1]);
@@ -96,7 +96,7 @@ describe('five members', () => {
 
   it('drop one of two connections, and gossip and direct go on over the other', async () => {
     const ada = await lab.start('ada', chain);
-    const ben = await lab.start('ben', chain, { entrances: [entranceOf(ada)] });
+    const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
     await until('connected', () => meshed([ada, ben]));
     const dialler = ada.network.host.getConnections()[0]?.direction === 'outbound' ? ben : ada;
     const target = dialler === ada ? ben : ada;
@@ -113,14 +113,14 @@ describe('five members', () => {
     expect(await ada.network.direct.request(ben.peerId, ECHO, body)).toEqual(body);
     const before = ben.network.announcer.latest(ada.peerId)?.announcement.seq ?? 0;
     await until('gossip flows', () => {
-      ada.network.announcer.poke();
+      ada.network.announcer.announceSoon();
       return (ben.network.announcer.latest(ada.peerId)?.announcement.seq ?? 0) > before;
     });
   });
 
   it('stop cleanly: no connection and no timer of theirs is left', async () => {
     const ada = await lab.start('ada', chain);
-    const ben = await lab.start('ben', chain, { entrances: [entranceOf(ada)] });
+    const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
     await until('connected', () => meshed([ada, ben]));
     const waiting = ada.network.direct.request(ben.peerId, UNKNOWN, new Uint8Array());
     await expect(waiting).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
@@ -134,10 +134,10 @@ describe('five members', () => {
 
   it('say clearly which address they cannot listen on', async () => {
     const ada = await lab.start('ada', chain);
-    const ben = await lab.make('ben', chain, { listen: entranceOf(ada).addr });
+    const ben = await lab.make('ben', chain, { listen: bootstrapPeerOf(ada).addr });
     await expect(ben.network.start()).rejects.toMatchObject({
       code: 'BAD_CONFIG',
-      message: expect.stringContaining(entranceOf(ada).addr),
+      message: expect.stringContaining(bootstrapPeerOf(ada).addr),
       why: expect.stringMatching(/^\/ip4\/\S+: another program uses this port$/),
     });
   });

@@ -6,12 +6,12 @@ import { tcp } from '@libp2p/tcp';
 import { yamux } from '@libp2p/yamux';
 import { createLibp2p, type Libp2pOptions } from 'libp2p';
 import { expect, it, onTestFinished } from 'vitest';
-import { overGatheredWrites } from '../../src/net/wire/gathered-writes.ts';
+import { withWriteCoalescing } from '../../src/net/wire/gathered-writes.ts';
 
 const PROTOCOL = '/test/echo/1';
 const ENCRYPTERS = {
-  current: [overGatheredWrites(noise())],
-  released: [overGatheredWrites(releasedNoise())],
+  current: [withWriteCoalescing(noise())],
+  released: [withWriteCoalescing(releasedNoise())],
 } satisfies Record<string, Libp2pOptions['connectionEncrypters']>;
 
 async function host(version: keyof typeof ENCRYPTERS) {

@@ -4,12 +4,20 @@ import { afterEach, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { encode } from '../../src/base/codec.ts';
 import { BzzzError } from '../../src/base/errors.ts';
-import { Offences } from '../../src/net/members/offences.ts';
-import { linkWarnings } from '../../src/net/warnings.ts';
+import { ProtocolViolations } from '../../src/net/members/offences.ts';
+import { networkWarnings } from '../../src/net/warnings.ts';
 import { rateLimitedLog } from '../../src/system/log/rate-limited-log.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 import { testClock } from '../support/world.ts';
-import { entranceOf, genesisOf, Lab, meshed, type Node, recordingLog, until } from './support.ts';
+import {
+  bootstrapPeerOf,
+  genesisOf,
+  Lab,
+  meshed,
+  type Node,
+  recordingLog,
+  until,
+} from './support.ts';
 
 const lab = new Lab(await genesisOf('ada'));
 const chain = await lab.entries('ada', ['ben', 'cyd']);
@@ -41,9 +49,9 @@ describe('a member that sends without end', () => {
     const ada = await lab.start('ada', chain, {
       log: rateLimitedLog(recordingLog(lines), steadyClock).log,
     });
-    const entrances = [entranceOf(ada)];
-    const ben = await lab.start('ben', chain, { entrances });
-    const cyd = await lab.start('cyd', chain, { entrances });
+    const bootstrapPeers = [bootstrapPeerOf(ada)];
+    const ben = await lab.start('ben', chain, { bootstrapPeers });
+    const cyd = await lab.start('cyd', chain, { bootstrapPeers });
     await until('all have met', () => meshed([ada, ben, cyd]));
     let cydLost = 0;
     ada.network.direct.onPeer((peer, live) => {
@@ -56,11 +64,11 @@ describe('a member that sends without end', () => {
         // A disconnected peer cannot send.
         for (let i = 0; i < 50; i++) send(ben, ada.peerId).catch(() => undefined);
         sent += 50;
-        return ada.network.offences.list().length > 0;
+        return ada.network.violations.list().length > 0;
       },
       30_000,
     );
-    const [warning] = linkWarnings(ada.network);
+    const [warning] = networkWarnings(ada.network);
     expect(warning).toContain('ben was disconnected');
     expect(warning).toContain(`bzzz roster remove ${ben.peerId}`);
     expect(cydLost).toBe(0);
@@ -71,7 +79,7 @@ describe('a member that sends without end', () => {
 
 it('a host without election blames nobody for what the leader and its jobs send to all', async () => {
   const ada = await lab.start('ada', chain);
-  const ben = await lab.start('ben', chain, { entrances: [entranceOf(ada)] });
+  const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
   await until('they have met', () => meshed([ada, ben]));
   let lost = 0;
   ada.network.direct.onPeer((_peer, live) => {
@@ -92,10 +100,10 @@ describe('offences', () => {
   function court() {
     const clock = testClock();
     const done: string[] = [];
-    const offences = new Offences({
+    const offences = new ProtocolViolations({
       clock,
       reset: () => void done.push('reset'),
-      cut: () => void done.push('cut'),
+      disconnect: () => void done.push('cut'),
     });
     return { clock, done, offences };
   }
@@ -104,15 +112,15 @@ describe('offences', () => {
     const { offences } = court();
     const told: string[] = [];
     offences.watch((by, what, reason) => told.push(`${by} ${what} ${reason}`));
-    offences.refused(peer, wrong);
-    offences.broke(peer, wrong);
+    offences.recordInvalid(peer, wrong);
+    offences.recordFault(peer, wrong);
     expect(told).toEqual(['p messages wrong', 'p streams wrong']);
   });
 
   it('forgive a refused message now and then, for ever', () => {
     const { clock, done, offences } = court();
     for (let i = 0; i < 1_000; i++) {
-      offences.refused(peer, wrong);
+      offences.recordInvalid(peer, wrong);
       clock.advance(10_000);
     }
     expect(done).toEqual([]);
@@ -121,7 +129,7 @@ describe('offences', () => {
 
   it('end the streams at every eighth within a minute, and the connection at the fifth time', () => {
     const { clock, done, offences } = court();
-    for (let i = 0; i < 40; i++) offences.refused(peer, wrong);
+    for (let i = 0; i < 40; i++) offences.recordInvalid(peer, wrong);
     expect(done).toEqual(['reset', 'reset', 'reset', 'reset', 'reset', 'cut']);
     expect(offences.list()).toEqual([{ peer, times: 1, reason: 'wrong' }]);
     clock.advance(3_600_000);

@@ -3,9 +3,9 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   BACKOFF_MS,
+  DIAL_TIMEOUT_MS,
   emptyPeering,
   HINT_GAP_MS,
-  PATIENCE_MS,
   type PeeringEffect,
   type PeeringInput,
   type PeeringState,
@@ -34,7 +34,7 @@ class World {
   }
 
   input(event: Event): void {
-    const deps = { chance: this.#chance, first: (key: string) => key < 'm' };
+    const deps = { jitter: this.#chance, first: (key: string) => key < 'm' };
     const input = { ...event, now: this.now } as PeeringInput;
     const { state, effects } = stepPeering(this.state, input, deps);
     this.state = state;
@@ -48,7 +48,7 @@ class World {
     else if (effect.type === 'evict') this.evicted.push(effect.key);
     else {
       const { key } = effect;
-      this.dials.push({ key, at: this.now, patienceMs: effect.patienceMs });
+      this.dials.push({ key, at: this.now, patienceMs: effect.timeoutMs });
       const ok = this.up.has(key);
       if (ok) this.linked.add(key);
       const event: Event = ok
@@ -122,7 +122,7 @@ describe('peering', () => {
     world.up.delete('a');
     world.input({ type: 'lost', key: 'a' });
     world.run(300);
-    expect(world.dials.at(-1)?.patienceMs).toBe(PATIENCE_MS.first);
+    expect(world.dials.at(-1)?.patienceMs).toBe(DIAL_TIMEOUT_MS.first);
   });
 
   it('gives an address where nobody is no more time than the first', () => {

@@ -20,7 +20,7 @@ it('gives a slow way by a third member more time at each attempt', async () => {
       });
     });
   const view = { members: new Map([[far, {}]]), standing: () => 'member' };
-  const peering = new Peering({ self: self as PeerId, entrances: [] }, {
+  const peering = new Peering({ self: self as PeerId, bootstrapPeers: [] }, {
     host: {
       dial,
       getConnections: () => [],
@@ -29,13 +29,13 @@ it('gives a slow way by a third member more time at each attempt', async () => {
     },
     clock: steadyClock,
     log: quietLogger,
-    chance: () => 0,
+    jitter: () => 0,
     isJoining: () => false,
     roster: () => view as unknown as RosterView,
     addrs: () => ({ proven: [], claimed: [] }),
-    detours: () => [`/p2p/${relay}/p2p-circuit/p2p/${far}`],
+    relayAddresses: () => [`/p2p/${relay}/p2p-circuit/p2p/${far}`],
     isOwn: () => false,
-    entered: () => undefined,
+    onBootstrapPeer: () => undefined,
     evict: async () => undefined,
   } satisfies PeeringDeps);
   await peering.start();

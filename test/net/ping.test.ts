@@ -2,7 +2,7 @@
 import { peerIdFromString } from '@libp2p/peer-id';
 import { afterEach, describe, expect, it } from 'vitest';
 import { protocolNames } from '../../src/net/wire/protocols.ts';
-import { entranceOf, genesisOf, Lab, meshed, peerIdOf, until } from './support.ts';
+import { bootstrapPeerOf, genesisOf, Lab, meshed, peerIdOf, until } from './support.ts';
 
 const lab = new Lab(await genesisOf('ada'));
 const chain = await lab.entries('ada', ['ben']);
@@ -10,7 +10,7 @@ afterEach(() => lab.close());
 
 async function pair() {
   const ada = await lab.start('ada', chain);
-  const ben = await lab.start('ben', chain, { entrances: [entranceOf(ada)] });
+  const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
   await until('connected', () => meshed([ada, ben]));
   return { ada, ben, adaId: peerIdFromString(ada.peerId) };
 }

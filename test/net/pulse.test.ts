@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import type { NoteHandler } from '../../src/base/ports.ts';
-import { Pulse } from '../../src/net/pulse.ts';
+import { ConnectionMonitor } from '../../src/net/pulse.ts';
 import { quietLogger, testClock } from '../support/world.ts';
 
-const OPTIONS = { everyMs: 1_000, deadMs: 3_000, mutedMs: 10_000, measureMs: 10_000 };
+const OPTIONS = { everyMs: 1_000, deadMs: 3_000, noStreamMs: 10_000, measureMs: 10_000 };
 const A = 'a' as PeerId;
 const B = 'b' as PeerId;
 
@@ -15,12 +15,12 @@ function pair(travelMs = 4) {
   const cuts: string[] = [];
   const sent: PeerId[] = [];
   const handlers = new Map<PeerId, NoteHandler>();
-  const side = (self: PeerId, other: PeerId): Pulse =>
-    new Pulse(OPTIONS, {
+  const side = (self: PeerId, other: PeerId): ConnectionMonitor =>
+    new ConnectionMonitor(OPTIONS, {
       clock,
       log: quietLogger,
-      linked: () => [other],
-      cut: (peer, reason) => void cuts.push(`${self} cuts ${peer}: ${reason.message}`),
+      connectedMembers: () => [other],
+      disconnect: (peer, reason) => void cuts.push(`${self} cuts ${peer}: ${reason.message}`),
       direct: {
         connected: () => (state.streams ? [other] : []),
         onPeer: () => () => undefined,
@@ -72,9 +72,9 @@ describe('pulse', () => {
   it('measures round trips that are longer than the time between two questions', () => {
     const { clock, cuts, a, b } = pair(900);
     clock.advance(5_000);
-    expect(a.lineMs(B)).toBe(null);
+    expect(a.minRttMs(B)).toBe(null);
     clock.advance(55_000);
-    expect([a.rtt(B), b.rtt(A), a.lineMs(B)]).toEqual([1_800, 1_800, 1_800]);
+    expect([a.rtt(B), b.rtt(A), a.minRttMs(B)]).toEqual([1_800, 1_800, 1_800]);
     expect(cuts).toEqual([]);
   });
 

@@ -10,10 +10,10 @@ import type { PeerId } from '../../src/base/brands.ts';
 import { encode } from '../../src/base/codec.ts';
 import { TAGS } from '../../src/base/tags.ts';
 import type { Announcer } from '../../src/net/announcer.ts';
-import { detoursTo } from '../../src/net/relay.ts';
+import { relayAddressesOf } from '../../src/net/relay.ts';
 import { frameStream } from '../../src/net/wire/frames.ts';
 import { protocolNames } from '../../src/net/wire/protocols.ts';
-import { entranceOf, genesisOf, Lab, meshed, type Node, peerIdOf, until } from './support.ts';
+import { bootstrapPeerOf, genesisOf, Lab, meshed, type Node, peerIdOf, until } from './support.ts';
 import { ECHO } from './topics.ts';
 
 const lab = new Lab(await genesisOf('ada'));
@@ -45,12 +45,12 @@ describe('two members that nobody can dial', () => {
     const ada = await lab.start('ada', chain, { protocols: TAGS });
     const dov = await lab.start('dov', chain, {
       protocols: TAGS,
-      entrances: [entranceOf(ada)],
+      bootstrapPeers: [bootstrapPeerOf(ada)],
     });
     const hidden = {
       dialOnly: true,
       protocols: TAGS,
-      entrances: [entranceOf(ada), entranceOf(dov)],
+      bootstrapPeers: [bootstrapPeerOf(ada), bootstrapPeerOf(dov)],
     } as const;
     const ben = await lab.start('ben', chain, hidden);
     const cyd = await lab.start('cyd', chain, hidden);
@@ -82,7 +82,7 @@ describe('two members that nobody can dial', () => {
 it('only members that this host reaches itself are asked to pass on a connection', async () => {
   const [ada, ben, cyd] = await Promise.all(['ada', 'ben', 'cyd'].map(peerIdOf));
   const latest = () => ({ fresh: true }) as ReturnType<Announcer['latest']>;
-  const ways = detoursTo(cyd as PeerId, [ada as PeerId, ben as PeerId], {
+  const ways = relayAddressesOf(cyd as PeerId, [ada as PeerId, ben as PeerId], {
     announcer: { latest },
     tags: { supports: () => true },
     peering: { relayed: () => [ben as PeerId] },
@@ -92,7 +92,7 @@ it('only members that this host reaches itself are asked to pass on a connection
 
 /** A port of this machine whose answers come slowly. */
 async function slowLine(to: Node): Promise<Server> {
-  const port = Number(entranceOf(to).addr.split('/').at(-1));
+  const port = Number(bootstrapPeerOf(to).addr.split('/').at(-1));
   const server = createServer((near) => {
     const far = connect(port, '127.0.0.1');
     const slow = new Transform({
@@ -112,11 +112,14 @@ it('a member holds little for an end that is slow, and lets the other one leave'
   const ada = await lab.start('ada', chain, { protocols: TAGS });
   const line = await slowLine(ada);
   const { port } = line.address() as AddressInfo;
-  const ben = await lab.start('ben', chain, { protocols: TAGS, entrances: [entranceOf(ada)] });
+  const ben = await lab.start('ben', chain, {
+    protocols: TAGS,
+    bootstrapPeers: [bootstrapPeerOf(ada)],
+  });
   const cyd = await lab.start('cyd', chain, {
     dialOnly: true,
     protocols: TAGS,
-    entrances: [{ addr: `/ip4/127.0.0.1/tcp/${port}` }],
+    bootstrapPeers: [{ addr: `/ip4/127.0.0.1/tcp/${port}` }],
   });
   await until('cyd is there', () => meshed([ada, cyd]) && meshed([ada, ben]));
   const protocol = protocolOf(ada);

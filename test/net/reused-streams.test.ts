@@ -2,7 +2,7 @@
 import type { Stream } from '@libp2p/interface';
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Clock } from '../../src/base/ports.ts';
-import { ReusedStreams } from '../../src/net/wire/reused-streams.ts';
+import { StreamPool } from '../../src/net/wire/reused-streams.ts';
 
 const PROTOCOL = '/lab/kad/1.0.0';
 
@@ -28,7 +28,7 @@ class FakeStream extends EventTarget {
 describe('a stream of a request protocol', () => {
   let opened: FakeStream[];
   let timers: Map<number, () => void>;
-  let streams: ReusedStreams;
+  let streams: StreamPool;
   const connection = {
     newStream: async (protocol: string) => {
       const stream = new FakeStream(protocol);
@@ -47,7 +47,7 @@ describe('a stream of a request protocol', () => {
       timers.set(id, fn);
       return () => void timers.delete(id);
     };
-    streams = new ReusedStreams({ after } as Clock);
+    streams = new StreamPool({ after } as Clock);
   });
 
   it('serves the next request, without the listeners of the last one', async () => {

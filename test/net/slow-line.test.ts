@@ -2,9 +2,17 @@
 import { createServer, connect as open, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
-import { linkWarnings } from '../../src/net/warnings.ts';
+import { networkWarnings } from '../../src/net/warnings.ts';
 import { freePort } from '../support/free-port.ts';
-import { entranceOf, genesisOf, Lab, meshed, peerIdOf, recordingLog, until } from './support.ts';
+import {
+  bootstrapPeerOf,
+  genesisOf,
+  Lab,
+  meshed,
+  peerIdOf,
+  recordingLog,
+  until,
+} from './support.ts';
 
 const lab = new Lab(await genesisOf('ada'));
 const chain = await lab.entries('ada', ['ben']);
@@ -52,11 +60,11 @@ function line(to: string, ms: number): Promise<string> {
 describe('two members', () => {
   it('meet where a round trip takes 500 ms', async () => {
     const ada = await lab.start('ada', chain);
-    const addr = await line(entranceOf(ada).addr, 250);
-    const ben = await lab.start('ben', chain, { entrances: [{ addr, peerId: ada.peerId }] });
+    const addr = await line(bootstrapPeerOf(ada).addr, 250);
+    const ben = await lab.start('ben', chain, { bootstrapPeers: [{ addr, peerId: ada.peerId }] });
     await until('they have met', () => meshed([ada, ben]), 60_000);
-    await until('the line is known', () => linkWarnings(ben.network).length > 0, 60_000);
-    expect(linkWarnings(ben.network)[0]).toMatch(/^slow lines to ada \(\d+ ms\).*bzzz peers$/);
+    await until('the line is known', () => networkWarnings(ben.network).length > 0, 60_000);
+    expect(networkWarnings(ben.network)[0]).toMatch(/^slow lines to ada \(\d+ ms\).*bzzz peers$/);
   });
 });
 
@@ -69,7 +77,7 @@ describe('a member that takes connections and does not greet', () => {
     const [ben, cyd] = [await peerIdOf('ben'), await peerIdOf('cyd')];
     const ada = await lab.start('ada', three, {
       log: recordingLog(lines),
-      entrances: [
+      bootstrapPeers: [
         { addr: silent, peerId: ben },
         { addr: dead, peerId: cyd },
       ],
@@ -79,8 +87,8 @@ describe('a member that takes connections and does not greet', () => {
         const { key, patienceMs } = fields as { key?: string; patienceMs?: number };
         return message === 'a dial failed' && key === `peer:${peer}` ? [patienceMs] : [];
       });
-    await until('it has been named', () => linkWarnings(ada.network).length > 0);
-    expect(linkWarnings(ada.network)).toEqual([
+    await until('it has been named', () => networkWarnings(ada.network).length > 0);
+    expect(networkWarnings(ada.network)).toEqual([
       expect.stringContaining(`${ben} takes connections`),
     ]);
     expect(patience(ben).slice(0, 3)).toEqual([1_000, 2_000, 4_000]);

@@ -36,7 +36,7 @@ export interface Node {
 }
 
 export interface NodeSettings {
-  readonly entrances?: readonly Entrance[];
+  readonly bootstrapPeers?: readonly Entrance[];
   readonly invitation?: Invitation;
   readonly services?: readonly string[];
   readonly resolveSrv?: ResolveSrv;
@@ -134,8 +134,8 @@ export class Lab {
         announce: [],
         maxConnections: s.maxConnections ?? 300,
         mdns: s.mdns ?? false,
-        entrances: s.entrances ?? [],
-        services: s.services ?? [],
+        bootstrapPeers: s.bootstrapPeers ?? [],
+        srvNames: s.services ?? [],
         discoveryRefreshMs: s.discoveryRefreshMs ?? 30_000,
         announceIntervalMs: s.announceIntervalMs ?? 10_000,
         state: {
@@ -160,7 +160,7 @@ export class Lab {
         kad: kadInit(roster.view.tag, []),
         datastore: new MemoryDatastore(),
         emit: (kind, data) => void events.push({ kind, data }),
-        joinRefused: (reason) => void refusals.push(reason),
+        onJoinRefused: (reason) => void refusals.push(reason),
         ...(s.resolveSrv === undefined ? {} : { resolveSrv: s.resolveSrv }),
       },
     );
@@ -181,7 +181,7 @@ export class Lab {
 }
 
 /** Where a started node listens, for another's bootstrap list. */
-export function entranceOf(node: Node, options: { named?: boolean } = {}): Entrance {
+export function bootstrapPeerOf(node: Node, options: { named?: boolean } = {}): Entrance {
   const [full = ''] = node.network.addresses();
   const [addr = ''] = full.split('/p2p/');
   return options.named === true ? { addr, peerId: node.peerId } : { addr };

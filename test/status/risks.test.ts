@@ -1,7 +1,7 @@
 /** The risks that `status`, `doctor` and the web UI report, and when they end. */
 import { describe, expect, it } from 'vitest';
 import type { KeyGlance } from '../../src/mpc/service/all-keys.ts';
-import { outlooks } from '../../src/node/key-outlook.ts';
+import { memoizedAvailability } from '../../src/node/key-outlook.ts';
 import { type RiskFacts, type RiskHost, risksOf } from '../../src/status/risks.ts';
 
 const NAMES = ['attic', 'cellar', 'shed'];
@@ -43,7 +43,7 @@ function risks({ hosts: changes = {}, notReady = [], keys = [], ...rest }: Situa
   );
   return risksOf({
     hosts,
-    keys: outlooks()(keys, 'attic', present).keys,
+    keys: memoizedAvailability()(keys, 'attic', present).keys,
     backupAtMs: undefined,
     notInBackup: [],
     ignored: [],

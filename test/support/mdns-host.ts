@@ -50,13 +50,13 @@ async function runNew(): Promise<void> {
     {
       clock: systemClock,
       log: quietLogger,
-      chance: Math.random,
+      jitter: Math.random,
       addrs: () => [addr],
       members: () => ({
         missing: others.filter((peer) => !connected.has(peer)),
         connected: [...connected],
       }),
-      seen(peer, addrs) {
+      onPeerFound(peer, addrs) {
         say({ addrs });
         if (connected.has(peer)) return;
         connected.add(peer);

@@ -6,7 +6,7 @@ import type { VirtualTime } from '../sim/time.ts';
 interface Packet {
   readonly at: number;
   readonly from: number;
-  readonly type: 'ask' | 'answer';
+  readonly type: 'query' | 'respond';
 }
 
 /** Time until a packet arrives, and from an answer until the two hosts are connected. */
@@ -74,7 +74,7 @@ export class MdnsLan {
     if (!this.#on.has(host)) return;
     const input = { ...event, now: this.#time.now };
     const before = this.#states[host] ?? emptyMdns;
-    const { state, effects } = stepMdns(before, input, { chance: this.#chance });
+    const { state, effects } = stepMdns(before, input, { jitter: this.#chance });
     this.#states[host] = state;
     this.#wakes.get(host)?.();
     for (const effect of effects) {
@@ -87,13 +87,13 @@ export class MdnsLan {
     }
   }
 
-  #send(from: number, type: 'ask' | 'answer'): void {
+  #send(from: number, type: 'query' | 'respond'): void {
     const known = this.#others(from).filter((other) => this.isConnected(from, other));
-    const packets = type === 'ask' ? Math.max(1, Math.ceil(known.length / ROOM)) : 1;
+    const packets = type === 'query' ? Math.max(1, Math.ceil(known.length / ROOM)) : 1;
     for (let i = 0; i < packets; i++) this.sent.push({ at: this.#time.now, from, type });
     for (const to of this.#others(from)) {
       this.#time.at(LINE_MS, () => {
-        if (type === 'answer') this.#time.at(DIAL_MS, () => this.#connect(from, to));
+        if (type === 'respond') this.#time.at(DIAL_MS, () => this.#connect(from, to));
         else this.#ask(to, from, known);
       });
     }
@@ -103,11 +103,11 @@ export class MdnsLan {
     const knowsMe = known.includes(host);
     const same = known.every((other) => other === host || this.isConnected(host, other));
     this.#step(host, {
-      type: 'asked',
+      type: 'query',
       link: 'eth0',
       from: String(from),
-      knowsMe,
-      same,
+      listsSelf: knowsMe,
+      isDuplicate: same,
       truncated: false,
     });
   }

@@ -7,7 +7,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls';
 import { errorText, systemCode } from '../../base/errors.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
-import { type HttpPlace, isLoopback } from '../../config/http-place.ts';
+import { type HttpListenAddress, isLoopback } from '../../config/http-place.ts';
 import { connectionPoolSize, LISTEN_BACKLOG } from '../../system/open-files.ts';
 import { Connections } from './connections.ts';
 import { FirstBytes, type Speech } from './first-byte.ts';
@@ -17,7 +17,7 @@ import type { Strangers } from './strangers.ts';
 import type { TlsIdentity } from './tls-identity.ts';
 
 export interface ListenerOptions {
-  readonly place: HttpPlace;
+  readonly place: HttpListenAddress;
   /** Whether peers listen on the same port, and bring the connections of programs. */
   readonly isShared: boolean;
   /** Time limit for the first byte, and for the TLS handshake. @default 15,000 */
@@ -205,7 +205,7 @@ const isGood = (made: Made, wanted: Made): boolean =>
   made.wallMs <= wanted.wallMs &&
   wanted.wallMs - made.wallMs < OLD_MS;
 
-function reasonOf(thrown: unknown, { host, port }: HttpPlace): string {
+function reasonOf(thrown: unknown, { host, port }: HttpListenAddress): string {
   const code = systemCode(thrown);
   if (code === 'EADDRINUSE') return `another program has port ${port} (BZZZ_HTTP_LISTEN)`;
   if (code === 'EADDRNOTAVAIL') return `this host does not have the address ${host} yet`;

@@ -5,7 +5,7 @@
  */
 import type { Clock, Logger } from '../../base/ports.ts';
 import type { Config } from '../../config/config.ts';
-import { readPlace, sharesPort } from '../../config/http-place.ts';
+import { parseHttpListen, sharesPort } from '../../config/http-place.ts';
 import { dataDirPaths } from '../../storage/datadir.ts';
 import type { TokenGrant } from '../scope.ts';
 import { HostNames } from './host-names.ts';
@@ -46,7 +46,7 @@ export async function openNetworkAccess(
   >,
   { clock, log, check, limits, setupMs }: NetworkAccessDeps,
 ): Promise<NetworkAccess | undefined> {
-  const place = readPlace(config.httpListen);
+  const place = parseHttpListen(config.httpListen);
   if (place === undefined) return undefined;
   const watch = await IdentityWatch.open(
     {

@@ -5,7 +5,7 @@
  */
 import type { AuditPage } from '../../audit/documents.ts';
 import { nearest } from '../../config/nearest.ts';
-import { isCalled } from '../../net/members/reference.ts';
+import { matchesMember } from '../../net/members/reference.ts';
 import type { RosterDocument } from '../../node/schemas/schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 
@@ -64,7 +64,7 @@ function strangeWords(
   const keys = [...new Set(rows.flatMap((row) => row.key ?? []))];
   const names = members.flatMap(({ name }) => name ?? []);
   const isActor = (who: string): boolean =>
-    isCalled(members, who) || rows.some((row) => row.actor === who || row.peer === who);
+    matchesMember(members, who) || rows.some((row) => row.actor === who || row.peer === who);
   const out: string[] = [];
   const tell = (option: string, word: string, near: string | undefined): void => {
     const meant = near === undefined ? '' : `; did you mean ${near}?`;

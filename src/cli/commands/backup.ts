@@ -5,7 +5,7 @@
  */
 import type { Command } from 'commander';
 import { BzzzError } from '../../base/errors.ts';
-import type { BackupSummary, OpenedBackup } from '../../node/backup/contents.ts';
+import type { BackupSummary, DecryptedBackup } from '../../node/backup/contents.ts';
 import type { BackupSource } from '../../node/backup/form-2.ts';
 import type { BackupDocument } from '../../node/schemas/schemas.ts';
 import { exists, prepareDataDir } from '../../storage/datadir.ts';
@@ -102,14 +102,14 @@ const wipe = (forms: readonly Uint8Array[]): void => {
   for (const form of forms) form.fill(0);
 };
 
-/** @throws the errors of `readPassphrase` and `openBackup`. */
-async function open(source: BackupSource, passphraseFile: string): Promise<OpenedBackup> {
-  const [{ openBackup }, { readPassphrase }] = await Promise.all([
+/** @throws the errors of `readPassphrase` and `decryptBackup`. */
+async function open(source: BackupSource, passphraseFile: string): Promise<DecryptedBackup> {
+  const [{ decryptBackup }, { readPassphrase }] = await Promise.all([
     import('../../node/backup/file.ts'),
     import('../../mpc/keys/keyfile.ts'),
   ]);
   const forms = await readPassphrase(passphraseFile);
-  return openBackup(source, forms).finally(() => wipe(forms));
+  return decryptBackup(source, forms).finally(() => wipe(forms));
 }
 
 async function restore(context: Context, file: string, o: Options): Promise<void> {

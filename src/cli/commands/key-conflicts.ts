@@ -6,7 +6,7 @@ import type { Command } from 'commander';
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { ForgetDocument, KeyDocument, ResolutionDocument } from '../../mpc/api/documents.ts';
-import { memberCalled } from '../../net/members/reference.ts';
+import { resolveMember } from '../../net/members/reference.ts';
 import type { RosterDocument } from '../../node/schemas/schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
@@ -39,7 +39,7 @@ async function resolve(context: Context, name: string, options: ResolveOptions):
   const client = await context.client({ patient: true });
   const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
   const called = naming(members, context.full);
-  const peerId = memberCalled(members, options.with);
+  const peerId = resolveMember(members, options.with);
   const key = await client.call<KeyDocument>('GET', path(name));
   const conflict = key.conflicts?.find((one) => one.peerId === peerId);
   await confirm(context, options.yes, async () => {

@@ -9,7 +9,12 @@ import type { Command } from 'commander';
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
-import { type Config, describeConfig, type Effective, SETTINGS } from '../../config/config.ts';
+import {
+  type Config,
+  describeConfig,
+  type EffectiveConfig,
+  SETTINGS,
+} from '../../config/config.ts';
 import { productionWarnings } from '../../config/mock-backends.ts';
 import { settingRows } from '../../config/table.ts';
 import { exists } from '../../storage/datadir.ts';
@@ -77,7 +82,7 @@ const isOwner = async (path: string): Promise<boolean> =>
   );
 
 /** A passphrase file that cannot be used is a wrong setting here: no key store was opened. */
-function asConfigError(thrown: unknown, { origins }: Effective): unknown {
+function asConfigError(thrown: unknown, { origins }: EffectiveConfig): unknown {
   if (!(thrown instanceof BzzzError) || thrown.code !== 'KEYSTORE_LOCKED') return thrown;
   const setting = SETTINGS.keyPassphraseFile.yaml;
   const label = origins.get('keyPassphraseFile')?.label;

@@ -3,7 +3,7 @@
  * @module
  */
 import type { KeyDocument, SessionDocument } from '../../mpc/api/documents.ts';
-import { memberCalled } from '../../net/members/reference.ts';
+import { resolveMember } from '../../net/members/reference.ts';
 import { hasIdentity } from '../../node/control-socket/find-socket.ts';
 import type {
   ContentDocument,
@@ -60,7 +60,7 @@ export async function leaving(client: ControlClient): Promise<Question> {
 /** `roster remove`. */
 export async function removing(client: ControlClient, who: string): Promise<Question> {
   const { members } = await rosterOf(client);
-  const peerId = memberCalled(members, who);
+  const peerId = resolveMember(members, who);
   const called = naming(members)(peerId);
   const name = members.find((member) => member.peerId === peerId)?.name;
   const end = `..${peerId.slice(-6)}`;
@@ -116,7 +116,7 @@ export async function handingOn(
 ): Promise<Question | undefined> {
   const { name, keyId, parties } = await keyCalled(client, who);
   const { members } = await rosterOf(client);
-  const stay = new Set(next.map((peer) => memberCalled(members, peer)));
+  const stay = new Set(next.map((peer) => resolveMember(members, peer)));
   const out = parties.filter(({ peerId }) => !stay.has(peerId));
   if (out.length === 0) return undefined;
   const list = out.map(({ peerId }) => naming(members)(peerId)).join(', ');

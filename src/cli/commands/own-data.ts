@@ -3,7 +3,7 @@
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
-import { type Effective, isGiven } from '../../config/config.ts';
+import { type EffectiveConfig, isGiven } from '../../config/config.ts';
 import {
   hasIdentity,
   hasService,
@@ -18,7 +18,7 @@ import type { Context } from '../terminal/context.ts';
  * @throws BAD_USAGE where the service is installed and neither a directory was named nor this user
  * has a node: a second one, in the user's home, would serve nobody.
  */
-export async function ownSettings(context: Context, command: string): Promise<Effective> {
+export async function ownSettings(context: Context, command: string): Promise<EffectiveConfig> {
   const effective = await context.settings();
   if (isGiven(effective, 'dataDir') || (await hasIdentity(effective.config.dataDir))) {
     return effective;
@@ -32,7 +32,7 @@ export async function ownSettings(context: Context, command: string): Promise<Ef
 }
 
 export interface ShownSettings {
-  readonly effective: Effective;
+  readonly effective: EffectiveConfig;
   /** Whether they are those of the service. */
   readonly isOfService: boolean;
 }

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type BzzzError, type ErrorShape, systemCode, toBzzzError } from '../../base/errors.ts';
 import type { Logger } from '../../base/ports.ts';
 import { isBusyOrStarting, isListening } from '../../client/node/busy-daemon.ts';
-import { type Effective, isGiven } from '../../config/config.ts';
+import { type EffectiveConfig, isGiven } from '../../config/config.ts';
 import { loadConfig } from '../../config/load.ts';
 import { loadStartFiles } from '../../daemon/start-files.ts';
 import type { DaemonFacts } from '../../net/diagnostics/types.ts';
@@ -88,7 +88,7 @@ async function look(context: Context): Promise<DiagnosisDocument> {
 const shapeOf = (thrown: unknown): ErrorShape => toBzzzError(thrown).toShape();
 
 /** Those of the service, for whoever has no node of his own. @throws BAD_CONFIG. */
-async function settingsOfNode(own: Effective, { io }: Context): Promise<Effective> {
+async function settingsOfNode(own: EffectiveConfig, { io }: Context): Promise<EffectiveConfig> {
   if (isNodeNamed(own) || (await hasIdentity(own.config.dataDir)) || !(await hasService())) {
     return own;
   }
@@ -97,8 +97,8 @@ async function settingsOfNode(own: Effective, { io }: Context): Promise<Effectiv
 }
 
 async function withoutDaemon(
-  own: Effective,
-  { config, ...rest }: Effective,
+  own: EffectiveConfig,
+  { config, ...rest }: EffectiveConfig,
   error: BzzzError,
 ): Promise<DiagnosisDocument['findings']> {
   const { dataDir } = config;
@@ -132,7 +132,7 @@ function stateOf(error: BzzzError): DaemonFacts['is'] {
 }
 
 async function startFacts(
-  effective: Effective,
+  effective: EffectiveConfig,
 ): Promise<Pick<DaemonFacts, 'obstacle' | 'lastFailure'>> {
   const obstacle = await loadStartFiles(effective, () => undefined).then(() => undefined, shapeOf);
   const last = await lastFailure(effective.config.dataDir);
@@ -158,7 +158,7 @@ async function asOwner<T>(dir: string, work: () => Promise<T>): Promise<T> {
 }
 
 /** Where a daemon of this data directory listens, if the settings name another socket. */
-async function otherSocket(effective: Effective): Promise<string | undefined> {
+async function otherSocket(effective: EffectiveConfig): Promise<string | undefined> {
   if (!isGiven(effective, 'controlSocket')) return undefined;
   const { controlSocket, dataDir } = effective.config;
   const { socket } = dataDirPaths(dataDir);

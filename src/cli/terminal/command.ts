@@ -27,7 +27,7 @@ export function settingOptions(command: Command, only?: readonly SettingKey[]): 
   for (const [key, setting] of SETTING_LIST) {
     if (SHARED.has(key) || (only !== undefined && !only.includes(key))) continue;
     const text = `${setting.doc} [${setting.env}, default ${setting.defaultText}]`;
-    command.addOption(new Option(`${setting.flag} <value>`, text).hideHelp(setting.ofPrograms));
+    command.addOption(new Option(`${setting.flag} <value>`, text).hideHelp(setting.clientOnly));
   }
   return command;
 }

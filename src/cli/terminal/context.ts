@@ -6,7 +6,7 @@
  */
 import { BzzzError } from '../../base/errors.ts';
 import type { Endpoint } from '../../client/node/endpoints.ts';
-import { type Effective, isGiven, type SettingKey } from '../../config/config.ts';
+import { type EffectiveConfig, isGiven, type SettingKey } from '../../config/config.ts';
 import { loadConfig } from '../../config/load.ts';
 import type { RawValue } from '../../config/values.ts';
 import { dataDirOfSocket, findSocket, hasIdentity } from '../../node/control-socket/find-socket.ts';
@@ -144,7 +144,7 @@ export class Context {
    * @param fileText stands for the text of the configuration file.
    * @throws BAD_CONFIG.
    */
-  settings(env = this.io.env, fileText?: string): Promise<Effective> {
+  settings(env = this.io.env, fileText?: string): Promise<EffectiveConfig> {
     const { socket, dataDir, config } = this.options;
     const flags = new Map(this.#flags);
     if (socket !== undefined) flags.set('controlSocket', socket);
@@ -189,7 +189,7 @@ export class Context {
    * The daemon of another host, if one is named. Settings of the connector never lead a command
    * there: `leave` must not reach the wrong host.
    */
-  async #elsewhere(effective: Effective): Promise<Endpoint | undefined> {
+  async #elsewhere(effective: EffectiveConfig): Promise<Endpoint | undefined> {
     const { endpoint, tokenFile } = this.options;
     if (endpoint === undefined && tokenFile === undefined) return undefined;
     const [{ readEndpoints }, { readTokens }] = await Promise.all([

@@ -8,13 +8,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { systemCode, toBzzzError } from '../../base/errors.ts';
 import type { Logger } from '../../base/ports.ts';
 
-const LOOK_MS = 1_000;
+const POLL_MS = 1_000;
 /** Larger than any invitation. */
 const MAX_BYTES = 65_536;
 
 interface FileDeps {
   /** Whether this host currently needs an invitation. */
-  readonly isWanted: () => boolean;
+  readonly isNeeded: () => boolean;
   /** Joins with the invitation. Errors are logged. */
   readonly join: (invitation: string) => Promise<unknown>;
   readonly log: Logger;
@@ -28,29 +28,29 @@ interface FileDeps {
  */
 export async function joinFromFile(
   path: string | undefined,
-  { isWanted, join, log, signal }: FileDeps,
+  { isNeeded, join, log, signal }: FileDeps,
 ): Promise<void> {
   if (path === undefined) return;
   let done = '';
-  let told = '';
+  let lastError = '';
   while (!signal.aborted) {
     let text = '';
     try {
-      text = isWanted() ? await readText(path) : '';
+      text = isNeeded() ? await readText(path) : '';
       if (text !== '' && text !== done) {
         await join(text);
         done = text;
-        told = '';
+        lastError = '';
         log.info({ path }, 'joining with the invitation of this file');
       }
     } catch (thrown) {
       const { code, message, why, hint } = toBzzzError(thrown);
       if (code === 'INVALID_INVITATION') done = text;
-      if (message !== told) log.error({ path, code, why, hint }, `cannot join: ${message}`);
-      told = message;
+      if (message !== lastError) log.error({ path, code, why, hint }, `cannot join: ${message}`);
+      lastError = message;
     }
     // The timer is unref'd, so that it does not keep a failed daemon alive.
-    await sleep(LOOK_MS, undefined, { signal, ref: false }).catch(() => undefined);
+    await sleep(POLL_MS, undefined, { signal, ref: false }).catch(() => undefined);
   }
 }
 

@@ -9,7 +9,7 @@ import { equalBytes } from '../../base/bytes.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { loadInvitation, type NodeFiles } from '../../storage/cluster.ts';
 
-const LOOK_MS = 1_000;
+const POLL_MS = 1_000;
 
 /**
  * Polls until a non-member's invitation differs from the one that the node started with.
@@ -22,7 +22,7 @@ export async function hasNewInvitation(
 ): Promise<boolean> {
   let seen = '';
   while (!signal.aborted) {
-    await sleep(LOOK_MS, undefined, { signal }).catch(() => undefined);
+    await sleep(POLL_MS, undefined, { signal }).catch(() => undefined);
     if (signal.aborted || roster.standing === 'member') continue;
     // Check the metadata first, because parsing a multi-host invitation takes 60 ms of CPU.
     const now = await versionOf(paths.invitation);

@@ -24,71 +24,71 @@
  */
 
 /** Identifies a setup request within this process. */
-export type OrderId = number;
+export type RequestId = number;
 
 export type State =
-  | { readonly is: 'waiting' | 'stopping' | 'set up' | 'ended' }
-  | { readonly is: 'setting up'; readonly queue: readonly OrderId[] };
+  | { readonly type: 'waiting' | 'stopping' | 'set up' | 'ended' }
+  | { readonly type: 'setting up'; readonly queue: readonly RequestId[] };
 
 export type Input =
-  | { readonly is: 'order'; readonly id: OrderId }
+  | { readonly type: 'request'; readonly id: RequestId }
   /** A request finished, successfully or not. */
-  | { readonly is: 'done'; readonly hasNode: boolean }
+  | { readonly type: 'done'; readonly hasNode: boolean }
   /** An offline command, such as `restore`, has written a node to the data directory. */
-  | { readonly is: 'found' }
-  | { readonly is: 'stop' };
+  | { readonly type: 'found' }
+  | { readonly type: 'stop' };
 
 export type Effect =
-  | { readonly do: 'carry out'; readonly id: OrderId }
-  | { readonly do: 'refuse'; readonly id: OrderId }
-  | { readonly do: 'run the node' }
-  | { readonly do: 'end' };
+  | { readonly type: 'execute'; readonly id: RequestId }
+  | { readonly type: 'refuse'; readonly id: RequestId }
+  | { readonly type: 'run the node' }
+  | { readonly type: 'end' };
 
 export interface Step {
   readonly state: State;
   readonly effects: readonly Effect[];
 }
 
-export const BEGIN: State = { is: 'waiting' };
+export const INITIAL_STATE: State = { type: 'waiting' };
 
 /** Applies one input, as in the table above. */
 export function step(state: State, input: Input): Step {
-  if (input.is === 'order') return ordered(state, input.id);
-  if (state.is === 'waiting') {
-    if (input.is === 'found') return to('set up', { do: 'run the node' });
-    if (input.is === 'stop') return to('ended', { do: 'end' });
+  if (input.type === 'request') return onRequest(state, input.id);
+  if (state.type === 'waiting') {
+    if (input.type === 'found') return to('set up', { type: 'run the node' });
+    if (input.type === 'stop') return to('ended', { type: 'end' });
   }
-  if (state.is === 'setting up') {
-    if (input.is === 'stop') {
-      return to('stopping', ...state.queue.map((id) => ({ do: 'refuse', id }) as const));
+  if (state.type === 'setting up') {
+    if (input.type === 'stop') {
+      return to('stopping', ...state.queue.map((id) => ({ type: 'refuse', id }) as const));
     }
-    if (input.is === 'done') return ended(state.queue, input.hasNode);
+    if (input.type === 'done') return onDone(state.queue, input.hasNode);
   }
-  if (state.is === 'stopping' && input.is === 'done') return to('ended', { do: 'end' });
+  if (state.type === 'stopping' && input.type === 'done') return to('ended', { type: 'end' });
   return { state, effects: [] };
 }
 
-const to = (is: Exclude<State['is'], 'setting up'>, ...effects: Effect[]): Step => ({
-  state: { is },
+const to = (type: Exclude<State['type'], 'setting up'>, ...effects: Effect[]): Step => ({
+  state: { type },
   effects,
 });
 
-function ordered(state: State, id: OrderId): Step {
-  switch (state.is) {
+function onRequest(state: State, id: RequestId): Step {
+  switch (state.type) {
     case 'waiting':
-      return { state: { is: 'setting up', queue: [] }, effects: [{ do: 'carry out', id }] };
+      return { state: { type: 'setting up', queue: [] }, effects: [{ type: 'execute', id }] };
     case 'setting up':
-      return { state: { is: 'setting up', queue: [...state.queue, id] }, effects: [] };
+      return { state: { type: 'setting up', queue: [...state.queue, id] }, effects: [] };
     case 'set up':
-      return { state, effects: [{ do: 'carry out', id }] };
+      return { state, effects: [{ type: 'execute', id }] };
     default:
-      return { state, effects: [{ do: 'refuse', id }] };
+      return { state, effects: [{ type: 'refuse', id }] };
   }
 }
 
-function ended([next, ...queue]: readonly OrderId[], hasNode: boolean): Step {
+function onDone([next, ...queue]: readonly RequestId[], hasNode: boolean): Step {
   if (next !== undefined) {
-    return { state: { is: 'setting up', queue }, effects: [{ do: 'carry out', id: next }] };
+    return { state: { type: 'setting up', queue }, effects: [{ type: 'execute', id: next }] };
   }
-  return hasNode ? to('set up', { do: 'run the node' }) : to('waiting');
+  return hasNode ? to('set up', { type: 'run the node' }) : to('waiting');
 }

@@ -6,19 +6,26 @@
  */
 import { BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
-import { describeConfig, type Effective } from '../../config/config.ts';
+import { describeConfig, type EffectiveConfig } from '../../config/config.ts';
 import type { NodeServices } from '../../node/schemas/services.ts';
-import { setupOrders } from '../../node/setup/orders.ts';
+import { setupHandlers } from '../../node/setup/orders.ts';
 import { dataDirPaths, exists } from '../../storage/datadir.ts';
 import type { EventLog } from '../../system/log/events.ts';
 import { beforeCluster } from './before-cluster.ts';
-import { BEGIN, type Effect, type Input, type OrderId, type State, step } from './states.ts';
+import {
+  type Effect,
+  INITIAL_STATE,
+  type Input,
+  type RequestId,
+  type State,
+  step,
+} from './states.ts';
 
 /** How often to check for a node that an offline command has written. */
-const LOOK_MS = 1_000;
+const POLL_MS = 1_000;
 
 /** A queued setup request. `run` executes it and returns a callback that responds to the client. */
-interface Order {
+interface SetupRequest {
   run(): Promise<() => void>;
   refuse(): void;
 }
@@ -27,10 +34,10 @@ interface Order {
 export class WaitingHost {
   readonly #hasNode: () => Promise<boolean>;
   readonly #before: NodeServices;
-  readonly #orders = new Map<OrderId, Order>();
+  readonly #requests = new Map<RequestId, SetupRequest>();
   readonly #end = Promise.withResolvers<'node' | 'stopped'>();
-  #state: State = BEGIN;
-  #last: OrderId = 0;
+  #state: State = INITIAL_STATE;
+  #last: RequestId = 0;
   /** Resolves when the state machine leaves the state `setting up`. */
   #settled = Promise.withResolvers<void>();
 
@@ -48,15 +55,15 @@ export class WaitingHost {
    * @returns `stopped` if `stop` resolves first.
    */
   async wait(stop: Promise<void>): Promise<'node' | 'stopped'> {
-    void stop.then(() => this.#take({ is: 'stop' }));
-    let wasThere = false;
-    const look = async (): Promise<void> => {
-      const isThere = this.#state.is === 'waiting' && (await this.#hasNode());
+    void stop.then(() => this.#apply({ type: 'stop' }));
+    let hadNode = false;
+    const poll = async (): Promise<void> => {
+      const hasNode = this.#state.type === 'waiting' && (await this.#hasNode());
       // Require two polls in a row, because the writing command may still have the store open.
-      if (isThere && wasThere) this.#take({ is: 'found' });
-      wasThere = isThere;
+      if (hasNode && hadNode) this.#apply({ type: 'found' });
+      hadNode = hasNode;
     };
-    const timer = setInterval(() => void look(), LOOK_MS);
+    const timer = setInterval(() => void poll(), POLL_MS);
     return this.#end.promise.finally(() => clearInterval(timer));
   }
 
@@ -64,10 +71,10 @@ export class WaitingHost {
    * Queues a setup request, which runs even if its client disconnects.
    * @throws any error of `work`; DRAINING while the daemon is stopping.
    */
-  order<T>(work: () => Promise<T>): Promise<T> {
+  enqueue<T>(work: () => Promise<T>): Promise<T> {
     const id = ++this.#last;
     return new Promise<T>((done, fail) => {
-      this.#orders.set(id, {
+      this.#requests.set(id, {
         run: () =>
           work().then(
             (result) => () => done(result),
@@ -75,7 +82,7 @@ export class WaitingHost {
           ),
         refuse: () => fail(new BzzzError('DRAINING', 'this daemon is stopping')),
       });
-      this.#take({ is: 'order', id });
+      this.#apply({ type: 'request', id });
     });
   }
 
@@ -84,13 +91,13 @@ export class WaitingHost {
    * so that `bzzz invite` right after `bzzz init` finds the node.
    */
   async services(node: Promise<NodeServices>): Promise<NodeServices> {
-    while (this.#state.is === 'setting up') await this.#settled.promise;
-    return this.#state.is === 'set up' ? node : this.#before;
+    while (this.#state.type === 'setting up') await this.#settled.promise;
+    return this.#state.type === 'set up' ? node : this.#before;
   }
 
-  #take(input: Input): void {
+  #apply(input: Input): void {
     const { state, effects } = step(this.#state, input);
-    const hasSettled = this.#state.is === 'setting up' && state.is !== 'setting up';
+    const hasSettled = this.#state.type === 'setting up' && state.type !== 'setting up';
     this.#state = state;
     for (const effect of effects) this.#run(effect);
     if (!hasSettled) return;
@@ -99,28 +106,28 @@ export class WaitingHost {
   }
 
   #run(effect: Effect): void {
-    if (effect.do === 'end') this.#end.resolve('stopped');
-    else if (effect.do === 'run the node') this.#end.resolve('node');
+    if (effect.type === 'end') this.#end.resolve('stopped');
+    else if (effect.type === 'run the node') this.#end.resolve('node');
     else {
-      const order = this.#orders.get(effect.id);
-      this.#orders.delete(effect.id);
-      if (effect.do === 'refuse') order?.refuse();
-      else if (order !== undefined) void this.#carryOut(order);
+      const request = this.#requests.get(effect.id);
+      this.#requests.delete(effect.id);
+      if (effect.type === 'refuse') request?.refuse();
+      else if (request !== undefined) void this.#execute(request);
     }
   }
 
   /**
    * Responds only after the state has changed, so that the client's next call sees the new state.
    */
-  async #carryOut(order: Order): Promise<void> {
-    const answer = await order.run();
-    this.#take({ is: 'done', hasNode: await this.#hasNode() });
-    answer();
+  async #execute(request: SetupRequest): Promise<void> {
+    const respond = await request.run();
+    this.#apply({ type: 'done', hasNode: await this.#hasNode() });
+    respond();
   }
 }
 
 interface WaitingDeps {
-  readonly effective: Effective;
+  readonly effective: EffectiveConfig;
   readonly version: string;
   readonly clock: Clock;
   readonly events: EventLog;
@@ -131,7 +138,7 @@ interface WaitingDeps {
 
 /** Creates a {@link WaitingHost} for the configured data directory. */
 export function waitingHost({ effective, clock, ...deps }: WaitingDeps): WaitingHost {
-  const orders = setupOrders(effective, () => null);
+  const handlers = setupHandlers(effective, () => null);
   const startedAt = clock.now();
   const paths = dataDirPaths(effective.config.dataDir);
   const hasNode = async (): Promise<boolean> =>
@@ -142,8 +149,8 @@ export function waitingHost({ effective, clock, ...deps }: WaitingDeps): Waiting
       uptimeMs: () => clock.now() - startedAt,
       config: () => describeConfig(effective),
       setup: {
-        init: (request) => host.order(() => orders.init(request)),
-        join: (invitation) => host.order(() => orders.join(invitation)),
+        init: (request) => host.enqueue(() => handlers.init(request)),
+        join: (invitation) => host.enqueue(() => handlers.join(invitation)),
       },
     }),
   );

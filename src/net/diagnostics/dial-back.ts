@@ -17,22 +17,22 @@ import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import type { Network } from '../network.ts';
 import { bestOf, dial } from './dial.ts';
-import { type Dialled, REACHES } from './types.ts';
+import { type DialResult, REACHES } from './types.ts';
 
 const DIAL_TOPICS = { back: 'dial/back' } as const;
 
 export const requestSchema = wireObject({ v: z.literal(1) });
-export const answerSchema = wireObject({
+export const responseSchema = wireObject({
   dialled: wireObject({ address: field.text(256), reach: z.enum(REACHES) }).nullable(),
 });
 
 const MESSAGE_BYTES = 512;
 const DIAL_MS = 3_000;
-const ANSWER_MS = 5_000;
+const RESPONSE_MS = 5_000;
 /** Repeated requests from a member within this time get the cached response. */
-const SAME_MS = 5_000;
+const CACHE_MS = 5_000;
 /** The most addresses dialled for one request. */
-const ADDRESSES = 2;
+const MAX_ADDRESSES = 2;
 
 export interface DialBackDeps {
   readonly network: {
@@ -50,7 +50,7 @@ export interface DialBackDeps {
 /** Client and server of the dial-back protocol. */
 export class DialBack {
   readonly #deps: DialBackDeps;
-  readonly #answers = new Map<
+  readonly #responses = new Map<
     PeerId,
     { readonly at: number; readonly bytes: Promise<Uint8Array> }
   >();
@@ -59,7 +59,7 @@ export class DialBack {
     this.#deps = deps;
     deps.network.direct.handle(DIAL_TOPICS.back, (from, body) => {
       decode('request to dial', requestSchema, body, MESSAGE_BYTES);
-      return this.#answer(from);
+      return this.#respond(from);
     });
   }
 
@@ -67,37 +67,38 @@ export class DialBack {
    * Asks a member to dial this host.
    * @returns null if it cannot, or does not respond.
    */
-  async ask(peer: PeerId): Promise<Dialled | null> {
+  async request(peer: PeerId): Promise<DialResult | null> {
     const { network, log } = this.#deps;
     if (!network.tags.supports(peer, 'dial/1')) return null;
     try {
       const body = encode({ v: 1 });
-      const bytes = await network.direct.request(peer, DIAL_TOPICS.back, body, ANSWER_MS);
-      return decode('answer to a request to dial', answerSchema, bytes, MESSAGE_BYTES).dialled;
+      const bytes = await network.direct.request(peer, DIAL_TOPICS.back, body, RESPONSE_MS);
+      return decode('answer to a request to dial', responseSchema, bytes, MESSAGE_BYTES).dialled;
     } catch (thrown) {
       log.debug({ peer, error: String(thrown) }, 'a member did not dial back');
       return null;
     }
   }
 
-  #answer(from: PeerId): Promise<Uint8Array> {
+  #respond(from: PeerId): Promise<Uint8Array> {
     const now = this.#deps.clock.now();
-    for (const [peer, { at }] of this.#answers) if (now - at >= SAME_MS) this.#answers.delete(peer);
-    const known = this.#answers.get(from);
+    for (const [peer, { at }] of this.#responses)
+      if (now - at >= CACHE_MS) this.#responses.delete(peer);
+    const known = this.#responses.get(from);
     if (known !== undefined) return known.bytes;
     const bytes = this.#dial(from).then((dialled) => encode({ dialled }));
-    this.#answers.set(from, { at: now, bytes });
+    this.#responses.set(from, { at: now, bytes });
     return bytes;
   }
 
-  async #dial(peer: PeerId): Promise<Dialled | null> {
+  async #dial(peer: PeerId): Promise<DialResult | null> {
     const { network, dial: reach = dial } = this.#deps;
     const open = network.host.getConnections(peerIdFromString(peer));
     const hosts = new Set(open.filter((c) => c.direct).map((c) => hostOf(c.remoteAddr.toString())));
     const announced = network.announcer.latest(peer)?.announcement.addrs ?? [];
     // Skip DNS names, because their owner can point them at any host.
     const numeric = announced.filter((addr) => /^\/ip[46]\//.test(addr));
-    const own = numeric.filter((addr) => hosts.has(hostOf(addr))).slice(0, ADDRESSES);
+    const own = numeric.filter((addr) => hosts.has(hostOf(addr))).slice(0, MAX_ADDRESSES);
     return bestOf(await Promise.all(own.map((addr) => reach(addr, DIAL_MS))));
   }
 }

@@ -9,11 +9,11 @@
  */
 import { connect, isIP, type Socket } from 'node:net';
 import { systemCode } from '../../base/errors.ts';
-import type { Dialled, Reach } from './types.ts';
+import type { DialResult, Reach } from './types.ts';
 import { REACHES } from './types.ts';
 
 const HELLO = Buffer.from('\u0013/multistream/1.0.0\n');
-const NOT_KNOWN = Buffer.from('\u0003na\n');
+const NOT_AVAILABLE = Buffer.from('\u0003na\n');
 /** multistream-select allows length-prefixed names of up to 1,024 bytes. */
 const NAME_BYTES = 1_000;
 const NAME = Buffer.concat([
@@ -22,7 +22,7 @@ const NAME = Buffer.concat([
 ]);
 const LARGE = Buffer.concat([NAME, NAME, NAME]);
 /** A daemon sends less than this. The bound matters because each chunk rescans the buffer. */
-const ANSWER_BYTES = 4_096;
+const MAX_RESPONSE_BYTES = 4_096;
 
 /** Maps socket errors to results. Any other error, such as EHOSTUNREACH, counts as `silent`. */
 const ERRORS: Readonly<Record<string, Reach>> = {
@@ -47,53 +47,53 @@ export function hostPortOf(addr: string): string {
  * Probes a TCP multiaddr with a timeout of `limitMs`. If the peer accepts but then stalls, as a
  * busy host may, retries once with half the timeout. Never throws.
  */
-export async function dial(addr: string, limitMs: number): Promise<Dialled> {
+export async function dial(addr: string, limitMs: number): Promise<DialResult> {
   const first = await dialOnce(addr, limitMs);
   if (first.reach !== 'narrow' && first.reach !== 'mute') return first;
   return bestOf([first, await dialOnce(addr, limitMs / 2)]) ?? first;
 }
 
-function dialOnce(addr: string, limitMs: number): Promise<Dialled> {
+function dialOnce(addr: string, limitMs: number): Promise<DialResult> {
   const [, , host = '', , port = ''] = addr.split('/');
   const socket = connect({ host, port: Number(port) });
   const address = hostPortOf(addr);
   const isName = isIP(host) === 0;
-  return converse(socket, isName, limitMs).then((reach) => ({ address, reach }));
+  return probe(socket, isName, limitMs).then((reach) => ({ address, reach }));
 }
 
-function converse(socket: Socket, isName: boolean, limitMs: number): Promise<Reach> {
+function probe(socket: Socket, isName: boolean, limitMs: number): Promise<Reach> {
   return new Promise((done) => {
-    let heard = Buffer.alloc(0);
+    let received = Buffer.alloc(0);
     // Until the lookup succeeds, a timeout means that DNS did not respond.
-    let sofar: Reach = isName ? 'no-name' : 'silent';
+    let onTimeout: Reach = isName ? 'no-name' : 'silent';
     socket.on('lookup', (error) => {
-      if (error === null) sofar = 'silent';
+      if (error === null) onTimeout = 'silent';
     });
     const end = (reach: Reach): void => {
       clearTimeout(timer);
       socket.destroy();
       done(reach);
     };
-    const timer = setTimeout(() => end(sofar), limitMs);
+    const timer = setTimeout(() => end(onTimeout), limitMs);
     socket.on('error', (error) => end(ERRORS[systemCode(error)] ?? 'silent'));
-    socket.on('close', () => end(sofar === 'mute' ? 'foreign' : sofar));
+    socket.on('close', () => end(onTimeout === 'mute' ? 'foreign' : onTimeout));
     socket.on('connect', () => {
-      sofar = 'mute';
+      onTimeout = 'mute';
       socket.write(HELLO);
     });
     socket.on('data', (bytes) => {
-      heard = Buffer.concat([heard, bytes]);
-      const greeting = heard.subarray(0, HELLO.length);
-      const isHello = greeting.equals(HELLO.subarray(0, greeting.length));
-      if (!isHello || heard.length > ANSWER_BYTES) end('foreign');
-      else if (sofar === 'mute' && greeting.length === HELLO.length) {
-        sofar = 'narrow';
+      received = Buffer.concat([received, bytes]);
+      const header = received.subarray(0, HELLO.length);
+      const isHello = header.equals(HELLO.subarray(0, header.length));
+      if (!isHello || received.length > MAX_RESPONSE_BYTES) end('foreign');
+      else if (onTimeout === 'mute' && header.length === HELLO.length) {
+        onTimeout = 'narrow';
         socket.write(LARGE);
-      } else if (heard.subarray(HELLO.length).includes(NOT_KNOWN)) end('open');
+      } else if (received.subarray(HELLO.length).includes(NOT_AVAILABLE)) end('open');
     });
   });
 }
 
 /** The best result in the order of `REACHES`, or null if the list is empty. */
-export const bestOf = (all: readonly Dialled[]): Dialled | null =>
+export const bestOf = (all: readonly DialResult[]): DialResult | null =>
   [...all].sort((a, b) => REACHES.indexOf(a.reach) - REACHES.indexOf(b.reach))[0] ?? null;

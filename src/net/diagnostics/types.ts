@@ -28,13 +28,13 @@ export const REACHES = [
 export type Reach = (typeof REACHES)[number];
 
 /** The result of probing an address such as `10.0.0.1:4750`. */
-export interface Dialled {
+export interface DialResult {
   readonly address: string;
   readonly reach: Reach;
 }
 
 /** The result of probing a bootstrap peer, and where its address was configured. */
-export interface EntranceFacts extends Dialled {
+export interface BootstrapPeerFacts extends DialResult {
   readonly from: 'settings' | 'invitation';
 }
 
@@ -76,7 +76,7 @@ export interface HostFacts {
   };
   /** Empty while the daemon is running, because it holds the ports itself. */
   readonly listen: readonly ListenFacts[];
-  readonly entrances: readonly EntranceFacts[];
+  readonly entrances: readonly BootstrapPeerFacts[];
 }
 
 /** Why the daemon could not be queried. */
@@ -116,9 +116,9 @@ export interface MemberFacts {
   /** How far its clock is ahead of this host's, in ms. */
   readonly aheadMs: number | null;
   /** The best result of probing its addresses; null if none is known. */
-  readonly there: Dialled | null;
+  readonly there: DialResult | null;
   /** The result of its dial-back to this host; null if unavailable. */
-  readonly back: Dialled | null;
+  readonly back: DialResult | null;
 }
 
 /** Facts reported by a running node. */

@@ -56,10 +56,10 @@ export interface ChannelDeps extends HandlerCallsDeps {
   readonly noteHandlers: ReadonlyMap<string, NoteHandler>;
   /** Opens a stream over an existing connection. */
   readonly open: () => Promise<Stream>;
-  readonly up: (live: boolean) => void;
+  readonly onLiveChange: (live: boolean) => void;
   readonly anomaly: (kind: 'two-runs' | 'boot-not-higher') => void;
   /** Called when the peer violates the stream protocol. */
-  readonly broke: (reason: BzzzError) => void;
+  readonly onFault: (reason: BzzzError) => void;
 }
 
 interface Call {
@@ -68,11 +68,11 @@ interface Call {
 }
 
 /** A stream that stayed open this long resets the back-off. */
-const STEADY_MS = 2_000;
+const STABLE_MS = 2_000;
 /** The larger peer id waits this long for the smaller one to open the first stream. */
 const YIELD_MS = 300;
 /** The most streams open at once. */
-const LINKS = 4;
+const MAX_LINKS = 4;
 /** Delayed ack: how long an acknowledgement waits for another frame to piggyback on. */
 const ACK_MS = 40;
 /** Acknowledge at once after this many frames, so that the sender's queue does not fill up. */
@@ -95,17 +95,17 @@ export class DirectChannel {
   readonly #handlers: HandlerCalls;
   readonly #notes: DirectNotes;
   readonly #links = new Set<DirectLink>();
-  readonly #born = new Map<DirectLink, number>();
+  readonly #openedAt = new Map<DirectLink, number>();
   /** Per link, the number of received frames not yet acknowledged. */
-  readonly #owed = new Map<DirectLink, number>();
+  readonly #unacked = new Map<DirectLink, number>();
   #ackTimer: Cancel | undefined;
-  #pumping = false;
+  #isFlushScheduled = false;
   /** Sent frames awaiting acknowledgement, by sequence number. */
   readonly #waiting = new Map<number, { cancel: Cancel; settle: (error?: BzzzError) => void }>();
   readonly #calls = new Map<number, Call>();
   #current: DirectLink | undefined;
   #nextCall = 1;
-  #present = false;
+  #isConnected = false;
   #opening = false;
   #failures = 0;
   #retry: Cancel | undefined;
@@ -116,11 +116,11 @@ export class DirectChannel {
     this.#deps = deps;
     this.#session = new DirectSession(options.run, options.session);
     this.#handlers = new HandlerCalls(options.peer, deps);
-    const idle = (topic: string): void => this.#handlers.idle(topic);
-    this.#notes = new DirectNotes(options.peer, { ...deps, idle });
+    const unhandled = (topic: string): void => this.#handlers.unhandled(topic);
+    this.#notes = new DirectNotes(options.peer, { ...deps, unhandled });
     this.#inbox = new DirectInbox(options.inbox, {
       clock: deps.clock,
-      slow: (topic) =>
+      onSlow: (topic) =>
         deps.log.warn(
           { peer: options.peer, topic, hint: 'see whether its processor or disk is busy' },
           'this host takes long over the messages of another one',
@@ -133,32 +133,32 @@ export class DirectChannel {
   }
 
   /** Call when the first connection to the member opens or the last one closes. */
-  connection(present: boolean): void {
-    this.#present = present;
+  setConnected(isConnected: boolean): void {
+    this.#isConnected = isConnected;
     this.#failures = 0;
-    if (present) this.#schedule(this.#first() ? 0 : YIELD_MS);
+    if (isConnected) this.#schedule(this.#hasSmallerId() ? 0 : YIELD_MS);
     else this.#cancelRetry();
   }
 
   /** Takes over a stream that either side opened. */
   adopt(stream: Stream, opener: 'self' | 'peer'): void {
-    if (this.#closed !== undefined || this.#links.size >= LINKS) {
+    if (this.#closed !== undefined || this.#links.size >= MAX_LINKS) {
       stream.abort(this.#closed ?? tooMany(`streams to ${this.#options.peer}`));
       return;
     }
     const link = new DirectLink(stream, opener, this.#options.link, {
       clock: this.#deps.clock,
-      greeting: this.#session.greeting(),
+      hello: this.#session.hello(),
       events: {
-        greeted: (_from, hello) => this.#greeted(hello),
-        frames: (from, frames) => this.#frames(from, frames),
-        drained: (from) => this.#drained(from),
-        closed: (from, fault) => this.#lost(from, fault),
+        onHello: (_from, hello) => this.#onHello(hello),
+        frames: (from, frames) => this.#onFrames(from, frames),
+        drained: (from) => this.#onDrained(from),
+        closed: (from, fault) => this.#onClosed(from, fault),
       },
     });
     this.#links.add(link);
-    this.#born.set(link, this.#deps.clock.now());
-    link.begin();
+    this.#openedAt.set(link, this.#deps.clock.now());
+    link.start();
   }
 
   /** Resets all streams. They reopen automatically. */
@@ -213,7 +213,7 @@ export class DirectChannel {
     this.#closed = reason;
     this.#cancelRetry();
     this.#ackTimer?.();
-    this.#owed.clear();
+    this.#unacked.clear();
     for (const [seq, { cancel, settle }] of [...this.#waiting]) {
       cancel();
       this.#waiting.delete(seq);
@@ -245,7 +245,7 @@ export class DirectChannel {
       settle(new BzzzError('PEER_UNREACHABLE', `${peer} did not take a message in ${ttlMs} ms`));
     });
     this.#waiting.set(seq, { cancel, settle });
-    this.#pumpSoon();
+    this.#flushSoon();
     if (this.#current === undefined && this.#failures === 0) this.#schedule(0);
   }
 
@@ -254,18 +254,18 @@ export class DirectChannel {
    * run first, so a disk write that accompanies a message starts before the cost of sending is
    * paid.
    */
-  #pumpSoon(): void {
-    if (this.#pumping) return;
-    this.#pumping = true;
+  #flushSoon(): void {
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     queueMicrotask(() => {
       process.nextTick(() => {
-        this.#pumping = false;
-        this.#pump();
+        this.#isFlushScheduled = false;
+        this.#flush();
       });
     });
   }
 
-  #pump(): void {
+  #flush(): void {
     while (this.#current?.writable === true) {
       const frames = this.#nextFrames();
       if (frames.length === 0) return;
@@ -295,15 +295,15 @@ export class DirectChannel {
 
   // -- receiving
 
-  #frames(link: DirectLink, frames: readonly Frame[]): void {
+  #onFrames(link: DirectLink, frames: readonly Frame[]): void {
     const { instance } = link;
     if (instance === undefined) return;
-    let taken = 0;
+    let toAcknowledge = 0;
     for (const frame of frames) {
       if (frame.kind === 'hello')
         throw new BzzzError('BAD_MESSAGE', 'a stream began twice (hello)');
       if (frame.kind === 'note') {
-        if (this.#notes.take(frame)) continue;
+        if (this.#notes.deliver(frame)) continue;
         this.#overloaded(link, 'notes');
         return;
       }
@@ -311,16 +311,16 @@ export class DirectChannel {
         this.#settle(this.#session.acknowledge(frame.seq));
       } else if (!this.#session.isNew(instance, frame.seq)) {
         this.#deps.counters.duplicates++;
-        taken++;
-      } else if (this.#take(frame)) {
+        toAcknowledge++;
+      } else if (this.#deliver(frame)) {
         this.#session.delivered(instance, frame.seq);
-        taken++;
+        toAcknowledge++;
       } else {
         this.#overloaded(link, 'messages');
         return;
       }
     }
-    if (taken > 0) this.#owe(link, taken);
+    if (toAcknowledge > 0) this.#scheduleAck(link, toAcknowledge);
   }
 
   #overloaded(link: DirectLink, what: string): void {
@@ -330,18 +330,18 @@ export class DirectChannel {
   }
 
   /** Schedules an acknowledgement: with the next outgoing frame, or alone after `ACK_MS`. */
-  #owe(link: DirectLink, frames: number): void {
+  #scheduleAck(link: DirectLink, frames: number): void {
     // A handler may have closed the link.
     if (!this.#links.has(link)) return;
-    const owed = (this.#owed.get(link) ?? 0) + frames;
-    this.#owed.set(link, owed);
-    if (owed >= ACK_FRAMES) this.#acknowledge(link);
+    const unacked = (this.#unacked.get(link) ?? 0) + frames;
+    this.#unacked.set(link, unacked);
+    if (unacked >= ACK_FRAMES) this.#acknowledge(link);
     else this.#ackTimer ??= this.#deps.clock.after(ACK_MS, () => this.#acknowledgeAll());
   }
 
   #acknowledgeAll(): void {
     this.#ackTimer = undefined;
-    for (const link of [...this.#owed.keys()]) this.#acknowledge(link);
+    for (const link of [...this.#unacked.keys()]) this.#acknowledge(link);
   }
 
   /** If the link's buffer is full, the acknowledgement is sent when it drains. */
@@ -352,20 +352,20 @@ export class DirectChannel {
   /** Returns the link's pending acknowledgement, if any, and marks it as sent. */
   #takeAck(link: DirectLink): readonly Frame[] {
     const seq = link.instance === undefined ? 0 : this.#session.received(link.instance);
-    return this.#owed.delete(link) && seq > 0 ? [{ kind: 'ack', seq }] : [];
+    return this.#unacked.delete(link) && seq > 0 ? [{ kind: 'ack', seq }] : [];
   }
 
   /**
    * Delivers a frame.
    * @returns false if the peer's inbox is full.
    */
-  #take(frame: DataFrame): boolean {
+  #deliver(frame: DataFrame): boolean {
     const size = sizeOf(frame);
     if (frame.kind === 'msg') {
       return this.#inbox.ordered(frame.topic, size, () => this.#handlers.handle(frame));
     }
     if (frame.kind === 'request') {
-      return this.#inbox.concurrent(size, () => this.#answer(frame));
+      return this.#inbox.concurrent(size, () => this.#respond(frame));
     }
     const call = this.#calls.get(frame.id);
     call?.finish(frame.kind === 'response' ? frame.body : BzzzError.fromShape(frame.error));
@@ -373,19 +373,19 @@ export class DirectChannel {
   }
 
   /** If the response cannot be queued, it is counted as dropped and the request times out. */
-  async #answer(request: Request): Promise<void> {
-    const payload = await this.#handlers.answer(request);
+  async #respond(request: Request): Promise<void> {
+    const payload = await this.#handlers.respond(request);
     this.#enqueue(payload, LIMITS.directTtlMs, () => undefined);
   }
 
   // -- streams
 
-  #greeted(hello: Hello): void {
-    const { acked, restarted, anomaly } = this.#session.greeted(hello);
+  #onHello(hello: Hello): void {
+    const { acked, restarted, anomaly } = this.#session.onHello(hello);
     this.#settle(acked);
     if (anomaly !== undefined) this.#deps.anomaly(anomaly);
-    if (restarted) this.#restarted(hello.instance);
-    this.#choose();
+    if (restarted) this.#onRestart(hello.instance);
+    this.#chooseLink();
     for (const other of [...this.#links]) {
       const redundant = other.opener === 'self' && other !== this.#current && other.live;
       if (redundant) other.close();
@@ -395,7 +395,7 @@ export class DirectChannel {
   /**
    * Handles a peer restart: aborts streams to the old process and fails the calls it had accepted.
    */
-  #restarted(instance: Uint8Array): void {
+  #onRestart(instance: Uint8Array): void {
     for (const other of [...this.#links]) {
       if (other.instance !== undefined && !equalBytes(other.instance, instance)) {
         other.abort(
@@ -411,35 +411,35 @@ export class DirectChannel {
     for (const call of [...this.#calls.values()]) if (call.accepted) call.finish(error);
   }
 
-  #choose(): void {
-    const preferred = this.#first() ? 'self' : 'peer';
+  #chooseLink(): void {
+    const preferred = this.#hasSmallerId() ? 'self' : 'peer';
     const live = [...this.#links].filter((link) => link.live);
     const best = live.findLast((link) => link.opener === preferred) ?? live.at(-1);
     if (best === this.#current) return;
     const wasLive = this.#current !== undefined;
     this.#current = best;
     this.#deps.counters.repeated += this.#session.rewind();
-    this.#pump();
-    if (wasLive !== (this.#current !== undefined)) this.#deps.up(!wasLive);
+    this.#flush();
+    if (wasLive !== (this.#current !== undefined)) this.#deps.onLiveChange(!wasLive);
   }
 
-  #drained(link: DirectLink): void {
+  #onDrained(link: DirectLink): void {
     this.#acknowledge(link);
-    if (link === this.#current) this.#pump();
+    if (link === this.#current) this.#flush();
   }
 
-  #lost(link: DirectLink, fault: BzzzError | undefined): void {
+  #onClosed(link: DirectLink, fault: BzzzError | undefined): void {
     this.#links.delete(link);
-    this.#owed.delete(link);
-    const age = this.#deps.clock.now() - (this.#born.get(link) ?? 0);
-    this.#born.delete(link);
-    if (fault !== undefined) this.#fault(fault);
-    this.#failures = age >= STEADY_MS ? 0 : this.#failures + 1;
-    this.#choose();
-    if (this.#current === undefined) this.#schedule(this.#pause());
+    this.#unacked.delete(link);
+    const age = this.#deps.clock.now() - (this.#openedAt.get(link) ?? 0);
+    this.#openedAt.delete(link);
+    if (fault !== undefined) this.#onFault(fault);
+    this.#failures = age >= STABLE_MS ? 0 : this.#failures + 1;
+    this.#chooseLink();
+    if (this.#current === undefined) this.#schedule(this.#reopenDelay());
   }
 
-  #fault(fault: BzzzError): void {
+  #onFault(fault: BzzzError): void {
     const { peer } = this.#options;
     this.#deps.counters.faults++;
     const { code, message } = fault;
@@ -447,18 +447,18 @@ export class DirectChannel {
       { peer, code, message },
       'messages of a host were given up after an error; the connection begins anew',
     );
-    this.#deps.broke(fault);
+    this.#deps.onFault(fault);
   }
 
   #schedule(ms: number): void {
-    if (!this.#present || this.#closed !== undefined || this.#opening) return;
+    if (!this.#isConnected || this.#closed !== undefined || this.#opening) return;
     this.#cancelRetry();
     this.#retry = this.#deps.clock.after(ms, () => void this.#open());
   }
 
   async #open(): Promise<void> {
     const own = [...this.#links].some((link) => link.opener === 'self');
-    if (this.#opening || own || this.#current !== undefined || !this.#present) return;
+    if (this.#opening || own || this.#current !== undefined || !this.#isConnected) return;
     this.#opening = true;
     try {
       const stream = await this.#deps.open();
@@ -469,16 +469,16 @@ export class DirectChannel {
       this.#failures++;
       const { peer } = this.#options;
       this.#deps.log.debug({ peer, error: errorText(thrown) }, 'could not open a direct stream');
-      this.#schedule(this.#pause());
+      this.#schedule(this.#reopenDelay());
     }
   }
 
-  #pause(): number {
+  #reopenDelay(): number {
     const [shortest, longest] = this.#options.reopenMs;
     return Math.min(longest, shortest * 2 ** Math.min(this.#failures, 10));
   }
 
-  #first(): boolean {
+  #hasSmallerId(): boolean {
     return this.#options.self < this.#options.peer;
   }
 

@@ -23,8 +23,8 @@ import {
   checkTopic,
   type PeerDispatcher,
 } from '../../system/limits/peer-dispatcher.ts';
-import type { Gate } from '../members/gate.ts';
-import type { Offences } from '../members/offences.ts';
+import type { MemberGate } from '../members/gate.ts';
+import type { ProtocolViolations } from '../members/offences.ts';
 import { tooLong } from '../wire/too-long.ts';
 import { DirectChannel, type DirectCounters } from './channel.ts';
 import type { Run } from './session.ts';
@@ -54,13 +54,13 @@ export interface DirectHost {
 
 export interface DirectDeps {
   readonly host: DirectHost;
-  readonly gate: Gate;
+  readonly gate: MemberGate;
   readonly clock: Clock;
   readonly log: Logger;
   /** Membership according to the roster, whether or not the peer is connected. */
   readonly isMember: (peer: PeerId) => boolean;
   readonly anomaly: (peer: PeerId, kind: 'two-runs' | 'boot-not-higher') => void;
-  readonly offences: Pick<Offences, 'broke' | 'refused'>;
+  readonly violations: Pick<ProtocolViolations, 'recordFault' | 'recordInvalid'>;
   readonly dispatcher: PeerDispatcher;
 }
 
@@ -105,9 +105,9 @@ export class DirectService implements Direct {
     });
     const listener = {
       onConnect: (peer: LibPeerId) => {
-        if (!this.#stopped) this.#channel(idOf(peer)).connection(true);
+        if (!this.#stopped) this.#channel(idOf(peer)).setConnected(true);
       },
-      onDisconnect: (peer: LibPeerId) => this.#channels.get(idOf(peer))?.connection(false),
+      onDisconnect: (peer: LibPeerId) => this.#channels.get(idOf(peer))?.setConnected(false),
     };
     gate.topology(listener, true);
   }
@@ -157,7 +157,7 @@ export class DirectService implements Direct {
     try {
       checkResponse(topic, response);
     } catch (thrown) {
-      this.#deps.offences.refused(to, toBzzzError(thrown));
+      this.#deps.violations.recordInvalid(to, toBzzzError(thrown));
       throw thrown;
     }
     return response;
@@ -199,15 +199,15 @@ export class DirectService implements Direct {
     if (this.#stopped) throw stopping();
     if (to === this.#options.self) throw new BzzzError('INTERNAL', `${topic} to this node itself`);
     if (!this.#deps.isMember(to)) throw new BzzzError('NOT_A_MEMBER', `${to} is no member`);
-    const most = LIMITS.directFrameBytes - 1_024;
-    if (body.length > most) throw tooLong(topic, body, most);
+    const maxBytes = LIMITS.directFrameBytes - 1_024;
+    if (body.length > maxBytes) throw tooLong(topic, body, maxBytes);
   }
 
   #channel(peer: PeerId): DirectChannel {
     const existing = this.#channels.get(peer);
     if (existing !== undefined) return existing;
     const { self, run } = this.#options;
-    const { clock, log, anomaly, offences, dispatcher } = this.#deps;
+    const { clock, log, anomaly, violations, dispatcher } = this.#deps;
     const channel = new DirectChannel(
       {
         self,
@@ -232,10 +232,10 @@ export class DirectService implements Direct {
         handlers: this.#handlers,
         noteHandlers: this.#noteHandlers,
         open: () => this.#open(peer),
-        up: (live) => this.#up(peer, live),
+        onLiveChange: (live) => this.#onLiveChange(peer, live),
         anomaly: (kind) => anomaly(peer, kind),
-        broke: (reason) => offences.broke(peer, reason),
-        refused: (reason) => offences.refused(peer, reason),
+        onFault: (reason) => violations.recordFault(peer, reason),
+        onInvalid: (reason) => violations.recordInvalid(peer, reason),
         dispatcher,
       },
     );
@@ -243,7 +243,7 @@ export class DirectService implements Direct {
     return channel;
   }
 
-  #up(peer: PeerId, live: boolean): void {
+  #onLiveChange(peer: PeerId, live: boolean): void {
     this.#deps.log.debug({ peer, live }, 'direct stream');
     for (const listener of this.#listeners) listener(peer, live);
   }
@@ -253,8 +253,8 @@ export class DirectService implements Direct {
       .getConnections(peerIdFromString(peer))
       .filter((connection) => connection.status === 'open');
     // Of two connections, peering keeps the one that the smaller id dialled, so prefer that one.
-    const kept = this.#options.self < peer ? 'outbound' : 'inbound';
-    const open = connections.find((c) => c.direction === kept) ?? connections[0];
+    const preferred = this.#options.self < peer ? 'outbound' : 'inbound';
+    const open = connections.find((c) => c.direction === preferred) ?? connections[0];
     if (open === undefined) throw new BzzzError('PEER_UNREACHABLE', `no connection to ${peer}`);
     return open.newStream(this.#options.protocol, { signal: AbortSignal.timeout(OPEN_MS) });
   }

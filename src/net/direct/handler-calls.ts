@@ -15,7 +15,7 @@ export interface HandlerCallsDeps {
   readonly log: Logger;
   readonly handlers: ReadonlyMap<string, DirectHandler>;
   /** Records an invalid message against the peer. */
-  readonly refused: (reason: BzzzError) => void;
+  readonly onInvalid: (reason: BzzzError) => void;
   readonly dispatcher: PeerDispatcher;
 }
 
@@ -52,41 +52,41 @@ export class HandlerCalls {
       if (isTopic(received.topic) && !this.#deps.handlers.has(received.topic)) {
         this.#deps.log.debug(fields, 'ignored a message for a service that is off');
       } else this.#deps.log.warn({ ...fields, hint }, 'a request of another host was refused');
-      this.#judge(received.topic, error);
+      this.#reportIfInvalid(received.topic, error);
     }
   }
 
-  async answer({ id, ...received }: Request): Promise<Payload> {
+  async respond({ id, ...received }: Request): Promise<Payload> {
     try {
       const body = (await this.#run(received)) ?? new Uint8Array();
       return { kind: 'response', id, body: new Uint8Array(body) };
     } catch (thrown) {
       const error = toBzzzError(thrown);
-      this.#judge(received.topic, error);
+      this.#reportIfInvalid(received.topic, error);
       return { kind: 'error', id, error: shapeOf(error) };
     }
   }
 
   /** Reports a note whose topic has no handler. */
-  idle(topic: string): void {
-    this.#judge(topic, noTopic(topic));
+  unhandled(topic: string): void {
+    this.#reportIfInvalid(topic, unknownTopic(topic));
   }
 
   async #run({ topic, body }: Message): Promise<Uint8Array | undefined> {
     return this.#deps.dispatcher.dispatch(this.#peer, topic, body, () => {
       const handler = this.#deps.handlers.get(topic);
-      if (handler === undefined) throw noTopic(topic);
+      if (handler === undefined) throw unknownTopic(topic);
       return handler(this.#peer, body);
     });
   }
 
-  #judge(topic: string, error: BzzzError): void {
+  #reportIfInvalid(topic: string, error: BzzzError): void {
     // A known topic without a handler is no violation: the service may be disabled on this host.
-    if (!isTopic(topic) || isBadMessage(error)) this.#deps.refused(error);
+    if (!isTopic(topic) || isBadMessage(error)) this.#deps.onInvalid(error);
   }
 }
 
-const noTopic = (topic: string): BzzzError =>
+const unknownTopic = (topic: string): BzzzError =>
   new BzzzError('NOT_SUPPORTED', `the host that was asked knows no messages "${topic}"`);
 
 /** Round-trips the error through JSON, because its details may contain unencodable values. */

@@ -15,7 +15,7 @@ export interface InboxOptions {
 
 export interface InboxDeps {
   readonly clock: Clock;
-  readonly slow: (topic: string) => void;
+  readonly onSlow: (topic: string) => void;
 }
 
 interface Job {
@@ -41,14 +41,14 @@ export class DirectInbox {
    * @returns false if the inbox is full.
    */
   ordered(topic: string, size: number, run: () => Promise<void>): boolean {
-    if (!this.#enter(size)) return false;
+    if (!this.#reserve(size)) return false;
     const queue = this.#topics.get(topic);
     if (queue !== undefined) {
       queue.push({ size, run });
       return true;
     }
     this.#topics.set(topic, []);
-    void this.#work(topic, { size, run });
+    void this.#drain(topic, { size, run });
     return true;
   }
 
@@ -57,25 +57,25 @@ export class DirectInbox {
    * @returns false if the inbox is full.
    */
   concurrent(size: number, run: () => Promise<void>): boolean {
-    if (!this.#enter(size)) return false;
-    void run().finally(() => this.#leave(size));
+    if (!this.#reserve(size)) return false;
+    void run().finally(() => this.#release(size));
     return true;
   }
 
-  async #work(topic: string, first: Job): Promise<void> {
+  async #drain(topic: string, first: Job): Promise<void> {
     for (let job: Job | undefined = first; job !== undefined; ) {
       const { size } = job;
-      const done = job.run().finally(() => this.#leave(size));
-      await this.#patiently(topic, done);
+      const done = job.run().finally(() => this.#release(size));
+      await this.#waitAtMostSlowMs(topic, done);
       job = this.#topics.get(topic)?.shift();
     }
     this.#topics.delete(topic);
   }
 
-  #patiently(topic: string, done: Promise<void>): Promise<void> {
+  #waitAtMostSlowMs(topic: string, done: Promise<void>): Promise<void> {
     return new Promise((resolve) => {
       const cancel = this.#deps.clock.after(this.#options.slowMs, () => {
-        this.#deps.slow(topic);
+        this.#deps.onSlow(topic);
         resolve();
       });
       void done.then(() => {
@@ -85,7 +85,7 @@ export class DirectInbox {
     });
   }
 
-  #enter(size: number): boolean {
+  #reserve(size: number): boolean {
     if (this.#items >= this.#options.items) return false;
     if (this.#bytes + size > this.#options.bytes && this.#items > 0) return false;
     this.#items++;
@@ -93,7 +93,7 @@ export class DirectInbox {
     return true;
   }
 
-  #leave(size: number): void {
+  #release(size: number): void {
     this.#items--;
     this.#bytes -= size;
   }

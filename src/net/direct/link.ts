@@ -19,7 +19,7 @@ export interface LinkOptions {
 }
 
 interface LinkEvents {
-  greeted(link: DirectLink, hello: Hello): void;
+  onHello(link: DirectLink, hello: Hello): void;
   /** Called with all the frames that a received chunk completes. */
   frames(link: DirectLink, frames: readonly Frame[]): void;
   drained(link: DirectLink): void;
@@ -33,14 +33,14 @@ interface LinkEvents {
 export interface LinkDeps {
   readonly clock: Clock;
   readonly events: LinkEvents;
-  readonly greeting: Hello;
+  readonly hello: Hello;
 }
 
 /**
  * How many notes (best-effort messages) may be written while the send buffer is full. Without this
  * allowance, large messages could keep the buffer full and starve heartbeats.
  */
-const NOTES_BEHIND = 16;
+const MAX_NOTES_WHEN_FULL = 16;
 
 /** States: greeting (hello sent, none received), then live, then closed. */
 export class DirectLink {
@@ -52,9 +52,9 @@ export class DirectLink {
   #state: 'greeting' | 'live' | 'closed' = 'greeting';
   #instance: Uint8Array | undefined;
   #full = false;
-  #notesBehind = 0;
-  #patience: Cancel | undefined;
-  #stall: Cancel | undefined;
+  #notesWhenFull = 0;
+  #readTimeout: Cancel | undefined;
+  #writeTimeout: Cancel | undefined;
 
   constructor(stream: Stream, opener: 'self' | 'peer', options: LinkOptions, deps: LinkDeps) {
     this.#stream = stream;
@@ -66,19 +66,19 @@ export class DirectLink {
   /**
    * Attaches to the stream. This is separate from the constructor because events may fire at once.
    */
-  begin(): void {
+  start(): void {
     const stream = this.#stream;
-    this.#expect(this.#options.helloMs, 'no hello');
+    this.#setReadTimeout(this.#options.helloMs, 'no hello');
     stream.addEventListener('close', () => this.#end(undefined));
     stream.addEventListener('remoteCloseWrite', () => this.close());
     stream.addEventListener('drain', () => {
       this.#full = false;
-      this.#notesBehind = 0;
-      this.#cancelStall();
+      this.#notesWhenFull = 0;
+      this.#cancelWriteTimeout();
       if (this.#state === 'live') this.#deps.events.drained(this);
     });
-    stream.addEventListener('message', (event) => this.#received(event.data.subarray()));
-    this.#put(this.#deps.greeting);
+    stream.addEventListener('message', (event) => this.#onData(event.data.subarray()));
+    this.#send(this.#deps.hello);
     if (stream.status !== 'open') this.#end(undefined);
   }
 
@@ -98,7 +98,7 @@ export class DirectLink {
 
   /** Sends the frames in a single write, because the write dominates the cost of small frames. */
   write(...frames: readonly Frame[]): void {
-    if (this.#state === 'live' && frames.length > 0) this.#put(...frames);
+    if (this.#state === 'live' && frames.length > 0) this.#send(...frames);
   }
 
   /**
@@ -107,8 +107,8 @@ export class DirectLink {
    */
   note(note: Note): boolean {
     if (this.#state !== 'live') return false;
-    if (this.#full && this.#notesBehind++ >= NOTES_BEHIND) return false;
-    this.#put(note);
+    if (this.#full && this.#notesWhenFull++ >= MAX_NOTES_WHEN_FULL) return false;
+    this.#send(note);
     return this.live;
   }
 
@@ -128,76 +128,76 @@ export class DirectLink {
     this.#stream.abort(reason);
   }
 
-  #put(...frames: readonly Frame[]): void {
+  #send(...frames: readonly Frame[]): void {
     try {
       const parts = frames.map((frame) => encodeFrame(encodeDirectFrame(frame)));
       const [only] = parts;
       const one = parts.length === 1 && only !== undefined ? only : Buffer.concat(parts);
       this.#full = !this.#stream.send(one);
-      if (this.#full) this.#stalls();
+      if (this.#full) this.#setWriteTimeout();
     } catch {
       // The stream is closed. Its close event is still to come, or fired before `start`.
       this.#end(undefined);
     }
   }
 
-  #received(chunk: Uint8Array): void {
+  #onData(chunk: Uint8Array): void {
     if (this.#state === 'closed') return;
     try {
       const frames = this.#decoder.push(chunk).map(decodeDirectFrame);
-      if (this.#state === 'live' && frames.length > 0) this.#cancelPatience();
-      const rest = this.#state === 'greeting' ? this.#greeted(frames) : frames;
+      if (this.#state === 'live' && frames.length > 0) this.#cancelReadTimeout();
+      const rest = this.#state === 'greeting' ? this.#onHello(frames) : frames;
       if (rest.length > 0) this.#deps.events.frames(this, rest);
-      if (this.live && this.#decoder.partial && this.#patience === undefined) {
-        this.#expect(this.#options.frameMs, 'a frame began and did not end');
+      if (this.live && this.#decoder.partial && this.#readTimeout === undefined) {
+        this.#setReadTimeout(this.#options.frameMs, 'a frame began and did not end');
       }
     } catch (thrown) {
       this.abort(toBzzzError(thrown, 'BAD_MESSAGE'), true);
     }
   }
 
-  #greeted(frames: readonly Frame[]): readonly Frame[] {
+  #onHello(frames: readonly Frame[]): readonly Frame[] {
     const [hello, ...rest] = frames;
     if (hello === undefined) return [];
     if (hello.kind !== 'hello') {
       throw new BzzzError('BAD_MESSAGE', 'a stream began without a greeting (hello)');
     }
-    this.#cancelPatience();
+    this.#cancelReadTimeout();
     this.#state = 'live';
     this.#instance = hello.instance;
-    this.#deps.events.greeted(this, hello);
+    this.#deps.events.onHello(this, hello);
     return rest;
   }
 
-  #expect(ms: number, what: string): void {
-    this.#patience = this.#deps.clock.after(ms, () => {
+  #setReadTimeout(ms: number, what: string): void {
+    this.#readTimeout = this.#deps.clock.after(ms, () => {
       this.abort(new BzzzError('TIMEOUT', `${what} for ${ms} ms`), true);
     });
   }
 
   /** Resets the stream if the peer stops reading, which would otherwise pin the buffer forever. */
-  #stalls(): void {
-    this.#stall ??= this.#deps.clock.after(this.#options.frameMs, () => {
+  #setWriteTimeout(): void {
+    this.#writeTimeout ??= this.#deps.clock.after(this.#options.frameMs, () => {
       const ms = this.#options.frameMs;
       this.abort(new BzzzError('TIMEOUT', `the other host read nothing for ${ms} ms`), true);
     });
   }
 
-  #cancelStall(): void {
-    this.#stall?.();
-    this.#stall = undefined;
+  #cancelWriteTimeout(): void {
+    this.#writeTimeout?.();
+    this.#writeTimeout = undefined;
   }
 
-  #cancelPatience(): void {
-    this.#patience?.();
-    this.#patience = undefined;
+  #cancelReadTimeout(): void {
+    this.#readTimeout?.();
+    this.#readTimeout = undefined;
   }
 
   #end(fault: BzzzError | undefined): void {
     if (this.#state === 'closed') return;
     this.#state = 'closed';
-    this.#cancelPatience();
-    this.#cancelStall();
+    this.#cancelReadTimeout();
+    this.#cancelWriteTimeout();
     this.#deps.events.closed(this, fault);
   }
 }

@@ -19,7 +19,7 @@ export interface NotesDeps {
   readonly counters: { idleNotes: number };
   readonly noteHandlers: ReadonlyMap<string, NoteHandler>;
   /** Called for a note whose topic has no handler. */
-  readonly idle: (topic: string) => void;
+  readonly unhandled: (topic: string) => void;
 }
 
 export class DirectNotes {
@@ -36,12 +36,12 @@ export class DirectNotes {
    * @returns false if the peer exceeds the rate limit.
    * @throws BAD_MESSAGE if the note is too large or its handler rejects it as malformed.
    */
-  take({ topic, body }: Note): boolean {
+  deliver({ topic, body }: Note): boolean {
     if (!this.#deps.dispatcher.admit(this.#peer, topic, body)) return false;
     const handler = this.#deps.noteHandlers.get(topic);
     if (handler === undefined) {
       this.#deps.counters.idleNotes++;
-      this.#deps.idle(topic);
+      this.#deps.unhandled(topic);
       return true;
     }
     try {

@@ -29,7 +29,7 @@ export interface SessionOptions {
 }
 
 /** What a peer's hello revealed. */
-export interface Greeted {
+export interface HelloResult {
   /** Sequence numbers that the hello acknowledged. */
   readonly acked: readonly number[];
   /** Whether the peer restarted. If so, requests to its previous run will never get a response. */
@@ -38,19 +38,19 @@ export interface Greeted {
   readonly anomaly?: 'two-runs' | 'boot-not-higher';
 }
 
-interface Waiting {
+interface OutboxEntry {
   readonly frame: DataFrame;
   readonly size: number;
 }
 
 /** How many runs of the peer to track. */
-const RUNS = 4;
+const MAX_RUNS = 4;
 
 /** The delivery state for one peer, in both directions. */
 export class DirectSession {
   readonly #self: Run;
   readonly #options: SessionOptions;
-  #outbox: Waiting[] = [];
+  #outbox: OutboxEntry[] = [];
   #bytes = 0;
   #nextSeq = 1;
   /** How many outbox entries have been written to the current stream. */
@@ -72,7 +72,7 @@ export class DirectSession {
   }
 
   /** Builds this node's hello, the first frame on every stream. */
-  greeting(): Hello {
+  hello(): Hello {
     const peer = this.#peer;
     const got =
       peer === undefined
@@ -82,22 +82,23 @@ export class DirectSession {
   }
 
   /** Processes the peer's hello. */
-  greeted(hello: Hello): Greeted {
+  onHello(hello: Hello): HelloResult {
     const id = toHex(hello.instance);
-    const former = this.#peer;
+    const previous = this.#peer;
     const known = this.#delivered.has(id);
-    const same = former !== undefined && toHex(former.instance) === id;
+    const same = previous !== undefined && toHex(previous.instance) === id;
     if (!known) this.#delivered.set(id, 0);
     if (!same) this.#peer = { boot: hello.boot, instance: hello.instance };
     for (const oldest of this.#delivered.keys()) {
-      if (this.#delivered.size <= RUNS) break;
+      if (this.#delivered.size <= MAX_RUNS) break;
       if (oldest !== id) this.#delivered.delete(oldest);
     }
-    const mine = hello.got !== null && toHex(hello.got.instance) === toHex(this.#self.instance);
-    const acked = mine && hello.got !== null ? this.acknowledge(hello.got.seq) : [];
-    if (former === undefined || same) return { acked, restarted: false };
+    const isForThisRun =
+      hello.got !== null && toHex(hello.got.instance) === toHex(this.#self.instance);
+    const acked = isForThisRun && hello.got !== null ? this.acknowledge(hello.got.seq) : [];
+    if (previous === undefined || same) return { acked, restarted: false };
     if (known) return { acked, restarted: true, anomaly: 'two-runs' };
-    if (hello.boot <= former.boot) return { acked, restarted: true, anomaly: 'boot-not-higher' };
+    if (hello.boot <= previous.boot) return { acked, restarted: true, anomaly: 'boot-not-higher' };
     return { acked, restarted: true };
   }
 
@@ -120,9 +121,9 @@ export class DirectSession {
    * @returns the number of frames that will be retransmitted.
    */
   rewind(): number {
-    const again = this.#written;
+    const count = this.#written;
     this.#written = 0;
-    return again;
+    return count;
   }
 
   /** Returns the next frame to send and marks it as written, so the caller must write it. */
@@ -160,9 +161,9 @@ export class DirectSession {
    */
   drop(seq: number): boolean {
     const at = this.#outbox.findIndex((entry) => entry.frame.seq === seq);
-    const [gone] = at < 0 ? [] : this.#outbox.splice(at, 1);
-    if (gone === undefined) return false;
-    this.#bytes -= gone.size;
+    const [removed] = at < 0 ? [] : this.#outbox.splice(at, 1);
+    if (removed === undefined) return false;
+    this.#bytes -= removed.size;
     if (at < this.#written) this.#written--;
     return true;
   }

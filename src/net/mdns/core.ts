@@ -26,16 +26,16 @@ interface Link {
   /** This host stays silent on the link until this monotonic time, in ms. */
   readonly opensAt: number;
   /** Monotonic time of the next query in ms; infinite while no member is missing. */
-  readonly askAt: number;
+  readonly queryAt: number;
   /** The interval that follows the next query. */
   readonly intervalMs: number;
   /** When this host last queried, or suppressed its query in favour of another host's. */
-  readonly askedAt: number;
+  readonly queriedAt: number;
   /** Maps each querier's address to the time at which its response is due. */
-  readonly askers: ReadonlyMap<string, number>;
-  readonly answeredAt: number;
+  readonly queriers: ReadonlyMap<string, number>;
+  readonly respondedAt: number;
   /** The number of unsolicited responses still to send. */
-  readonly unasked: number;
+  readonly unsolicited: number;
   readonly announceAt: number;
 }
 
@@ -54,48 +54,48 @@ export type MdnsEvent =
   /** The complete set of members that this host is looking for. */
   | { readonly type: 'missing'; readonly peers: readonly string[] }
   | {
-      readonly type: 'asked';
+      readonly type: 'query';
       readonly link: LinkId;
       readonly from: string;
       /** Whether the query lists this host as a known answer. */
-      readonly knowsMe: boolean;
+      readonly listsSelf: boolean;
       /** Whether it duplicates our own query: we would list all of its known answers too. */
-      readonly same: boolean;
+      readonly isDuplicate: boolean;
       /** Whether the known-answer list continues in further packets. */
       readonly truncated: boolean;
     }
   /** A continuation packet lists this host as a known answer. */
-  | { readonly type: 'knows'; readonly link: LinkId; readonly from: string }
+  | { readonly type: 'known-answer'; readonly link: LinkId; readonly from: string }
   | { readonly type: 'tick' };
 
 /** `now` is monotonic time in ms. */
 type MdnsInput = MdnsEvent & { readonly now: number };
 
 export type MdnsEffect =
-  | { readonly type: 'ask' | 'answer'; readonly link: LinkId }
+  | { readonly type: 'query' | 'respond'; readonly link: LinkId }
   /** Send a `tick` at this time. Replaces any earlier `wake`. */
   | { readonly type: 'wake'; readonly at: number };
 
 export interface MdnsDeps {
   /** Returns a random number in [0, 1). */
-  readonly chance: () => number;
+  readonly jitter: () => number;
 }
 
 const NEVER = Number.POSITIVE_INFINITY;
 const SECOND_MS = 1_000;
 /** The maximum interval between queries [5.2]. */
-export const LONGEST_MS = 3_600_000;
+export const MAX_INTERVAL_MS = 3_600_000;
 /** Random delay before a first query or a response, to avoid synchronized bursts [5.2, 6]. */
-const DELAY_MS = { least: 20, spread: 100 } as const;
+const DELAY_MS = { min: 20, spread: 100 } as const;
 /** Response delay when the known-answer list continues in another packet [7.2]. */
-const TRUNCATED_MS = { least: 400, spread: 100 } as const;
+const TRUNCATED_MS = { min: 400, spread: 100 } as const;
 /**
  * The probability that another host's duplicate query suppresses ours. It is below 1 because our
  * queries may reach hosts that theirs do not.
  */
-const YIELDED = 0.75;
+const SUPPRESSION_PROBABILITY = 0.75;
 /** The most queriers tracked per link. Any others share a single entry. */
-const ASKERS = 32;
+const MAX_QUERIERS = 32;
 
 export const emptyMdns: MdnsState = { links: new Map(), missing: new Set() };
 
@@ -106,15 +106,17 @@ export function stepMdns(
   deps: MdnsDeps,
 ): Step<MdnsState, MdnsEffect> {
   const effects: MdnsEffect[] = [];
-  const { links, missing } = applied(state, input, deps);
+  const { links, missing } = applyInput(state, input, deps);
   const after = new Map<LinkId, Link>();
-  for (const [id, link] of links) after.set(id, doDue(id, link, input.now, deps, effects));
-  const at = Math.min(...[...after.values()].map((link) => Math.min(link.askAt, answerAt(link))));
+  for (const [id, link] of links) after.set(id, fireTimers(id, link, input.now, deps, effects));
+  const at = Math.min(
+    ...[...after.values()].map((link) => Math.min(link.queryAt, respondAt(link))),
+  );
   if (at < NEVER) effects.push({ type: 'wake', at });
   return { state: { links: after, missing }, effects };
 }
 
-function applied(state: MdnsState, input: MdnsInput, deps: MdnsDeps): MdnsState {
+function applyInput(state: MdnsState, input: MdnsInput, deps: MdnsDeps): MdnsState {
   const { links, missing } = state;
   switch (input.type) {
     case 'tick':
@@ -128,17 +130,18 @@ function applied(state: MdnsState, input: MdnsInput, deps: MdnsDeps): MdnsState 
     }
     case 'missing': {
       const peers = new Set(input.peers);
-      const isWorse = input.peers.some((peer) => !missing.has(peer));
-      if (peers.size > 0 && !isWorse) return { links, missing: peers };
+      const hasNewMissing = input.peers.some((peer) => !missing.has(peer));
+      if (peers.size > 0 && !hasNewMissing) return { links, missing: peers };
       const change = (link: Link): Link =>
-        isWorse ? beginAsking(link, input.now, deps) : { ...link, askAt: NEVER };
+        hasNewMissing ? startQuerying(link, input.now, deps) : { ...link, queryAt: NEVER };
       return { links: new Map([...links].map(([id, link]) => [id, change(link)])), missing: peers };
     }
-    case 'asked':
-    case 'knows': {
+    case 'query':
+    case 'known-answer': {
       const link = links.get(input.link);
       if (link === undefined) return state;
-      const after = input.type === 'asked' ? heard(link, input, deps) : without(link, input.from);
+      const after =
+        input.type === 'query' ? onQuery(link, input, deps) : withoutQuerier(link, input.from);
       return { links: new Map(links).set(input.link, after), missing };
     }
   }
@@ -147,73 +150,81 @@ function applied(state: MdnsState, input: MdnsInput, deps: MdnsDeps): MdnsState 
 function newLink(opensAt: number, isMissing: boolean, deps: MdnsDeps): Link {
   const link: Link = {
     opensAt,
-    askAt: NEVER,
+    queryAt: NEVER,
     intervalMs: SECOND_MS,
-    askedAt: -NEVER,
-    askers: new Map(),
-    answeredAt: -NEVER,
-    unasked: 2,
-    announceAt: opensAt + wait(DELAY_MS, deps),
+    queriedAt: -NEVER,
+    queriers: new Map(),
+    respondedAt: -NEVER,
+    unsolicited: 2,
+    announceAt: opensAt + randomDelay(DELAY_MS, deps),
   };
-  return isMissing ? beginAsking(link, opensAt, deps) : link;
+  return isMissing ? startQuerying(link, opensAt, deps) : link;
 }
 
-function beginAsking(link: Link, now: number, deps: MdnsDeps): Link {
-  const first = Math.max(now, link.opensAt) + wait(DELAY_MS, deps);
-  const askAt = Math.max(first, link.askedAt + SECOND_MS);
-  return { ...link, askAt, intervalMs: longer(SECOND_MS / 2, deps) };
+function startQuerying(link: Link, now: number, deps: MdnsDeps): Link {
+  const first = Math.max(now, link.opensAt) + randomDelay(DELAY_MS, deps);
+  const queryAt = Math.max(first, link.queriedAt + SECOND_MS);
+  return { ...link, queryAt, intervalMs: nextInterval(SECOND_MS / 2, deps) };
 }
 
-function heard(
+function onQuery(
   link: Link,
-  input: Extract<MdnsInput, { readonly type: 'asked' }>,
+  input: Extract<MdnsInput, { readonly type: 'query' }>,
   deps: MdnsDeps,
 ): Link {
-  const { now, from, knowsMe, same, truncated } = input;
-  const due = now + wait(truncated ? TRUNCATED_MS : DELAY_MS, deps);
-  const asker = link.askers.has(from) || link.askers.size < ASKERS ? from : '';
-  const askers = knowsMe
-    ? link.askers
-    : new Map(link.askers).set(asker, Math.min(due, link.askers.get(asker) ?? NEVER));
+  const { now, from, listsSelf, isDuplicate, truncated } = input;
+  const due = now + randomDelay(truncated ? TRUNCATED_MS : DELAY_MS, deps);
+  const querier = link.queriers.has(from) || link.queriers.size < MAX_QUERIERS ? from : '';
+  const queriers = listsSelf
+    ? link.queriers
+    : new Map(link.queriers).set(querier, Math.min(due, link.queriers.get(querier) ?? NEVER));
   // Suppress only a query that is nearly due, or the interval would grow without any being sent.
-  const isNear = link.askAt < NEVER && now - link.askedAt >= link.askAt - now;
-  const yields = same && isNear && deps.chance() < YIELDED;
-  return { ...link, askers, ...(yields ? askedNow(link, now, deps) : {}) };
+  const isNearlyDue = link.queryAt < NEVER && now - link.queriedAt >= link.queryAt - now;
+  const isSuppressed = isDuplicate && isNearlyDue && deps.jitter() < SUPPRESSION_PROBABILITY;
+  return { ...link, queriers, ...(isSuppressed ? afterQuery(link, now, deps) : {}) };
 }
 
-function without(link: Link, from: string): Link {
-  const askers = new Map(link.askers);
-  askers.delete(from);
-  return { ...link, askers };
+function withoutQuerier(link: Link, from: string): Link {
+  const queriers = new Map(link.queriers);
+  queriers.delete(from);
+  return { ...link, queriers };
 }
 
-function doDue(id: LinkId, before: Link, now: number, deps: MdnsDeps, effects: MdnsEffect[]): Link {
+function fireTimers(
+  id: LinkId,
+  before: Link,
+  now: number,
+  deps: MdnsDeps,
+  effects: MdnsEffect[],
+): Link {
   let link = before;
-  if (link.askAt <= now) {
-    effects.push({ type: 'ask', link: id });
-    link = { ...link, ...askedNow(link, now, deps) };
+  if (link.queryAt <= now) {
+    effects.push({ type: 'query', link: id });
+    link = { ...link, ...afterQuery(link, now, deps) };
   }
-  if (answerAt(link) <= now) {
-    effects.push({ type: 'answer', link: id });
-    const unasked = Math.max(0, link.unasked - 1);
-    const announceAt = unasked > 0 ? now + SECOND_MS : NEVER;
-    link = { ...link, askers: new Map(), answeredAt: now, unasked, announceAt };
+  if (respondAt(link) <= now) {
+    effects.push({ type: 'respond', link: id });
+    const unsolicited = Math.max(0, link.unsolicited - 1);
+    const announceAt = unsolicited > 0 ? now + SECOND_MS : NEVER;
+    link = { ...link, queriers: new Map(), respondedAt: now, unsolicited, announceAt };
   }
   return link;
 }
 
-const askedNow = (link: Link, now: number, deps: MdnsDeps): Partial<Link> => ({
-  askedAt: now,
-  askAt: now + link.intervalMs,
-  intervalMs: longer(link.intervalMs, deps),
+const afterQuery = (link: Link, now: number, deps: MdnsDeps): Partial<Link> => ({
+  queriedAt: now,
+  queryAt: now + link.intervalMs,
+  intervalMs: nextInterval(link.intervalMs, deps),
 });
 
 /** Doubles the interval, plus jitter so that hosts that started together drift apart. */
-const longer = (ms: number, deps: MdnsDeps): number =>
-  Math.min(LONGEST_MS, ms * (2 + deps.chance() / 5));
+const nextInterval = (ms: number, deps: MdnsDeps): number =>
+  Math.min(MAX_INTERVAL_MS, ms * (2 + deps.jitter() / 5));
 
-const answerAt = (link: Link): number =>
-  Math.max(Math.min(link.announceAt, ...link.askers.values()), link.answeredAt + SECOND_MS);
+const respondAt = (link: Link): number =>
+  Math.max(Math.min(link.announceAt, ...link.queriers.values()), link.respondedAt + SECOND_MS);
 
-const wait = (delay: { readonly least: number; readonly spread: number }, deps: MdnsDeps): number =>
-  delay.least + deps.chance() * delay.spread;
+const randomDelay = (
+  delay: { readonly min: number; readonly spread: number },
+  deps: MdnsDeps,
+): number => delay.min + deps.jitter() * delay.spread;

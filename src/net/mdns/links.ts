@@ -29,11 +29,11 @@ export interface Link {
   /** All addresses of the interface, IPv4 and IPv6. */
   readonly addresses: readonly string[];
   /** Whether an address is in one of the interface's subnets. */
-  readonly isNear: (address: string) => boolean;
+  readonly isInSubnet: (address: string) => boolean;
 }
 
 /** The most links used. A host that runs many containers may have more. */
-const LINKS = 32;
+const MAX_LINKS = 32;
 const GROUPS = { IPv4: '224.0.0.251', IPv6: 'ff02::fb' } as const;
 const LINK_LOCAL = /^fe[89ab]/i;
 
@@ -50,29 +50,29 @@ export function linksOf(interfaces: Interfaces): readonly Link[] {
   const all = Object.entries(interfaces).map(([name, infos = []]) => ({ name, infos }));
   const outside = all.filter(({ infos }) => infos.some((info) => !info.internal));
   const used = outside.length > 0 ? outside : all;
-  return used.flatMap(({ name, infos }) => linksAt(name, infos)).slice(0, LINKS);
+  return used.flatMap(({ name, infos }) => linksAt(name, infos)).slice(0, MAX_LINKS);
 }
 
 function linksAt(name: string, infos: readonly NetworkInterfaceInfo[]): readonly Link[] {
   const addresses = infos.map((info) => info.address);
-  const near = new BlockList();
+  const subnets = new BlockList();
   for (const { family, address, cidr } of infos) {
     const prefix = Number(cidr?.split('/')[1] ?? (family === 'IPv4' ? 32 : 128));
-    near.addSubnet(address, prefix, familyOf(address));
+    subnets.addSubnet(address, prefix, familyOf(address));
   }
-  const isNear = (address: string) => near.check(withoutZone(address), familyOf(address));
-  const common = { name, addresses, isNear };
-  const four = infos.find((info) => info.family === 'IPv4');
-  const six = infos.some(
+  const isInSubnet = (address: string) => subnets.check(withoutZone(address), familyOf(address));
+  const common = { name, addresses, isInSubnet };
+  const ipv4 = infos.find((info) => info.family === 'IPv4');
+  const hasIpv6 = infos.some(
     (info) => info.family === 'IPv6' && !info.internal && !LINK_LOCAL.test(info.address),
   );
   const id = (family: string) => `${name} ${family} ${addresses.join(' ')}`;
   const links: Link[] = [];
-  if (four !== undefined) {
-    const [local, group] = [four.address, GROUPS.IPv4];
+  if (ipv4 !== undefined) {
+    const [local, group] = [ipv4.address, GROUPS.IPv4];
     links.push({ ...common, id: id('IPv4'), family: 'IPv4', local, group });
   }
-  if (six) {
+  if (hasIpv6) {
     const [local, group] = [`::%${name}`, `${GROUPS.IPv6}%${name}`];
     links.push({ ...common, id: id('IPv6'), family: 'IPv6', local, group });
   }
@@ -83,10 +83,10 @@ export type Sender = Pick<RemoteInfo, 'address' | 'port'>;
 
 /** Socket callbacks. When `onError` is called, the socket is already closed. */
 export interface LinkEvents {
-  readonly heard: (bytes: Buffer, from: string) => void;
+  readonly onPacket: (bytes: Buffer, from: string) => void;
   /** A packet whose source port is not the mDNS port, which marks a one-shot query. */
-  readonly heardOneShot?: (bytes: Buffer, from: Sender) => void;
-  readonly failed: (error: Error) => void;
+  readonly onOneShotQuery?: (bytes: Buffer, from: Sender) => void;
+  readonly onError: (error: Error) => void;
 }
 
 /** A UDP socket in one link's multicast group. Send errors are treated as packet loss. */
@@ -106,13 +106,13 @@ export class LinkSocket {
     const fail = (error: Error): void => {
       if (this.#closed) return;
       this.close();
-      events.failed(error);
+      events.onError(error);
     };
     this.#socket.on('error', fail);
     this.#socket.on('message', (bytes, sender) => {
       // RFC 6762, sections 6 and 6.7. We could not respond to port 0.
-      if (sender.port === port) events.heard(bytes, sender.address);
-      else if (sender.port !== 0) events.heardOneShot?.(bytes, sender);
+      if (sender.port === port) events.onPacket(bytes, sender.address);
+      else if (sender.port !== 0) events.onOneShotQuery?.(bytes, sender);
     });
     // Binding to the group address filters out unicast packets.
     const address = process.platform === 'win32' ? undefined : link.group;

@@ -20,11 +20,11 @@ import {
 } from './links.ts';
 import {
   type Advertised,
-  answerPacket,
   asksForHost,
   instanceOf,
-  questionPackets,
+  queryPackets,
   readPacket,
+  responsePacket,
   unicastPacket,
 } from './packets.ts';
 
@@ -37,7 +37,7 @@ export interface MdnsOptions {
 }
 
 /** The members that this host is looking for, and those that it is connected to. */
-export interface Whereabouts {
+export interface MemberConnectivity {
   readonly missing: readonly string[];
   readonly connected: readonly PeerId[];
 }
@@ -45,23 +45,23 @@ export interface Whereabouts {
 export interface MdnsServiceDeps {
   readonly clock: Clock;
   readonly log: Logger;
-  readonly chance: () => number;
+  readonly jitter: () => number;
   /** This host's multiaddrs, without the peer id. */
   readonly addrs: () => readonly string[];
-  readonly members: () => Whereabouts;
-  readonly seen: (peer: PeerId, addrs: readonly string[]) => void;
+  readonly members: () => MemberConnectivity;
+  readonly onPeerFound: (peer: PeerId, addrs: readonly string[]) => void;
   /** Defaults to `os.networkInterfaces`. */
   readonly interfaces?: () => Interfaces;
 }
 
 /** How often to rescan the interfaces and the roster. */
-const LOOK_MS = 5_000;
+const SCAN_MS = 5_000;
 /** IPv6 starts this much later on an interface with IPv4, which may find everyone first. */
-const SECOND_FAMILY_MS = 1_000;
+const IPV6_DELAY_MS = 1_000;
 /** How long to wait before retrying a link whose socket failed. The port may be free by then. */
-const BROKEN_MS = 60_000;
+const RETRY_MS = 60_000;
 /** How long multicast loopback may take to return our own query. */
-const ECHO_MS = 1_000;
+const LOOPBACK_MS = 1_000;
 /** Rate limit for unicast responses. It is global because source addresses can be spoofed. */
 const UNICAST_RATE: Rate = { burst: 8, everyMs: 1_000 };
 
@@ -79,7 +79,7 @@ export class MdnsService {
   #own: ReadonlySet<string> = new Set();
   #state: MdnsState = emptyMdns;
   #wake: Cancel | undefined;
-  #look: Cancel | undefined;
+  #scanTimer: Cancel | undefined;
   #warned = false;
   #stopped = true;
 
@@ -91,13 +91,13 @@ export class MdnsService {
 
   async start(): Promise<void> {
     this.#stopped = false;
-    this.#lookAround();
+    this.#scan();
   }
 
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#wake?.();
-    this.#look?.();
+    this.#scanTimer?.();
     for (const { socket } of this.#links.values()) socket.close();
     this.#links.clear();
   }
@@ -107,14 +107,14 @@ export class MdnsService {
     this.#step({ type: 'missing', peers: this.#deps.members().missing });
   }
 
-  #lookAround(): void {
-    this.#look = this.#deps.clock.after(LOOK_MS, () => this.#lookAround());
+  #scan(): void {
+    this.#scanTimer = this.#deps.clock.after(SCAN_MS, () => this.#scan());
     this.membersChanged();
     const found = linksOf((this.#deps.interfaces ?? networkInterfaces)());
     this.#own = new Set(found.flatMap((link) => link.addresses));
     const ids = new Set(found.map((link) => link.id));
     for (const [id, at] of this.#broken) {
-      if (!ids.has(id) || this.#deps.clock.now() - at > BROKEN_MS) this.#broken.delete(id);
+      if (!ids.has(id) || this.#deps.clock.now() - at > RETRY_MS) this.#broken.delete(id);
     }
     let changed = false;
     for (const [id, { socket }] of this.#links) {
@@ -132,9 +132,9 @@ export class MdnsService {
 
   #open(link: Link): LinkSocket {
     return new LinkSocket(link, this.#port, {
-      heard: (bytes, from) => this.#heard(link, bytes, from),
-      heardOneShot: (bytes, from) => this.#heardOneShot(link, bytes, from),
-      failed: (error) => {
+      onPacket: (bytes, from) => this.#onPacket(link, bytes, from),
+      onOneShotQuery: (bytes, from) => this.#onOneShotQuery(link, bytes, from),
+      onError: (error) => {
         this.#deps.log.debug({ link: link.id, error: error.message }, 'no mDNS on an interface');
         this.#links.delete(link.id);
         this.#broken.set(link.id, this.#deps.clock.now());
@@ -156,29 +156,30 @@ export class MdnsService {
     const present = [...this.#links.values()].map(({ link }) => link);
     const first = new Set(present.filter((l) => l.family === 'IPv4').map((l) => l.name));
     const later = (link: Link): number =>
-      link.family === 'IPv6' && first.has(link.name) ? SECOND_FAMILY_MS : 0;
+      link.family === 'IPv6' && first.has(link.name) ? IPV6_DELAY_MS : 0;
     this.#step({ type: 'links', links: new Map(present.map((link) => [link.id, later(link)])) });
   }
 
-  #heard(link: Link, bytes: Buffer, from: string): void {
-    if (this.#stopped || this.#isElsewhere(link, from) || this.#isEcho(bytes, from)) return;
+  #onPacket(link: Link, bytes: Buffer, from: string): void {
+    if (this.#stopped || this.#isFromOtherLink(link, from) || this.#isOwnQuery(bytes, from)) return;
     const packet = readPacket(this.#options.service, bytes);
     if (packet === undefined) return;
     const { self, service } = this.#options;
-    if (packet.type === 'answer') {
-      for (const { peer, addrs } of packet.hosts) if (peer !== self) this.#deps.seen(peer, addrs);
+    if (packet.type === 'response') {
+      for (const { peer, addrs } of packet.hosts)
+        if (peer !== self) this.#deps.onPeerFound(peer, addrs);
       return;
     }
-    const { asks, truncated, known } = packet;
+    const { asksForService, truncated, known } = packet;
     // A known PTR answer does not suppress queries for this host's other records.
     const isDirect = asksForHost(service, self, packet);
-    const knowsMe = !isDirect && known.includes(instanceOf(self));
-    if (asks || isDirect) {
+    const listsSelf = !isDirect && known.includes(instanceOf(self));
+    if (asksForService || isDirect) {
       const mine = new Set([self, ...this.#deps.members().connected].map(instanceOf));
-      const same = asks && known.every((instance) => mine.has(instance));
-      this.#step({ type: 'asked', link: link.id, from, knowsMe, same, truncated });
-    } else if (knowsMe) {
-      this.#step({ type: 'knows', link: link.id, from });
+      const isDuplicate = asksForService && known.every((instance) => mine.has(instance));
+      this.#step({ type: 'query', link: link.id, from, listsSelf, isDuplicate, truncated });
+    } else if (listsSelf) {
+      this.#step({ type: 'known-answer', link: link.id, from });
     }
   }
 
@@ -186,37 +187,39 @@ export class MdnsService {
    * Responds to a one-shot query by unicast (RFC 6762, section 6.7). To prevent traffic
    * amplification, it responds only to senders in the link's subnets, and only at a low rate.
    */
-  #heardOneShot(link: Link, bytes: Buffer, from: Sender): void {
-    if (this.#stopped || !link.isNear(from.address)) return;
+  #onOneShotQuery(link: Link, bytes: Buffer, from: Sender): void {
+    if (this.#stopped || !link.isInSubnet(from.address)) return;
     const { self, service } = this.#options;
     const query = readPacket(service, bytes);
-    if (query?.type !== 'question') return;
-    if (!query.asks && !asksForHost(service, self, query)) return;
+    if (query?.type !== 'query') return;
+    if (!query.asksForService && !asksForHost(service, self, query)) return;
     if (this.#unicasts.take('all', UNICAST_RATE, this.#deps.clock.now()) > 0) return;
     const packet = unicastPacket(service, this.#advertised(link), query);
     if (packet !== undefined) this.#links.get(link.id)?.socket.send(packet, from);
   }
 
   /** Whether the sender is in another link's subnet. Every IPv4 socket receives every packet. */
-  #isElsewhere(link: Link, from: string): boolean {
-    if (link.family === 'IPv6' || link.isNear(from)) return false;
-    return [...this.#links.values()].some((o) => o.link.family === 'IPv4' && o.link.isNear(from));
+  #isFromOtherLink(link: Link, from: string): boolean {
+    if (link.family === 'IPv6' || link.isInSubnet(from)) return false;
+    return [...this.#links.values()].some(
+      (o) => o.link.family === 'IPv4' && o.link.isInSubnet(from),
+    );
   }
 
   /**
    * Whether this is our own query, looped back. Another local daemon may send the same one later.
    */
-  #isEcho(bytes: Buffer, from: string): boolean {
+  #isOwnQuery(bytes: Buffer, from: string): boolean {
     const sentAt = this.#sent.get(bytes.toString('base64'));
     const isOwn = this.#own.has(withoutZone(from));
-    return isOwn && sentAt !== undefined && this.#deps.clock.now() - sentAt < ECHO_MS;
+    return isOwn && sentAt !== undefined && this.#deps.clock.now() - sentAt < LOOPBACK_MS;
   }
 
   #step(event: MdnsEvent): void {
     if (this.#stopped) return;
-    const { clock, chance } = this.#deps;
+    const { clock, jitter } = this.#deps;
     const input = { ...event, now: clock.now() };
-    const { state, effects } = stepMdns(this.#state, input, { chance });
+    const { state, effects } = stepMdns(this.#state, input, { jitter });
     this.#state = state;
     this.#wake?.();
     for (const effect of effects) this.#run(effect);
@@ -229,24 +232,24 @@ export class MdnsService {
       this.#wake = clock.after(ms, () => this.#step({ type: 'tick' }));
       return;
     }
-    const place = this.#links.get(effect.link);
-    if (place === undefined) return;
-    if (effect.type === 'ask') this.#ask(place.socket);
-    else this.#answer(place.link, place.socket);
+    const entry = this.#links.get(effect.link);
+    if (entry === undefined) return;
+    if (effect.type === 'query') this.#sendQuery(entry.socket);
+    else this.#sendResponse(entry.link, entry.socket);
   }
 
-  #ask(socket: LinkSocket): void {
+  #sendQuery(socket: LinkSocket): void {
     const now = this.#deps.clock.now();
-    for (const [packet, at] of this.#sent) if (now - at >= ECHO_MS) this.#sent.delete(packet);
+    for (const [packet, at] of this.#sent) if (now - at >= LOOPBACK_MS) this.#sent.delete(packet);
     const known = [...this.#deps.members().connected].sort();
-    for (const packet of questionPackets(this.#options.service, known)) {
+    for (const packet of queryPackets(this.#options.service, known)) {
       this.#sent.set(Buffer.from(packet).toString('base64'), now);
       socket.send(packet);
     }
   }
 
-  #answer(link: Link, socket: LinkSocket): void {
-    const packet = answerPacket(this.#options.service, this.#advertised(link));
+  #sendResponse(link: Link, socket: LinkSocket): void {
+    const packet = responsePacket(this.#options.service, this.#advertised(link));
     if (packet !== undefined) socket.send(packet);
   }
 

@@ -36,7 +36,7 @@ export const PACKET_BYTES = 1_280 - 40 - 8;
 /** The largest UDP payload that a conventional DNS client accepts (RFC 1035, section 4.2.1). */
 const UNICAST_BYTES = 512;
 /** The largest packet accepted [17]. Release 0.1.0 sends up to 3.5 KB. */
-const HEARD_BYTES = 9_000;
+const MAX_RECEIVED_BYTES = 9_000;
 const TEXT_BYTES = 255;
 const TTL_S = 120;
 /** A one-shot client sees no later updates, so it may cache only briefly [6.7]. */
@@ -44,7 +44,7 @@ const UNICAST_TTL_S = 10;
 /** The header bits of the opcode and the response code. Both must be zero [18.3, 18.11]. */
 const OPCODE_AND_RCODE = 0x780f;
 /** Known answers per packet. Each takes 113 bytes. */
-const KNOWN = 10;
+const KNOWN_PER_PACKET = 10;
 const ADDRESS = /^dnsaddr=(\/.{1,256})\/p2p\/([^/]+)$/i;
 const IP_AND_PORT = /^\/ip([46])\/([^/]+)\/tcp\/(\d+)$/;
 
@@ -55,10 +55,10 @@ export interface Advertised {
 }
 
 export interface Query {
-  readonly type: 'question';
+  readonly type: 'query';
   readonly id: number;
   /** Whether it asks for all hosts of the service. */
-  readonly asks: boolean;
+  readonly asksForService: boolean;
   /** Empty in a packet that only continues a known-answer list. */
   readonly questions: readonly Question[];
   readonly truncated: boolean;
@@ -67,7 +67,9 @@ export interface Query {
 }
 
 /** A parsed packet. A response may describe several hosts, for example if a gateway sent it. */
-export type Heard = Query | { readonly type: 'answer'; readonly hosts: readonly Advertised[] };
+export type ParsedPacket =
+  | Query
+  | { readonly type: 'response'; readonly hosts: readonly Advertised[] };
 
 /** A host's instance name: the end of its peer id, in lower case because DNS ignores case. */
 export const instanceOf = (peer: PeerId): string => peer.slice(-16).toLowerCase();
@@ -76,15 +78,15 @@ const instanceName = (service: string, peer: PeerId): string => `${instanceOf(pe
 const hostName = (peer: PeerId): string => `bzzz-${instanceOf(peer)}.local`;
 
 /** Builds a query that lists `known` as known answers. A long list spans several packets [7.2]. */
-export function questionPackets(service: string, known: readonly PeerId[]): readonly Uint8Array[] {
+export function queryPackets(service: string, known: readonly PeerId[]): readonly Uint8Array[] {
   const packets: Uint8Array[] = [];
-  for (let at = 0; at === 0 || at < known.length; at += KNOWN) {
-    const isLast = at + KNOWN >= known.length;
+  for (let at = 0; at === 0 || at < known.length; at += KNOWN_PER_PACKET) {
+    const isLast = at + KNOWN_PER_PACKET >= known.length;
     const packet = encode({
       type: 'query',
       flags: isLast ? 0 : TRUNCATED_RESPONSE,
       questions: at === 0 ? [{ name: service, type: 'PTR' }] : [],
-      answers: known.slice(at, at + KNOWN).map((peer) => pointer(service, peer)),
+      answers: known.slice(at, at + KNOWN_PER_PACKET).map((peer) => pointer(service, peer)),
     });
     packets.push(packet);
   }
@@ -96,7 +98,7 @@ export function questionPackets(service: string, known: readonly PeerId[]): read
  * mDNS announcement, so all records go in the answer section [8.3].
  * @returns undefined if the host has no address.
  */
-export function answerPacket(service: string, host: Advertised): Uint8Array | undefined {
+export function responsePacket(service: string, host: Advertised): Uint8Array | undefined {
   for (const answers of recordSets(service, host)) {
     const packet = encode({ type: 'response', flags: AUTHORITATIVE_ANSWER, answers });
     if (packet.length <= PACKET_BYTES) return packet;
@@ -199,23 +201,26 @@ const isRelated = (record: Answer, answer: Answer): boolean =>
  * Parses an untrusted packet.
  * @returns undefined if it is malformed or unrelated to bzzz.
  */
-export function readPacket(service: string, bytes: Buffer): Heard | undefined {
+export function readPacket(service: string, bytes: Buffer): ParsedPacket | undefined {
   // Most mDNS traffic on a LAN belongs to other programs, so skip it without decoding.
-  if (bytes.length > HEARD_BYTES || !/bzzz-/i.test(bytes.toString('latin1'))) return undefined;
+  if (bytes.length > MAX_RECEIVED_BYTES || !/bzzz-/i.test(bytes.toString('latin1')))
+    return undefined;
   try {
     const packet = decode(bytes);
     const { id = 0, flags = 0, questions = [], answers = [], additionals = [] } = packet;
     if ((flags & OPCODE_AND_RCODE) !== 0) return undefined;
     if (packet.type === 'response') {
       const hosts = hostsIn([...answers, ...additionals], service);
-      return hosts.length === 0 ? undefined : { type: 'answer', hosts };
+      return hosts.length === 0 ? undefined : { type: 'response', hosts };
     }
-    const asks = questions.some((question) => matches({ name: service, type: 'PTR' }, question));
+    const asksForService = questions.some((question) =>
+      matches({ name: service, type: 'PTR' }, question),
+    );
     // A known answer suppresses our response only if at least half of its TTL remains [7.1].
     const known = pointersIn(answers, service)
       .filter(({ ttl }) => ttl >= TTL_S / 2)
       .map(({ instance }) => instance);
-    return { type: 'question', id, asks, questions, truncated: packet.flag_tc, known };
+    return { type: 'query', id, asksForService, questions, truncated: packet.flag_tc, known };
   } catch {
     // Anyone can send malformed packets, so they are not worth logging.
     return undefined;

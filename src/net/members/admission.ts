@@ -24,17 +24,17 @@ import type { Cancel, Clock, Logger } from '../../base/ports.ts';
 import type { Standing } from '../../roster/types.ts';
 import { frameStream } from '../wire/frames.ts';
 import { ConnectionLimit, hostOf } from './connection-limit.ts';
-import type { Gate } from './gate.ts';
-import type { Judge, RosterPort } from './ports.ts';
+import type { MemberGate } from './gate.ts';
+import type { MembershipCheck, RosterPort } from './ports.ts';
 
 export interface AdmissionOptions {
   readonly self: PeerId;
   /** The protocol id of the roster exchange. */
   readonly protocol: string;
   /** How long a non-member may stay connected, counted from its first connection. */
-  readonly strangerMs?: number;
+  readonly nonMemberMs?: number;
   /** The most inbound connections from all non-members together. */
-  readonly strangers?: number;
+  readonly maxNonMembers?: number;
   /** How long a removed peer may stay connected. Must be below 2 s. */
   readonly removedMs?: number;
   /** Timeout for one roster exchange. */
@@ -67,14 +67,14 @@ interface AdmissionHost {
 
 export interface AdmissionDeps {
   readonly host: AdmissionHost;
-  readonly gate: Gate;
+  readonly gate: MemberGate;
   readonly roster: RosterPort;
   readonly clock: Clock;
   readonly log: Logger;
 }
 
 /** The state of a connected peer. Times are monotonic, in ms. */
-interface Guest {
+interface PeerState {
   readonly peer: PeerId;
   /** The number of exchanges in progress, started by either side. */
   running: number;
@@ -99,14 +99,14 @@ const FRESH_MS = 1_000;
 const DIALLER_MS = 2_000;
 
 /** Connection limit per peer. A well-behaved peer needs at most two. */
-const PER_PEER = 8;
+const MAX_CONNECTIONS_PER_PEER = 8;
 
-export class Admission implements Judge {
+export class Admission implements MembershipCheck {
   readonly #options: Required<AdmissionOptions>;
   readonly #deps: AdmissionDeps;
-  readonly #guests = new Map<PeerId, Guest>();
+  readonly #peers = new Map<PeerId, PeerState>();
   /** Inbound connections from non-members. Outbound connections are not limited. */
-  readonly #strangers: ConnectionLimit<Connection>;
+  readonly #nonMembers: ConnectionLimit<Connection>;
   /** The last roster fork that was logged for each peer. */
   readonly #forks = new BoundedMap<PeerId, string>(LIMITS.rosterMembers);
   readonly #onOpen = (event: CustomEvent<Connection>): void => this.#opened(event.detail);
@@ -117,8 +117,8 @@ export class Admission implements Judge {
 
   constructor(options: AdmissionOptions, deps: AdmissionDeps) {
     this.#options = {
-      strangerMs: LIMITS.nonMemberMs,
-      strangers: LIMITS.nonMembers,
+      nonMemberMs: LIMITS.nonMemberMs,
+      maxNonMembers: LIMITS.nonMembers,
       removedMs: 1_000,
       exchangeMs: 5_000,
       settleMs: 3_000,
@@ -126,14 +126,14 @@ export class Admission implements Judge {
       ...options,
     };
     this.#deps = deps;
-    this.#strangers = new ConnectionLimit(this.#options.strangers);
+    this.#nonMembers = new ConnectionLimit(this.#options.maxNonMembers);
   }
 
   async start(): Promise<void> {
     const { host, roster } = this.#deps;
-    const answer = (stream: Stream, connection: Connection): Promise<void> =>
-      this.#talk(this.#guest(idOf(connection.remotePeer)), stream);
-    await host.handle(this.#options.protocol, answer, {
+    const serve = (stream: Stream, connection: Connection): Promise<void> =>
+      this.#serveExchange(this.#stateOf(idOf(connection.remotePeer)), stream);
+    await host.handle(this.#options.protocol, serve, {
       maxInboundStreams: 4,
       maxOutboundStreams: 4,
     });
@@ -149,34 +149,34 @@ export class Admission implements Judge {
     this.#push?.();
     host.removeEventListener('connection:open', this.#onOpen);
     host.removeEventListener('connection:close', this.#onClose);
-    for (const guest of this.#guests.values()) this.#leave(guest);
+    for (const state of this.#peers.values()) this.#forget(state);
     await host.unhandle(this.#options.protocol);
   }
 
-  standing(peer: PeerId): Standing {
+  status(peer: PeerId): Standing {
     const { roster } = this.#deps;
     const view = roster.view();
-    const standing = view.standing(peer);
-    if (standing !== 'member') return standing;
-    const judges = roster.ready() && view.standing(this.#options.self) === 'member';
-    return judges ? 'member' : 'stranger';
+    const status = view.standing(peer);
+    if (status !== 'member') return status;
+    const isSelfMember = roster.ready() && view.standing(this.#options.self) === 'member';
+    return isSelfMember ? 'member' : 'stranger';
   }
 
-  async settled(peer: PeerId): Promise<Standing> {
+  async settledStatus(peer: PeerId): Promise<Standing> {
     const { clock } = this.#deps;
     const deadline = clock.now() + this.#options.settleMs;
     for (;;) {
-      const standing = this.standing(peer);
-      const guest = this.#guests.get(peer);
+      const status = this.status(peer);
+      const state = this.#peers.get(peer);
       const left = deadline - clock.now();
-      if (standing === 'member' || guest === undefined || left <= 0) return standing;
+      if (status === 'member' || state === undefined || left <= 0) return status;
       // The member that admitted this node may open streams before the new roster entry gets here.
-      if (guest.running === 0 && !this.#awaitsAdmission(peer)) {
-        const recent = guest.last !== undefined && clock.now() - guest.last < FRESH_MS;
-        if (recent || this.#stopped) return standing;
+      if (state.running === 0 && !this.#awaitsAdmission(peer)) {
+        const recent = state.last !== undefined && clock.now() - state.last < FRESH_MS;
+        if (recent || this.#stopped) return status;
         void this.exchange(peer);
       }
-      await this.#news(guest, left);
+      await this.#waitForChange(state, left);
     }
   }
 
@@ -189,26 +189,26 @@ export class Admission implements Judge {
 
   /** Syncs rosters with a connected peer. Never throws. */
   async exchange(peer: PeerId): Promise<void> {
-    const guest = this.#guests.get(peer);
-    if (guest === undefined || this.#stopped) return;
-    if (guest.own !== undefined) {
-      guest.again = true;
-      return guest.own;
+    const state = this.#peers.get(peer);
+    if (state === undefined || this.#stopped) return;
+    if (state.own !== undefined) {
+      state.again = true;
+      return state.own;
     }
-    guest.running++;
-    guest.own = this.#begin(guest).finally(() => {
-      guest.running--;
-      guest.own = undefined;
-      this.#ended(guest);
-      if (!guest.again) return;
-      guest.again = false;
+    state.running++;
+    state.own = this.#startExchange(state).finally(() => {
+      state.running--;
+      state.own = undefined;
+      this.#ended(state);
+      if (!state.again) return;
+      state.again = false;
       void this.exchange(peer);
     });
-    return guest.own;
+    return state.own;
   }
 
   /** Closes every connection to a peer. */
-  cut(peer: PeerId, reason: string): void {
+  disconnect(peer: PeerId, reason: string): void {
     const connections = this.#deps.host.getConnections(peerIdFromString(peer));
     if (connections.length === 0) return;
     this.#deps.log.info({ peer, reason }, 'disconnected a peer');
@@ -222,53 +222,57 @@ export class Admission implements Judge {
   // -- connections
 
   #opened(connection: Connection): void {
-    const guest = this.#guest(idOf(connection.remotePeer));
+    const state = this.#stateOf(idOf(connection.remotePeer));
     this.#deps.gate.connected(connection);
-    this.#scheduleExpiry(guest);
-    this.#makeRoom(connection, guest.peer);
+    this.#scheduleExpiry(state);
+    this.#enforceLimits(connection, state.peer);
     if (connection.direction === 'outbound') {
-      void this.exchange(guest.peer);
+      void this.exchange(state.peer);
       return;
     }
     this.#deps.clock.after(DIALLER_MS, () => {
-      if (guest.last === undefined && guest.running === 0) void this.exchange(guest.peer);
+      if (state.last === undefined && state.running === 0) void this.exchange(state.peer);
     });
   }
 
   /** Evicts the oldest connection if this peer, or all non-members together, exceed their limit. */
-  #makeRoom(connection: Connection, peer: PeerId): void {
+  #enforceLimits(connection: Connection, peer: PeerId): void {
     const { host, log, roster } = this.#deps;
     const others = host
       .getConnections(connection.remotePeer)
       .filter(({ id, status }) => id !== connection.id && status === 'open');
-    if (others.length >= PER_PEER) {
+    if (others.length >= MAX_CONNECTIONS_PER_PEER) {
       others[0]?.abort(
-        new BzzzError('TOO_LARGE', `${peer} has more than ${PER_PEER} connections to this host`, {
-          hint: NOTHING_LOST,
-        }),
+        new BzzzError(
+          'TOO_LARGE',
+          `${peer} has more than ${MAX_CONNECTIONS_PER_PEER} connections to this host`,
+          {
+            hint: NOTHING_LOST,
+          },
+        ),
       );
     }
     if (connection.direction === 'outbound' || roster.view().standing(peer) === 'member') return;
-    const oldest = this.#strangers.take(connection, hostOf(connection));
+    const oldest = this.#nonMembers.add(connection, hostOf(connection));
     if (oldest === undefined) return;
     log.debug({ peer: idOf(oldest.remotePeer) }, 'a stranger makes room for another');
     oldest.abort(new BzzzError('BUSY', 'too many hosts that are no members are connected'));
   }
 
   #closed(connection: Connection): void {
-    this.#strangers.leave(connection);
+    this.#nonMembers.remove(connection);
     const remaining = this.#deps.host
       .getConnections(connection.remotePeer)
       .filter((c) => c.id !== connection.id && c.status === 'open');
-    this.#deps.gate.moved(connection, remaining);
-    const guest = this.#guests.get(idOf(connection.remotePeer));
-    if (remaining.length === 0 && guest !== undefined) this.#leave(guest);
+    this.#deps.gate.closed(connection, remaining);
+    const state = this.#peers.get(idOf(connection.remotePeer));
+    if (remaining.length === 0 && state !== undefined) this.#forget(state);
   }
 
-  #guest(peer: PeerId): Guest {
-    const existing = this.#guests.get(peer);
+  #stateOf(peer: PeerId): PeerState {
+    const existing = this.#peers.get(peer);
     if (existing !== undefined) return existing;
-    const guest: Guest = {
+    const state: PeerState = {
       peer,
       running: 0,
       own: undefined,
@@ -279,51 +283,51 @@ export class Admission implements Judge {
       expiry: undefined,
       waiting: new Set(),
     };
-    this.#guests.set(peer, guest);
-    return guest;
+    this.#peers.set(peer, state);
+    return state;
   }
 
-  #leave(guest: Guest): void {
-    guest.expiry?.();
-    this.#guests.delete(guest.peer);
-    this.#wake(guest);
+  #forget(state: PeerState): void {
+    state.expiry?.();
+    this.#peers.delete(state.peer);
+    this.#wake(state);
   }
 
   // -- roster exchange
 
-  async #begin(guest: Guest): Promise<void> {
+  async #startExchange(state: PeerState): Promise<void> {
     const { host } = this.#deps;
     try {
       const [connection] = host
-        .getConnections(peerIdFromString(guest.peer))
+        .getConnections(peerIdFromString(state.peer))
         .filter((c) => c.status === 'open');
       if (connection === undefined) return;
       const signal = AbortSignal.timeout(this.#options.exchangeMs);
       const stream = await connection.newStream(this.#options.protocol, { signal });
-      await this.#converse(guest, stream);
+      await this.#runExchange(state, stream);
     } catch (thrown) {
-      this.#failed(guest, thrown);
+      this.#failed(state, thrown);
     }
   }
 
   /** Serves an exchange that the peer started. */
-  async #talk(guest: Guest, stream: Stream): Promise<void> {
-    guest.running++;
+  async #serveExchange(state: PeerState, stream: Stream): Promise<void> {
+    state.running++;
     try {
-      await this.#converse(guest, stream);
+      await this.#runExchange(state, stream);
     } catch (thrown) {
-      this.#failed(guest, thrown);
+      this.#failed(state, thrown);
     } finally {
-      guest.running--;
-      this.#ended(guest);
+      state.running--;
+      this.#ended(state);
     }
   }
 
-  async #converse(guest: Guest, stream: Stream): Promise<void> {
+  async #runExchange(state: PeerState, stream: Stream): Promise<void> {
     const { exchangeMs } = this.#options;
     const frames = frameStream(stream, { maxBytes: LIMITS.rosterFrameBytes, stepMs: exchangeMs });
     try {
-      await this.#deps.roster.exchange(frames, guest.peer, exchangeMs);
+      await this.#deps.roster.exchange(frames, state.peer, exchangeMs);
       await frames.close();
     } catch (thrown) {
       frames.abort(toBzzzError(thrown));
@@ -331,10 +335,10 @@ export class Admission implements Judge {
     }
   }
 
-  #failed(guest: Guest, thrown: unknown): void {
+  #failed(state: PeerState, thrown: unknown): void {
     const { code, message, details } = toBzzzError(thrown, 'PEER_UNREACHABLE');
-    const fields = { peer: guest.peer, code, message, details };
-    if (code === 'ROSTER_FORK') this.#forked(guest.peer, message, fields);
+    const fields = { peer: state.peer, code, message, details };
+    if (code === 'ROSTER_FORK') this.#forked(state.peer, message, fields);
     else if (code === 'BAD_MESSAGE')
       this.#deps.log.warn(
         fields,
@@ -353,74 +357,74 @@ export class Admission implements Judge {
     );
   }
 
-  #ended(guest: Guest): void {
-    guest.last = this.#deps.clock.now();
-    this.#judge(guest);
-    this.#wake(guest);
+  #ended(state: PeerState): void {
+    state.last = this.#deps.clock.now();
+    this.#decide(state);
+    this.#wake(state);
   }
 
   // -- membership decision
 
   #changed(): void {
-    for (const guest of [...this.#guests.values()]) {
-      this.#judge(guest);
-      if (this.#deps.roster.view().standing(guest.peer) === 'removed') {
-        void this.exchange(guest.peer);
+    for (const state of [...this.#peers.values()]) {
+      this.#decide(state);
+      if (this.#deps.roster.view().standing(state.peer) === 'removed') {
+        void this.exchange(state.peer);
       }
     }
     if (this.#push !== undefined) return;
     this.#push = this.#deps.clock.after(this.#options.pushMs, () => {
       this.#push = undefined;
-      for (const guest of this.#guests.values()) {
-        const standing = this.#deps.roster.view().standing(guest.peer);
-        if (standing === 'member') void this.exchange(guest.peer);
+      for (const state of this.#peers.values()) {
+        const status = this.#deps.roster.view().standing(state.peer);
+        if (status === 'member') void this.exchange(state.peer);
       }
     });
   }
 
-  #judge(guest: Guest): void {
-    if (this.#guests.get(guest.peer) !== guest) return;
-    this.#deps.gate.judged(guest.peer);
-    if (this.#deps.roster.view().standing(guest.peer) === 'member') {
-      for (const connection of this.#deps.host.getConnections(peerIdFromString(guest.peer))) {
-        this.#strangers.leave(connection);
+  #decide(state: PeerState): void {
+    if (this.#peers.get(state.peer) !== state) return;
+    this.#deps.gate.membershipChanged(state.peer);
+    if (this.#deps.roster.view().standing(state.peer) === 'member') {
+      for (const connection of this.#deps.host.getConnections(peerIdFromString(state.peer))) {
+        this.#nonMembers.remove(connection);
       }
     }
-    this.#scheduleExpiry(guest);
-    this.#wake(guest);
+    this.#scheduleExpiry(state);
+    this.#wake(state);
   }
 
   /** Schedules a non-member's disconnect, or cancels it if the peer has become a member. */
-  #scheduleExpiry(guest: Guest): void {
-    guest.expiry?.();
-    guest.expiry = undefined;
+  #scheduleExpiry(state: PeerState): void {
+    state.expiry?.();
+    state.expiry = undefined;
     const { roster, clock } = this.#deps;
     // Ask the roster directly: a joining node trusts nobody yet, but must not disconnect members.
-    const standing = roster.view().standing(guest.peer);
+    const status = roster.view().standing(state.peer);
     // Keep the first timestamp, or a peer could postpone the disconnect by repeating exchanges.
-    guest.removed = standing === 'removed' ? (guest.removed ?? clock.now()) : undefined;
-    if (standing === 'member' || !roster.ready()) return;
-    const { strangerMs, removedMs } = this.#options;
+    state.removed = status === 'removed' ? (state.removed ?? clock.now()) : undefined;
+    if (status === 'member' || !roster.ready()) return;
+    const { nonMemberMs, removedMs } = this.#options;
     const end =
-      guest.removed === undefined ? guest.arrived + strangerMs : guest.removed + removedMs;
+      state.removed === undefined ? state.arrived + nonMemberMs : state.removed + removedMs;
     const left = Math.max(0, end - clock.now());
-    guest.expiry = clock.after(left, () => this.cut(guest.peer, standing));
+    state.expiry = clock.after(left, () => this.disconnect(state.peer, status));
   }
 
-  #news(guest: Guest, ms: number): Promise<void> {
+  #waitForChange(state: PeerState, ms: number): Promise<void> {
     return new Promise((resolve) => {
       const end = (): void => {
         cancel();
-        guest.waiting.delete(end);
+        state.waiting.delete(end);
         resolve();
       };
       const cancel = this.#deps.clock.after(ms, end);
-      guest.waiting.add(end);
+      state.waiting.add(end);
     });
   }
 
-  #wake(guest: Guest): void {
-    for (const end of [...guest.waiting]) end();
+  #wake(state: PeerState): void {
+    for (const end of [...state.waiting]) end();
   }
 }
 

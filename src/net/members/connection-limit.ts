@@ -8,35 +8,37 @@ import type { Multiaddr } from '@multiformats/multiaddr';
 
 /** @typeParam T the connection type. Connections are only compared by identity. */
 export class ConnectionLimit<T> {
-  readonly #most: number;
+  readonly #capacity: number;
   /** Each connection's address, in arrival order. */
-  readonly #taken = new Map<T, string>();
+  readonly #addresses = new Map<T, string>();
 
-  constructor(most: number) {
-    this.#most = most;
+  constructor(capacity: number) {
+    this.#capacity = capacity;
   }
 
   get size(): number {
-    return this.#taken.size;
+    return this.#addresses.size;
   }
 
   /**
    * Adds a connection.
    * @returns the evicted connection, if the limit was exceeded.
    */
-  take(guest: T, address: string): T | undefined {
-    this.#taken.set(guest, address);
-    if (this.#taken.size <= this.#most) return undefined;
+  add(connection: T, address: string): T | undefined {
+    this.#addresses.set(connection, address);
+    if (this.#addresses.size <= this.#capacity) return undefined;
     const counts = new Map<string, number>();
-    for (const from of this.#taken.values()) counts.set(from, (counts.get(from) ?? 0) + 1);
+    for (const from of this.#addresses.values()) counts.set(from, (counts.get(from) ?? 0) + 1);
     const highest = Math.max(...counts.values());
-    const [oldest] = [...this.#taken].find(([, from]) => counts.get(from) === highest) ?? [guest];
-    this.#taken.delete(oldest);
+    const [oldest] = [...this.#addresses].find(([, from]) => counts.get(from) === highest) ?? [
+      connection,
+    ];
+    this.#addresses.delete(oldest);
     return oldest;
   }
 
-  leave(guest: T): void {
-    this.#taken.delete(guest);
+  remove(connection: T): void {
+    this.#addresses.delete(connection);
   }
 }
 

@@ -22,7 +22,7 @@ import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { REPORT_IT } from '../../base/hints.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
-import type { Judge } from './ports.ts';
+import type { MembershipCheck } from './ports.ts';
 
 /** The part of libp2p's registrar that services use. */
 export interface RegistrarLike {
@@ -32,12 +32,12 @@ export interface RegistrarLike {
   getTopologies(protocol: string): Topology[];
 }
 
-export interface GateOptions {
+export interface MemberGateOptions {
   /** Interval between calls of {@link MemberGate.sweep}. */
   readonly sweepMs: number;
 }
 
-export interface GateDeps {
+export interface MemberGateDeps {
   readonly clock: Clock;
   readonly log: Logger;
   /** Called before each sweep. */
@@ -45,7 +45,7 @@ export interface GateDeps {
 }
 
 /** A service's topology, and a connection to each peer that supports its protocol. */
-interface Guarded {
+interface GuardedTopology {
   readonly inner: Topology;
   readonly immediate: boolean;
   readonly candidates: Map<PeerId, Connection>;
@@ -53,25 +53,25 @@ interface Guarded {
 }
 
 /** Delays in ms of the extra sweeps that follow when one of two connections to a peer closes. */
-const MEND_MS = [100, 500];
+const EXTRA_SWEEP_MS = [100, 500];
 
 const idOf = (peer: LibPeerId): PeerId => peer.toString() as PeerId;
 
 /** libp2p's services need the gate, so it is created first and `bind` completes it later. */
-export class Gate {
-  readonly #options: GateOptions;
-  readonly #deps: GateDeps;
-  readonly #guarded = new Set<Guarded>();
-  #judge: Judge | undefined;
+export class MemberGate {
+  readonly #options: MemberGateOptions;
+  readonly #deps: MemberGateDeps;
+  readonly #guarded = new Set<GuardedTopology>();
+  #membership: MembershipCheck | undefined;
   #cancelSweep: Cancel | undefined;
-  readonly #mending = new Set<Cancel>();
+  readonly #extraSweeps = new Set<Cancel>();
   /** One open connection to each connected peer, member or not. */
   readonly #connections = new Map<PeerId, Connection>();
   /** Each peer's connection id at the last sweep. */
   readonly #swept = new Map<PeerId, string>();
   #refused = 0;
 
-  constructor(options: GateOptions, deps: GateDeps) {
+  constructor(options: MemberGateOptions, deps: MemberGateDeps) {
     this.#options = options;
     this.#deps = deps;
   }
@@ -82,8 +82,8 @@ export class Gate {
   }
 
   /** Until this is called, no peer counts as a member. */
-  bind(judge: Judge): void {
-    this.#judge = judge;
+  bind(membership: MembershipCheck): void {
+    this.#membership = membership;
   }
 
   start(): void {
@@ -96,12 +96,12 @@ export class Gate {
   stop(): void {
     this.#cancelSweep?.();
     this.#cancelSweep = undefined;
-    for (const cancel of this.#mending) cancel();
-    this.#mending.clear();
+    for (const cancel of this.#extraSweeps) cancel();
+    this.#extraSweeps.clear();
   }
 
   isMember(peer: PeerId): boolean {
-    return this.#judge?.standing(peer) === 'member';
+    return this.#membership?.status(peer) === 'member';
   }
 
   /**
@@ -110,15 +110,18 @@ export class Gate {
   guard(handler: StreamHandler): StreamHandler {
     return async (stream: Stream, connection: Connection): Promise<void> => {
       const peer = idOf(connection.remotePeer);
-      const standing = (await this.#judge?.settled(peer)) ?? 'stranger';
+      const status = (await this.#membership?.settledStatus(peer)) ?? 'stranger';
       if (stream.status !== 'open') return;
-      if (standing === 'member') {
+      if (status === 'member') {
         await handler(stream, connection);
         return;
       }
       this.#refused++;
       const { protocol } = stream;
-      this.#deps.log.debug({ peer, protocol, standing }, 'refused a stream of a non-member');
+      this.#deps.log.debug(
+        { peer, protocol, standing: status },
+        'refused a stream of a non-member',
+      );
       stream.abort(new BzzzError('NOT_A_MEMBER', `${peer} is no member`));
     };
   }
@@ -161,17 +164,22 @@ export class Gate {
    * pass the result to the registrar, which reports them after identify.
    */
   topology(inner: Topology, immediate = false): Topology {
-    const guarded: Guarded = { inner, immediate, candidates: new Map(), admitted: new Set() };
+    const guarded: GuardedTopology = {
+      inner,
+      immediate,
+      candidates: new Map(),
+      admitted: new Set(),
+    };
     this.#guarded.add(guarded);
     return {
       notifyOnLimitedConnection: inner.notifyOnLimitedConnection ?? false,
       onConnect: (peer, connection) => {
         guarded.candidates.set(idOf(peer), connection);
-        if (this.isMember(idOf(peer))) this.#admit(guarded, idOf(peer));
+        if (this.isMember(idOf(peer))) this.#reportConnect(guarded, idOf(peer));
       },
       onDisconnect: (peer) => {
         guarded.candidates.delete(idOf(peer));
-        this.#dismiss(guarded, idOf(peer), peer);
+        this.#reportDisconnect(guarded, idOf(peer), peer);
       },
     };
   }
@@ -185,18 +193,18 @@ export class Gate {
     for (const guarded of this.#guarded) {
       if (!guarded.immediate) continue;
       guarded.candidates.set(peer, connection);
-      if (this.isMember(peer)) this.#admit(guarded, peer);
+      if (this.isMember(peer)) this.#reportConnect(guarded, peer);
     }
   }
 
   /** Updates all topologies. Call when `peer` may have joined or been removed. */
-  judged(peer: PeerId): void {
+  membershipChanged(peer: PeerId): void {
     const member = this.isMember(peer);
     for (const guarded of this.#guarded) {
       const connection = guarded.candidates.get(peer);
       if (connection === undefined) continue;
-      if (!member) this.#dismiss(guarded, peer, connection.remotePeer);
-      else if (!guarded.admitted.has(peer)) this.#admit(guarded, peer);
+      if (!member) this.#reportDisconnect(guarded, peer, connection.remotePeer);
+      else if (!guarded.admitted.has(peer)) this.#reportConnect(guarded, peer);
     }
   }
 
@@ -205,7 +213,7 @@ export class Gate {
    * topology, and gossipsub would keep using the dead streams. The gate reconnects the topologies
    * itself.
    */
-  moved(closed: Connection, remaining: readonly Connection[]): void {
+  closed(closed: Connection, remaining: readonly Connection[]): void {
     const peer = idOf(closed.remotePeer);
     const next = remaining.find((c) => c.id !== closed.id && c.status === 'open');
     if (next === undefined) this.#lost(peer, closed);
@@ -213,11 +221,11 @@ export class Gate {
     for (const guarded of this.#guarded) {
       if (next === undefined || guarded.candidates.get(peer)?.id !== closed.id) continue;
       guarded.candidates.set(peer, next);
-      if (this.isMember(peer)) this.#admit(guarded, peer);
+      if (this.isMember(peer)) this.#reportConnect(guarded, peer);
     }
     // When its old stream ends, gossipsub drops the peer's new one too, so sweep again shortly.
     if (next === undefined) return;
-    for (const ms of MEND_MS) this.#later(ms);
+    for (const ms of EXTRA_SWEEP_MS) this.#sweepAfter(ms);
   }
 
   /** Handles the loss of a peer's last connection. libp2p notifies the non-immediate topologies. */
@@ -226,23 +234,23 @@ export class Gate {
     this.#swept.delete(peer);
     for (const guarded of this.#guarded) {
       if (!guarded.immediate || !guarded.candidates.delete(peer)) continue;
-      this.#dismiss(guarded, peer, closed.remotePeer);
+      this.#reportDisconnect(guarded, peer, closed.remotePeer);
     }
   }
 
-  #propose(peer: PeerId, connection: Connection): void {
+  #addCandidate(peer: PeerId, connection: Connection): void {
     if (connection.status !== 'open' || !this.isMember(peer)) return;
     for (const { candidates } of this.#guarded) {
       if (!candidates.has(peer)) candidates.set(peer, connection);
     }
   }
 
-  #later(ms: number): void {
+  #sweepAfter(ms: number): void {
     const cancel = this.#deps.clock.after(ms, () => {
-      this.#mending.delete(cancel);
+      this.#extraSweeps.delete(cancel);
       this.sweep();
     });
-    this.#mending.add(cancel);
+    this.#extraSweeps.add(cancel);
   }
 
   /**
@@ -254,32 +262,32 @@ export class Gate {
   sweep(): void {
     this.#deps.beforeSweep?.();
     for (const [peer, connection] of this.#connections) {
-      if (this.#swept.get(peer) === connection.id) this.#propose(peer, connection);
+      if (this.#swept.get(peer) === connection.id) this.#addCandidate(peer, connection);
       this.#swept.set(peer, connection.id);
     }
     for (const guarded of this.#guarded) {
       for (const [peer, connection] of guarded.candidates) {
         if (connection.status !== 'open') continue;
-        if (this.isMember(peer)) this.#admit(guarded, peer);
-        else this.#dismiss(guarded, peer, connection.remotePeer);
+        if (this.isMember(peer)) this.#reportConnect(guarded, peer);
+        else this.#reportDisconnect(guarded, peer, connection.remotePeer);
       }
     }
   }
 
-  #admit(guarded: Guarded, peer: PeerId): void {
+  #reportConnect(guarded: GuardedTopology, peer: PeerId): void {
     const connection = guarded.candidates.get(peer);
     if (connection === undefined || connection.status !== 'open') return;
     guarded.admitted.add(peer);
-    this.#tell(() => guarded.inner.onConnect?.(connection.remotePeer, connection));
+    this.#notify(() => guarded.inner.onConnect?.(connection.remotePeer, connection));
   }
 
-  #dismiss(guarded: Guarded, peer: PeerId, remote: LibPeerId): void {
+  #reportDisconnect(guarded: GuardedTopology, peer: PeerId, remote: LibPeerId): void {
     if (!guarded.admitted.delete(peer)) return;
-    this.#tell(() => guarded.inner.onDisconnect?.(remote));
+    this.#notify(() => guarded.inner.onDisconnect?.(remote));
   }
 
   /** Calls a topology callback and logs its errors, so that they cannot break the gate. */
-  #tell(call: () => void | Promise<void>): void {
+  #notify(call: () => void | Promise<void>): void {
     const failed = (error: unknown): void => {
       this.#deps.log.warn(
         { error: errorText(error), hint: REPORT_IT },
@@ -287,8 +295,8 @@ export class Gate {
       );
     };
     try {
-      const answer = call();
-      if (answer instanceof Promise) answer.catch(failed);
+      const result = call();
+      if (result instanceof Promise) result.catch(failed);
     } catch (error) {
       failed(error);
     }

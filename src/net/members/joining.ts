@@ -43,7 +43,7 @@ export interface JoiningDeps {
   readonly clock: Clock;
   readonly log: Logger;
   /** Returns a random number in [0, 1). */
-  readonly chance: () => number;
+  readonly jitter: () => number;
   readonly serveJoin: (request: Uint8Array, from: PeerId) => Promise<Uint8Array>;
   /** This node's own join request; absent if it is already a member. */
   readonly own: JoinPort | undefined;
@@ -51,26 +51,26 @@ export interface JoiningDeps {
   /** Only a member's refusal is final. */
   readonly isMember: (peer: PeerId) => boolean;
   /** Called once, on a final refusal. */
-  readonly refused: (reason: BzzzError) => void;
+  readonly onRefused: (reason: BzzzError) => void;
 }
 
 /** Response timeout. It allows for forwarding to the leader, and for the leader's disk write. */
-const ANSWER_MS = 8_000;
+const RESPONSE_MS = 8_000;
 /** The most concurrent requests to unknown inbound peers, which may never respond. */
-const STRANGERS = 4;
+const MAX_UNKNOWN_PEERS = 4;
 const REQUEST_BYTES = 16_384;
 
 /** From `start` on, serves join requests and sends this node's own if it has one. */
 export class Joining {
   readonly #options: Required<JoiningOptions>;
   readonly #deps: JoiningDeps;
-  readonly #onConnect = (): void => this.#soon(0);
+  readonly #onConnect = (): void => this.#schedule(0);
   #timer: Cancel | undefined;
   /** Peers with a request outstanding. */
-  readonly #asking = new Set<PeerId>();
+  readonly #pending = new Set<PeerId>();
   /** The serial number of the last request to each peer. */
-  readonly #asked = new BoundedMap<PeerId, number>(LIMITS.rosterMembers);
-  #asks = 0;
+  readonly #lastRequest = new BoundedMap<PeerId, number>(LIMITS.rosterMembers);
+  #requests = 0;
   #warned = false;
   #round = 0;
   #done = false;
@@ -81,7 +81,7 @@ export class Joining {
   }
 
   /** Whether this node is still trying to join. */
-  get isAsking(): boolean {
+  get isJoining(): boolean {
     return this.#deps.own !== undefined && !this.#done;
   }
 
@@ -93,7 +93,7 @@ export class Joining {
     });
     if (own === undefined) return;
     host.addEventListener('peer:connect', this.#onConnect);
-    this.#soon(0);
+    this.#schedule(0);
   }
 
   async stop(): Promise<void> {
@@ -105,8 +105,8 @@ export class Joining {
     const peer = idOf(connection.remotePeer);
     const frames = frameStream(stream, { maxBytes: REQUEST_BYTES, stepMs: LIMITS.directRequestMs });
     try {
-      const answer = await this.#deps.serveJoin(await frames.read(), peer);
-      await frames.write(answer);
+      const response = await this.#deps.serveJoin(await frames.read(), peer);
+      await frames.write(response);
       await frames.close();
     } catch (thrown) {
       const error = toBzzzError(thrown, 'BAD_MESSAGE');
@@ -119,39 +119,39 @@ export class Joining {
     }
   }
 
-  #soon(ms: number): void {
+  #schedule(ms: number): void {
     if (this.#done) return;
     this.#timer?.();
-    this.#timer = this.#deps.clock.after(ms, () => this.#try());
+    this.#timer = this.#deps.clock.after(ms, () => this.#runRound());
   }
 
-  #try(): void {
-    const { own, chance, isAdmitted } = this.#deps;
+  #runRound(): void {
+    const { own, jitter, isAdmitted } = this.#deps;
     if (own === undefined || this.#done) return;
     if (isAdmitted()) {
       this.#end();
       return;
     }
     this.#checkClock(own);
-    for (const connection of this.#next()) void this.#ask(own, connection);
+    for (const connection of this.#pickPeers()) void this.#request(own, connection);
     const [shortest, longest] = this.#options.retryMs;
     const pause = Math.min(longest, shortest * 2 ** Math.min(this.#round++, 8));
-    this.#soon(pause * (0.5 + chance() / 2));
+    this.#schedule(pause * (0.5 + jitter() / 2));
   }
 
   /** Picks the peers to ask in this round, and returns one connection to each. */
-  #next(): readonly Connection[] {
+  #pickPeers(): readonly Connection[] {
     const { host, isMember } = this.#deps;
     const open = host
       .getConnections()
-      .filter((c) => c.status === 'open' && !this.#asking.has(idOf(c.remotePeer)));
+      .filter((c) => c.status === 'open' && !this.#pending.has(idOf(c.remotePeer)));
     const peers = [...new Map(open.map((c) => [idOf(c.remotePeer), c])).entries()];
     const isChosen = ([peer, { direction }]: readonly [PeerId, Connection]): boolean =>
       isMember(peer) || direction === 'outbound';
-    const lastAsked = (peer: PeerId): number => this.#asked.get(peer) ?? 0;
+    const lastAsked = (peer: PeerId): number => this.#lastRequest.get(peer) ?? 0;
     const others = peers.filter((entry) => !isChosen(entry));
     others.sort(([a], [b]) => lastAsked(a) - lastAsked(b));
-    const free = Math.max(0, STRANGERS - this.#asking.size);
+    const free = Math.max(0, MAX_UNKNOWN_PEERS - this.#pending.size);
     return [...peers.filter(isChosen), ...others.slice(0, free)].map(
       ([, connection]) => connection,
     );
@@ -171,17 +171,17 @@ export class Joining {
     );
   }
 
-  async #ask(own: JoinPort, connection: Connection): Promise<void> {
+  async #request(own: JoinPort, connection: Connection): Promise<void> {
     const peer = idOf(connection.remotePeer);
-    this.#asking.add(peer);
-    this.#asked.set(peer, ++this.#asks);
-    const { turn } = own;
+    this.#pending.add(peer);
+    this.#lastRequest.set(peer, ++this.#requests);
+    const { ticket } = own;
     try {
       const signal = AbortSignal.timeout(LIMITS.directRequestMs);
       const stream = await connection.newStream(this.#options.protocol, { signal });
       const frames = frameStream(stream, {
         maxBytes: LIMITS.rosterFrameBytes,
-        stepMs: ANSWER_MS,
+        stepMs: RESPONSE_MS,
       });
       try {
         await frames.write(own.request());
@@ -197,21 +197,21 @@ export class Joining {
       const { code, message, why } = error;
       if (this.#done || this.#deps.isAdmitted()) return;
       const isFinal = isFinalRefusal(code) && this.#deps.isMember(peer);
-      if (isFinal && code === 'INVITATION_USED' && own.skip(turn)) this.#soon(0);
-      else if (isFinal) this.#refuse(this.#dated(error));
+      if (isFinal && code === 'INVITATION_USED' && own.skip(ticket)) this.#schedule(0);
+      else if (isFinal) this.#refuse(this.#withLocalTime(error));
       else
         this.#deps.log.warn(
           { peer, code, message, why },
           'this host was not admitted yet; it asks again',
         );
     } finally {
-      this.#asking.delete(peer);
+      this.#pending.delete(peer);
       if (this.#deps.isAdmitted()) this.#end();
     }
   }
 
   /** Adds this host's time to an INVITATION_EXPIRED error, because either clock may be wrong. */
-  #dated(error: BzzzError): BzzzError {
+  #withLocalTime(error: BzzzError): BzzzError {
     if (error.code !== 'INVITATION_EXPIRED') return error;
     const now = new Date(this.#deps.clock.wallMs()).toISOString();
     return new BzzzError(error.code, error.message, {
@@ -225,7 +225,7 @@ export class Joining {
     this.#end();
     const { code, message, why, hint } = reason;
     this.#deps.log.error({ code, message, why, hint }, 'the cluster did not admit this host');
-    this.#deps.refused(reason);
+    this.#deps.onRefused(reason);
   }
 
   #end(): void {

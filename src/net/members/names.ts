@@ -55,7 +55,7 @@ export class MemberNames {
 
   constructor(deps: MemberNamesDeps) {
     this.#deps = deps;
-    this.hear(deps.self, deps.ownName);
+    this.record(deps.self, deps.ownName);
   }
 
   /** Loads the stored names, without overwriting newer ones. A corrupt record is ignored. */
@@ -81,7 +81,7 @@ export class MemberNames {
   }
 
   /** Records an announced name. Invalid names are ignored, because they may be unsafe to print. */
-  hear(peer: PeerId, name: string | undefined): void {
+  record(peer: PeerId, name: string | undefined): void {
     if (name === undefined || !isMemberName(name) || this.#announced.get(peer) === name) return;
     this.#announced.set(peer, name);
     if (peer !== this.#deps.self) this.#saveSoon();

@@ -14,12 +14,12 @@ import type { PeerId } from '../../base/brands.ts';
 import type { BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
 
-export interface OffencesDeps {
+export interface ProtocolViolationsDeps {
   readonly clock: Clock;
   /** Resets the direct streams to a peer. */
   readonly reset: (peer: PeerId, reason: BzzzError) => void;
   /** Closes all connections to a peer. */
-  readonly cut: (peer: PeerId, reason: string) => void;
+  readonly disconnect: (peer: PeerId, reason: string) => void;
 }
 
 /** A member that was disconnected for protocol violations. */
@@ -31,80 +31,87 @@ export interface Offender {
   readonly reason: string;
 }
 
-type Watch = (peer: PeerId, what: 'messages' | 'streams', reason: string) => void;
+type ViolationListener = (peer: PeerId, what: 'messages' | 'streams', reason: string) => void;
 
-const REFUSALS = 8;
-const FAULTS = 5;
+const MAX_INVALID = 8;
+const MAX_FAULTS = 5;
 /** The sliding window for invalid messages and faults. */
 const WINDOW_MS = 60_000;
 /** How long a disconnect stays in the report. */
 const REPORTED_MS = 3_600_000;
 /** The most disconnects remembered per peer. */
-const CUTS = 1_000;
+const MAX_DISCONNECTS = 1_000;
 
-interface Record {
-  refusals: readonly number[];
+interface PeerRecord {
+  invalid: readonly number[];
   faults: readonly number[];
-  cuts: readonly number[];
+  disconnects: readonly number[];
   reason: string;
 }
 
 /** Keeps one record per misbehaving member. */
-export class Offences {
-  readonly #deps: OffencesDeps;
-  readonly #records = new Map<PeerId, Record>();
-  #watch: Watch = () => {};
+export class ProtocolViolations {
+  readonly #deps: ProtocolViolationsDeps;
+  readonly #records = new Map<PeerId, PeerRecord>();
+  #watch: ViolationListener = () => {};
 
-  constructor(deps: OffencesDeps) {
+  constructor(deps: ProtocolViolationsDeps) {
     this.#deps = deps;
   }
 
   /** Sets the single listener that is called for every violation. */
-  watch(listener: Watch): void {
+  watch(listener: ViolationListener): void {
     this.#watch = listener;
   }
 
   /** Records a fault: the peer broke the stream protocol. */
-  broke(peer: PeerId, { message }: BzzzError): void {
+  recordFault(peer: PeerId, { message }: BzzzError): void {
     this.#watch(peer, 'streams', message);
     const now = this.#deps.clock.now();
-    const record = this.#of(peer);
+    const record = this.#recordOf(peer);
     record.reason = message.slice(0, 200);
     record.faults = [...within(record.faults, now, WINDOW_MS), now];
-    if (record.faults.length < FAULTS) return;
+    if (record.faults.length < MAX_FAULTS) return;
     record.faults = [];
-    record.cuts = [...within(record.cuts, now, REPORTED_MS), now].slice(-CUTS);
-    this.#deps.cut(peer, record.reason);
+    record.disconnects = [...within(record.disconnects, now, REPORTED_MS), now].slice(
+      -MAX_DISCONNECTS,
+    );
+    this.#deps.disconnect(peer, record.reason);
   }
 
   /** Records an invalid message. Do not call it for rejections that depend on this node's state. */
-  refused(peer: PeerId, reason: BzzzError): void {
+  recordInvalid(peer: PeerId, reason: BzzzError): void {
     this.#watch(peer, 'messages', reason.message);
     const now = this.#deps.clock.now();
-    const record = this.#of(peer);
-    record.refusals = [...within(record.refusals, now, WINDOW_MS), now];
-    if (record.refusals.length < REFUSALS) return;
-    record.refusals = [];
+    const record = this.#recordOf(peer);
+    record.invalid = [...within(record.invalid, now, WINDOW_MS), now];
+    if (record.invalid.length < MAX_INVALID) return;
+    record.invalid = [];
     this.#deps.reset(peer, reason);
-    this.broke(peer, reason);
+    this.recordFault(peer, reason);
   }
 
   /** The members that were disconnected in the last hour. */
   list(): readonly Offender[] {
     const now = this.#deps.clock.now();
-    return [...this.#records].flatMap(([peer, { cuts, reason }]) => {
-      const times = within(cuts, now, REPORTED_MS).length;
+    return [...this.#records].flatMap(([peer, { disconnects, reason }]) => {
+      const times = within(disconnects, now, REPORTED_MS).length;
       return times === 0 ? [] : [{ peer, times, reason }];
     });
   }
 
   /** Drops peers that are no longer members. */
-  keep(isMember: (peer: PeerId) => boolean): void {
+  retain(isMember: (peer: PeerId) => boolean): void {
     for (const peer of this.#records.keys()) if (!isMember(peer)) this.#records.delete(peer);
   }
 
-  #of(peer: PeerId): Record {
-    const record = this.#records.get(peer) ?? { refusals: [], faults: [], cuts: [], reason: '' };
+  #recordOf(peer: PeerId): PeerRecord {
+    const record = this.#records.get(peer) ?? {
+      invalid: [],
+      faults: [],
+      disconnects: [],
+      reason: '',
+    };
     this.#records.set(peer, record);
     return record;
   }

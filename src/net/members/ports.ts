@@ -43,24 +43,24 @@ export interface JoinPort {
    * @returns whether this node is now a member; false while roster entries are still missing.
    * @throws the member's refusal.
    */
-  accept(answer: Uint8Array): Promise<boolean>;
+  accept(response: Uint8Array): Promise<boolean>;
   /** The index of the ticket in use, counted from the first one tried. */
-  readonly turn: number;
+  readonly ticket: number;
   /**
    * Moves to the next ticket, after another host turned out to have used ticket `index`.
    * @returns false if no tickets are left.
    */
-  skip(turn: number): boolean;
+  skip(ticket: number): boolean;
   /** When the invitation expires, in Unix ms. */
   readonly expiresAt: number;
 }
 
 /** Decides whether a connected peer is a member. */
-export interface Judge {
+export interface MembershipCheck {
   /** The peer's status as known now. It is `member` only if this node is a member too. */
-  standing(peer: PeerId): Standing;
+  status(peer: PeerId): Standing;
   /** Like `status`, but waits up to a few seconds for the roster exchange with the peer. */
-  settled(peer: PeerId): Promise<Standing>;
+  settledStatus(peer: PeerId): Promise<Standing>;
 }
 
 export function rosterPort(roster: RosterService, petitions: Petitions, clock: Clock): RosterPort {
@@ -89,22 +89,22 @@ export function joinPort(
   }
   const tickets = [invitation, ...invitation.further];
   const first = firstPlace(signer.peerId, tickets.length);
-  let turn = 0;
+  let ticket = 0;
   return {
-    get turn() {
-      return turn;
+    get ticket() {
+      return ticket;
     },
-    skip(used) {
+    skip(index) {
       // Several members may report the same ticket as used, so advance only once.
-      if (used === turn) turn++;
-      return turn < tickets.length;
+      if (index === ticket) ticket++;
+      return ticket < tickets.length;
     },
     request: () =>
-      encodeJoin(tickets[(first + turn) % tickets.length] ?? invitation, signer, {
+      encodeJoin(tickets[(first + ticket) % tickets.length] ?? invitation, signer, {
         have: roster.view.epoch,
         ...(name === undefined ? {} : { name }),
       }),
-    accept: (answer) => acceptAnswer(roster, answer),
+    accept: (response) => acceptAnswer(roster, response),
     expiresAt: invitation.token.expiresAt,
   };
 }

@@ -16,12 +16,12 @@ export interface Named {
 }
 
 /** Length of the prefix that all Ed25519 peer ids share. */
-const COMMON = 8;
+const COMMON_PREFIX_LENGTH = 8;
 const PEER_ID = /^[1-9A-HJ-NP-Za-km-z]{46,64}$/;
 /** The most names listed in an error. */
-const SHOWN = 8;
+const MAX_LISTED = 8;
 /** An abbreviated id as printed in tables: `12D3KooW..vQb2x1` or `..vQb2x1`. */
-const CUT = /^((?:[1-9A-HJ-NP-Za-km-z]{8})?)\.\.([1-9A-HJ-NP-Za-km-z]{4,})$/;
+const ABBREVIATED_ID = /^((?:[1-9A-HJ-NP-Za-km-z]{8})?)\.\.([1-9A-HJ-NP-Za-km-z]{4,})$/;
 
 /**
  * Finds a member by id, current or former name, id prefix or abbreviated id. Names must match
@@ -30,18 +30,18 @@ const CUT = /^((?:[1-9A-HJ-NP-Za-km-z]{8})?)\.\.([1-9A-HJ-NP-Za-km-z]{4,})$/;
  * of date.
  * @throws NOT_FOUND; CONFLICT if several members match.
  */
-export function memberCalled(members: readonly Named[], who: string): string {
-  if (PEER_ID.test(who)) return who;
-  const [found, ...more] = members.filter(fits(who));
+export function resolveMember(members: readonly Named[], reference: string): string {
+  if (PEER_ID.test(reference)) return reference;
+  const [found, ...more] = members.filter(matches(reference));
   if (found === undefined) {
-    const names = members.slice(0, SHOWN).map(({ peerId, name }) => name ?? peerId);
-    throw new BzzzError('NOT_FOUND', `there is no member ${who}`, {
-      why: `the members are ${names.join(', ')}${members.length > SHOWN ? ' and others' : ''}`,
+    const names = members.slice(0, MAX_LISTED).map(({ peerId, name }) => name ?? peerId);
+    throw new BzzzError('NOT_FOUND', `there is no member ${reference}`, {
+      why: `the members are ${names.join(', ')}${members.length > MAX_LISTED ? ' and others' : ''}`,
       hint: 'see `bzzz roster --full`',
     });
   }
   if (more.length > 0) {
-    throw new BzzzError('CONFLICT', `${who} could be any of ${more.length + 1} members`, {
+    throw new BzzzError('CONFLICT', `${reference} could be any of ${more.length + 1} members`, {
       why: [found, ...more].map(({ peerId }) => peerId).join(' '),
       hint: 'give the end of its id, as in ..nQ7vQb; `bzzz roster` lists the ids',
     });
@@ -52,29 +52,29 @@ export function memberCalled(members: readonly Named[], who: string): string {
 /** The member's name if it is unambiguous, and otherwise its peer id. */
 export function shortNameOf(members: readonly Named[], peerId: string): string {
   const name = members.find((member) => member.peerId === peerId)?.name;
-  const isOwn = name !== undefined && members.filter(fits(name)).length === 1;
+  const isOwn = name !== undefined && members.filter(matches(name)).length === 1;
   return isOwn && !PEER_ID.test(name) ? name : peerId;
 }
 
 /** Applies {@link resolveMember} to the node's roster. */
 export const peerOf = (
   node: { roster(): { readonly members: readonly Named[] } },
-  who: string,
-): string => memberCalled(node.roster().members, who);
+  reference: string,
+): string => resolveMember(node.roster().members, reference);
 
 /** Whether `reference` matches at least one member, other than as a full peer id. */
-export const isCalled = (members: readonly Named[], who: string): boolean =>
-  !PEER_ID.test(who) && members.some(fits(who));
+export const matchesMember = (members: readonly Named[], reference: string): boolean =>
+  !PEER_ID.test(reference) && members.some(matches(reference));
 
-function fits(who: string): (member: Named) => boolean {
-  const isPart = byPart(who);
-  return (member) => member.name === who || member.formerName === who || isPart(member);
+function matches(reference: string): (member: Named) => boolean {
+  const isPart = matchesPartOfId(reference);
+  return (member) => member.name === reference || member.formerName === reference || isPart(member);
 }
 
-function byPart(who: string): (member: Named) => boolean {
-  const [, head, tail] = CUT.exec(who) ?? [];
+function matchesPartOfId(reference: string): (member: Named) => boolean {
+  const [, head, tail] = ABBREVIATED_ID.exec(reference) ?? [];
   if (head !== undefined && tail !== undefined) {
     return ({ peerId }) => peerId.startsWith(head) && peerId.endsWith(tail);
   }
-  return ({ peerId }) => who.length > COMMON && peerId.startsWith(who);
+  return ({ peerId }) => reference.length > COMMON_PREFIX_LENGTH && peerId.startsWith(reference);
 }

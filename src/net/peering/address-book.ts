@@ -20,21 +20,21 @@ import { LIMITS } from '../../base/limits.ts';
 export const SOURCES = ['mdns', 'dht', 'bootstrap', 'announce', 'token'] as const;
 export type Source = (typeof SOURCES)[number];
 
-const CLAIMING = ['mdns', 'dht'] as const;
-type Claiming = (typeof CLAIMING)[number];
+const UNTRUSTED_SOURCES = ['mdns', 'dht'] as const;
+type UntrustedSource = (typeof UNTRUSTED_SOURCES)[number];
 
 /** Whether the source is unauthenticated, so that anyone can report false addresses through it. */
-export const isClaim = (source: Source | undefined): source is Claiming =>
+export const isClaim = (source: Source | undefined): source is UntrustedSource =>
   source === 'mdns' || source === 'dht';
 
 /** Maps each address to the time at which it was last reported or used. */
-type Sightings = Map<string, number>;
+type LastSeen = Map<string, number>;
 
-interface Known {
-  readonly proven: Sightings;
-  readonly claims: Readonly<Record<Claiming, Sightings>>;
+interface PeerRecord {
+  readonly proven: LastSeen;
+  readonly claims: Readonly<Record<UntrustedSource, LastSeen>>;
   readonly sources: Set<Source>;
-  sightedAt: number;
+  lastSeenAt: number;
 }
 
 /** A peer's known addresses, newest first. */
@@ -46,38 +46,39 @@ export interface Addresses {
 /**
  * The most non-members remembered. A joining node needs them, as it does not know the members yet.
  */
-const STRANGERS = 256;
+const MAX_NON_MEMBERS = 256;
 /** The most claimed addresses per peer and source. */
-const CLAIMS = 4;
+const MAX_CLAIMS = 4;
 
 /** Addresses are stored without the `/p2p/ID` suffix. */
 export class AddressBook {
-  readonly #known = new Map<PeerId, Known>();
+  readonly #known = new Map<PeerId, PeerRecord>();
 
   /**
    * Adds the addresses that a source reported.
    * @param source undefined for addresses from a connection or from disk.
    * @returns the addresses that were not known before.
    */
-  sighted(
+  record(
     source: Source | undefined,
     peer: PeerId,
     addrs: readonly string[],
     nowMs: number,
   ): readonly string[] {
     const usable = addrs.flatMap((addr) => normalise(addr, peer) ?? []);
-    const known = this.#known.get(peer) ?? newcomer();
+    const known = this.#known.get(peer) ?? emptyRecord();
     if (usable.length === 0 && all(known).size === 0) return [];
     this.#known.set(peer, known);
-    known.sightedAt = nowMs;
+    known.lastSeenAt = nowMs;
     if (source !== undefined) known.sources.add(source);
     const before = all(known);
     if (isClaim(source)) {
-      const news = usable.filter((addr) => !known.proven.has(addr));
-      keepNewest(known.claims[source], news, nowMs, CLAIMS);
+      const unproven = usable.filter((addr) => !known.proven.has(addr));
+      keepNewest(known.claims[source], unproven, nowMs, MAX_CLAIMS);
     } else {
       keepNewest(known.proven, usable, nowMs, LIMITS.addressesPerPeer);
-      for (const name of CLAIMING) for (const addr of usable) known.claims[name].delete(addr);
+      for (const name of UNTRUSTED_SOURCES)
+        for (const addr of usable) known.claims[name].delete(addr);
     }
     const after = all(known);
     return [...new Set(usable)].filter((addr) => !before.has(addr) && after.has(addr));
@@ -85,11 +86,11 @@ export class AddressBook {
 
   /** All addresses of a peer, best first. */
   addrs(peer: PeerId): readonly string[] {
-    const { proven, claimed } = this.choice(peer);
+    const { proven, claimed } = this.byTrust(peer);
     return [...proven, ...claimed];
   }
 
-  choice(peer: PeerId): Addresses {
+  byTrust(peer: PeerId): Addresses {
     const known = this.#known.get(peer);
     if (known === undefined) return { proven: [], claimed: [] };
     const { mdns, dht } = known.claims;
@@ -108,30 +109,30 @@ export class AddressBook {
 
   /** Evicts the least recently reported non-members beyond the limit. */
   prune(isMember: (peer: PeerId) => boolean): void {
-    const strangers = [...this.#known].filter(([peer]) => !isMember(peer));
-    strangers.sort(([, a], [, b]) => b.sightedAt - a.sightedAt);
-    for (const [peer] of strangers.slice(STRANGERS)) this.#known.delete(peer);
+    const nonMembers = [...this.#known].filter(([peer]) => !isMember(peer));
+    nonMembers.sort(([, a], [, b]) => b.lastSeenAt - a.lastSeenAt);
+    for (const [peer] of nonMembers.slice(MAX_NON_MEMBERS)) this.#known.delete(peer);
   }
 }
 
-const newcomer = (): Known => ({
+const emptyRecord = (): PeerRecord => ({
   proven: new Map(),
   claims: { mdns: new Map(), dht: new Map() },
   sources: new Set(),
-  sightedAt: 0,
+  lastSeenAt: 0,
 });
 
-const all = ({ proven, claims: { mdns, dht } }: Known): ReadonlySet<string> =>
+const all = ({ proven, claims: { mdns, dht } }: PeerRecord): ReadonlySet<string> =>
   new Set([...proven.keys(), ...mdns.keys(), ...dht.keys()]);
 
 function keepNewest(
-  sightings: Sightings,
+  lastSeen: LastSeen,
   addrs: readonly string[],
   nowMs: number,
-  most: number,
+  limit: number,
 ): void {
-  for (const addr of addrs) sightings.set(addr, nowMs);
-  for (const addr of newestFirst(sightings).slice(most)) sightings.delete(addr);
+  for (const addr of addrs) lastSeen.set(addr, nowMs);
+  for (const addr of newestFirst(lastSeen).slice(limit)) lastSeen.delete(addr);
 }
 
 const newestFirst = (addrs: ReadonlyMap<string, number>): readonly string[] =>

@@ -13,7 +13,7 @@
  */
 import type { Addresses } from './address-book.ts';
 
-export interface Choice extends Addresses {
+export interface DialCandidates extends Addresses {
   /** The peer's addresses in the bootstrap settings. */
   readonly listed: readonly string[];
 }
@@ -30,27 +30,27 @@ export const isLoopback = (addr: string): boolean => LOOPBACK.test(addr);
  * @param isOwn whether an address reaches this node itself.
  */
 export function addressesToDial(
-  { proven, claimed, listed }: Choice,
+  { proven, claimed, listed }: DialCandidates,
   attempt: number,
   isOwn: (addr: string) => boolean,
 ): readonly string[] {
   const known = [...new Set([...proven, ...listed])];
-  const isElsewhere = [...known, ...claimed].some((addr) => !isLoopback(addr));
-  const leadsThere = (addr: string): boolean =>
-    !isOwn(addr) && (!isElsewhere || !isLoopback(addr) || listed.includes(addr));
-  const claims = claimed.filter(leadsThere);
-  const [best, ...others] = known.filter(leadsThere);
-  const room = PER_DIAL - (best === undefined ? 0 : 1) - (claims.length > 0 ? 1 : 0);
-  if (best === undefined) return turned(claims, attempt, PER_DIAL);
-  const further = turned(others, attempt, room);
-  const [claim, ...more] = turned(claims, attempt, PER_DIAL - 1 - further.length);
+  const hasRemoteAddress = [...known, ...claimed].some((addr) => !isLoopback(addr));
+  const isUsable = (addr: string): boolean =>
+    !isOwn(addr) && (!hasRemoteAddress || !isLoopback(addr) || listed.includes(addr));
+  const claims = claimed.filter(isUsable);
+  const [best, ...others] = known.filter(isUsable);
+  const slots = PER_DIAL - (best === undefined ? 0 : 1) - (claims.length > 0 ? 1 : 0);
+  if (best === undefined) return rotate(claims, attempt, PER_DIAL);
+  const further = rotate(others, attempt, slots);
+  const [claim, ...more] = rotate(claims, attempt, PER_DIAL - 1 - further.length);
   if (claim === undefined) return [best, ...further];
   const first = attempt % 2 === 0 ? [best, claim] : [claim, best];
   return [...first, ...further, ...more];
 }
 
 /** Round-robin selection: returns `count` addresses, and the next ones on the next attempt. */
-export function turned(
+export function rotate(
   addrs: readonly string[],
   attempt: number,
   count: number,

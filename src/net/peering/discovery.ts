@@ -64,7 +64,7 @@ export interface DiscoveryDeps {
    * Called when a source reports a peer.
    * @param fresh whether to dial at once, without back-off.
    */
-  readonly found: (peer: PeerId, fresh: boolean) => void;
+  readonly onPeerFound: (peer: PeerId, fresh: boolean) => void;
   /** Called when the `hybrid` backend falls back to known addresses, and when it recovers. */
   readonly changed?: (change: 'fallback' | 'recovery') => void;
 }
@@ -76,9 +76,9 @@ const isLive = (source: Source | undefined): boolean =>
 const KEY = 'addresses';
 const SAVE_MS = 1_000;
 /** Delay before the first search. It is short because the DHT may be a member's only source. */
-const FIRST_LOOK_MS = 1_500;
+const FIRST_SEARCH_MS = 1_500;
 const LOOKUP_MS = 3_000;
-const LOOKUPS = 4;
+const CONCURRENT_LOOKUPS = 4;
 /** Delay before the next search after a backend switch. */
 const SWITCHED_MS = 50;
 /** Maximum interval between searches while the live sources are failing. */
@@ -96,16 +96,16 @@ const storedSchema = z
 
 /** Accepts addresses from construction on. Searching begins at `start`. */
 export class Discovery {
-  readonly book = new AddressBook();
+  readonly addressBook = new AddressBook();
   readonly choice: Switch;
   readonly meter: BackendMeter;
   readonly live: LiveSources;
   readonly #options: DiscoveryOptions;
   readonly #deps: DiscoveryDeps;
-  #look: Cancel | undefined;
+  #searchTimer: Cancel | undefined;
   #save: Cancel | undefined;
   #saving: Promise<void> = Promise.resolve();
-  #looking = false;
+  #isSearching = false;
   #provided = false;
   #loaded = false;
   #stopped = false;
@@ -124,7 +124,7 @@ export class Discovery {
   async start(): Promise<void> {
     this.#unsubscribe = this.choice.onChange(() => this.#switched());
     if (this.#backend !== 'real') await this.#load();
-    this.#plan(FIRST_LOOK_MS);
+    this.#scheduleSearch(FIRST_SEARCH_MS);
   }
 
   /** The backend that `hybrid` is currently using. */
@@ -146,7 +146,7 @@ export class Discovery {
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#unsubscribe?.();
-    this.#look?.();
+    this.#searchTimer?.();
     this.#save?.();
     this.#store();
     await this.#saving;
@@ -156,53 +156,53 @@ export class Discovery {
    * Records a peer's addresses.
    * @param source undefined if they come from a connection.
    */
-  sighted(source: Source | undefined, peer: PeerId, addrs: readonly string[]): void {
+  record(source: Source | undefined, peer: PeerId, addrs: readonly string[]): void {
     if (isLive(source) && this.choice.backendFor(peer) === 'mock') return;
-    this.#take(source, peer, addrs);
+    this.#record(source, peer, addrs);
   }
 
-  #take(source: Source | undefined, peer: PeerId, addrs: readonly string[]): void {
+  #record(source: Source | undefined, peer: PeerId, addrs: readonly string[]): void {
     if (peer === this.#options.self || this.#stopped) return;
-    if (isLive(source)) this.#changed(this.live.sighted());
-    const fresh = this.book.sighted(source, peer, addrs, this.#deps.clock.now());
-    this.book.prune((other) => this.#isMember(other));
+    if (isLive(source)) this.#changed(this.live.record());
+    const fresh = this.addressBook.record(source, peer, addrs, this.#deps.clock.now());
+    this.addressBook.prune((other) => this.#isMember(other));
     if (fresh.length > 0) {
       this.#deps.log.debug({ peer, source, addrs: fresh }, 'new addresses of a peer');
       this.#saveSoon();
     }
     // `fresh` makes peering dial at once, which a host joining with an invitation is waiting for.
     // Unauthenticated addresses are never fresh, or anyone could make this node dial nonstop.
-    this.#deps.found(peer, source === 'token' || (fresh.length > 0 && !isClaim(source)));
+    this.#deps.onPeerFound(peer, source === 'token' || (fresh.length > 0 && !isClaim(source)));
   }
 
   /** Schedules an early search. Call when the roster changes. */
-  lookSoon(): void {
-    if (!this.#looking) this.#plan(FIRST_LOOK_MS);
+  searchSoon(): void {
+    if (!this.#isSearching) this.#scheduleSearch(FIRST_SEARCH_MS);
   }
 
   // -- searching
 
-  #plan(ms: number): void {
+  #scheduleSearch(ms: number): void {
     if (this.#stopped) return;
-    this.#look?.();
-    this.#look = this.#deps.clock.after(ms, () => void this.#sweep());
+    this.#searchTimer?.();
+    this.#searchTimer = this.#deps.clock.after(ms, () => void this.#search());
   }
 
   /** Runs one search with the current backend and schedules the next. */
-  async #sweep(): Promise<void> {
-    this.#looking = true;
+  async #search(): Promise<void> {
+    this.#isSearching = true;
     const backend = this.#backend;
     try {
       const missing = this.#missing();
-      const fallen = backend === 'hybrid' && this.live.failed;
-      if (backend === 'mock' || fallen) this.#tryKnown(missing);
+      const hasFallenBack = backend === 'hybrid' && this.live.failed;
+      if (backend === 'mock' || hasFallenBack) this.#dialKnown(missing);
       if (backend !== 'mock') await this.#searchLive(missing);
     } finally {
-      this.#looking = false;
+      this.#isSearching = false;
       // If the backend was switched during this search, search again soon.
       const same = backend === this.#backend;
-      const pace = this.trouble === undefined ? Infinity : FAILED_MS;
-      this.#plan(same ? Math.min(this.#options.refreshMs, pace) : SWITCHED_MS);
+      const maxIntervalMs = this.trouble === undefined ? Infinity : FAILED_MS;
+      this.#scheduleSearch(same ? Math.min(this.#options.refreshMs, maxIntervalMs) : SWITCHED_MS);
     }
   }
 
@@ -213,9 +213,9 @@ export class Discovery {
   }
 
   /** Makes peering dial the known addresses at once, bypassing its back-off. */
-  #tryKnown(missing: readonly PeerId[]): void {
-    const known = missing.filter((peer) => this.book.addrs(peer).length > 0);
-    for (const peer of known) this.#deps.found(peer, true);
+  #dialKnown(missing: readonly PeerId[]): void {
+    const known = missing.filter((peer) => this.addressBook.addrs(peer).length > 0);
+    for (const peer of known) this.#deps.onPeerFound(peer, true);
     this.meter.add('mock', 0, known.length === missing.length);
   }
 
@@ -234,8 +234,8 @@ export class Discovery {
     }
     const ms = clock.now() - started;
     const errors = this.live.errors;
-    const sweep = { missing: missing.length, answered, ms, wallMs: clock.wallMs() };
-    this.#changed(this.live.swept(sweep));
+    const search = { missing: missing.length, answered, ms, wallMs: clock.wallMs() };
+    this.#changed(this.live.searched(search));
     this.meter.add('real', ms, this.live.errors === errors);
   }
 
@@ -245,7 +245,7 @@ export class Discovery {
     this.#deps.log.info({ change: what }, 'discovery: the live sources');
     this.#deps.changed?.(what);
     // Do not wait for the next search.
-    if (change === 'failed') this.#tryKnown(this.#missing());
+    if (change === 'failed') this.#dialKnown(this.#missing());
   }
 
   #switched(): void {
@@ -257,7 +257,7 @@ export class Discovery {
         );
       });
     }
-    if (!this.#looking) this.#plan(SWITCHED_MS);
+    if (!this.#isSearching) this.#scheduleSearch(SWITCHED_MS);
   }
 
   /** The counters that the meter lacks, since it only counts searches. */
@@ -280,15 +280,15 @@ export class Discovery {
   async #searchMissing(missing: readonly PeerId[]): Promise<boolean> {
     if (missing.length === 0) return true;
     let answered = false;
-    for (let at = 0; at < missing.length; at += LOOKUPS) {
-      const some = missing.slice(at, at + LOOKUPS);
+    for (let at = 0; at < missing.length; at += CONCURRENT_LOOKUPS) {
+      const some = missing.slice(at, at + CONCURRENT_LOOKUPS);
       const found = await Promise.all(some.map((peer) => this.#find(peer)));
       answered ||= found.includes(true);
     }
     const cid = rendezvousCid(this.#deps.roster().clusterId);
     const signal = AbortSignal.timeout(LOOKUP_MS);
     for await (const provider of this.#deps.finder.findProviders(cid, { signal })) {
-      answered = this.#seen(provider) || answered;
+      answered = this.#recordDhtResult(provider) || answered;
     }
     return answered;
   }
@@ -296,7 +296,9 @@ export class Discovery {
   async #find(peer: PeerId): Promise<boolean> {
     try {
       const signal = AbortSignal.timeout(LOOKUP_MS);
-      return this.#seen(await this.#deps.finder.findPeer(peerIdFromString(peer), { signal }));
+      return this.#recordDhtResult(
+        await this.#deps.finder.findPeer(peerIdFromString(peer), { signal }),
+      );
     } catch (thrown) {
       this.#deps.log.debug({ peer, error: errorText(thrown) }, 'not found in the DHT');
       return false;
@@ -306,10 +308,10 @@ export class Discovery {
   /**
    * Records a DHT result even after a backend switch: a search finishes on its original backend.
    */
-  #seen(info: PeerInfo): boolean {
+  #recordDhtResult(info: PeerInfo): boolean {
     const peer = info.id.toString() as PeerId;
     if (info.multiaddrs.length === 0 || peer === this.#options.self) return false;
-    this.#take('dht', peer, info.multiaddrs.map(String));
+    this.#record('dht', peer, info.multiaddrs.map(String));
     return true;
   }
 
@@ -322,7 +324,7 @@ export class Discovery {
     if (bytes === undefined) return;
     try {
       for (const { peer, addrs } of decode('stored addresses', storedSchema, bytes, STORED_BYTES)) {
-        this.sighted(undefined, peer, addrs);
+        this.record(undefined, peer, addrs);
       }
     } catch (thrown) {
       const reason = toBzzzError(thrown).message;
@@ -341,7 +343,7 @@ export class Discovery {
   #store(): void {
     this.#save = undefined;
     const members = [...this.#deps.roster().members.keys()].map((peer) => {
-      const { proven, claimed } = this.book.choice(peer);
+      const { proven, claimed } = this.addressBook.byTrust(peer);
       return { peer, addrs: proven.length > 0 ? proven : claimed };
     });
     const known = members.filter(({ addrs }) => addrs.length > 0).slice(0, LIMITS.rosterMembers);

@@ -9,17 +9,17 @@ import { BzzzError } from '../../base/errors.ts';
 import type { Finder } from './discovery.ts';
 
 /** kad-dht's routing table, which its public type does not expose. */
-export interface Table {
+export interface RoutingTable {
   readonly size: number;
   remove(peer: LibPeerId): Promise<void>;
 }
 
-export const tableOf = (dht: KadDHT): Table =>
-  (dht as unknown as { readonly routingTable: Table }).routingTable;
+export const routingTableOf = (dht: KadDHT): RoutingTable =>
+  (dht as unknown as { readonly routingTable: RoutingTable }).routingTable;
 
 export function finderOf(dht: KadDHT): Finder {
   return {
-    size: () => tableOf(dht).size,
+    size: () => routingTableOf(dht).size,
     async findPeer(peer, options) {
       // Bypass kad-dht's cache, which would return the old address of a member that has moved.
       for await (const event of dht.findPeer(peer, { ...options, useCache: false })) {

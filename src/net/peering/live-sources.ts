@@ -8,7 +8,7 @@
  */
 
 /** The result of one search. */
-export interface Swept {
+export interface SearchResult {
   /** Number of members that are not connected. */
   readonly missing: number;
   /** Whether at least one DHT query returned an address. */
@@ -23,13 +23,13 @@ export type LiveChange = 'failed' | 'recovered' | undefined;
 /** Starts in the healthy state. */
 export class LiveSources {
   readonly #threshold: () => number;
-  #heard = false;
-  #row = 0;
+  #hasReport = false;
+  #consecutiveFailures = 0;
   #failed = false;
   #errors = 0;
   #failures = 0;
   #recoveries = 0;
-  #last: Swept | undefined;
+  #last: SearchResult | undefined;
 
   /** @param threshold returns the number of consecutive failed searches to allow, at least 1. */
   constructor(threshold: () => number) {
@@ -41,7 +41,7 @@ export class LiveSources {
   }
 
   /** The last search; undefined before the first. */
-  get last(): Swept | undefined {
+  get last(): SearchResult | undefined {
     return this.#last;
   }
 
@@ -59,9 +59,9 @@ export class LiveSources {
   }
 
   /** Records that a live source reported a peer. */
-  sighted(): LiveChange {
-    this.#heard = true;
-    this.#row = 0;
+  record(): LiveChange {
+    this.#hasReport = true;
+    this.#consecutiveFailures = 0;
     return this.#recover();
   }
 
@@ -69,17 +69,17 @@ export class LiveSources {
    * Records the result of a search.
    * @returns the state change, if any.
    */
-  swept(sweep: Swept): LiveChange {
-    const ok = sweep.missing === 0 || sweep.answered || this.#heard;
-    this.#last = sweep;
-    this.#heard = false;
+  searched(search: SearchResult): LiveChange {
+    const ok = search.missing === 0 || search.answered || this.#hasReport;
+    this.#last = search;
+    this.#hasReport = false;
     if (ok) {
-      this.#row = 0;
+      this.#consecutiveFailures = 0;
       return this.#recover();
     }
     this.#errors++;
-    this.#row++;
-    if (this.#failed || this.#row < this.#threshold()) return undefined;
+    this.#consecutiveFailures++;
+    if (this.#failed || this.#consecutiveFailures < this.#threshold()) return undefined;
     this.#failed = true;
     this.#failures++;
     return 'failed';

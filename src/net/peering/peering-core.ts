@@ -54,7 +54,7 @@ export type PeeringEffect =
       readonly key: TargetKey;
       readonly attempt: number;
       /** Timeout for each address. */
-      readonly patienceMs: number;
+      readonly timeoutMs: number;
     }
   /** Remove the target from the DHT's routing table, so that no lookup waits for it. */
   | { readonly type: 'evict'; readonly key: TargetKey }
@@ -63,7 +63,7 @@ export type PeeringEffect =
 
 export interface PeeringDeps {
   /** Returns a random number in [0, 1). */
-  readonly chance: () => number;
+  readonly jitter: () => number;
   /** Whether this side dials first when both sides discover each other at once. */
   readonly first: (key: TargetKey) => boolean;
 }
@@ -72,14 +72,14 @@ export type PeeringStep = Step<PeeringState, PeeringEffect>;
 
 export const BACKOFF_MS = { first: 500, longest: 15_000 } as const;
 /** Timeout for connecting to one address and completing the handshake. */
-export const PATIENCE_MS = { first: 1_000, longest: 10_000 } as const;
+export const DIAL_TIMEOUT_MS = { first: 1_000, longest: 10_000 } as const;
 /** Minimum interval between dials of one target, however often discovery reports it. */
 export const HINT_GAP_MS = 500;
 const JITTER_MS = 50;
 /** The larger peer id waits this long, so that mutual discovery yields only one connection. */
 const YIELD_MS = 400;
 /** The most concurrent dials. */
-const DIALS = 8;
+const MAX_DIALS = 8;
 
 export const emptyPeering: PeeringState = { targets: new Map() };
 
@@ -112,19 +112,19 @@ function apply(
   }
   const target = targets.get(input.key);
   if (target === undefined) return;
-  const next = moved(target, input, deps);
+  const next = transition(target, input, deps);
   if (next === target) return;
   targets.set(input.key, next);
   if (input.type === 'failed') effects.push({ type: 'evict', key: input.key });
 }
 
 /** Returns the target's next state, or the same object if nothing changes. */
-function moved(
+function transition(
   target: Target,
   input: Exclude<PeeringInput, { readonly type: 'tick' | 'want' }>,
   deps: PeeringDeps,
 ): Target {
-  const soon = input.now + shortWait(input.key, deps);
+  const soon = input.now + initialDelay(input.key, deps);
   switch (input.type) {
     case 'connected':
       return { ...target, state: 'connected', attempts: 0, slow: 0 };
@@ -154,29 +154,29 @@ function want(
   for (const key of targets.keys()) if (!wanted.has(key)) targets.delete(key);
   for (const key of wanted) {
     if (targets.has(key)) continue;
-    const dueAt = input.now + shortWait(key, deps);
+    const dueAt = input.now + initialDelay(key, deps);
     targets.set(key, { state: 'waiting', attempts: 0, slow: 0, dueAt, lastDialAt: -HINT_GAP_MS });
   }
 }
 
 /** Fills the free dial slots with the targets that have been due the longest. */
 function dialDue(targets: Map<TargetKey, Target>, now: number, effects: PeeringEffect[]): void {
-  let free = DIALS - [...targets.values()].filter((t) => t.state === 'dialling').length;
+  let free = MAX_DIALS - [...targets.values()].filter((t) => t.state === 'dialling').length;
   const due = [...targets].filter(([, t]) => t.state === 'waiting' && t.dueAt <= now);
   due.sort(([, a], [, b]) => a.dueAt - b.dueAt);
   for (const [key, target] of due) {
     if (free-- <= 0) return;
     targets.set(key, { ...target, state: 'dialling', lastDialAt: now });
-    const patienceMs = Math.min(PATIENCE_MS.longest, PATIENCE_MS.first * 2 ** target.slow);
-    effects.push({ type: 'dial', key, attempt: target.attempts, patienceMs });
+    const timeoutMs = Math.min(DIAL_TIMEOUT_MS.longest, DIAL_TIMEOUT_MS.first * 2 ** target.slow);
+    effects.push({ type: 'dial', key, attempt: target.attempts, timeoutMs });
   }
 }
 
-const shortWait = (key: TargetKey, deps: PeeringDeps): number =>
-  (deps.first(key) ? 0 : YIELD_MS) + deps.chance() * JITTER_MS;
+const initialDelay = (key: TargetKey, deps: PeeringDeps): number =>
+  (deps.first(key) ? 0 : YIELD_MS) + deps.jitter() * JITTER_MS;
 
 /** Back-off with equal jitter, so that hosts that start together do not dial in waves. */
 function backoff(attempts: number, deps: PeeringDeps): number {
   const full = Math.min(BACKOFF_MS.longest, BACKOFF_MS.first * 2 ** Math.min(attempts, 10));
-  return full / 2 + (deps.chance() * full) / 2;
+  return full / 2 + (deps.jitter() * full) / 2;
 }

@@ -14,7 +14,7 @@ import { errorText, toBzzzError } from '../../base/errors.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
 import type { RosterView, Standing } from '../../roster/types.ts';
 import type { Addresses } from './address-book.ts';
-import { addressesToDial, turned } from './dial-order.ts';
+import { addressesToDial, rotate } from './dial-order.ts';
 import {
   emptyPeering,
   type PeeringEffect,
@@ -26,7 +26,7 @@ import {
 
 export interface PeeringOptions {
   readonly self: PeerId;
-  readonly entrances: readonly Entrance[];
+  readonly bootstrapPeers: readonly Entrance[];
   /** Delay before a duplicate connection is closed, in ms. */
   readonly duplicateMs?: number;
 }
@@ -52,17 +52,17 @@ export interface PeeringDeps {
   readonly host: PeeringHost;
   readonly clock: Clock;
   readonly log: Logger;
-  readonly chance: () => number;
+  readonly jitter: () => number;
   readonly roster: () => RosterView;
   /** Whether this node is asking to join. A removed host may do so with a new invitation. */
   readonly isJoining: () => boolean;
   readonly addrs: (peer: PeerId) => Addresses;
   /** Relay multiaddrs for a peer that is online but cannot be dialled directly. */
-  readonly detours: (peer: PeerId) => readonly string[];
+  readonly relayAddresses: (peer: PeerId) => readonly string[];
   /** Whether an address reaches this node itself. */
   readonly isOwn: (addr: string) => boolean;
   /** Called when a peer turns out to be at a bootstrap address. */
-  readonly entered: (peer: PeerId, addr: string) => void;
+  readonly onBootstrapPeer: (peer: PeerId, addr: string) => void;
   /** Removes a peer from the DHT's routing table. */
   readonly evict: (peer: LibPeerId) => Promise<void>;
 }
@@ -75,9 +75,9 @@ type DialEffect = Extract<PeeringEffect, { readonly type: 'dial' }>;
 const ACCEPTED = 'upgrader:encrypt-outbound-connection';
 const DUPLICATE_MS = 500;
 /** Connections opened within this time of each other count as a simultaneous dial. */
-const AT_ONCE_MS = 3_000;
+const SIMULTANEOUS_MS = 3_000;
 /** The most relays tried in one attempt. */
-const DETOURS = 2;
+const MAX_RELAYS = 2;
 /** Report a peer after this many slow handshakes in a row. One can happen on any busy host. */
 const SLOW_DIALS = 3;
 
@@ -125,11 +125,11 @@ export class Peering {
     if (this.#stopped) return;
     const { self } = this.#options;
     const view = this.#deps.roster();
-    const standing = this.#standing(view);
+    const status = this.#ownStatus(view);
     const members = [...view.members.keys()].filter((peer) => peer !== self);
-    const keys = standing === 'removed' ? [] : members.map(peerKey);
+    const keys = status === 'removed' ? [] : members.map(peerKey);
     // While a member is missing, a bootstrap peer may know its address.
-    if (this.isIncomplete()) keys.push(...this.#entrances());
+    if (this.isIncomplete()) keys.push(...this.#bootstrapTargets());
     this.#step({ type: 'want', keys });
     for (const key of keys) {
       const peer = this.#ownerOf(key);
@@ -146,7 +146,7 @@ export class Peering {
   }
 
   /** Replaces the bootstrap peers that were discovered at run time. */
-  useEntrances(found: readonly Entrance[]): void {
+  setDiscoveredBootstrapPeers(found: readonly Entrance[]): void {
     this.#found = found;
     this.refresh();
   }
@@ -155,14 +155,14 @@ export class Peering {
   isIncomplete(): boolean {
     const { self } = this.#options;
     const view = this.#deps.roster();
-    const standing = this.#standing(view);
-    const isAway = (peer: PeerId): boolean => peer !== self && !this.isConnected(peer);
-    return standing === 'member' ? [...view.members.keys()].some(isAway) : standing === 'stranger';
+    const status = this.#ownStatus(view);
+    const isMissing = (peer: PeerId): boolean => peer !== self && !this.isConnected(peer);
+    return status === 'member' ? [...view.members.keys()].some(isMissing) : status === 'stranger';
   }
 
-  #standing(view: RosterView): Standing {
-    const standing = view.standing(this.#options.self);
-    return standing === 'removed' && this.#deps.isJoining() ? 'stranger' : standing;
+  #ownStatus(view: RosterView): Standing {
+    const status = view.standing(this.#options.self);
+    return status === 'removed' && this.#deps.isJoining() ? 'stranger' : status;
   }
 
   isConnected(peer: PeerId): boolean {
@@ -180,9 +180,9 @@ export class Peering {
     return members.filter((peer) => this.isConnected(peer) && !this.#isDirect(peer));
   }
 
-  #entrances(): readonly TargetKey[] {
-    const { self, entrances } = this.#options;
-    const keys = [...entrances, ...this.#found].map(({ addr, peerId }) =>
+  #bootstrapTargets(): readonly TargetKey[] {
+    const { self, bootstrapPeers } = this.#options;
+    const keys = [...bootstrapPeers, ...this.#found].map(({ addr, peerId }) =>
       peerId === undefined ? addrKey(addr) : peerKey(peerId),
     );
     return [...new Set(keys)].filter((key) => this.#ownerOf(key) !== self);
@@ -232,7 +232,7 @@ export class Peering {
     if (open.length < 2 || this.#options.self > peer) return;
     const direct = open.some((c) => c.direct) ? open.filter((c) => c.direct) : open;
     const last = direct.at(-1)?.timeline.open ?? 0;
-    const best = direct.filter((c) => last - c.timeline.open < AT_ONCE_MS);
+    const best = direct.filter((c) => last - c.timeline.open < SIMULTANEOUS_MS);
     const keep = best.find((c) => c.direction === 'outbound') ?? best[0];
     for (const connection of open) {
       if (connection === keep) continue;
@@ -250,7 +250,7 @@ export class Peering {
   }
 
   /** The members that accept connections but repeatedly time out in the handshake. */
-  slowToGreet(): readonly PeerId[] {
+  slowHandshakes(): readonly PeerId[] {
     return [...this.#state.targets].flatMap(([key, { state, slow }]) =>
       key.startsWith('peer:') && state !== 'connected' && slow >= SLOW_DIALS
         ? [key.slice(5) as PeerId]
@@ -262,11 +262,11 @@ export class Peering {
 
   #step(event: Event): void {
     if (this.#stopped) return;
-    const { clock, chance } = this.#deps;
+    const { clock, jitter } = this.#deps;
     const first = (key: TargetKey): boolean =>
       !key.startsWith('peer:') || this.#options.self < key.slice(5);
     const input = { ...event, now: clock.now() } as PeeringInput;
-    const { state, effects } = stepPeering(this.#state, input, { chance, first });
+    const { state, effects } = stepPeering(this.#state, input, { jitter, first });
     this.#state = state;
     for (const effect of effects) this.#run(effect);
   }
@@ -291,14 +291,14 @@ export class Peering {
     }
   }
 
-  async #dial({ key, attempt, patienceMs }: DialEffect): Promise<void> {
+  async #dial({ key, attempt, timeoutMs }: DialEffect): Promise<void> {
     const peer = key.startsWith('peer:') ? (key.slice(5) as PeerId) : undefined;
     try {
       const addrs = peer === undefined ? [multiaddr(key.slice(5))] : this.#addrsOf(peer, attempt);
       if (peer !== undefined) this.#dialling.add(peer);
-      const { connection, slow } = await this.#dialOne(addrs, { key, attempt, patienceMs });
+      const { connection, slow } = await this.#dialOne(addrs, { key, attempt, timeoutMs });
       if (connection === undefined) this.#step({ type: 'failed', key, slow });
-      else this.#answered(key, connection);
+      else this.#onDialled(key, connection);
     } finally {
       if (peer !== undefined) this.#dialling.delete(peer);
     }
@@ -309,12 +309,12 @@ export class Peering {
    */
   async #dialOne(
     addrs: readonly Multiaddr[],
-    { key, attempt, patienceMs }: Omit<DialEffect, 'type'>,
+    { key, attempt, timeoutMs }: Omit<DialEffect, 'type'>,
   ): Promise<{ readonly connection: Connection | undefined; readonly slow: boolean }> {
     const { host, log } = this.#deps;
     let slow = false;
     for (const addr of addrs) {
-      const signal = AbortSignal.timeout(patienceMs);
+      const signal = AbortSignal.timeout(timeoutMs);
       // Treat a relayed dial as accepted: a relay refuses quickly, so a timeout means slowness.
       let isAccepted = addr.toString().includes('/p2p-circuit/');
       const onProgress = ({ type }: { readonly type: string }): void => {
@@ -324,7 +324,10 @@ export class Peering {
         return { connection: await host.dial(addr, { signal, onProgress }), slow };
       } catch (thrown) {
         const error = String(thrown);
-        log.debug({ key, addr: addr.toString(), attempt, patienceMs, error }, 'a dial failed');
+        log.debug(
+          { key, addr: addr.toString(), attempt, patienceMs: timeoutMs, error },
+          'a dial failed',
+        );
         // A dead host never accepts, and the wrong peer fails the handshake at once.
         slow ||= isAccepted && signal.aborted;
       }
@@ -332,14 +335,14 @@ export class Peering {
     return { connection: undefined, slow };
   }
 
-  #answered(key: TargetKey, connection: Connection): void {
+  #onDialled(key: TargetKey, connection: Connection): void {
     const owner = idOf(connection.remotePeer);
     if (key.startsWith('addr:')) this.#owners.set(key, owner);
     if (owner === this.#options.self) {
       connection.abort(toBzzzError(new Error('this node dialled itself')));
       this.refresh();
     } else if (connection.status === 'open' && connection.direct) {
-      if (key.startsWith('addr:')) this.#deps.entered(owner, key.slice(5));
+      if (key.startsWith('addr:')) this.#deps.onBootstrapPeer(owner, key.slice(5));
       this.#step({ type: 'connected', key });
     } else {
       this.#step({ type: 'failed', key, slow: false });
@@ -348,11 +351,11 @@ export class Peering {
 
   #addrsOf(peer: PeerId, attempt: number): readonly Multiaddr[] {
     const { addrs, isOwn } = this.#deps;
-    const listed = this.#options.entrances.filter((e) => e.peerId === peer).map((e) => e.addr);
+    const listed = this.#options.bootstrapPeers.filter((e) => e.peerId === peer).map((e) => e.addr);
     const chosen = addressesToDial({ ...addrs(peer), listed }, attempt, isOwn);
     const isCutOff = attempt > 0 && !this.isConnected(peer);
-    const detours = isCutOff ? turned(this.#deps.detours(peer), attempt, DETOURS) : [];
-    return [...chosen.map((addr) => `${addr}/p2p/${peer}`), ...detours].map((a) => multiaddr(a));
+    const relays = isCutOff ? rotate(this.#deps.relayAddresses(peer), attempt, MAX_RELAYS) : [];
+    return [...chosen.map((addr) => `${addr}/p2p/${peer}`), ...relays].map((a) => multiaddr(a));
   }
 }
 

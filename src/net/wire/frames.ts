@@ -67,7 +67,7 @@ export class FrameDecoder {
       }
       const part = chunk.subarray(at, at + this.#length - this.#bodyFilled);
       at += part.length;
-      this.#makeRoom(this.#bodyFilled + part.length);
+      this.#grow(this.#bodyFilled + part.length);
       this.#body.set(part, this.#bodyFilled);
       this.#bodyFilled += part.length;
       if (this.#bodyFilled === this.#length) frames.push(this.#finish());
@@ -76,7 +76,7 @@ export class FrameDecoder {
   }
 
   /** Grows the buffer. A frame that arrives in one chunk needs only one exact-size allocation. */
-  #makeRoom(bytes: number): void {
+  #grow(bytes: number): void {
     if (bytes <= this.#body.length) return;
     const doubled = Math.max(bytes, FIRST_BYTES, 2 * this.#body.length);
     const body = new Uint8Array(Math.min(this.#length, doubled));

@@ -21,18 +21,18 @@ interface Connection {
   sendData(data: unknown): unknown;
 }
 
-type Make<C> = (components: C) => ConnectionEncrypter;
+type Factory<C> = (components: C) => ConnectionEncrypter;
 type Secured = 'secureInbound' | 'secureOutbound';
 
 /** Wraps an encrypter factory so that its connections coalesce their writes. */
-export function overGatheredWrites<C>(make: Make<C>): Make<C> {
+export function withWriteCoalescing<C>(factory: Factory<C>): Factory<C> {
   return (components) => {
-    const encrypter = make(components);
+    const encrypter = factory(components);
     for (const side of ['secureInbound', 'secureOutbound'] satisfies Secured[]) {
       const secure = encrypter[side].bind(encrypter) as (...args: unknown[]) => Promise<unknown>;
       Reflect.set(encrypter, side, (connection: unknown, ...more: unknown[]) => {
         const inner = connection as Connection;
-        if (inner.protocol === undefined) gatherWrites(inner);
+        if (inner.protocol === undefined) coalesceWrites(inner);
         return secure(connection, ...more);
       });
     }
@@ -44,17 +44,17 @@ export function overGatheredWrites<C>(make: Make<C>): Make<C> {
  * Corks the socket from the first write until the end of the turn.
  * @throws INTERNAL if the connection lacks the expected members.
  */
-export function gatherWrites(connection: Connection): void {
+export function coalesceWrites(connection: Connection): void {
   const { socket, sendData } = connection;
   const isKnown = typeof socket?.cork === 'function' && typeof sendData === 'function';
   assert(isKnown, 'a connection without a socket to gather writes for');
-  let gathering = false;
+  let isCorked = false;
   connection.sendData = (data) => {
-    if (!gathering) {
-      gathering = true;
+    if (!isCorked) {
+      isCorked = true;
       socket.cork();
       process.nextTick(() => {
-        gathering = false;
+        isCorked = false;
         socket.uncork();
       });
     }

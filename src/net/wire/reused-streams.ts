@@ -21,13 +21,13 @@ export interface StreamOpener {
 
 interface Idle {
   readonly stream: Stream;
-  readonly forget: () => void;
+  readonly cancelExpiry: () => void;
 }
 
 type Listening = Parameters<Stream['addEventListener']>;
 
 /** On a borrowed stream, `close` returns it to the pool and `abort` destroys it. */
-export class ReusedStreams {
+export class StreamPool {
   readonly #clock: Clock;
   readonly #idle = new WeakMap<StreamOpener, Idle[]>();
 
@@ -43,7 +43,7 @@ export class ReusedStreams {
     const idle = this.#idle.get(connection) ?? [];
     while (idle.length > 0) {
       const last = idle.pop();
-      last?.forget();
+      last?.cancelExpiry();
       if (last?.stream.protocol === protocol && isUsable(last.stream)) {
         return this.#lend(connection, last.stream);
       }
@@ -64,7 +64,7 @@ export class ReusedStreams {
         for (const [type, listener] of listening.splice(0)) {
           stream.removeEventListener(type, listener);
         }
-        if (isUsable(stream)) this.#keep(connection, stream);
+        if (isUsable(stream)) this.#release(connection, stream);
         else await stream.close(options);
       },
     };
@@ -79,14 +79,14 @@ export class ReusedStreams {
     });
   }
 
-  #keep(connection: StreamOpener, stream: Stream): void {
+  #release(connection: StreamOpener, stream: Stream): void {
     const idle = this.#idle.get(connection) ?? [];
     this.#idle.set(connection, idle);
     const cancel = this.#clock.after(IDLE_MS, () => {
       idle.splice(idle.indexOf(entry), 1);
       stream.close().catch((error: Error) => stream.abort(error));
     });
-    const entry: Idle = { stream, forget: cancel };
+    const entry: Idle = { stream, cancelExpiry: cancel };
     idle.push(entry);
   }
 }

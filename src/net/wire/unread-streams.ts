@@ -21,12 +21,12 @@ export interface UnreadDeps {
 }
 
 /** Timeout for identify to finish, and for the first frame on a gossip stream. */
-const PATIENCE_MS = 10_000;
+const TIMEOUT_MS = 10_000;
 /** A sweep may first see a stream up to this long after its first frame. */
 const SWEEP_MARGIN_MS = 4_000;
 
 /** A private member of gossipsub. */
-interface Insides {
+interface GossipInternals {
   readonly streamsInbound: Map<string, { readonly rawStream: Stream }>;
 }
 
@@ -62,15 +62,15 @@ export class UnreadStreams {
     const since = this.#seen.get(stream) ?? now;
     this.#seen.set(stream, since);
     if (stream.protocol === `/${names.prefix}/id/1.0.0`) {
-      return now - since > PATIENCE_MS ? 'left open' : undefined;
+      return now - since > TIMEOUT_MS ? 'left open' : undefined;
     }
     if (stream.protocol !== names.gossip) return undefined;
-    const { streamsInbound } = pubsub as unknown as Insides;
+    const { streamsInbound } = pubsub as unknown as GossipInternals;
     if (streamsInbound.get(peer)?.rawStream !== stream) {
       return now > since ? 'not in use any more' : undefined;
     }
     const last = this.#deps.lastFrame(peer);
     const silent = last === undefined || last < since - SWEEP_MARGIN_MS;
-    return silent && now - since > PATIENCE_MS ? 'no frame was completed' : undefined;
+    return silent && now - since > TIMEOUT_MS ? 'no frame was completed' : undefined;
   }
 }

@@ -19,15 +19,15 @@ interface Window {
 
 type Prototype = { sendWindowUpdate(this: Window): void };
 
-let isDone = false;
+let isPatched = false;
 
 /**
  * Applies the patch to the whole process. Idempotent.
  * @throws INTERNAL if yamux has changed.
  */
 export function sendFewerWindowUpdates(): void {
-  if (isDone) return;
-  isDone = true;
+  if (isPatched) return;
+  isPatched = true;
   const prototype = YamuxStream.prototype as unknown as Prototype;
   const original = prototype.sendWindowUpdate;
   assert(typeof original === 'function', 'the stream muxer sends no window updates');

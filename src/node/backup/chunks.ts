@@ -37,20 +37,20 @@ function nonceOf(index: number, last: boolean): Uint8Array {
  * @param aad associated data that every chunk authenticates.
  * @param plain the plaintext. Each part is wiped after use.
  */
-export async function* sealChunks(
+export async function* encryptChunks(
   key: KeyObject,
-  bound: Uint8Array,
+  aad: Uint8Array,
   plain: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   let index = 0;
-  for await (const { bytes, last } of piecesOf(wiped(plain), CHUNK_BYTES)) {
+  for await (const { bytes, last } of rechunk(wiped(plain), CHUNK_BYTES)) {
     const cipher = createCipheriv(CIPHER, key, nonceOf(index++, last), {
       authTagLength: TAG_BYTES,
     });
-    cipher.setAAD(bound);
-    const sealed = [cipher.update(bytes), cipher.final(), cipher.getAuthTag()];
+    cipher.setAAD(aad);
+    const ciphertext = [cipher.update(bytes), cipher.final(), cipher.getAuthTag()];
     wipe(bytes);
-    yield new Uint8Array(Buffer.concat(sealed));
+    yield new Uint8Array(Buffer.concat(ciphertext));
   }
 }
 
@@ -69,14 +69,14 @@ async function* wiped(parts: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Arr
  * @throws WRONG_PASSPHRASE if the first chunk fails authentication; BAD_MESSAGE if a later one
  * does.
  */
-export async function* openChunks(
+export async function* decryptChunks(
   key: KeyObject,
-  bound: Uint8Array,
-  sealed: AsyncIterable<Uint8Array>,
+  aad: Uint8Array,
+  ciphertext: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   let index = 0;
-  for await (const { bytes, last } of piecesOf(sealed, CHUNK_BYTES + TAG_BYTES)) {
-    const plain = openChunk(key, bound, bytes, nonceOf(index, last));
+  for await (const { bytes, last } of rechunk(ciphertext, CHUNK_BYTES + TAG_BYTES)) {
+    const plain = decryptChunk(key, aad, bytes, nonceOf(index, last));
     if (plain === undefined) throw index === 0 ? wrongPassphrase() : damaged(index);
     index++;
     try {
@@ -87,18 +87,18 @@ export async function* openChunks(
   }
 }
 
-function openChunk(
+function decryptChunk(
   key: KeyObject,
-  bound: Uint8Array,
-  sealed: Uint8Array,
+  aad: Uint8Array,
+  ciphertext: Uint8Array,
   nonce: Uint8Array,
 ): Uint8Array | undefined {
-  const end = sealed.length - TAG_BYTES;
+  const end = ciphertext.length - TAG_BYTES;
   if (end < 0) return undefined;
   const decipher = createDecipheriv(CIPHER, key, nonce, { authTagLength: TAG_BYTES });
-  decipher.setAAD(bound);
-  decipher.setAuthTag(sealed.subarray(end));
-  const plain = decipher.update(sealed.subarray(0, end));
+  decipher.setAAD(aad);
+  decipher.setAuthTag(ciphertext.subarray(end));
+  const plain = decipher.update(ciphertext.subarray(0, end));
   try {
     decipher.final();
     return plain;
@@ -115,7 +115,7 @@ const damaged = (index: number): BzzzError =>
     hint: 'use another copy of it',
   });
 
-interface Piece {
+interface Chunk {
   readonly bytes: Uint8Array;
   readonly last: boolean;
 }
@@ -124,25 +124,25 @@ interface Piece {
  * Rechunks a stream into chunks of `size` bytes, buffering one at a time. Only the last chunk may
  * be shorter, and it is empty only if the whole stream is.
  */
-export async function* piecesOf(
+export async function* rechunk(
   source: AsyncIterable<Uint8Array>,
   size: number,
-): AsyncGenerator<Piece, void, undefined> {
-  let piece = new Uint8Array(size);
+): AsyncGenerator<Chunk, void, undefined> {
+  let chunk = new Uint8Array(size);
   let filled = 0;
   for await (const part of source) {
     for (let at = 0; at < part.length; ) {
       // Hold back a full chunk until more data arrives, because it may be the last.
       if (filled === size) {
-        yield { bytes: piece, last: false };
-        piece = new Uint8Array(size);
+        yield { bytes: chunk, last: false };
+        chunk = new Uint8Array(size);
         filled = 0;
       }
       const some = part.subarray(at, at + size - filled);
-      piece.set(some, filled);
+      chunk.set(some, filled);
       filled += some.length;
       at += some.length;
     }
   }
-  yield { bytes: piece.subarray(0, filled), last: true };
+  yield { bytes: chunk.subarray(0, filled), last: true };
 }

@@ -17,7 +17,7 @@ const bytes = (max: number): z.ZodType<Uint8Array> => field.bytesUpTo(max);
 /**
  * For contents that decrypt but do not parse. They are authentic, so a newer release wrote them.
  */
-export const otherVersion = (cause?: unknown): BzzzError =>
+export const unsupportedVersion = (cause?: unknown): BzzzError =>
   new BzzzError('BAD_MESSAGE', 'this version cannot read what is in the backup', {
     cause,
     why: 'a later version of bzzz wrote it',
@@ -32,7 +32,7 @@ export function decodePart<T>(schema: z.ZodType<T>, part: Uint8Array, maxBytes: 
   try {
     return decode('backup', schema, part, maxBytes);
   } catch (thrown) {
-    throw otherVersion(thrown);
+    throw unsupportedVersion(thrown);
   }
 }
 
@@ -91,7 +91,7 @@ export interface Backup {
 }
 
 /** A decrypted backup file. */
-export interface OpenedBackup {
+export interface DecryptedBackup {
   readonly head: BackupHead;
   /** The number of shares among the items. */
   readonly shares: number;

@@ -17,7 +17,7 @@ import type { BackupSource } from './form-2.ts';
 
 const READ_BYTES = 262_144;
 
-export interface Writing<T> {
+export interface WriteOptions<T> {
   readonly path: string;
   readonly parts: AsyncIterable<Uint8Array>;
   /** Verifies the written file before it is renamed. Must throw if the file does not decrypt. */
@@ -31,7 +31,7 @@ export interface Writing<T> {
  * `parts` or `check`.
  */
 export async function writeBackup<T>(
-  { path, parts, check }: Writing<T>,
+  { path, parts, check }: WriteOptions<T>,
   calls: FileCalls = fileCalls,
 ): Promise<T> {
   const temporary = `${path}.${process.pid}.part`;
@@ -43,11 +43,11 @@ export async function writeBackup<T>(
     for await (const part of parts) await calls.write(file, part);
     await file.sync();
     await file.close();
-    const checked = await check(fileSource(temporary));
+    const verified = await check(fileSource(temporary));
     await renameWithoutReplacing(temporary, path, calls);
     // Some file systems cannot fsync a directory. The file itself is already synced.
     await syncDir(dirname(path)).catch(() => {});
-    return checked;
+    return verified;
   } catch (thrown) {
     await file?.close();
     if (file !== undefined) await unlink(temporary).catch(() => {});
@@ -93,7 +93,7 @@ export function fileSource(path: string): BackupSource {
   };
 }
 
-const NO_ROOM: readonly string[] = ['ENOSPC', 'EDQUOT', 'EFBIG'];
+const DISK_FULL_CODES: readonly string[] = ['ENOSPC', 'EDQUOT', 'EFBIG'];
 
 /** Converts file system errors to `BzzzError`, and returns other errors unchanged. */
 function diskError(thrown: unknown, path: string): unknown {
@@ -105,7 +105,7 @@ function diskError(thrown: unknown, path: string): unknown {
       hint: 'name a file that does not exist',
     });
   }
-  const full = NO_ROOM.includes(code);
+  const full = DISK_FULL_CODES.includes(code);
   return new BzzzError('DISK_FAILED', `${full ? 'no room for' : 'cannot write'} ${path}`, {
     cause: thrown,
   });

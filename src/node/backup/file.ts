@@ -7,16 +7,16 @@
 import { LIMITS } from '../../base/limits.ts';
 import type { Random } from '../../base/ports.ts';
 import { wipe } from '../../mpc/keys/sharefile.ts';
-import { type Backup, type BackupItem, type OpenedBackup, wipeItem } from './contents.ts';
-import { FORM_1_FILE_BYTES, openForm1, sealForm1 } from './form-1.ts';
-import { type BackupSource, openForm2, sealForm2 } from './form-2.ts';
-import { newLock, noBackup } from './lock.ts';
+import { type Backup, type BackupItem, type DecryptedBackup, wipeItem } from './contents.ts';
+import { decryptV1, encryptV1, MAX_V1_FILE_BYTES } from './form-1.ts';
+import { type BackupSource, decryptV2, encryptV2 } from './form-2.ts';
+import { newBackupKey, notABackup } from './lock.ts';
 
-/** An encrypted backup: a complete file, or a lazy stream. `form` is the format version. */
-export type SealedBackup =
-  | { readonly form: 1; readonly file: Uint8Array }
+/** An encrypted backup: a complete file, or a lazy stream. `version` is the format version. */
+export type EncryptedBackup =
+  | { readonly version: 1; readonly file: Uint8Array }
   | {
-      readonly form: 2;
+      readonly version: 2;
       readonly parts: AsyncIterable<Uint8Array>;
       /** Wipes the secrets. Call it if `parts` will not be read. */
       readonly discard: () => void;
@@ -28,54 +28,54 @@ export type SealedBackup =
  * @param options.maxV1Bytes the largest content to write in format version 1; 64 MiB by default.
  * @throws BAD_REQUEST if the passphrase is shorter than 8 bytes.
  */
-export async function sealBackup(
+export async function encryptBackup(
   { head, items }: Backup,
   passphrase: Uint8Array,
   random: Random,
-  { form1Bytes = LIMITS.backupBytes }: { readonly form1Bytes?: number } = {},
-): Promise<SealedBackup> {
-  const lock = await newLock(passphrase, random);
+  { maxV1Bytes = LIMITS.backupBytes }: { readonly maxV1Bytes?: number } = {},
+): Promise<EncryptedBackup> {
+  const backupKey = await newBackupKey(passphrase, random);
   const rest = items[Symbol.asyncIterator]();
-  const held: BackupItem[] = [];
+  const buffered: BackupItem[] = [];
   const wipeAll = (): void => {
     wipe(head.identity);
-    for (const item of held) wipeItem(item);
+    for (const item of buffered) wipeItem(item);
   };
   try {
     let bytes = 0;
-    while (bytes <= form1Bytes) {
+    while (bytes <= maxV1Bytes) {
       const next = await rest.next();
       if (next.done === true) {
-        const file = sealForm1(head, held, lock, random);
+        const file = encryptV1(head, buffered, backupKey, random);
         if (file === undefined) break;
         wipeAll();
-        return { form: 1, file };
+        return { version: 1, file };
       }
-      held.push(next.value);
+      buffered.push(next.value);
       bytes += sizeOf(next.value);
     }
   } catch (thrown) {
     wipeAll();
     throw thrown;
   }
-  const parts = sealForm2({ head, items: joined(held, rest) }, lock);
-  return { form: 2, parts, discard: wipeAll };
+  const parts = encryptV2({ head, items: concatenated(buffered, rest) }, backupKey);
+  return { version: 2, parts, discard: wipeAll };
 }
 
 const sizeOf = (item: BackupItem): number =>
   'share' in item ? item.share.attached.length + 200 : item.row[0].length + item.row[1].length + 8;
 
-async function* joined(
-  held: readonly BackupItem[],
+async function* concatenated(
+  buffered: readonly BackupItem[],
   rest: AsyncIterator<BackupItem>,
 ): AsyncGenerator<BackupItem> {
   try {
-    yield* held;
+    yield* buffered;
     for (let next = await rest.next(); next.done !== true; next = await rest.next()) {
       yield next.value;
     }
   } finally {
-    for (const item of held) wipeItem(item);
+    for (const item of buffered) wipeItem(item);
     await rest.return?.();
   }
 }
@@ -87,22 +87,22 @@ async function* joined(
  * @throws BAD_MESSAGE if the file is not a backup, is from a newer release or is corrupt;
  * WRONG_PASSPHRASE, which cannot be told apart from tampering with the start of the file.
  */
-export async function openBackup(
+export async function decryptBackup(
   source: BackupSource,
   passphrases: readonly Uint8Array[],
-): Promise<OpenedBackup> {
+): Promise<DecryptedBackup> {
   // Version 1 is a DAG-CBOR map, which never starts with a zero byte. Version 2 always does,
   // because it starts with the 16-bit length of a short header.
-  const begin = await firstByte(source);
-  if (begin === 0) return openForm2(source, passphrases);
+  const prefix = await firstByte(source);
+  if (prefix === 0) return decryptV2(source, passphrases);
   const parts: Uint8Array[] = [];
   let length = 0;
   for await (const part of source()) {
     parts.push(part);
     length += part.length;
-    if (length > FORM_1_FILE_BYTES) throw noBackup();
+    if (length > MAX_V1_FILE_BYTES) throw notABackup();
   }
-  return openForm1(new Uint8Array(Buffer.concat(parts)), passphrases);
+  return decryptV1(new Uint8Array(Buffer.concat(parts)), passphrases);
 }
 
 async function firstByte(source: BackupSource): Promise<number | undefined> {

@@ -19,19 +19,26 @@ import {
   type BackupHead,
   type BackupItem,
   type BackupShare,
+  type DecryptedBackup,
   decodePart,
   headFields,
-  type OpenedBackup,
   rowSchema,
   STOPPED,
   shareSchema,
   tableName,
 } from './contents.ts';
-import { kdfSchema, keyOf, type Lock, MAGIC, noBackup, wrongPassphrase } from './lock.ts';
+import {
+  type BackupKey,
+  deriveBackupKey,
+  kdfSchema,
+  MAGIC,
+  notABackup,
+  wrongPassphrase,
+} from './lock.ts';
 
 const VERSION = 1;
 /** The maximum file size: the body plus some overhead. */
-export const FORM_1_FILE_BYTES = LIMITS.backupBytes + 1_024;
+export const MAX_V1_FILE_BYTES = LIMITS.backupBytes + 1_024;
 
 const MAX_TABLES = 16;
 const MAX_SHARES = 2 * LIMITS.keys;
@@ -52,17 +59,17 @@ const fileSchema = z.strictObject({
   body: field.bytesUpTo(LIMITS.backupBytes),
 });
 
-const bound = ({ name, salt, memoryKiB, passes }: KdfParameters): Uint8Array =>
+const associatedData = ({ name, salt, memoryKiB, passes }: KdfParameters): Uint8Array =>
   encode([MAGIC, VERSION, name, salt, memoryKiB, passes]);
 
 /**
  * Encrypts a backup.
  * @returns the file, or undefined if this version cannot hold the contents.
  */
-export function sealForm1(
+export function encryptV1(
   head: BackupHead,
   items: readonly BackupItem[],
-  { kdf, key }: Lock,
+  { kdf, key }: BackupKey,
   random: Random,
 ): Uint8Array | undefined {
   const tables = new Map<string, Row[]>();
@@ -82,7 +89,12 @@ export function sealForm1(
   const plain = encode({ ...head, tables: named, shares });
   try {
     if (plain.length > LIMITS.backupBytes - 64) return undefined;
-    return encode({ v: VERSION, magic: MAGIC, kdf, body: seal(key, plain, bound(kdf), random) });
+    return encode({
+      v: VERSION,
+      magic: MAGIC,
+      kdf,
+      body: seal(key, plain, associatedData(kdf), random),
+    });
   } finally {
     wipe(plain);
   }
@@ -92,16 +104,16 @@ export function sealForm1(
  * Decrypts a file, trying each passphrase in turn.
  * @throws BAD_MESSAGE, WRONG_PASSPHRASE.
  */
-export async function openForm1(
+export async function decryptV1(
   file: Uint8Array,
   passphrases: readonly Uint8Array[],
-): Promise<OpenedBackup> {
+): Promise<DecryptedBackup> {
   const { kdf, body } = readFile(file);
   for (const passphrase of passphrases) {
-    const plain = open(await keyOf(passphrase, kdf), body, bound(kdf));
+    const plain = open(await deriveBackupKey(passphrase, kdf), body, associatedData(kdf));
     if (plain === undefined) continue;
     try {
-      return opened(decodePart(contentsSchema, plain, LIMITS.backupBytes));
+      return toDecryptedBackup(decodePart(contentsSchema, plain, LIMITS.backupBytes));
     } finally {
       wipe(plain);
     }
@@ -111,13 +123,17 @@ export async function openForm1(
 
 function readFile(file: Uint8Array): z.infer<typeof fileSchema> {
   try {
-    return decode('backup', fileSchema, file, FORM_1_FILE_BYTES);
+    return decode('backup', fileSchema, file, MAX_V1_FILE_BYTES);
   } catch (cause) {
-    throw noBackup(cause);
+    throw notABackup(cause);
   }
 }
 
-function opened({ tables, shares, ...head }: z.infer<typeof contentsSchema>): OpenedBackup {
+function toDecryptedBackup({
+  tables,
+  shares,
+  ...head
+}: z.infer<typeof contentsSchema>): DecryptedBackup {
   return {
     head,
     shares: shares.length,

@@ -16,27 +16,34 @@ import { decode, encode } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { wipe } from '../../mpc/keys/sharefile.ts';
-import { openChunks, sealChunks } from './chunks.ts';
+import { decryptChunks, encryptChunks } from './chunks.ts';
 import {
   type Backup,
   type BackupHead,
   type BackupItem,
+  type DecryptedBackup,
   decodePart,
   headSchema,
-  type OpenedBackup,
-  otherVersion,
   rowSchema,
   shareSchema,
   tableName,
+  unsupportedVersion,
   wipeItem,
 } from './contents.ts';
-import { kdfSchema, keyOf, type Lock, MAGIC, noBackup, wrongPassphrase } from './lock.ts';
+import {
+  type BackupKey,
+  deriveBackupKey,
+  kdfSchema,
+  MAGIC,
+  notABackup,
+  wrongPassphrase,
+} from './lock.ts';
 
 const VERSION = 2;
 /** The largest entry: a row or share, plus overhead for its names. */
 const ENTRY_BYTES = 2 * LIMITS.recordBytes + 2_048;
 
-const lockSchema = z.strictObject({
+const headerSchema = z.strictObject({
   v: z.literal(VERSION),
   magic: z.literal(MAGIC),
   kdf: kdfSchema,
@@ -51,13 +58,13 @@ const itemSchema = z.union([
 export type BackupSource = () => AsyncIterable<Uint8Array>;
 
 /** Encrypts a backup lazily, as the caller consumes the output. */
-export async function* sealForm2(
+export async function* encryptV2(
   backup: Backup,
-  { kdf, key }: Lock,
+  { kdf, key }: BackupKey,
 ): AsyncGenerator<Uint8Array, void, undefined> {
-  const lock = encode({ v: VERSION, magic: MAGIC, kdf });
-  yield new Uint8Array(Buffer.concat([numberOf(lock.length, 2), lock]));
-  yield* sealChunks(key, lock, entriesOf(backup));
+  const header = encode({ v: VERSION, magic: MAGIC, kdf });
+  yield new Uint8Array(Buffer.concat([bigEndian(header.length, 2), header]));
+  yield* encryptChunks(key, header, entriesOf(backup));
 }
 
 async function* entriesOf({ head, items }: Backup): AsyncGenerator<Uint8Array> {
@@ -71,11 +78,11 @@ async function* entriesOf({ head, items }: Backup): AsyncGenerator<Uint8Array> {
 
 function* entry(value: unknown): Generator<Uint8Array> {
   const bytes = encode(value);
-  yield numberOf(bytes.length, 4);
+  yield bigEndian(bytes.length, 4);
   yield bytes;
 }
 
-function numberOf(n: number, bytes: 2 | 4): Uint8Array {
+function bigEndian(n: number, bytes: 2 | 4): Uint8Array {
   const out = new Uint8Array(4);
   new DataView(out.buffer).setUint32(0, n);
   return out.subarray(4 - bytes);
@@ -86,17 +93,17 @@ function numberOf(n: number, bytes: 2 | 4): Uint8Array {
  * Tries each passphrase in turn.
  * @throws BAD_MESSAGE, WRONG_PASSPHRASE.
  */
-export async function openForm2(
+export async function decryptV2(
   source: BackupSource,
   passphrases: readonly Uint8Array[],
-): Promise<OpenedBackup> {
-  const { lock, length } = await lockOf(source);
-  const { kdf } = readLock(lock);
+): Promise<DecryptedBackup> {
+  const { header, length } = await readHeader(source);
+  const { kdf } = parseHeader(header);
   for (const passphrase of passphrases) {
-    const key = await keyOf(passphrase, kdf);
-    const entries = () => entriesIn(openChunks(key, lock, after(source(), length)));
+    const key = await deriveBackupKey(passphrase, kdf);
+    const entries = () => entriesIn(decryptChunks(key, header, skipBytes(source(), length)));
     try {
-      const { head, shares } = await checked(entries());
+      const { head, shares } = await verified(entries());
       const items = () => itemsIn(entries());
       return { head, shares, items, close: () => wipe(head.identity) };
     } catch (thrown) {
@@ -106,27 +113,27 @@ export async function openForm2(
   throw wrongPassphrase();
 }
 
-async function lockOf(source: BackupSource): Promise<{ lock: Uint8Array; length: number }> {
-  let begin = new Uint8Array(0);
+async function readHeader(source: BackupSource): Promise<{ header: Uint8Array; length: number }> {
+  let prefix = new Uint8Array(0);
   for await (const part of source()) {
-    begin = new Uint8Array(Buffer.concat([begin, part]));
-    if (begin.length < 2) continue;
-    const length = 2 + new DataView(begin.buffer).getUint16(0);
-    if (begin.length >= length) return { lock: begin.slice(2, length), length };
+    prefix = new Uint8Array(Buffer.concat([prefix, part]));
+    if (prefix.length < 2) continue;
+    const length = 2 + new DataView(prefix.buffer).getUint16(0);
+    if (prefix.length >= length) return { header: prefix.slice(2, length), length };
   }
-  throw noBackup();
+  throw notABackup();
 }
 
-function readLock(lock: Uint8Array): z.infer<typeof lockSchema> {
+function parseHeader(header: Uint8Array): z.infer<typeof headerSchema> {
   try {
-    return decode('backup', lockSchema, lock, lock.length);
+    return decode('backup', headerSchema, header, header.length);
   } catch (cause) {
-    throw noBackup(cause);
+    throw notABackup(cause);
   }
 }
 
 /** Skips the first `count` bytes of a stream. */
-async function* after(source: AsyncIterable<Uint8Array>, count: number) {
+async function* skipBytes(source: AsyncIterable<Uint8Array>, count: number) {
   let left = count;
   for await (const part of source) {
     const some = part.subarray(left);
@@ -148,7 +155,7 @@ async function* entriesIn(plain: AsyncIterable<Uint8Array>): AsyncGenerator<Uint
     let at = 0;
     while (bytes.length - at >= 4) {
       const end = at + 4 + view.getUint32(at);
-      if (end - at - 4 > ENTRY_BYTES) throw otherVersion();
+      if (end - at - 4 > ENTRY_BYTES) throw unsupportedVersion();
       if (end > bytes.length) break;
       yield bytes.subarray(at + 4, end);
       at = end;
@@ -156,14 +163,14 @@ async function* entriesIn(plain: AsyncIterable<Uint8Array>): AsyncGenerator<Uint
     rest = bytes.slice(at);
     wipe(bytes);
   }
-  if (rest.length > 0) throw otherVersion();
+  if (rest.length > 0) throw unsupportedVersion();
 }
 
-async function checked(
+async function verified(
   entries: AsyncGenerator<Uint8Array>,
 ): Promise<{ head: BackupHead; shares: number }> {
   const first = await entries.next();
-  if (first.done === true) throw otherVersion();
+  if (first.done === true) throw unsupportedVersion();
   const head = decodePart(headSchema, first.value, ENTRY_BYTES);
   let shares = 0;
   for await (const bytes of entries) {

@@ -75,32 +75,32 @@ export interface WatchDeps {
   readonly keys: () => readonly KeyAge[];
   readonly backups: {
     readonly last: BackupRecord | undefined;
-    onKept(listener: () => void): Cancel;
+    onConfirmed(listener: () => void): Cancel;
   };
   /** The value of `node.ignore_warnings`. An ignored gap is not announced. */
   readonly ignored: () => readonly string[];
   /** Called when the gap changes. Its initial value is undefined. */
-  readonly tell: (gap: BackupGap | undefined) => void;
+  readonly onChange: (gap: BackupGap | undefined) => void;
 }
 
-const LOOK_MS = 60_000;
+const CHECK_MS = 60_000;
 
 /** Checks for a backup gap now, after each backup and every minute, until cancelled. */
-export function watchBackup({ clock, keys, backups, ignored, tell }: WatchDeps): Cancel {
-  let told: BackupGap | undefined;
+export function watchBackup({ clock, keys, backups, ignored, onChange }: WatchDeps): Cancel {
+  let reported: BackupGap | undefined;
   let next: Cancel = () => {};
-  const look = (): void => {
+  const check = (): void => {
     const found = overdueBackup(keys(), backups.last);
     const gap = ignored().includes(found === 'missing' ? 'no-backup' : 'backup')
       ? undefined
       : found;
-    if (gap !== told) tell(gap);
-    told = gap;
+    if (gap !== reported) onChange(gap);
+    reported = gap;
     next();
-    next = clock.after(LOOK_MS, look);
+    next = clock.after(CHECK_MS, check);
   };
-  const unsubscribe = backups.onKept(look);
-  look();
+  const unsubscribe = backups.onConfirmed(check);
+  check();
   return () => {
     unsubscribe();
     next();

@@ -24,7 +24,7 @@ export const kdfSchema = z.strictObject({
 
 const MIN_PASSPHRASE_BYTES = 8;
 
-export interface Lock {
+export interface BackupKey {
   readonly kdf: KdfParameters;
   readonly key: KeyObject;
 }
@@ -34,7 +34,7 @@ export interface Lock {
  * @param passphrase the caller must wipe it.
  * @throws BAD_REQUEST if the passphrase is shorter than 8 bytes.
  */
-export async function newLock(passphrase: Uint8Array, random: Random): Promise<Lock> {
+export async function newBackupKey(passphrase: Uint8Array, random: Random): Promise<BackupKey> {
   if (passphrase.length < MIN_PASSPHRASE_BYTES) {
     throw new BzzzError('BAD_REQUEST', `a passphrase of ${passphrase.length} bytes`, {
       why: 'whoever has the file may try as many as they like',
@@ -42,17 +42,19 @@ export async function newLock(passphrase: Uint8Array, random: Random): Promise<L
     });
   }
   const kdf: KdfParameters = { ...KDF, salt: new Uint8Array(random.bytes(16)) };
-  return { kdf, key: await keyOf(passphrase, kdf) };
+  return { kdf, key: await deriveBackupKey(passphrase, kdf) };
 }
 
 /**
  * Derives the key of an existing backup.
  * @throws KEYSTORE_LOCKED if the parameters are too weak.
  */
-export const keyOf = async (passphrase: Uint8Array, kdf: KdfParameters): Promise<KeyObject> =>
-  takeKey(await deriveKek(passphrase, kdf));
+export const deriveBackupKey = async (
+  passphrase: Uint8Array,
+  kdf: KdfParameters,
+): Promise<KeyObject> => takeKey(await deriveKek(passphrase, kdf));
 
-export const noBackup = (cause?: unknown): BzzzError =>
+export const notABackup = (cause?: unknown): BzzzError =>
   new BzzzError('BAD_MESSAGE', 'this is not a bzzz backup', {
     cause,
     why: 'the file begins otherwise, is cut short, or is of a newer version',

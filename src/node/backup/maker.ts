@@ -7,20 +7,20 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Cancel, KeyValue, Logger, Random } from '../../base/ports.ts';
 import { type CollectDeps, collect } from './collect.ts';
 import { type BackupItem, type BackupSummary, summaryOf } from './contents.ts';
-import { type SealedBackup, sealBackup } from './file.ts';
+import { type EncryptedBackup, encryptBackup } from './file.ts';
 import { type BackupRecord, lastBackup, rememberBackup } from './last-backup.ts';
 
 export interface MakerDeps extends CollectDeps {
   readonly random: Random;
-  readonly logger: Logger;
+  readonly log: Logger;
   /** Called when all items of a backup have been read. */
-  readonly made: (summary: BackupSummary) => void;
+  readonly onCreated: (summary: BackupSummary) => void;
 }
 
 /** How many recent backups a client can still confirm. */
-const REMEMBERED = 8;
+const MAX_UNCONFIRMED = 8;
 
-interface Noted {
+interface ShareTally {
   readonly epochs: Map<string, number>;
   shares: number;
 }
@@ -45,7 +45,7 @@ export class BackupMaker {
       const { code, message } = toBzzzError(thrown);
       if (code !== 'BAD_MESSAGE') throw thrown;
       // A newer release may have written the record. It is only a reminder, so start without it.
-      deps.logger.warn(
+      deps.log.warn(
         { code, hint: 'make a new one: `bzzz backup FILE --passphrase-file F`' },
         `the time of the last backup cannot be read: ${message}`,
       );
@@ -67,23 +67,23 @@ export class BackupMaker {
    */
   async make(
     passphrase: Uint8Array,
-  ): Promise<SealedBackup & { readonly summary: () => BackupSummary }> {
+  ): Promise<EncryptedBackup & { readonly summary: () => BackupSummary }> {
     const { head, items } = collect(this.#deps);
-    const noted: Noted = { epochs: new Map(), shares: 0 };
-    const summary = (): BackupSummary => summaryOf(head, noted.shares);
+    const tally: ShareTally = { epochs: new Map(), shares: 0 };
+    const summary = (): BackupSummary => summaryOf(head, tally.shares);
     const ended = (): void => {
-      this.#remember({ createdAtMs: head.createdAtMs, epochs: noted.epochs });
-      this.#deps.made(summary());
+      this.#remember({ createdAtMs: head.createdAtMs, epochs: tally.epochs });
+      this.#deps.onCreated(summary());
     };
-    const backup = { head, items: noting(items, noted, ended) };
-    return { ...(await sealBackup(backup, passphrase, this.#deps.random)), summary };
+    const backup = { head, items: tallied(items, tally, ended) };
+    return { ...(await encryptBackup(backup, passphrase, this.#deps.random)), summary };
   }
 
   /**
    * Records that the client has stored the backup created at `createdAtMs`.
    * @throws NOT_FOUND if this process did not create it, or has created too many since.
    */
-  async keep(createdAtMs: number): Promise<void> {
+  async confirm(createdAtMs: number): Promise<void> {
     const record = this.#made.get(createdAtMs);
     if (record === undefined) {
       const time = new Date(createdAtMs).toISOString();
@@ -100,7 +100,7 @@ export class BackupMaker {
    * Calls `listener` after each confirmed backup.
    * @returns a function that unsubscribes.
    */
-  onKept(listener: () => void): Cancel {
+  onConfirmed(listener: () => void): Cancel {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }
@@ -108,19 +108,19 @@ export class BackupMaker {
   #remember(record: BackupRecord): void {
     this.#made.set(record.createdAtMs, record);
     const [oldest] = this.#made.keys();
-    if (this.#made.size > REMEMBERED && oldest !== undefined) this.#made.delete(oldest);
+    if (this.#made.size > MAX_UNCONFIRMED && oldest !== undefined) this.#made.delete(oldest);
   }
 }
 
-async function* noting(
+async function* tallied(
   items: AsyncIterable<BackupItem>,
-  noted: Noted,
+  tally: ShareTally,
   ended: () => void,
 ): AsyncGenerator<BackupItem> {
   for await (const item of items) {
     if ('share' in item) {
-      noted.shares++;
-      if (item.share.state === 'active') noted.epochs.set(item.share.id, item.share.epoch);
+      tally.shares++;
+      if (item.share.state === 'active') tally.epochs.set(item.share.id, item.share.epoch);
     }
     yield item;
   }

@@ -18,7 +18,7 @@ import type { KeyShare } from '../../mpc/types.ts';
 import { type DataDirPaths, exists, writePrivateFile } from '../../storage/datadir.ts';
 import { formatFile } from '../../storage/format.ts';
 import { openStore, type Store } from '../../storage/store.ts';
-import type { BackupShare, OpenedBackup } from './contents.ts';
+import type { BackupShare, DecryptedBackup } from './contents.ts';
 import { rememberBackup } from './last-backup.ts';
 import { BOOT_JUMP, markRestored } from './silence-after-restore.ts';
 
@@ -38,10 +38,10 @@ export interface RestoreDeps {
  */
 export async function restoreBackup(
   paths: DataDirPaths,
-  backup: OpenedBackup,
+  backup: DecryptedBackup,
   deps: RestoreDeps,
 ): Promise<string | undefined> {
-  const aside = await makeRoom(paths, deps.force);
+  const aside = await moveExistingAside(paths, deps.force);
   const store = await openStore(paths.db, 'create');
   try {
     await fill(store, backup, deps);
@@ -53,26 +53,26 @@ export async function restoreBackup(
   return aside;
 }
 
-async function makeRoom(paths: DataDirPaths, force: boolean): Promise<string | undefined> {
+async function moveExistingAside(paths: DataDirPaths, force: boolean): Promise<string | undefined> {
   const { identityKey, genesis, invitation, shareKey, db } = paths;
   const owned = [identityKey, genesis, invitation, shareKey, db, formatFile(db)];
-  const there: string[] = [];
-  for (const path of owned) if (await exists(path)) there.push(path);
-  if (there.length === 0) return undefined;
+  const existing: string[] = [];
+  for (const path of owned) if (await exists(path)) existing.push(path);
+  if (existing.length === 0) return undefined;
   if (!force) {
     throw new BzzzError('ALREADY_INITIALISED', `${paths.dir} holds a node already`, {
-      why: there.map((path) => basename(path)).join(', '),
+      why: existing.map((path) => basename(path)).join(', '),
       hint: 'restore into an empty directory; --force moves what is there aside',
     });
   }
-  if (there.includes(paths.db)) await refuseRunning(paths.db);
+  if (existing.includes(paths.db)) await refuseRunning(paths.db);
   let n = 1;
   while (await exists(join(paths.dir, `replaced-${n}`))) n++;
   const aside = join(paths.dir, `replaced-${n}`);
   try {
     await mkdir(aside, { mode: 0o700 });
     // The identity key is moved first and written last, so no daemon can start in between.
-    for (const path of there) await rename(path, join(aside, basename(path)));
+    for (const path of existing) await rename(path, join(aside, basename(path)));
   } catch (thrown) {
     throw toBzzzError(thrown, 'DISK_FAILED');
   }
@@ -91,7 +91,7 @@ async function refuseRunning(db: string): Promise<void> {
 
 async function fill(
   { root }: Store,
-  { head, items }: OpenedBackup,
+  { head, items }: DecryptedBackup,
   { random, source }: RestoreDeps,
 ): Promise<void> {
   const { clusterId, self, createdAtMs, boot } = head;

@@ -21,7 +21,7 @@ import type { KeyValue, Logger } from '../../base/ports.ts';
 import type { RestoreStage } from '../../net/announcement.ts';
 import type { RosterService } from '../../roster/service.ts';
 
-const MARK = 'restored';
+const MARKER = 'restored';
 /** Larger than any plausible number of restarts since the last backup. */
 export const BOOT_JUMP = 1_000_000;
 
@@ -32,7 +32,7 @@ const schema = z.strictObject({ v: z.literal(1), createdAtMs: field.uint });
  * @param node the store's `node` namespace.
  */
 export const markRestored = (node: KeyValue, createdAtMs: number): Promise<void> =>
-  node.put(MARK, encode({ v: 1, createdAtMs }), { sync: true });
+  node.put(MARKER, encode({ v: 1, createdAtMs }), { sync: true });
 
 /**
  * Whether a restored node must abstain. A sole voter need not, because no other voter has seen its
@@ -42,7 +42,7 @@ const mustAbstain = (voters: readonly string[], self: string): boolean =>
   voters.length > 1 && voters.includes(self);
 
 /** The abstention of a restored voter. It lasts until the first restart after its demotion. */
-export class Silence {
+export class Abstention {
   readonly #self: string;
   #stage: RestoreStage = 'voter';
   #listener: () => void = () => {};
@@ -88,29 +88,29 @@ interface RestoredDeps {
   /** The store's `node` namespace. */
   readonly store: KeyValue;
   readonly roster: RosterService;
-  readonly logger: Logger;
+  readonly log: Logger;
 }
 
 /**
  * Reads the restore marker, and deletes it as soon as the node is not a voter.
  * @returns the abstention for this run, or undefined if the node may vote.
  */
-export async function silenceOf({
+export async function loadAbstention({
   store,
   roster,
-  logger,
-}: RestoredDeps): Promise<Silence | undefined> {
-  const bytes = await store.get(MARK);
+  log,
+}: RestoredDeps): Promise<Abstention | undefined> {
+  const bytes = await store.get(MARKER);
   if (bytes === undefined) return undefined;
   const { createdAtMs } = decode('restore mark', schema, bytes, 64);
-  const forget = (): Promise<void> => store.del(MARK, { sync: true });
+  const forget = (): Promise<void> => store.del(MARKER, { sync: true });
   if (!mustAbstain(roster.view.voters, roster.self)) {
     await forget();
     return undefined;
   }
-  const silence = new Silence(roster.self);
+  const abstention = new Abstention(roster.self);
   const from = new Date(createdAtMs).toISOString();
-  logger.warn(
+  log.warn(
     {
       from,
       hint: '`bzzz roster demote PEER` for this host on another voter, then a new start',
@@ -122,15 +122,15 @@ export async function silenceOf({
     stop();
     forget().then(
       () => {
-        silence.demoted();
-        logger.info({}, 'no voter any more: from the next start on this node may vote again');
+        abstention.demoted();
+        log.info({}, 'no voter any more: from the next start on this node may vote again');
       },
       (error: unknown) =>
-        logger.error(
+        log.error(
           { error: errorText(error), hint: CHECK_DISK },
           'the note that this host was restored could not be deleted',
         ),
     );
   });
-  return silence;
+  return abstention;
 }

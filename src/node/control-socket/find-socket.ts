@@ -7,7 +7,7 @@ import { constants, readFileSync, statSync } from 'node:fs';
 import { access } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { BzzzError, systemCode } from '../../base/errors.ts';
-import { type Effective, isGiven } from '../../config/config.ts';
+import { type EffectiveConfig, isGiven } from '../../config/config.ts';
 import { dataDirPaths, exists } from '../../storage/datadir.ts';
 import type { SocketPlace } from './socket.ts';
 
@@ -26,7 +26,7 @@ export const SYSTEM = {
  * @param isOwnNode whether the data directory has a node.
  */
 export function socketPlaces(
-  effective: Effective,
+  effective: EffectiveConfig,
   isOwnNode: boolean,
 ): readonly [SocketPlace, ...SocketPlace[]] {
   const { config, origins } = effective;
@@ -44,7 +44,7 @@ export function socketPlaces(
  * @returns the first socket that this user may open; else one that is there and closed to the user;
  * else the place where an installed node would have one, or the first place.
  */
-export async function findSocket(effective: Effective): Promise<SocketPlace> {
+export async function findSocket(effective: EffectiveConfig): Promise<SocketPlace> {
   const places = socketPlaces(effective, await hasIdentity(effective.config.dataDir));
   let closed: SocketPlace | undefined;
   for (const place of places) {
@@ -58,13 +58,13 @@ export async function findSocket(effective: Effective): Promise<SocketPlace> {
 }
 
 /** The data directory of the daemon to be reached; unknown if `--socket` alone names it. */
-export const dataDirOfSocket = (effective: Effective): string | undefined =>
+export const dataDirOfSocket = (effective: EffectiveConfig): string | undefined =>
   effective.origins.get('controlSocket')?.layer === 'flag' && !isGiven(effective, 'dataDir')
     ? undefined
     : effective.config.dataDir;
 
 /** Whether the settings say which node they are about. */
-export const isNodeNamed = (effective: Effective): boolean =>
+export const isNodeNamed = (effective: EffectiveConfig): boolean =>
   isGiven(effective, 'dataDir') || isGiven(effective, 'controlSocket');
 
 /** Whether the package with its service is installed on this host. */

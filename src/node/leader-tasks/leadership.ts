@@ -20,7 +20,7 @@ import type { Network } from '../../net/network.ts';
 import { RecoveryService } from '../../roster/recovery.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { nextTurn } from '../../system/system.ts';
-import type { Silence } from '../backup/silence-after-restore.ts';
+import type { Abstention } from '../backup/silence-after-restore.ts';
 import type { Records } from '../records/records.ts';
 import { executorsOf } from './executors.ts';
 import { checkSubmission, refreshDuty } from './refreshes.ts';
@@ -45,7 +45,7 @@ export interface LeadershipDeps {
   readonly logOf: (component: string) => Logger;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
   /** Present on a restored voter, which takes no part in elections. */
-  readonly silence: Silence | undefined;
+  readonly silence: Abstention | undefined;
 }
 
 interface Elected {
@@ -275,7 +275,7 @@ export class Leadership {
   }
 }
 
-function switchedOff(silence: Silence | undefined): never {
+function switchedOff(silence: Abstention | undefined): never {
   if (silence !== undefined) throw silence.error('NO_LEADER');
   throw new BzzzError('NO_LEADER', 'the election is switched off on this host', {
     why: 'BZZZ_ELECTION_ENABLED is false',

@@ -16,7 +16,7 @@ const PAUSE_MS = 5_000;
 
 export interface FitnessDeps {
   readonly store: Pick<Store, 'root' | 'refusal' | 'freeBytes'>;
-  readonly network: Pick<Network, 'peers' | 'clocks'>;
+  readonly network: Pick<Network, 'peers' | 'clockSkew'>;
   readonly roster: Pick<RosterService, 'view'>;
   readonly clock: Clock;
   readonly log: Logger;
@@ -63,7 +63,7 @@ export class Fitness {
     const { store, network, clock } = this.#deps;
     return troublesOf({
       disk: { ...this.#disk.state, refusal: store.refusal() },
-      clockErrorMs: network.clocks.ownErrorMs(),
+      clockErrorMs: network.clockSkew.ownErrorMs(),
       links: { ...links, cutOffMs: clock.now() - this.#linkedAt },
     });
   }

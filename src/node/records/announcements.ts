@@ -9,8 +9,8 @@ import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../base/ports.ts';
 import type { Backend } from '../../base/switch.ts';
-import { openAnnouncement } from '../../net/announcement.ts';
-import type { LastWord, LastWords, Search } from '../../net/last-words.ts';
+import { verifyAnnouncement } from '../../net/announcement.ts';
+import type { AnnouncementLookup, LookupLevel, LookupResult } from '../../net/last-words.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { type Address, type ConcreteAddress, format, series } from '../../ucxl/address.ts';
 import { selfAgent } from '../../ucxl/agents.ts';
@@ -36,7 +36,7 @@ export function announcementKind(clusterId: ClusterId, cluster: string): HeadKin
       return parsed?.record === 'registry' && parsed.cluster === cluster;
     },
     verify(address, bytes) {
-      const { peerId } = openAnnouncement(clusterId, bytes);
+      const { peerId } = verifyAnnouncement(clusterId, bytes);
       if (!this.matches(address) || address.agent !== selfAgent(peerId)) {
         throw new BzzzError(
           'BAD_MESSAGE',
@@ -46,7 +46,7 @@ export function announcementKind(clusterId: ClusterId, cluster: string): HeadKin
       return { writer: peerId, type: ANNOUNCEMENT_TYPE };
     },
     order(bytes) {
-      const { boot, seq } = openAnnouncement(clusterId, bytes);
+      const { boot, seq } = verifyAnnouncement(clusterId, bytes);
       return [boot, seq];
     },
   };
@@ -62,15 +62,15 @@ export interface FoundAnnouncement {
 
 export interface AnnouncementsDeps {
   readonly kind: HeadKind;
-  readonly words: Pick<LastWords, 'find' | 'known'>;
+  readonly words: Pick<AnnouncementLookup, 'find' | 'known'>;
   readonly roster: Pick<RosterService, 'view' | 'self'>;
   readonly clock: Clock;
 }
 
-const WHERE: Readonly<Record<Backend, Search>> = {
-  mock: 'here',
-  real: 'heard',
-  hybrid: 'anywhere',
+const WHERE: Readonly<Record<Backend, LookupLevel>> = {
+  mock: 'local',
+  real: 'quorum',
+  hybrid: 'fresh',
 };
 
 /** Announcements as records. */
@@ -97,7 +97,7 @@ export class Announcements {
     if (peer === undefined) throw notFound(address, `${address.agent} is no member`);
     const word = await words.find(peer, WHERE[backend]);
     if (word === undefined) throw notFound(address, 'no member that answered has heard it');
-    const copy = verifyBody(kind, address, word.entry.sealed);
+    const copy = verifyBody(kind, address, word.entry.signed);
     selectCopy(address, [copy], kind);
     const { self } = roster;
     return {
@@ -109,7 +109,7 @@ export class Announcements {
       writer: copy.writer,
       time: this.#time(word),
       source: peer === self ? 'local' : word.holder === self ? 'cache' : 'sync',
-      stale: word.isOld,
+      stale: word.isExpired,
       holders: [word.holder],
       read: () => streamOf(new Uint8Array(copy.bytes)),
     };
@@ -119,7 +119,7 @@ export class Announcements {
   find(wanted: Address): readonly FoundAnnouncement[] {
     const { words, roster } = this.#deps;
     return words.known().flatMap((word) => {
-      const { announcement, sealed } = word.entry;
+      const { announcement, signed: sealed } = word.entry;
       const address = registryAddress(roster.view.clusterName, announcement.peerId);
       if (!matchesPattern(wanted, address)) return [];
       // Who heard it has verified it.
@@ -129,7 +129,7 @@ export class Announcements {
     });
   }
 
-  #time({ entry }: LastWord): string {
+  #time({ entry }: LookupResult): string {
     const { clock } = this.#deps;
     return new Date(clock.wallMs() - (clock.now() - entry.receivedAt)).toISOString();
   }

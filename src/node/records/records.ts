@@ -28,7 +28,7 @@ import type { RecordsPort } from '../../mpc/runtime/ports.ts';
 import { eventsKind } from '../../mpc/sessions/events-kind.ts';
 import { proposalKind } from '../../mpc/sessions/proposal-kind.ts';
 import type { BlockStreamsDeps } from '../../net/block-streams.ts';
-import type { LastWords } from '../../net/last-words.ts';
+import type { AnnouncementLookup } from '../../net/last-words.ts';
 import { protocolNames } from '../../net/wire/protocols.ts';
 import { entryRecord, verifyEntryRecord } from '../../roster/entry-record.ts';
 import type { RosterService } from '../../roster/service.ts';
@@ -100,7 +100,7 @@ type RecordsNetwork = BlockStreamsDeps & {
   readonly direct: Direct;
   /** In ms; null while it is unknown. */
   readonly roundTrip: (peer: PeerId) => number | null;
-  readonly lastWords: LastWords;
+  readonly announcementLookup: AnnouncementLookup;
 };
 
 /** The settings and the datastore that libp2p needs in order to create the DHT. */
@@ -226,7 +226,7 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
       const announced = announcementKind(roster.view.clusterId, roster.view.clusterName);
       const announcements = new Announcements({
         kind: announced,
-        words: network.lastWords,
+        words: network.announcementLookup,
         roster,
         clock,
       });

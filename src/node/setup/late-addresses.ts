@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { hasAddress } from '../../system/own-address.ts';
 
-const LOOK_MS = 500;
+const POLL_MS = 500;
 
 /**
  * Polls until every address is assigned or `signal` aborts.
@@ -15,16 +15,16 @@ const LOOK_MS = 500;
  */
 export async function waitForAddresses(
   listen: readonly string[],
-  tell: (missing: readonly string[]) => void,
+  onChange: (missing: readonly string[]) => void,
   signal: AbortSignal,
 ): Promise<void> {
-  let told = '';
+  let reported = '';
   while (!signal.aborted) {
-    const there = await Promise.all(listen.map((address) => hasAddress(address)));
-    const missing = listen.filter((_, i) => !there[i]);
-    if (missing.join() !== told) tell(missing);
-    told = missing.join();
+    const isAssigned = await Promise.all(listen.map((address) => hasAddress(address)));
+    const missing = listen.filter((_, i) => !isAssigned[i]);
+    if (missing.join() !== reported) onChange(missing);
+    reported = missing.join();
     if (missing.length === 0) return;
-    await sleep(LOOK_MS, undefined, { signal }).catch(() => undefined);
+    await sleep(POLL_MS, undefined, { signal }).catch(() => undefined);
   }
 }

@@ -4,7 +4,7 @@
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
-import type { Effective } from '../../config/config.ts';
+import type { EffectiveConfig } from '../../config/config.ts';
 import { checkAgainstRoster } from '../../config/rules.ts';
 import { parseInvitation } from '../../roster/invitation.ts';
 import type { Role } from '../../roster/types.ts';
@@ -19,14 +19,14 @@ import type { SetupServices } from '../schemas/services.ts';
  * {@link joinNode}.
  * @param status the running node's membership; null if no node is running.
  */
-export function setupOrders(
-  effective: Effective,
-  standing: () => 'member' | 'guest' | null,
+export function setupHandlers(
+  effective: EffectiveConfig,
+  status: () => 'member' | 'guest' | null,
 ): SetupServices {
   const { dataDir, cluster: configured, nodeName: ownName } = effective.config;
-  const mustSuit = (clusterName: string, role: Role | undefined): void => {
+  const checkSettings = (clusterName: string, role: Role | undefined): void => {
     // A running node rejects a different cluster by itself.
-    if (standing() === null) checkAgainstRoster(effective, { clusterName, role });
+    if (status() === null) checkAgainstRoster(effective, { clusterName, role });
   };
   return {
     async init({ cluster = configured, nodeName = ownName }) {
@@ -35,14 +35,14 @@ export function setupOrders(
           hint: 'type `bzzz init --cluster NAME`',
         });
       }
-      mustSuit(cluster, undefined);
+      checkSettings(cluster, undefined);
       return initNode(dataDir, cluster, nodeName);
     },
     async join(invitation) {
       const { genesis, token } = parseInvitation(invitation);
-      mustSuit(genesis.name, token.role);
+      checkSettings(genesis.name, token.role);
       const { existed: _, ...joined } = await joinNode(dataDir, invitation);
-      const running = standing();
+      const running = status();
       if (running === 'member') await dropInvitation(dataDirPaths(dataDir));
       return { ...joined, running };
     },

@@ -4,7 +4,7 @@
  */
 import { clockOffsetText } from '../../base/duration-text.ts';
 import { voterWarnings } from '../../election/status.ts';
-import { commonTime } from '../../net/clocks.ts';
+import { majorityOffset } from '../../net/clocks.ts';
 import type {
   Advice,
   Facts,
@@ -32,7 +32,7 @@ type Told = MemberFacts & { readonly aheadMs: number };
 /** Clocks that others contradict; `own` is how far this host's is ahead. */
 function clocksOf({ members }: NodeFacts) {
   const told = members.filter((member): member is Told => member.aheadMs !== null);
-  const common = commonTime([0, ...told.map(({ aheadMs }) => aheadMs)], CLOCK_MS);
+  const common = majorityOffset([0, ...told.map(({ aheadMs }) => aheadMs)], CLOCK_MS);
   const isWrong = (ms: number): boolean => Math.abs(ms) > CLOCK_MS;
   const others = told.map(({ name, aheadMs }) => ({ name, ms: aheadMs - (common ?? 0) }));
   const own = isWrong(common ?? 0) ? -(common ?? 0) : 0;

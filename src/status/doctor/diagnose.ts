@@ -4,7 +4,7 @@
  */
 
 import type { ErrorShape } from '../../base/errors.ts';
-import type { Dialled, Facts, Finding, Rule } from '../../net/diagnostics/types.ts';
+import type { DialResult, Facts, Finding, Rule } from '../../net/diagnostics/types.ts';
 import { CLUSTER_RULES, IDENTITY_RULES } from './cluster-rules.ts';
 import { NETWORK_RULES } from './network-rules.ts';
 import { START_RULES, settingsAdvice } from './start-rules.ts';
@@ -40,7 +40,7 @@ export function diagnose(all: Facts): readonly Finding[] {
 function withoutOwnLine({ node, ...rest }: Facts): Facts {
   if (node === undefined) return rest;
   const own = rest.host.interfaces.flatMap(({ addresses }) => addresses);
-  const seen = (dialled: Dialled | null): Dialled | null => {
+  const seen = (dialled: DialResult | null): DialResult | null => {
     if (dialled?.reach !== 'narrow') return dialled;
     const host = dialled.address.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
     const isOwn = /^127\.|^::1$|^localhost$/.test(host) || own.includes(host);

@@ -15,7 +15,7 @@ import type { Logger } from '../../base/ports.ts';
 import type { Config } from '../../config/config.ts';
 import { dial } from '../../net/diagnostics/dial.ts';
 import type {
-  EntranceFacts,
+  BootstrapPeerFacts,
   HostFacts,
   InterfaceFacts,
   ListenFacts,
@@ -110,8 +110,8 @@ async function mdnsTrouble(): Promise<string | undefined> {
   const sockets = links.map(
     (link) =>
       new LinkSocket(link, MDNS_PORT, {
-        heard: () => {},
-        failed: (error) => errors.push(error.message),
+        onPacket: () => {},
+        onError: (error) => errors.push(error.message),
       }),
   );
   await sleep(BIND_MS);
@@ -130,14 +130,14 @@ async function listenFacts(address: string): Promise<ListenFacts> {
 async function entranceFacts(
   { bootstrapNodes, bootstrapFile, dataDir }: Config,
   log: Logger,
-): Promise<readonly EntranceFacts[]> {
+): Promise<readonly BootstrapPeerFacts[]> {
   const { entrances } = await loadPeers({ nodes: bootstrapNodes, file: bootstrapFile }, { log });
   const invitation = await loadInvitation(dataDirPaths(dataDir)).catch(() => undefined);
   const invited = (invitation?.addresses ?? []).map((text) => ({ addr: withoutPeer(text) }));
   const dialled = async (
     { addr }: Pick<Entrance, 'addr'>,
-    from: EntranceFacts['from'],
-  ): Promise<EntranceFacts> => ({ ...(await dial(addr, DIAL_MS)), from });
+    from: BootstrapPeerFacts['from'],
+  ): Promise<BootstrapPeerFacts> => ({ ...(await dial(addr, DIAL_MS)), from });
   return Promise.all([
     ...entrances.slice(0, ENTRANCES).map((one) => dialled(one, 'settings')),
     ...invited.slice(0, ENTRANCES).map((one) => dialled(one, 'invitation')),

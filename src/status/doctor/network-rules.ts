@@ -5,8 +5,8 @@
 
 import type {
   Advice,
-  Dialled,
-  EntranceFacts,
+  BootstrapPeerFacts,
+  DialResult,
   Facts,
   HostFacts,
   MemberFacts,
@@ -55,7 +55,7 @@ const REASONS: Readonly<Record<Reach, (address: string) => string>> = {
   'no-name': (at) => `the name in ${at} has no address`,
 };
 
-const reasonOf = (dialled: Dialled | null): string =>
+const reasonOf = (dialled: DialResult | null): string =>
   dialled === null ? 'no address of it is known' : REASONS[dialled.reach](dialled.address);
 
 const START_THERE = 'start its daemon: `bzzz daemon`, or `sudo systemctl start bzzz`';
@@ -70,12 +70,15 @@ const HELP: Readonly<Record<Reach, string>> = {
   'no-name': 'correct the name, or name the address',
 };
 
-const helpFor = (dialled: Dialled | null): string => HELP[dialled?.reach ?? 'silent'];
+const helpFor = (dialled: DialResult | null): string => HELP[dialled?.reach ?? 'silent'];
 
 const hasAddress = ({ interfaces }: HostFacts): boolean =>
   interfaces.some(({ isUp, addresses }) => isUp && addresses.length > 0);
 
-const badEntrances = ({ host }: Facts, ...reaches: readonly Reach[]): readonly EntranceFacts[] =>
+const badEntrances = (
+  { host }: Facts,
+  ...reaches: readonly Reach[]
+): readonly BootstrapPeerFacts[] =>
   host.entrances.filter(({ from, reach }) => from === 'settings' && reaches.includes(reach));
 
 /** How many voters there are, this host included, and which of them are away. */
@@ -90,7 +93,7 @@ const lacksMajority = (node: NodeFacts): boolean => {
   return node.standing === 'member' && count > 0 && count - away.length < majority(count);
 };
 
-const isBlind = (dialled: Dialled | null): dialled is Dialled =>
+const isBlind = (dialled: DialResult | null): dialled is DialResult =>
   dialled !== null && dialled.reach !== 'open' && dialled.reach !== 'narrow';
 
 /** Members that dial this host in vain, if all do that can tell. */

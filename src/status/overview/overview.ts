@@ -12,7 +12,11 @@ import type { SessionDocument } from '../../mpc/api/documents.ts';
 import { changeDetails } from '../../mpc/review/change.ts';
 import type { KeyGlance } from '../../mpc/service/all-keys.ts';
 import { shortNameOf } from '../../net/members/reference.ts';
-import { type Outlooks, outlooks, type Present } from '../../node/key-outlook.ts';
+import {
+  type Availability,
+  memoizedAvailability,
+  type OnlineMembers,
+} from '../../node/key-outlook.ts';
 import type { OverviewDocument } from '../../node/schemas/overview-schemas.ts';
 import type { LeaderDocument, PeerDocument, RosterDocument } from '../../node/schemas/schemas.ts';
 
@@ -47,7 +51,7 @@ export interface OverviewInput {
 const KEYS = 50;
 
 /** What a host that died has announced stays true for a while, so the connection counts. */
-function presentIn({ peers, self, working }: OverviewInput): Present {
+function presentIn({ peers, self, working }: OverviewInput): OnlineMembers {
   const others = peers.filter(({ connected }) => connected).map(({ peerId }) => peerId);
   return new Map([self, ...others].map((id) => [id, working.has(id) ? 'signs' : 'not ready']));
 }
@@ -55,7 +59,7 @@ function presentIn({ peers, self, working }: OverviewInput): Present {
 const iso = (ms: number): string => new Date(ms).toISOString();
 
 /** The whole document. @param weigh the same for each call, so that it can keep what it found. */
-export function overviewOf(input: OverviewInput, weigh = outlooks()): OverviewDocument {
+export function overviewOf(input: OverviewInput, weigh = memoizedAvailability()): OverviewDocument {
   const { self, version, wallMs, unready, roster, leader, find = '' } = input;
   const isReady = unready.length === 0;
   const { keys, neededFor } = weigh(input.keys, self, presentIn(input));
@@ -101,7 +105,7 @@ const pick = ({ peerId, term, since }: LeaderDocument): OverviewDocument['leader
 
 function hostsOf(
   { self, version, roster, peers, wallMs, silentMs, unready }: OverviewInput,
-  needed: Outlooks['neededFor'],
+  needed: Availability['neededFor'],
 ): OverviewDocument['hosts'] {
   const byId = new Map(peers.map((peer) => [peer.peerId, peer]));
   return roster.members.map(({ peerId, name = '', role, voter }) => {

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { naming } from '../../../src/cli/terminal/naming.ts';
-import { memberCalled } from '../../../src/net/members/reference.ts';
+import { resolveMember } from '../../../src/net/members/reference.ts';
 
 const peer = (end: string): string => `12D3KooW${'x'.repeat(38)}${end}`;
 const [A, B, C] = [peer('nQ7vQb'), peer('kT3mRz'), peer('aW9pLe')];
@@ -13,7 +13,7 @@ it('hosts that share a name are told apart by the end of their ids, which comman
     'raspberrypi (..kT3mRz)',
     'cellar',
   ]);
-  expect(memberCalled(members, '..kT3mRz')).toBe(B);
+  expect(resolveMember(members, '..kT3mRz')).toBe(B);
 });
 
 it('a name cannot pass for another host, nor move the cursor', () => {

@@ -7,16 +7,16 @@ import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { kadInit } from '../../../src/dht/kad/kad-init.ts';
 import {
   type Announcement,
-  openAnnouncement,
-  sealAnnouncement,
+  signAnnouncement,
+  verifyAnnouncement,
 } from '../../../src/net/announcement.ts';
-import { heardSchema, syncSchema } from '../../../src/net/announcer.ts';
-import { Clocks } from '../../../src/net/clocks.ts';
+import { ackSchema, syncSchema } from '../../../src/net/announcer.ts';
+import { ClockSkew } from '../../../src/net/clocks.ts';
 import * as dialBack from '../../../src/net/diagnostics/dial-back.ts';
 import { decodeDirectFrame, encodeDirectFrame } from '../../../src/net/direct/wire.ts';
-import * as lastWords from '../../../src/net/last-words.ts';
-import { Pulse, type PulseDeps } from '../../../src/net/pulse.ts';
-import { wordSchema } from '../../../src/net/relay.ts';
+import * as lookup from '../../../src/net/last-words.ts';
+import { ConnectionMonitor, type ConnectionMonitorDeps } from '../../../src/net/pulse.ts';
+import { headerSchema } from '../../../src/net/relay.ts';
 import { encodeFrame, FrameDecoder } from '../../../src/net/wire/frames.ts';
 import { protocolNames } from '../../../src/net/wire/protocols.ts';
 import * as repairs from '../../../src/node/leader-tasks/repairs.ts';
@@ -41,7 +41,7 @@ import {
 function noteLink() {
   const sent: Uint8Array[] = [];
   let handler: (from: PeerId, body: Uint8Array) => void;
-  const direct: PulseDeps['direct'] = {
+  const direct: ConnectionMonitorDeps['direct'] = {
     note: (_to, _topic, body) => sent.push(body) > 0,
     onNote: (_topic, registered) => {
       handler = registered;
@@ -54,13 +54,13 @@ function noteLink() {
 
 function clockNote(wallMs: number): Uint8Array {
   const { direct, sent } = noteLink();
-  new Clocks({ direct, clock: testClock(wallMs) }).start();
+  new ClockSkew({ direct, clock: testClock(wallMs) }).start();
   return sent[0]!;
 }
 
 function readClockNote(note: Uint8Array): number | undefined {
   const { direct, receive } = noteLink();
-  const clocks = new Clocks({ direct, clock: testClock(0) });
+  const clocks = new ClockSkew({ direct, clock: testClock(0) });
   receive(note);
   return clocks.offsetsMs().get(peer);
 }
@@ -69,9 +69,15 @@ function readClockNote(note: Uint8Array): number | undefined {
 function pinging() {
   const link = noteLink();
   const clock = testClock();
-  const pulse = new Pulse(
-    { everyMs: 1_000, deadMs: 5_000, mutedMs: 5_000, measureMs: 5_000 },
-    { direct: link.direct, clock, log: quietLogger, linked: () => [], cut: () => {} },
+  const pulse = new ConnectionMonitor(
+    { everyMs: 1_000, deadMs: 5_000, noStreamMs: 5_000, measureMs: 5_000 },
+    {
+      direct: link.direct,
+      clock,
+      log: quietLogger,
+      connectedMembers: () => [],
+      disconnect: () => {},
+    },
   );
   pulse.tick();
   return { ...link, clock, pulse };
@@ -118,8 +124,8 @@ const announcement: Announcement = {
 const announced = (said: Announcement) =>
   sample(
     said,
-    (value) => sealAnnouncement(clusterId, ada, value),
-    (sealed) => openAnnouncement(clusterId, sealed),
+    (value) => signAnnouncement(clusterId, ada, value),
+    (sealed) => verifyAnnouncement(clusterId, sealed),
   );
 
 export const topics: Record<string, Samples> = {
@@ -128,11 +134,11 @@ export const topics: Record<string, Samples> = {
     restored: announced({ ...announcement, backupMissing: true, restored: 'voter' }),
   },
   'announce/sync': { message: plain(syncSchema, [{ age: 20, sealed: bytes(9) }]) },
-  'announce/heard': { message: plain(heardSchema, { seq: 4 }) },
+  'announce/heard': { message: plain(ackSchema, { seq: 4 }) },
   'announce/ask': {
-    request: plain(lastWords.questionSchema, { v: 1, peer }),
-    response: plain(lastWords.answerSchema, { v: 1, heard: { age: 20, sealed: bytes(9) } }),
-    'response, unknown host': plain(lastWords.answerSchema, { v: 1, heard: null }),
+    request: plain(lookup.requestSchema, { v: 1, peer }),
+    response: plain(lookup.responseSchema, { v: 1, heard: { age: 20, sealed: bytes(9) } }),
+    'response, unknown host': plain(lookup.responseSchema, { v: 1, heard: null }),
   },
   'audit/seal': {
     message: sample(
@@ -150,10 +156,10 @@ export const topics: Record<string, Samples> = {
   },
   'dial/back': {
     request: plain(dialBack.requestSchema, { v: 1 }),
-    response: plain(dialBack.answerSchema, {
+    response: plain(dialBack.responseSchema, {
       dialled: { address: '192.0.2.1:4750', reach: 'open' },
     }),
-    'response, not dialled': plain(dialBack.answerSchema, { dialled: null }),
+    'response, not dialled': plain(dialBack.responseSchema, { dialled: null }),
   },
   'records/repair': {
     request: plain(repairs.orderSchema, { v: 1, changed: [peer] }),
@@ -186,8 +192,8 @@ export const protocols: Record<string, Samples> = {
     },
   ]),
   relay: {
-    'to the relay': plain(wordSchema, { way: 'to', peer }),
-    'from the relay': plain(wordSchema, { way: 'from', peer }),
+    'to the relay': plain(headerSchema, { way: 'to', peer }),
+    'from the relay': plain(headerSchema, { way: 'from', peer }),
   },
 };
 

@@ -30,7 +30,7 @@ async function pair(from: string, announced: readonly string[], supports = true)
   };
   const back = new DialBack({ network, clock, log: quietLogger, dial });
   return {
-    ask: () => back.ask(peerId),
+    ask: () => back.request(peerId),
     dialled,
     clock,
     serve: (b: Uint8Array) => serve(peerId, b),

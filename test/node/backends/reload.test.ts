@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { BackendMeter } from '../../../src/base/backend-meter.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { Switch } from '../../../src/base/switch.ts';
-import type { Effective } from '../../../src/config/config.ts';
+import type { EffectiveConfig } from '../../../src/config/config.ts';
 import { loadConfig } from '../../../src/config/load.ts';
 import { ConfigReloader } from '../../../src/node/config-reload.ts';
 import { Backends } from '../../../src/node/records/backends.ts';
@@ -12,7 +12,7 @@ import { systemClock } from '../../../src/system/system.ts';
 import { quietLogger } from '../../support/world.ts';
 
 type Env = Record<string, string>;
-const read = (env: Env): Promise<Effective> =>
+const read = (env: Env): Promise<EffectiveConfig> =>
   loadConfig({ env: { HOME: '/nowhere', ...env }, terminal: false });
 
 async function world(first: Env = {}) {
@@ -55,7 +55,7 @@ async function world(first: Env = {}) {
       },
       network: {
         announcer: {
-          every: (ms) => note('announce', ms),
+          setInterval: (ms) => note('announce', ms),
           update: (state) => note('told', state),
         },
       },

@@ -8,10 +8,10 @@ import { encode } from '../../../src/base/codec.ts';
 import type { Logger } from '../../../src/base/ports.ts';
 import { keyFile } from '../../../src/mpc/keys/keyfile.ts';
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
-import type { OpenedBackup } from '../../../src/node/backup/contents.ts';
-import { openBackup } from '../../../src/node/backup/file.ts';
+import type { DecryptedBackup } from '../../../src/node/backup/contents.ts';
+import { decryptBackup } from '../../../src/node/backup/file.ts';
 import { restoreBackup } from '../../../src/node/backup/restore.ts';
-import { markRestored, silenceOf } from '../../../src/node/backup/silence-after-restore.ts';
+import { loadAbstention, markRestored } from '../../../src/node/backup/silence-after-restore.ts';
 import type { Node } from '../../../src/node/node.ts';
 import type { RosterService } from '../../../src/roster/service.ts';
 import { electionHealth } from '../../../src/status/health.ts';
@@ -42,7 +42,7 @@ const codeOf = (promise: Promise<unknown>) =>
     (error: { code?: string }) => error.code,
   );
 
-const opening = (file: Uint8Array, words = passphrase) => openBackup(sourceOf(file), [words]);
+const opening = (file: Uint8Array, words = passphrase) => decryptBackup(sourceOf(file), [words]);
 
 describe('the file of a backup', () => {
   it('comes back under its passphrase, and has no byte of a share or key in plain text', async () => {
@@ -98,7 +98,7 @@ describe('restoring a data directory', () => {
     dir = join(home, 'data');
   });
   afterEach(() => rm(home, { recursive: true }));
-  const opened = (): OpenedBackup => ({
+  const opened = (): DecryptedBackup => ({
     head: head(),
     shares: 2,
     items: () => stream(items()),
@@ -193,7 +193,7 @@ describe('a restored voter', () => {
       },
     } as unknown as RosterService;
     const change = (next: readonly PeerId[]) => listener?.({ voters: next });
-    return { store, lines, change, look: () => silenceOf({ store, roster, logger }) };
+    return { store, lines, change, look: () => loadAbstention({ store, roster, log: logger }) };
   }
   const other = 'other' as PeerId;
 
@@ -215,23 +215,23 @@ describe('a restored voter', () => {
   it('says where to demote it, and once that is done only what is left', async () => {
     const { store, look, change } = setup([self, other]);
     await markRestored(store, 0);
-    const silence = await look();
+    const abstention = await look();
     const demote = `on another voter: \`bzzz roster demote ${self}\`; then restart this host`;
-    expect(silence?.stage).toBe('voter');
+    expect(abstention?.stage).toBe('voter');
     const stages: unknown[] = [];
-    silence?.onDemoted(() => stages.push(silence.stage));
-    expect(silence?.error('NO_LEADER')).toMatchObject({
+    abstention?.onDemoted(() => stages.push(abstention.stage));
+    expect(abstention?.error('NO_LEADER')).toMatchObject({
       code: 'NO_LEADER',
       hint: expect.stringContaining(demote),
     });
-    const node = { silence, leadership: { isEnabled: false }, roster: { view: { voters: [] } } };
+    const node = { abstention, leadership: { isEnabled: false }, roster: { view: { voters: [] } } };
     const { status, reason } = electionHealth(node as unknown as Node);
     expect([status, reason]).toEqual(['degraded', expect.stringContaining('restored')]);
     change([other]);
     await new Promise((resolve) => setImmediate(resolve));
     change([self, other]);
     expect(stages).toEqual(['demoted']);
-    const hint = silence?.error('NO_LEADER').hint;
+    const hint = abstention?.error('NO_LEADER').hint;
     expect(hint).toContain('restart it');
     expect(hint).not.toContain('demote');
   });

@@ -31,7 +31,7 @@ describe('bzzz backup', () => {
     const big = Array.from({ length: 140 }, (_, i): BackupItem => {
       return { table: 'keys', row: [`c/${i}`, new Uint8Array(130_000).fill(i)] };
     });
-    const file = await fileOf([...big, ...items()], { form1Bytes: MIB });
+    const file = await fileOf([...big, ...items()], { maxV1Bytes: MIB });
     expect(file.length).toBeGreaterThan(17 * MIB);
     h.node.set('backupFile', async () => streamOf(file));
     const made = await run(h.path, 'backup', join(h.dir, 'b'));

@@ -3,7 +3,7 @@ import { privateKeyToProtobuf } from '@libp2p/crypto/keys';
 import type { ClusterId, KeyId, SessionId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import type { Backup, BackupItem, BackupShare } from '../../../src/node/backup/contents.ts';
-import { sealBackup } from '../../../src/node/backup/file.ts';
+import { encryptBackup } from '../../../src/node/backup/file.ts';
 import type { BackupSource } from '../../../src/node/backup/form-2.ts';
 import { peerIdOf } from '../../../src/storage/identity.ts';
 import { systemRandom } from '../../../src/system/system.ts';
@@ -51,12 +51,12 @@ export async function all<T>(things: AsyncIterable<T>): Promise<T[]> {
 /** The whole file; in form 2 when there is no room for the other. */
 export async function fileOf(
   things: Iterable<BackupItem> = items(),
-  options: { readonly words?: Uint8Array; readonly form1Bytes?: number } = {},
+  options: { readonly words?: Uint8Array; readonly maxV1Bytes?: number } = {},
 ): Promise<Uint8Array> {
   const { words = passphrase, ...rest } = options;
   const backup = { head: head(), items: stream(things) };
-  const sealed = await sealBackup(backup, words, systemRandom, rest);
-  if (sealed.form === 1) return sealed.file;
+  const sealed = await encryptBackup(backup, words, systemRandom, rest);
+  if (sealed.version === 1) return sealed.file;
   return new Uint8Array(Buffer.concat(await all(sealed.parts)));
 }
 

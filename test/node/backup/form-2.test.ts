@@ -1,8 +1,8 @@
 /** Form 2 of a backup, for large ones: each chunk opens at its own position only. */
 import { describe, expect, it } from 'vitest';
-import { piecesOf } from '../../../src/node/backup/chunks.ts';
+import { rechunk } from '../../../src/node/backup/chunks.ts';
 import type { BackupItem } from '../../../src/node/backup/contents.ts';
-import { openBackup } from '../../../src/node/backup/file.ts';
+import { decryptBackup } from '../../../src/node/backup/file.ts';
 import { all, fileOf, head, items, passphrase, sourceOf, stream } from './contents.ts';
 
 const MIB = 1_048_576;
@@ -18,7 +18,7 @@ const many = (): BackupItem[] => [
   ...items(),
 ];
 
-const opening = (file: Uint8Array) => openBackup(sourceOf(file), [passphrase]);
+const opening = (file: Uint8Array) => decryptBackup(sourceOf(file), [passphrase]);
 const codeOf = (file: Uint8Array) =>
   opening(file).then(
     () => 'accepted',
@@ -30,7 +30,7 @@ describe('pieces of a stream', () => {
   it('are of one size but for the last, which is empty only where nothing came', async () => {
     const cut = async (...lengths: number[]) => {
       const parts = stream(lengths.map((length) => new Uint8Array(length)));
-      return (await all(piecesOf(parts, 4))).map(({ bytes, last }) => [bytes.length, last]);
+      return (await all(rechunk(parts, 4))).map(({ bytes, last }) => [bytes.length, last]);
     };
     expect(await cut()).toEqual([[0, true]]);
     expect(await cut(1, 0, 2)).toEqual([[3, true]]);
@@ -48,7 +48,7 @@ describe('pieces of a stream', () => {
 });
 
 describe('the long form of a backup', async () => {
-  const file = await fileOf(many(), { form1Bytes: MIB });
+  const file = await fileOf(many(), { maxV1Bytes: MIB });
   const begin = file.length - Math.floor(file.length / CHUNK) * CHUNK;
   const lock = 2 + new DataView(file.buffer).getUint16(0);
   const chunk = (i: number) => file.subarray(lock + i * CHUNK, lock + (i + 1) * CHUNK);

@@ -7,7 +7,7 @@ import type { KeyValue } from '../../../src/base/ports.ts';
 import type { KeyAge } from '../../../src/mpc/keys/key-age.ts';
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
 import { collect } from '../../../src/node/backup/collect.ts';
-import { openBackup } from '../../../src/node/backup/file.ts';
+import { decryptBackup } from '../../../src/node/backup/file.ts';
 import {
   type BackupGap,
   type BackupRecord,
@@ -65,8 +65,8 @@ beforeEach(async () => {
     clock: testClock(),
     roster: { self, view },
     files: { key: identity, genesis: { bytes: head().genesis } as MakerDeps['files']['genesis'] },
-    made: (summary) => made.push(summary),
-    logger: quietLogger,
+    onCreated: (summary) => made.push(summary),
+    log: quietLogger,
   };
   await keystore.restore(keyId, stored(3), () => true);
   await keystore.putPending(sid, stored(4), () => true);
@@ -145,19 +145,19 @@ describe('the last backup', () => {
   it('is remembered with its epochs once it was kept, over a restart', async () => {
     const maker = await BackupMaker.open(deps);
     const backup = await maker.make(passphrase);
-    if (backup.form !== 1) throw new Error('a small backup has form 1');
-    expect((await openBackup(sourceOf(backup.file), [passphrase])).shares).toBe(2);
+    if (backup.version !== 1) throw new Error('a small backup has form 1');
+    expect((await decryptBackup(sourceOf(backup.file), [passphrase])).shares).toBe(2);
     expect(made).toEqual([backup.summary()]);
     expect(maker.last).toBeUndefined();
     const createdAtMs = Date.parse(backup.summary().createdAt);
     const kept: unknown[] = [];
-    maker.onKept(() => kept.push(maker.last));
-    await maker.keep(createdAtMs);
+    maker.onConfirmed(() => kept.push(maker.last));
+    await maker.confirm(createdAtMs);
     expect(kept).toEqual([maker.last]);
     expect(maker.last).toEqual({ createdAtMs, epochs: new Map([[keyId, 3]]) });
     expect((await BackupMaker.open(deps)).last).toEqual(maker.last);
     expect(await lastBackup(store.sub('node'))).toEqual(maker.last);
-    await expect(maker.keep(createdAtMs + 1)).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    await expect(maker.confirm(createdAtMs + 1)).rejects.toMatchObject({ code: 'NOT_FOUND' });
   });
 
   it('that a later version remembered otherwise is none, and the node starts', async () => {
@@ -191,7 +191,7 @@ describe('the last backup', () => {
     let kept = (): void => {};
     const backups = {
       last: undefined as BackupRecord | undefined,
-      onKept(listener: () => void) {
+      onConfirmed(listener: () => void) {
         kept = listener;
         return () => {};
       },
@@ -201,7 +201,7 @@ describe('the last backup', () => {
       backups,
       keys: () => [key({ epoch: 4 })],
       ignored: () => ignored,
-      tell: (gap) => told.push(gap),
+      onChange: (gap) => told.push(gap),
     });
     expect(told.splice(0)).toEqual(['missing']);
     ignored = ['no-backup'];

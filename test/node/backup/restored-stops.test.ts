@@ -11,7 +11,7 @@ import { Keystore } from '../../../src/mpc/keys/keystore.ts';
 import { relock } from '../../../src/mpc/keys/relock.ts';
 import { StoppedKeys } from '../../../src/mpc/keys/stopped-keys.ts';
 import { collect } from '../../../src/node/backup/collect.ts';
-import { openBackup, sealBackup } from '../../../src/node/backup/file.ts';
+import { decryptBackup, encryptBackup } from '../../../src/node/backup/file.ts';
 import { restoreBackup } from '../../../src/node/backup/restore.ts';
 import type { RosterView } from '../../../src/roster/types.ts';
 import { prepareDataDir } from '../../../src/storage/datadir.ts';
@@ -79,13 +79,13 @@ it('on a host that comes back from its backup', async () => {
     roster: { self, view: { clusterId, clusterName: 'lab' } as RosterView },
     files: { key: identity, genesis: { bytes: head().genesis } as never },
   });
-  const sealed = await sealBackup(backup, passphrase, random);
-  if (sealed.form !== 2) throw new Error('form 1 has no way to say it');
+  const sealed = await encryptBackup(backup, passphrase, random);
+  if (sealed.version !== 2) throw new Error('form 1 has no way to say it');
   const file = new Uint8Array(Buffer.concat(await all(sealed.parts)));
 
   const paths = await prepareDataDir(join(home, 'data'));
   const next = keyFile(paths.shareKey, random);
-  const opened = await openBackup(sourceOf(file), [passphrase]);
+  const opened = await decryptBackup(sourceOf(file), [passphrase]);
   await restoreBackup(paths, opened, { random, source: next, force: false });
   const restored = await openStore(paths.db, 'existing');
   try {

@@ -2,7 +2,7 @@
 import { afterEach, expect, it } from 'vitest';
 import type { KeyId } from '../../../src/base/brands.ts';
 import { collect } from '../../../src/node/backup/collect.ts';
-import { sealBackup } from '../../../src/node/backup/file.ts';
+import { encryptBackup } from '../../../src/node/backup/file.ts';
 import { forever, keyEverywhere, TestCluster } from '../../mpc/service/cluster.ts';
 import { memoryKeyValue, testClock, testRandom } from '../../support/world.ts';
 import { head, identity } from './contents.ts';
@@ -28,9 +28,9 @@ it('has its share and that it is stopped, in the form that older versions refuse
   const random = testRandom('backup');
   const passphrase = new TextEncoder().encode('five random words');
   const form = async () => {
-    const sealed = await sealBackup({ ...make(), head: head() }, passphrase, random);
-    if (sealed.form === 2) sealed.discard();
-    return sealed.form;
+    const sealed = await encryptBackup({ ...make(), head: head() }, passphrase, random);
+    if (sealed.version === 2) sealed.discard();
+    return sealed.version;
   };
   expect(await form()).toBe(1);
   const { keyId } = await a.party.stopKey('old');

@@ -4,11 +4,11 @@ import type { Signer } from '../../../src/base/ports.ts';
 import type { Backend } from '../../../src/base/switch.ts';
 import {
   type Announcement,
-  AnnouncementBook,
-  openAnnouncement,
-  sealAnnouncement,
+  AnnouncementTable,
+  signAnnouncement,
+  verifyAnnouncement,
 } from '../../../src/net/announcement.ts';
-import { LastWords } from '../../../src/net/last-words.ts';
+import { AnnouncementLookup } from '../../../src/net/last-words.ts';
 import { Announcements, announcementKind } from '../../../src/node/records/announcements.ts';
 import { parseConcrete } from '../../../src/ucxl/parse.ts';
 import { registryAddress } from '../../../src/ucxl/protocol-addresses.ts';
@@ -37,7 +37,7 @@ function wordOf(who: Signer, seq = 1, boot = 1): Uint8Array {
     configHash: '',
     version: '0.0.0',
   };
-  return sealAnnouncement(clusterId, who, word);
+  return signAnnouncement(clusterId, who, word);
 }
 
 const at = (who: Signer) => parseConcrete(`${formatOf(who)}`);
@@ -51,11 +51,14 @@ function world(old: readonly Signer[] = []) {
   const net = new MemoryNet();
   const clock = testClock();
   const host = (who: Signer) => {
-    const book = new AnnouncementBook();
+    const book = new AnnouncementTable();
     const hear = (sealed: Uint8Array, ageMs = 0) =>
-      book.take({ announcement: openAnnouncement(clusterId, sealed), sealed, ageMs }, clock.now());
+      book.add(
+        { announcement: verifyAnnouncement(clusterId, sealed), signed: sealed, ageMs },
+        clock.now(),
+      );
     hear(wordOf(who));
-    const words = new LastWords({
+    const words = new AnnouncementLookup({
       self: who.peerId,
       clock,
       log: quietLogger,

@@ -4,7 +4,7 @@
  */
 import type { PeerId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import { isCalled, memberCalled } from '../../../net/members/reference.ts';
+import { matchesMember, resolveMember } from '../../../net/members/reference.ts';
 import type { RosterDocument } from '../../../node/schemas/schemas.ts';
 import { isRole } from '../../../roster/types.ts';
 
@@ -55,7 +55,7 @@ function called(members: Members, self: string, word: string): readonly string[]
       hint: '`bzzz roster` lists the members with their roles',
     });
   }
-  const peer = memberCalled(members, word);
+  const peer = resolveMember(members, word);
   if (members.some(({ peerId }) => peerId === peer)) return [peer];
   throw new BzzzError('NOT_FOUND', `${peer} is no member`, {
     why: 'only a member can be given something to read',
@@ -65,7 +65,7 @@ function called(members: Members, self: string, word: string): readonly string[]
 
 /** Any host may call itself `all`. */
 function requireClear(members: Members, word: string, meaning: string): void {
-  if (!isCalled(members, word)) return;
+  if (!matchesMember(members, word)) return;
   throw new BzzzError('CONFLICT', `${word} could be ${meaning}, or the host of that name`, {
     hint: 'name the hosts one by one, and that one by its id; `bzzz roster --full` lists the ids',
   });
