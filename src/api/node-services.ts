@@ -18,7 +18,7 @@ import { type Node, removedError } from '../node/node.ts';
 import { addressServices } from '../node/records/addresses.ts';
 import type { InviteRequest } from '../node/schemas/schemas.ts';
 import type { NodeServices } from '../node/schemas/services.ts';
-import { setupHandlers } from '../node/setup/orders.ts';
+import { setupHandlers } from '../node/setup/handlers.ts';
 import type { Entry } from '../roster/entry.ts';
 import { diagnosisOf } from '../status/doctor-answer.ts';
 import { healthOf } from '../status/health.ts';

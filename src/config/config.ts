@@ -6,11 +6,12 @@
  * Precedence, highest first: flag, environment variable, configuration file, default.
  * @module
  */
-import { CLUSTER } from './rows-cluster.ts';
-import { CONNECTOR } from './rows-connector.ts';
-import { HOST } from './rows-host.ts';
-import { RECORDS } from './rows-records.ts';
+
 import type { Setting } from './setting.ts';
+import { CLUSTER } from './settings-cluster.ts';
+import { CONNECTOR } from './settings-connector.ts';
+import { HOST } from './settings-host.ts';
+import { RECORDS } from './settings-records.ts';
 
 /** All settings, in display order. */
 export const SETTINGS = { ...HOST, ...RECORDS, ...CLUSTER, ...CONNECTOR } as const;

@@ -6,7 +6,7 @@
 import { isIP, isIPv4, isIPv6 } from 'node:net';
 import { BACKEND_SYNONYMS, BACKENDS, type Backend, backendAlias } from '../base/backend-names.ts';
 import { hostAndPort, isPort } from './host-and-port.ts';
-import { parseHttpListen } from './http-place.ts';
+import { parseHttpListen } from './http-listen.ts';
 
 /** An unparsed value. Flags and variables give strings; YAML can give the other types too. */
 export type RawValue = string | number | boolean | readonly unknown[];

@@ -25,7 +25,7 @@ import {
   signAnnouncement,
   verifyAnnouncement,
 } from './announcement.ts';
-import { GossipProbe } from './echoes.ts';
+import { GossipProbe } from './gossip-probe.ts';
 
 /** The part of an announcement that changes while the node runs. */
 export interface SelfState {

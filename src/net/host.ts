@@ -41,10 +41,10 @@ import { DIAL_TIMEOUT_MS } from './peering/peering-core.ts';
 import { PingService } from './ping.ts';
 import { relayTransport } from './relay.ts';
 import { type HttpHandler, sharedPort } from './shared-port.ts';
-import { withWriteCoalescing } from './wire/gathered-writes.ts';
 import type { ProtocolNames } from './wire/protocols.ts';
-import { type StreamOpener, StreamPool } from './wire/reused-streams.ts';
+import { type StreamOpener, StreamPool } from './wire/stream-pool.ts';
 import { sendFewerWindowUpdates } from './wire/window-updates.ts';
+import { withWriteCoalescing } from './wire/write-coalescing.ts';
 
 /** `listen` and `announce` are multiaddrs without a peer id. An empty `announce` means all. */
 export interface HostOptions {

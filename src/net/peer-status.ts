@@ -6,12 +6,12 @@
 import type { PeerId } from '../base/brands.ts';
 import type { Announcement } from './announcement.ts';
 import type { Announcer } from './announcer.ts';
-import type { ClockSkew } from './clocks.ts';
+import type { ClockSkew } from './clock-skew.ts';
+import type { ConnectionMonitor } from './connection-monitor.ts';
 import type { DirectService } from './direct/direct.ts';
 import type { MemberNames } from './members/names.ts';
 import type { Source } from './peering/address-book.ts';
 import type { Discovery } from './peering/discovery.ts';
-import type { ConnectionMonitor } from './pulse.ts';
 
 export interface PeerStatus {
   readonly peerId: PeerId;

@@ -17,9 +17,9 @@ import {
   SETTING_LIST,
   SETTINGS,
 } from '../config/config.ts';
+import { settingText } from '../config/format.ts';
 import { replaceFile } from '../config/replace-file.ts';
 import { sharedSettings } from '../config/shared.ts';
-import { settingText } from '../config/table.ts';
 import type { HybridOptions } from '../dht/backends/hybrid-options.ts';
 import type { Announcer, SelfState } from '../net/announcer.ts';
 import type { EventLog } from '../system/log/events.ts';

@@ -7,10 +7,10 @@ import { mainBackend } from '../base/switch.ts';
 import type { HealthStatus } from '../dht/health.ts';
 import { type HealthCheck, toHealthStatus } from '../dht/health.ts';
 import type { Announcer } from '../net/announcer.ts';
+import type { GossipProbe } from '../net/gossip-probe.ts';
 import type { MemberNames } from '../net/members/names.ts';
 import { shortNameOf } from '../net/members/reference.ts';
 import type { PeerStatus } from '../net/peer-status.ts';
-import type { GossipProbe } from '../net/echoes.ts';
 import type { Node } from '../node/node.ts';
 
 type Finding = Pick<HealthCheck, 'status' | 'reason'>;

@@ -7,7 +7,7 @@ import { BzzzError } from '../base/errors.ts';
 import type { Config } from '../config/config.ts';
 import { isOverdue } from '../mpc/policy/max-age.ts';
 import { isReady } from '../net/peer-status.ts';
-import { memoizedAvailability } from '../node/key-outlook.ts';
+import { memoizedAvailability } from '../node/key-availability.ts';
 import type { Node } from '../node/node.ts';
 import type { LeaderDocument } from '../node/schemas/schemas.ts';
 import type { NodeServices } from '../node/schemas/services.ts';

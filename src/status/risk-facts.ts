@@ -6,7 +6,7 @@ import type { PeerId } from '../base/brands.ts';
 import { shortNameOf } from '../net/members/reference.ts';
 import { isReady, type PeerStatus } from '../net/peer-status.ts';
 import { keysWithoutBackup } from '../node/backup/last-backup.ts';
-import type { OnlineMembers } from '../node/key-outlook.ts';
+import type { OnlineMembers } from '../node/key-availability.ts';
 import type { Node } from '../node/node.ts';
 import type { RiskFacts, RiskHost } from './risks.ts';
 

@@ -7,12 +7,12 @@
  * @module
  */
 import { counted } from '../base/counted.ts';
-import type { IgnorableWarning } from '../config/rows-host.ts';
+import type { IgnorableWarning } from '../config/settings-host.ts';
 import { reshareCommand } from '../mpc/keys/key-age.ts';
 import type { RestoreStage } from '../net/announcement.ts';
 import type { Risk } from '../net/diagnostics/types.ts';
 import type { BackupGap } from '../node/backup/last-backup.ts';
-import type { KeyAvailability } from '../node/key-outlook.ts';
+import type { KeyAvailability } from '../node/key-availability.ts';
 import { majority } from '../roster/entry.ts';
 
 /** A member of the cluster, possibly this host. */

@@ -6,7 +6,7 @@ import { tcp } from '@libp2p/tcp';
 import { yamux } from '@libp2p/yamux';
 import { createLibp2p, type Libp2pOptions } from 'libp2p';
 import { expect, it, onTestFinished } from 'vitest';
-import { withWriteCoalescing } from '../../src/net/wire/gathered-writes.ts';
+import { withWriteCoalescing } from '../../src/net/wire/write-coalescing.ts';
 
 const PROTOCOL = '/test/echo/1';
 const ENCRYPTERS = {

@@ -1,7 +1,7 @@
 /** The risks that `status`, `doctor` and the web UI report, and when they end. */
 import { describe, expect, it } from 'vitest';
 import type { KeyGlance } from '../../src/mpc/service/all-keys.ts';
-import { memoizedAvailability } from '../../src/node/key-outlook.ts';
+import { memoizedAvailability } from '../../src/node/key-availability.ts';
 import { type RiskFacts, type RiskHost, risksOf } from '../../src/status/risks.ts';
 
 const NAMES = ['attic', 'cellar', 'shed'];

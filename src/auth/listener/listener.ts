@@ -7,7 +7,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls';
 import { errorText, systemCode } from '../../base/errors.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
-import { type HttpListenAddress, isLoopback } from '../../config/http-place.ts';
+import { type HttpListenAddress, isLoopback } from '../../config/http-listen.ts';
 import { connectionPoolSize, LISTEN_BACKLOG } from '../../system/open-files.ts';
 import { Connections } from './connections.ts';
 import { FirstBytes, type Speech } from './first-byte.ts';

@@ -5,7 +5,7 @@
  */
 import type { Clock, Logger } from '../../base/ports.ts';
 import type { Config } from '../../config/config.ts';
-import { parseHttpListen, sharesPort } from '../../config/http-place.ts';
+import { parseHttpListen, sharesPort } from '../../config/http-listen.ts';
 import { dataDirPaths } from '../../storage/datadir.ts';
 import type { TokenGrant } from '../scope.ts';
 import { HostNames } from './host-names.ts';

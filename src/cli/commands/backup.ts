@@ -6,7 +6,7 @@
 import type { Command } from 'commander';
 import { BzzzError } from '../../base/errors.ts';
 import type { BackupSummary, DecryptedBackup } from '../../node/backup/contents.ts';
-import type { BackupSource } from '../../node/backup/form-2.ts';
+import type { BackupSource } from '../../node/backup/format-v2.ts';
 import type { BackupDocument } from '../../node/schemas/schemas.ts';
 import { exists, prepareDataDir } from '../../storage/datadir.ts';
 import type { ClientCall, ControlClient } from '../terminal/client.ts';

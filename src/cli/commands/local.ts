@@ -15,8 +15,8 @@ import {
   type EffectiveConfig,
   SETTINGS,
 } from '../../config/config.ts';
+import { settingRows } from '../../config/format.ts';
 import { productionWarnings } from '../../config/mock-backends.ts';
-import { settingRows } from '../../config/table.ts';
 import { exists } from '../../storage/datadir.ts';
 import { programVersion } from '../../system/version.ts';
 import { type Act, settingOptions } from '../terminal/command.ts';

@@ -8,7 +8,7 @@ import { BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
 import { describeConfig, type EffectiveConfig } from '../../config/config.ts';
 import type { NodeServices } from '../../node/schemas/services.ts';
-import { setupHandlers } from '../../node/setup/orders.ts';
+import { setupHandlers } from '../../node/setup/handlers.ts';
 import { dataDirPaths, exists } from '../../storage/datadir.ts';
 import type { EventLog } from '../../system/log/events.ts';
 import { beforeCluster } from './before-cluster.ts';

@@ -5,7 +5,7 @@
  * @module
  */
 import type { ErrorShape } from '../../base/errors.ts';
-import type { IgnorableWarning } from '../../config/rows-host.ts';
+import type { IgnorableWarning } from '../../config/settings-host.ts';
 
 /**
  * The possible results of probing an address, best first.

@@ -24,7 +24,7 @@ import {
   type PeerDispatcher,
 } from '../../system/limits/peer-dispatcher.ts';
 import type { MemberGate } from '../members/gate.ts';
-import type { ProtocolViolations } from '../members/offences.ts';
+import type { ProtocolViolations } from '../members/violations.ts';
 import { tooLong } from '../wire/too-long.ts';
 import { DirectChannel, type DirectCounters } from './channel.ts';
 import type { Run } from './session.ts';

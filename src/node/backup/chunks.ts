@@ -15,7 +15,7 @@
 import { createCipheriv, createDecipheriv, type KeyObject } from 'node:crypto';
 import { BzzzError } from '../../base/errors.ts';
 import { wipe } from '../../mpc/keys/sharefile.ts';
-import { wrongPassphrase } from './lock.ts';
+import { wrongPassphrase } from './key.ts';
 
 /** Plaintext size of every chunk except the last. */
 const CHUNK_BYTES = 1_048_576;

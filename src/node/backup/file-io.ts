@@ -13,7 +13,7 @@ import {
   renameWithoutReplacing,
 } from '../../system/rename-without-replacing.ts';
 import { syncDir } from '../../system/whole-file.ts';
-import type { BackupSource } from './form-2.ts';
+import type { BackupSource } from './format-v2.ts';
 
 const READ_BYTES = 262_144;
 

@@ -8,9 +8,9 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Random } from '../../base/ports.ts';
 import { wipe } from '../../mpc/keys/sharefile.ts';
 import { type Backup, type BackupItem, type DecryptedBackup, wipeItem } from './contents.ts';
-import { decryptV1, encryptV1, MAX_V1_FILE_BYTES } from './form-1.ts';
-import { type BackupSource, decryptV2, encryptV2 } from './form-2.ts';
-import { newBackupKey, notABackup } from './lock.ts';
+import { decryptV1, encryptV1, MAX_V1_FILE_BYTES } from './format-v1.ts';
+import { type BackupSource, decryptV2, encryptV2 } from './format-v2.ts';
+import { newBackupKey, notABackup } from './key.ts';
 
 /** An encrypted backup: a complete file, or a lazy stream. `version` is the format version. */
 export type EncryptedBackup =

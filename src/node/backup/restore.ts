@@ -18,9 +18,9 @@ import type { KeyShare } from '../../mpc/types.ts';
 import { type DataDirPaths, exists, writePrivateFile } from '../../storage/datadir.ts';
 import { formatFile } from '../../storage/format.ts';
 import { openStore, type Store } from '../../storage/store.ts';
+import { BOOT_JUMP, markRestored } from './abstention.ts';
 import type { BackupShare, DecryptedBackup } from './contents.ts';
 import { rememberBackup } from './last-backup.ts';
-import { BOOT_JUMP, markRestored } from './silence-after-restore.ts';
 
 export interface RestoreDeps {
   readonly random: Random;

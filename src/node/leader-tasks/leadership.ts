@@ -20,7 +20,7 @@ import type { Network } from '../../net/network.ts';
 import { RecoveryService } from '../../roster/recovery.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { nextTurn } from '../../system/system.ts';
-import type { Abstention } from '../backup/silence-after-restore.ts';
+import type { Abstention } from '../backup/abstention.ts';
 import type { Records } from '../records/records.ts';
 import { executorsOf } from './executors.ts';
 import { checkSubmission, refreshDuty } from './refreshes.ts';

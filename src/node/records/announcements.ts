@@ -1,6 +1,6 @@
 /**
  * The last announcement of each member, at `ucxl://n-…:node@<cluster>:registry/self`. No store has
- * it: `net/last-words.ts` finds it at the hosts that heard it.
+ * it: `net/announcement-lookup.ts` finds it at the hosts that heard it.
  * @module
  */
 import type { ClusterId } from '../../base/brands.ts';
@@ -10,7 +10,11 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../base/ports.ts';
 import type { Backend } from '../../base/switch.ts';
 import { verifyAnnouncement } from '../../net/announcement.ts';
-import type { AnnouncementLookup, LookupLevel, LookupResult } from '../../net/last-words.ts';
+import type {
+  AnnouncementLookup,
+  LookupLevel,
+  LookupResult,
+} from '../../net/announcement-lookup.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { type Address, type ConcreteAddress, format, series } from '../../ucxl/address.ts';
 import { selfAgent } from '../../ucxl/agents.ts';

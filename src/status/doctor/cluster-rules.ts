@@ -4,7 +4,7 @@
  */
 import { clockOffsetText } from '../../base/duration-text.ts';
 import { voterWarnings } from '../../election/status.ts';
-import { majorityOffset } from '../../net/clocks.ts';
+import { majorityOffset } from '../../net/clock-skew.ts';
 import type {
   Advice,
   Facts,

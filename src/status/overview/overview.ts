@@ -16,7 +16,7 @@ import {
   type Availability,
   memoizedAvailability,
   type OnlineMembers,
-} from '../../node/key-outlook.ts';
+} from '../../node/key-availability.ts';
 import type { OverviewDocument } from '../../node/schemas/overview-schemas.ts';
 import type { LeaderDocument, PeerDocument, RosterDocument } from '../../node/schemas/schemas.ts';
 

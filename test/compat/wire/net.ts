@@ -10,12 +10,15 @@ import {
   signAnnouncement,
   verifyAnnouncement,
 } from '../../../src/net/announcement.ts';
+import * as lookup from '../../../src/net/announcement-lookup.ts';
 import { ackSchema, syncSchema } from '../../../src/net/announcer.ts';
-import { ClockSkew } from '../../../src/net/clocks.ts';
+import { ClockSkew } from '../../../src/net/clock-skew.ts';
+import {
+  ConnectionMonitor,
+  type ConnectionMonitorDeps,
+} from '../../../src/net/connection-monitor.ts';
 import * as dialBack from '../../../src/net/diagnostics/dial-back.ts';
 import { decodeDirectFrame, encodeDirectFrame } from '../../../src/net/direct/wire.ts';
-import * as lookup from '../../../src/net/last-words.ts';
-import { ConnectionMonitor, type ConnectionMonitorDeps } from '../../../src/net/pulse.ts';
 import { headerSchema } from '../../../src/net/relay.ts';
 import { encodeFrame, FrameDecoder } from '../../../src/net/wire/frames.ts';
 import { protocolNames } from '../../../src/net/wire/protocols.ts';

@@ -4,7 +4,7 @@ import type { ClusterId, KeyId, SessionId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import type { Backup, BackupItem, BackupShare } from '../../../src/node/backup/contents.ts';
 import { encryptBackup } from '../../../src/node/backup/file.ts';
-import type { BackupSource } from '../../../src/node/backup/form-2.ts';
+import type { BackupSource } from '../../../src/node/backup/format-v2.ts';
 import { peerIdOf } from '../../../src/storage/identity.ts';
 import { systemRandom } from '../../../src/system/system.ts';
 import { testKey } from '../../support/world.ts';

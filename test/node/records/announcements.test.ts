@@ -8,7 +8,7 @@ import {
   signAnnouncement,
   verifyAnnouncement,
 } from '../../../src/net/announcement.ts';
-import { AnnouncementLookup } from '../../../src/net/last-words.ts';
+import { AnnouncementLookup } from '../../../src/net/announcement-lookup.ts';
 import { Announcements, announcementKind } from '../../../src/node/records/announcements.ts';
 import { parseConcrete } from '../../../src/ucxl/parse.ts';
 import { registryAddress } from '../../../src/ucxl/protocol-addresses.ts';

@@ -27,7 +27,7 @@ An error on the terminal has its code in brackets; in the log (\`journalctl -u b
 const COMPONENTS: readonly (readonly [folder: string, component: string])[] = [
   ['bootstrap/', 'bootstrap'],
   ['src/roster/', 'roster'],
-  ['src/node/backup/silence', 'roster'],
+  ['src/node/backup/abstention', 'roster'],
   ['src/dht/', 'dht'],
   ['src/ucxl/', 'dht'],
   ['src/node/records/', 'dht'],

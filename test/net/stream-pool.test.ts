@@ -2,7 +2,7 @@
 import type { Stream } from '@libp2p/interface';
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Clock } from '../../src/base/ports.ts';
-import { StreamPool } from '../../src/net/wire/reused-streams.ts';
+import { StreamPool } from '../../src/net/wire/stream-pool.ts';
 
 const PROTOCOL = '/lab/kad/1.0.0';
 

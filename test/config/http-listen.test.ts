@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { parseHttpListen, sharesPort } from '../../src/config/http-place.ts';
+import { parseHttpListen, sharesPort } from '../../src/config/http-listen.ts';
 
 it.each([
   [':8750', '', false],

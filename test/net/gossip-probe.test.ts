@@ -1,7 +1,7 @@
 /** The round trip of announcements: how long, how long ago, and who was silent. */
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
-import { GossipProbe } from '../../src/net/echoes.ts';
+import { GossipProbe } from '../../src/net/gossip-probe.ts';
 
 function world(names: readonly string[]) {
   let now = 0;

@@ -4,7 +4,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { encode } from '../../src/base/codec.ts';
 import { BzzzError } from '../../src/base/errors.ts';
-import { ProtocolViolations } from '../../src/net/members/offences.ts';
+import { ProtocolViolations } from '../../src/net/members/violations.ts';
 import { networkWarnings } from '../../src/net/warnings.ts';
 import { rateLimitedLog } from '../../src/system/log/rate-limited-log.ts';
 import { steadyClock } from '../support/steady-clock.ts';

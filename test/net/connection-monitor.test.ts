@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import type { NoteHandler } from '../../src/base/ports.ts';
-import { ConnectionMonitor } from '../../src/net/pulse.ts';
+import { ConnectionMonitor } from '../../src/net/connection-monitor.ts';
 import { quietLogger, testClock } from '../support/world.ts';
 
 const OPTIONS = { everyMs: 1_000, deadMs: 3_000, noStreamMs: 10_000, measureMs: 10_000 };

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import type { Clock, NoteHandler } from '../../src/base/ports.ts';
-import { ClockSkew, majorityOffset } from '../../src/net/clocks.ts';
+import { ClockSkew, majorityOffset } from '../../src/net/clock-skew.ts';
 import { testClock } from '../support/world.ts';
 
 const MINUTE_MS = 60_000;

@@ -34,7 +34,7 @@ import {
   MAGIC,
   notABackup,
   wrongPassphrase,
-} from './lock.ts';
+} from './key.ts';
 
 const VERSION = 1;
 /** The maximum file size: the body plus some overhead. */

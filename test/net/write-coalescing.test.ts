@@ -2,7 +2,7 @@
 import type { Socket } from 'node:net';
 import { Writable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
-import { coalesceWrites } from '../../src/net/wire/gathered-writes.ts';
+import { coalesceWrites } from '../../src/net/wire/write-coalescing.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 

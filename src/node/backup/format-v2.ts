@@ -37,7 +37,7 @@ import {
   MAGIC,
   notABackup,
   wrongPassphrase,
-} from './lock.ts';
+} from './key.ts';
 
 const VERSION = 2;
 /** The largest entry: a row or share, plus overhead for its names. */
