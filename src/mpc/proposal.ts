@@ -29,7 +29,7 @@ import {
   sortedUnique,
   threshold,
 } from './key-config.ts';
-import { requestIdOf } from './protocols/sign/machine/result.ts';
+import { requestIdOf } from './request-id.ts';
 import { ELEMENT_BYTES } from './suites/sizes.ts';
 import type {
   DkgProposal,

@@ -7,11 +7,11 @@ import { createRules, type Rules } from '../../src/dht/rules.ts';
 import { type GuardOptions, RecordGuard } from '../../src/dht/storage/guard.ts';
 import { certificateKind } from '../../src/mpc/certificate/certificate.ts';
 import {
-  requestIdOf,
   resultAddress,
   resultKind,
   sealResult,
 } from '../../src/mpc/protocols/sign/machine/result.ts';
+import { requestIdOf } from '../../src/mpc/request-id.ts';
 import type { Store } from '../../src/storage/store.ts';
 import { recordNamespaces } from '../../src/ucxl/namespaces.ts';
 import { parseConcrete } from '../../src/ucxl/parse.ts';

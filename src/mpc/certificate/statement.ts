@@ -10,9 +10,10 @@
 
 import { z } from 'zod';
 import type { ClusterId, KeyId, PeerId, SessionId } from '../../base/brands.ts';
+import { equalBytes, fromHex, taggedHash } from '../../base/bytes.ts';
 import { decode, field } from '../../base/codec.ts';
 import type { OpenedEnvelope } from '../../base/envelope.ts';
-import { BzzzError } from '../../base/errors.ts';
+import { assert, BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { ELEMENT_BYTES } from '../suites/sizes.ts';
 import type { DkgPublic } from '../suites/types.ts';
@@ -90,3 +91,17 @@ export const openStatement = (
   open: (domain: string, envelope: Uint8Array) => OpenedEnvelope,
   bytes: Uint8Array,
 ): Signed<Statement> => openSigned(clusterId, open, 'statement', statementSchema, bytes);
+
+/** Hashes the first-round messages of a DKG session. Every statement includes this hash. */
+export function transcriptOf(
+  sid: SessionId,
+  round1: readonly { readonly hash: Uint8Array }[],
+): Uint8Array {
+  const sidBytes = fromHex(sid);
+  assert(sidBytes !== undefined, 'a session id is hex');
+  return taggedHash('bzzz/keygen/transcript/1', sidBytes, ...round1.map(({ hash }) => hash));
+}
+
+/** An import is the only session without first-round messages. */
+export const isImportTranscript = (sid: SessionId, transcript: Uint8Array): boolean =>
+  equalBytes(transcript, transcriptOf(sid, []));

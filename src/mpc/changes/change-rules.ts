@@ -11,8 +11,6 @@ import type { KeyRulesRequest } from '../api/requests.ts';
 import { checkInUse } from '../certificate/retirement.ts';
 import { keyConfigOf, sameKeyConfig } from '../key-config.ts';
 import type { KeyEntry } from '../keys/keyring.ts';
-import { checkRules } from '../protocols/dkg/form-rules.ts';
-import { checkLimits, requestersOf } from '../protocols/dkg/plan-key.ts';
 import { badRequest, timeoutOf } from '../runtime/plan.ts';
 import type { PartyDeps } from '../runtime/ports.ts';
 import { connectedPeers } from '../runtime/presence.ts';
@@ -21,6 +19,7 @@ import { throwIfGone } from '../runtime/wait.ts';
 import type { KeyConfig, KeyInfo, SigningLimits } from '../types.ts';
 import type { ChangeSession } from './document.ts';
 import { requireTerms } from './holder-versions.ts';
+import { checkLimits, checkRules, requestersOf } from './rule-checks.ts';
 
 /** Gives a key other rules. @throws BAD_REQUEST, NOT_A_MEMBER; what {@link askTerms} throws. */
 export async function changeRules(

@@ -10,10 +10,9 @@ import type { PeerId } from '../../base/brands.ts';
 import { compareText, equalBytes, fromHex, taggedHash, toHex } from '../../base/bytes.ts';
 import { encode } from '../../base/codec.ts';
 import { BzzzError, isBadMessage } from '../../base/errors.ts';
-import type { ImportedShare } from '../protocols/dkg/machine/index.ts';
 import { suiteOf } from '../suites/index.ts';
 import type { DkgPublic, Suite, Suites } from '../suites/types.ts';
-import type { ImportedKey, KeygenProposal } from '../types.ts';
+import type { ImportedKey, KeygenProposal, KeyShare } from '../types.ts';
 import {
   badPackage,
   checkKeyPackage,
@@ -124,4 +123,11 @@ function read<T>(text: string, fromJson: (text: string) => T, fromBytes: (b: Uin
     // `fromBytes` returns copies, so the secret in `bytes` can be wiped.
     bytes.fill(0);
   }
+}
+
+/** A share that an operator imported, checked against the public half of its key. */
+export interface ImportedShare {
+  /** The code that takes it wipes it after use. */
+  readonly share: KeyShare;
+  readonly public: DkgPublic;
 }

@@ -14,7 +14,7 @@ import { equalBytes, taggedHash, toHex, utf8Bytes } from '../../base/bytes.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { isImportTranscript } from '../protocols/dkg/machine/index.ts';
+import { isImportTranscript } from '../certificate/statement.ts';
 import { suiteOf } from '../suites/index.ts';
 import { ELEMENT_BYTES } from '../suites/sizes.ts';
 import type { Suites } from '../suites/types.ts';

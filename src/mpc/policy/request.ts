@@ -10,7 +10,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { describeRaw, rawMessage } from '../formats/raw.ts';
 import { readMessage } from '../formats/reading.ts';
 import type { Reading } from '../formats/types.ts';
-import { requestIdOf } from '../protocols/sign/machine/result.ts';
+import { requestIdOf } from '../request-id.ts';
 import type { Message } from '../suites/types.ts';
 import type { KeyInfo, SignProposal } from '../types.ts';
 

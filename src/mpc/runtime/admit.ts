@@ -10,6 +10,7 @@ import { pause } from '../../base/pause.ts';
 import { checkReshareFits } from '../certificate/certificate.ts';
 import { checkInUse } from '../certificate/retirement.ts';
 import { openJoinToken, type TokenLedger } from '../join-token.ts';
+import { checkEpoch } from '../keys/epoch.ts';
 import type { KeyEntry } from '../keys/keyring.ts';
 import { wipe } from '../keys/sharefile.ts';
 import { checkAge } from '../policy/max-age.ts';
@@ -27,7 +28,6 @@ import { checkRate, checkRefreshes, checkReshares } from '../policy/rate.ts';
 import type { SigningRequest } from '../policy/request.ts';
 import { dkgParticipants } from '../proposal.ts';
 import {
-  checkEpoch,
   checkNotOvertaking,
   checkReshare,
   isRefresh,

@@ -6,6 +6,7 @@
 import type { PeerId, SessionId } from '../../base/brands.ts';
 import { BzzzError, type ErrorShape, isBadMessage, toBzzzError } from '../../base/errors.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
+import { checkEpoch } from '../keys/epoch.ts';
 import { isDkg, isKeygen, isRepair, isReshare, isSigning, openProposal } from '../proposal.ts';
 import {
   answerInquiry,
@@ -13,14 +14,12 @@ import {
   readLateCertificate,
   readLateInquiry,
 } from '../protocols/dkg/late-messages.ts';
-import { checkEpoch } from '../protocols/dkg/machine/reshare-rules.ts';
 import { hasAttested } from '../protocols/dkg/recover.ts';
 import { offerLink } from '../protocols/dkg/reshare-session.ts';
 import { admitRepair } from '../protocols/repair/admit-repair.ts';
 import { acceptFinishedResult } from '../protocols/sign/finished-result.ts';
 import type { SigningStart } from '../protocols/sign/machine/types.ts';
 import { servePieces } from '../protocols/sign/pieces.ts';
-import { bodyFor } from '../protocols/sign/send-proposal.ts';
 import { SigningSession } from '../protocols/sign/signing-session.ts';
 import { isTerminal } from '../sessions/fold.ts';
 import { openMeta } from '../sessions/meta.ts';
@@ -34,6 +33,7 @@ import {
   learnedKey,
 } from './admit.ts';
 import { type EarlyMessage, EarlyMessages } from './early-messages.ts';
+import { bodyFor } from './plan.ts';
 import { seatsOf } from './seats.ts';
 import type { Services } from './services.ts';
 import type { Sessions } from './sessions.ts';

@@ -3,7 +3,7 @@
  * found here, before anything is sent or remembered.
  * @module
  */
-import type { PeerId } from '../../base/brands.ts';
+import type { KeyId, PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { RosterView } from '../../roster/types.ts';
@@ -85,3 +85,25 @@ export const badRequest = (message: string, hint?: string): BzzzError =>
 /** Names the shares that a session uses. Epoch 0 needs no name, because it has only one link. */
 export const withLink = <P extends Proposal>(plan: Plan<P>, { epoch, sid }: KeyInfo): Plan<P> =>
   epoch === 0 ? plan : { ...plan, body: { ...plan.body, link: sid } };
+
+/**
+ * What one host gets of a proposal: earlier versions refuse fields that they do not know. A key
+ * with rules has no such holders, also where a host that just started has not heard that yet.
+ */
+export function bodyFor(
+  peer: PeerId,
+  whole: ProposeBody,
+  keyId: KeyId | undefined,
+  { tags, keyring }: Pick<PartyDeps, 'tags' | 'keyring'>,
+): ProposeBody {
+  const { link, meta, ...common } = whole;
+  const body = {
+    ...common,
+    ...(link !== undefined && tags.supports(peer, 'keys/3') ? { link } : {}),
+    ...(meta !== undefined && tags.supports(peer, 'meta/1') ? { meta } : {}),
+  };
+  if (body.shown === undefined || tags.supports(peer, 'forms/1')) return body;
+  if (keyId && keyring.byId(keyId)?.key.allow !== undefined) return body;
+  const { shown: _unknown, ...rest } = body;
+  return rest;
+}

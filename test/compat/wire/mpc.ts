@@ -25,17 +25,14 @@ import {
 import * as keygen from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import * as repair from '../../../src/mpc/protocols/repair/machine/messages.ts';
 import * as signing from '../../../src/mpc/protocols/sign/machine/messages.ts';
-import {
-  openResult,
-  requestIdOf,
-  sealResult,
-} from '../../../src/mpc/protocols/sign/machine/result.ts';
+import { openResult, sealResult } from '../../../src/mpc/protocols/sign/machine/result.ts';
 import {
   decodeNonceRequest,
   encodeNonceRequest,
   openBatch,
   sealBatch,
 } from '../../../src/mpc/protocols/sign/nonces/batch.ts';
+import { requestIdOf } from '../../../src/mpc/request-id.ts';
 import { wire } from '../../../src/mpc/runtime/wire.ts';
 import { openEvent, signEvent } from '../../../src/mpc/sessions/events.ts';
 import { openMeta, signMeta } from '../../../src/mpc/sessions/meta.ts';

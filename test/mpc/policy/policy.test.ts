@@ -24,7 +24,7 @@ import {
   checkSigning,
   type PolicyContext,
 } from '../../../src/mpc/policy/policy.ts';
-import { requestIdOf } from '../../../src/mpc/protocols/sign/machine/result.ts';
+import { requestIdOf } from '../../../src/mpc/request-id.ts';
 import type { KeygenProposal, KeyInfo, Party, SignProposal } from '../../../src/mpc/types.ts';
 import type { Member, Role, RosterView } from '../../../src/roster/types.ts';
 import { testRandom, testSigner } from '../../support/world.ts';

@@ -7,7 +7,7 @@ import { BzzzError } from '../../../src/base/errors.ts';
 import type { KeyValue } from '../../../src/base/ports.ts';
 import { signJoinToken } from '../../../src/mpc/join-token.ts';
 import { proposalDomain, signProposal } from '../../../src/mpc/proposal.ts';
-import { requestIdOf } from '../../../src/mpc/protocols/sign/machine/result.ts';
+import { requestIdOf } from '../../../src/mpc/request-id.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { testRandom } from '../../support/world.ts';
 import {

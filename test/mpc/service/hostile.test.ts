@@ -6,7 +6,7 @@ import type { Direct, Signer } from '../../../src/base/ports.ts';
 import { CHANGE_TOPIC } from '../../../src/mpc/changes/wire.ts';
 import { signJoinToken } from '../../../src/mpc/join-token.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
-import { requestIdOf } from '../../../src/mpc/protocols/sign/machine/result.ts';
+import { requestIdOf } from '../../../src/mpc/request-id.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import type { KeyInfo, Proposal, SignedProposal, SignProposal } from '../../../src/mpc/types.ts';
 import { testRandom } from '../../support/world.ts';

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
 import { signJoinToken } from '../../../src/mpc/join-token.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
-import { requestIdOf } from '../../../src/mpc/protocols/sign/machine/result.ts';
+import { requestIdOf } from '../../../src/mpc/request-id.ts';
 import { type ProposeBody, TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import type { SignProposal } from '../../../src/mpc/types.ts';
 import { testRandom } from '../../support/world.ts';

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import type { ClusterId, Epoch, KeyId } from '../../../src/base/brands.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
-import { requestIdOf } from '../../../src/mpc/protocols/sign/machine/result.ts';
+import { requestIdOf } from '../../../src/mpc/request-id.ts';
 import type { Live } from '../../../src/mpc/runtime/live.ts';
 import { Watch } from '../../../src/mpc/runtime/watchdog.ts';
 import { SessionStore } from '../../../src/mpc/sessions/store.ts';

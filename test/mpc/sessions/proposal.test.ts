@@ -4,7 +4,7 @@ import { compareText } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
 import type { Signer } from '../../../src/base/ports.ts';
 import { openProposal, proposalDomain, signProposal } from '../../../src/mpc/proposal.ts';
-import { requestIdOf } from '../../../src/mpc/protocols/sign/machine/result.ts';
+import { requestIdOf } from '../../../src/mpc/request-id.ts';
 import type { KeygenProposal, SignProposal } from '../../../src/mpc/types.ts';
 import { testSigner } from '../../support/world.ts';
 

@@ -2,7 +2,7 @@ import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { ClusterId, Epoch, KeyId, PeerId } from '../../../src/base/brands.ts';
 import type { KeyValue, Signer } from '../../../src/base/ports.ts';
 import { isSigning, signProposal } from '../../../src/mpc/proposal.ts';
-import { requestIdOf } from '../../../src/mpc/protocols/sign/machine/result.ts';
+import { requestIdOf } from '../../../src/mpc/request-id.ts';
 import { signEvent } from '../../../src/mpc/sessions/events.ts';
 import { SessionStore } from '../../../src/mpc/sessions/store.ts';
 import type { SignedProposal } from '../../../src/mpc/types.ts';

@@ -23,13 +23,13 @@ import { decode, encode, field } from '../../../base/codec.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import type { Cancel } from '../../../base/ports.ts';
+import type { ImportedShare } from '../../keys/import-terms.ts';
 import { type ImportTerms, importTermsOf, termsDigest } from '../../keys/import-terms.ts';
 import type { ShareBook } from '../../keys/share-book.ts';
 import { copyShare, wipe } from '../../keys/sharefile.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
 import { TOPICS, wire } from '../../runtime/wire.ts';
 import type { KeygenProposal, SignedProposal } from '../../types.ts';
-import type { ImportedShare } from './machine/index.ts';
 
 const LIFE_MS = 3_600_000;
 const IMPORTS = 64;

@@ -4,11 +4,9 @@
  */
 
 import type { PeerId } from '../../../base/brands.ts';
-import { compareText } from '../../../base/bytes.ts';
 import { counted } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import type { RosterView } from '../../../roster/types.ts';
 import { checkMeta } from '../../api/meta-text.ts';
 import type { CreateKeyRequest, ImportKeyRequest } from '../../api/requests.ts';
 import {
@@ -17,6 +15,12 @@ import {
   requireForms,
   requireKeyMeta,
 } from '../../changes/holder-versions.ts';
+import {
+  checkLimits,
+  checkRequesters,
+  checkRules,
+  requestersOf,
+} from '../../changes/rule-checks.ts';
 import { checkComposition } from '../../composition.ts';
 import type { ImportTerms, ReadPackages } from '../../keys/import-terms.ts';
 import { KEY_NAME } from '../../proposal.ts';
@@ -25,8 +29,7 @@ import { badRequest, membership, type Plan, proposalHead, sealPlan } from '../..
 import type { PartyDeps, PartyOptions } from '../../runtime/ports.ts';
 import { checkMember, checkParticipants, selectParties } from '../../selection.ts';
 import { suiteOf } from '../../suites/index.ts';
-import type { KeygenProposal, Party, SigningLimits } from '../../types.ts';
-import { checkRules } from './form-rules.ts';
+import type { KeygenProposal, Party } from '../../types.ts';
 
 /**
  * Checks a request for a new key and chooses its parties.
@@ -168,43 +171,4 @@ function checkPurpose(purpose: string): string {
   }
   if (/\p{C}/u.test(purpose)) throw badRequest('purpose has control characters');
   return purpose;
-}
-
-/** @returns undefined when nothing is limited. */
-export function checkLimits(
-  asked: SigningLimits | undefined,
-  mostBytes: number = LIMITS.largeMessageBytes,
-): SigningLimits | undefined {
-  const { messageBytes, perMinute } = asked ?? {};
-  const check = (what: string, n: number | undefined, most: number): void => {
-    if (n === undefined || (Number.isInteger(n) && n >= 1 && n <= most)) return;
-    throw badRequest(`${what}: ${n}`, `give a whole number from 1 to ${most}`);
-  };
-  check('longest message', messageBytes, mostBytes);
-  check('requests a minute', perMinute, LIMITS.requestsPerMinute);
-  if (messageBytes === undefined && perMinute === undefined) return undefined;
-  return {
-    ...(messageBytes === undefined ? {} : { messageBytes }),
-    ...(perMinute === undefined ? {} : { perMinute }),
-  };
-}
-
-/** By default only the holders. */
-export function requestersOf(
-  asked: readonly string[] | undefined,
-  parties: readonly Party[],
-  roster: RosterView,
-): readonly PeerId[] {
-  const named = asked === undefined || asked.length === 0 ? undefined : asked;
-  checkRequesters(named, roster);
-  const all = new Set(named ?? parties.map(({ peerId }) => peerId));
-  return ([...all] as PeerId[]).sort(compareText);
-}
-
-/** Checked first: a request that names impossible requesters must not wait for parties. */
-function checkRequesters(asked: readonly string[] | undefined, roster: RosterView): void {
-  for (const peer of asked ?? []) checkMember('requester', peer, membership(roster));
-  if (new Set(asked).size > LIMITS.requesters) {
-    throw badRequest(`more than ${LIMITS.requesters} requesters`);
-  }
 }

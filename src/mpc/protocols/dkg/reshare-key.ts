@@ -21,11 +21,11 @@ import { dealersShare } from '../../runtime/admit.ts';
 import { type Plan, timeoutOf } from '../../runtime/plan.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
 import { planPatiently } from '../../runtime/presence.ts';
+import { proposeToAll, untilClientGoes } from '../../runtime/propose.ts';
 import type { Services } from '../../runtime/services.ts';
 import type { Sessions } from '../../runtime/sessions.ts';
 import { failureError } from '../../runtime/wait.ts';
 import type { Failure, KeyConfig, Party, ReshareProposal } from '../../types.ts';
-import { proposeToAll, untilClientGoes } from './create-key.ts';
 import {
   changedDuringReshare,
   checkNotOvertaking,

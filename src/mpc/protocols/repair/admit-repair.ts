@@ -5,6 +5,7 @@
 import type { PeerId } from '../../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { checkInUse } from '../../certificate/retirement.ts';
+import { checkEpoch } from '../../keys/epoch.ts';
 import type { KeyEntry } from '../../keys/keyring.ts';
 import type { ShareBook } from '../../keys/share-book.ts';
 import { wipe } from '../../keys/sharefile.ts';
@@ -20,7 +21,6 @@ import {
 import type { Services } from '../../runtime/services.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import type { KeyInfo, RepairProposal, SignedProposal } from '../../types.ts';
-import { checkEpoch } from '../dkg/machine/reshare-rules.ts';
 import type { RepairStart } from './machine/types.ts';
 import { repairSeats } from './repair-session.ts';
 

@@ -5,13 +5,13 @@
 import { equalBytes } from '../../../base/bytes.ts';
 import { openEnvelope } from '../../../base/envelope.ts';
 import { toBzzzError } from '../../../base/errors.ts';
+import { checkEpoch } from '../../keys/epoch.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import type { Host } from '../../runtime/host.ts';
 import { type KindOf, Session } from '../../runtime/session.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import { suiteOf } from '../../suites/index.ts';
 import type { KeyInfo, KeyShare, Party, RepairProposal, SessionInput } from '../../types.ts';
-import { checkEpoch } from '../dkg/machine/reshare-rules.ts';
 import { createRepair, stepRepair } from './machine/machine.ts';
 import type { RepairEffect, RepairOutcome, RepairStart, RepairState } from './machine/types.ts';
 

@@ -3,10 +3,10 @@
  * machine to it. A signing session calls this for each holder that does not have the proposal yet.
  * @module
  */
-import type { KeyId, PeerId } from '../../../base/brands.ts';
+import type { PeerId } from '../../../base/brands.ts';
 import { type BzzzError, toBzzzError } from '../../../base/errors.ts';
 import type { Live } from '../../runtime/live.ts';
-import type { PartyDeps } from '../../runtime/ports.ts';
+import { bodyFor } from '../../runtime/plan.ts';
 import type { Services } from '../../runtime/services.ts';
 import { type ProposeBody, TOPICS, wire } from '../../runtime/wire.ts';
 import type { SignedProposal, SignProposal } from '../../types.ts';
@@ -36,28 +36,6 @@ export function canHave(
   if (at.includes(peer)) return true;
   const here = at.filter((one) => one !== self && deps.direct.connected().includes(one));
   return sealed.proposal.proposer !== self && here.length + 1 < sealed.proposal.threshold;
-}
-
-/**
- * What one host gets of a proposal: earlier versions refuse fields that they do not know. A key
- * with rules has no such holders, also where a host that just started has not heard that yet.
- */
-export function bodyFor(
-  peer: PeerId,
-  whole: ProposeBody,
-  keyId: KeyId | undefined,
-  { tags, keyring }: Pick<PartyDeps, 'tags' | 'keyring'>,
-): ProposeBody {
-  const { link, meta, ...common } = whole;
-  const body = {
-    ...common,
-    ...(link !== undefined && tags.supports(peer, 'keys/3') ? { link } : {}),
-    ...(meta !== undefined && tags.supports(peer, 'meta/1') ? { meta } : {}),
-  };
-  if (body.shown === undefined || tags.supports(peer, 'forms/1')) return body;
-  if (keyId && keyring.byId(keyId)?.key.allow !== undefined) return body;
-  const { shown: _unknown, ...rest } = body;
-  return rest;
 }
 
 /**

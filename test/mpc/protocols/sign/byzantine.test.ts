@@ -3,7 +3,8 @@ import { describe, expect, it } from 'vitest';
 import type { PeerId, SessionId } from '../../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { type MessageOf, packResult } from '../../../../src/mpc/protocols/sign/machine/messages.ts';
-import { requestIdOf, sealResult } from '../../../../src/mpc/protocols/sign/machine/result.ts';
+import { sealResult } from '../../../../src/mpc/protocols/sign/machine/result.ts';
+import { requestIdOf } from '../../../../src/mpc/request-id.ts';
 import { scalarBytes } from '../../../support/toy-suite.ts';
 import { CLUSTER, Net, peer, toySigner, type Wire } from './net.ts';
 

@@ -33,7 +33,6 @@ import {
   sealMessage,
   unpackResult,
 } from '../../../../src/mpc/protocols/sign/machine/messages.ts';
-import { requestIdOf } from '../../../../src/mpc/protocols/sign/machine/result.ts';
 import {
   SIGNING_TIMING,
   type SigningTiming,
@@ -46,6 +45,7 @@ import type {
   SigningState,
 } from '../../../../src/mpc/protocols/sign/machine/types.ts';
 import type { NoncePort } from '../../../../src/mpc/protocols/sign/nonces/types.ts';
+import { requestIdOf } from '../../../../src/mpc/request-id.ts';
 import type { HashedMessage, Suite } from '../../../../src/mpc/suites/types.ts';
 import type { KeyInfo, KeyShare, SignedProposal, SignProposal } from '../../../../src/mpc/types.ts';
 import { Lines, type Weather } from '../../../sim/lines.ts';

@@ -8,9 +8,7 @@ import { openSigning, stepSigning } from '../../../../src/mpc/protocols/sign/mac
 import {
   chooseResult,
   openResult,
-  type RequestParts,
   type ResultRecord,
-  requestIdOf,
   requestName,
   resultAddress,
   resultDomain,
@@ -20,6 +18,8 @@ import {
   verifyResult,
   verifyResultOfAny,
 } from '../../../../src/mpc/protocols/sign/machine/result.ts';
+import type { RequestParts } from '../../../../src/mpc/request-id.ts';
+import { requestIdOf } from '../../../../src/mpc/request-id.ts';
 import type { KeyInfo } from '../../../../src/mpc/types.ts';
 import { parse } from '../../../../src/ucxl/parse.ts';
 import { testSigner } from '../../../support/world.ts';

@@ -4,10 +4,11 @@
  * honest parties are equal byte for byte.
  * @module
  */
-import type { SessionId } from '../../../../base/brands.ts';
-import { equalBytes, fromHex, taggedHash } from '../../../../base/bytes.ts';
+
+import { equalBytes } from '../../../../base/bytes.ts';
 import { encode } from '../../../../base/codec.ts';
-import { assert, BzzzError, isBadMessage } from '../../../../base/errors.ts';
+import { BzzzError, isBadMessage } from '../../../../base/errors.ts';
+import { transcriptOf } from '../../../certificate/statement.ts';
 import type { DkgPublic, Suite } from '../../../suites/types.ts';
 import type { KeyShare } from '../../../types.ts';
 import { type Draft, dealersOf } from './draft.ts';
@@ -31,16 +32,6 @@ export function attestationOf(
     transcript: transcriptOf(state.sealed.sid, round1),
   };
 }
-
-function transcriptOf(sid: SessionId, round1: readonly Round1Entry[]): Uint8Array {
-  const sidBytes = fromHex(sid);
-  assert(sidBytes !== undefined, 'a session id is hex');
-  return taggedHash('bzzz/keygen/transcript/1', sidBytes, ...round1.map(({ hash }) => hash));
-}
-
-/** An import is the only session without first-round messages. */
-export const isImportTranscript = (sid: SessionId, transcript: Uint8Array): boolean =>
-  equalBytes(transcript, transcriptOf(sid, []));
 
 /** The encoded statement. The encoding is canonical, so all honest parties sign the same bytes. */
 export const statementBytes = ({ state }: Draft, attestation: Attestation): Uint8Array =>

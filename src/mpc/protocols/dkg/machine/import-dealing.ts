@@ -6,16 +6,9 @@
  */
 import { assert, BzzzError } from '../../../../base/errors.ts';
 import { isImport } from '../../../certificate/link.ts';
-import type { DkgPublic } from '../../../suites/types.ts';
-import type { KeygenProposal, KeyShare, SignedProposal } from '../../../types.ts';
+import type { ImportedShare } from '../../../keys/import-terms.ts';
+import type { KeygenProposal, SignedProposal } from '../../../types.ts';
 import { type Dealing, type DealingDeps, keygenDealing } from './dealing.ts';
-
-/** A share that an operator imported, checked against the public half of its key. */
-export interface ImportedShare {
-  /** The code that takes it wipes it after use. */
-  readonly share: KeyShare;
-  readonly public: DkgPublic;
-}
 
 /**
  * Creates the dealing of an import.

@@ -2,9 +2,9 @@
  * The interface of the key generation machine for `party/`, which runs it.
  * @module
  */
-export { checkPending, isImportTranscript } from './attestation.ts';
+export { checkPending } from './attestation.ts';
 export type { Dealing, DealingDeps } from './dealing.ts';
-export { type ImportedShare, importDealing } from './import-dealing.ts';
+export { importDealing } from './import-dealing.ts';
 export { readInquiry } from './inquiry.ts';
 export { createKeygen, resumeKeygen, stepKeygen } from './machine.ts';
 export type {

@@ -15,11 +15,12 @@
  *   holders.
  * @module
  */
-import type { PeerId, SessionId } from '../../../../base/brands.ts';
+import type { PeerId } from '../../../../base/brands.ts';
 import { compareText, equalBytes } from '../../../../base/bytes.ts';
 import { BzzzError } from '../../../../base/errors.ts';
 import type { RosterView } from '../../../../roster/types.ts';
 import { sameHolders, samePeers } from '../../../key-config.ts';
+import { checkEpoch, rivalLink } from '../../../keys/epoch.ts';
 import { refusalHint } from '../../../request-errors.ts';
 import type { KeyInfo, Party, ReshareProposal } from '../../../types.ts';
 
@@ -45,31 +46,6 @@ export const nextRequesters = (key: KeyInfo, parties: readonly Party[]): readonl
   samePeers(key.requesters, sorted(peersOf(key.parties)))
     ? sorted(peersOf(parties))
     : key.requesters;
-
-/** Two links of one epoch can exist until their hosts have compared them; nobody is to blame. */
-const rivalLink = ({ keyId, name, epoch }: KeyInfo): BzzzError =>
-  new BzzzError('STALE_EPOCH', `key ${name} has other shares in epoch ${epoch}`, {
-    details: { keyId, epoch },
-  });
-
-/**
- * @param link the session that dealt the shares, if the sender names it.
- * @throws STALE_EPOCH for an older epoch or a rival link; NOT_FOUND for a newer epoch.
- */
-export function checkEpoch(key: KeyInfo, epoch: number, link: SessionId = key.sid): void {
-  if (epoch === key.epoch && link === key.sid) return;
-  const details = { keyId: key.keyId, epoch: key.epoch };
-  if (epoch === key.epoch) throw rivalLink(key);
-  if (epoch < key.epoch) {
-    const message = `key ${key.name} is in epoch ${key.epoch}, not ${epoch}`;
-    throw new BzzzError('STALE_EPOCH', message, { details });
-  }
-  throw new BzzzError('NOT_FOUND', `this host knows no epoch ${epoch} of key ${key.name} yet`, {
-    why: `the newest that it knows is ${key.epoch}`,
-    hint: 'ask again in a moment: it learns of the new shares from the holders',
-    details,
-  });
-}
 
 /**
  * Checks a proposal for a refresh or reshare.

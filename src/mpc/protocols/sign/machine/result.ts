@@ -11,15 +11,7 @@
 import { z } from 'zod';
 import { BoundedMap } from '../../../../base/bounded-map.ts';
 import type { ClusterId, KeyId, PeerId, RequestId, SessionId } from '../../../../base/brands.ts';
-import {
-  compareBytes,
-  equalBytes,
-  fromHex,
-  taggedHash,
-  toBase32,
-  toHex,
-  utf8Bytes,
-} from '../../../../base/bytes.ts';
+import { compareBytes, equalBytes, fromHex, toBase32, toHex } from '../../../../base/bytes.ts';
 import { contentCid, decode, encode, field, wireObject } from '../../../../base/codec.ts';
 import { type OpenedEnvelope, openEnvelope } from '../../../../base/envelope.ts';
 import { BzzzError, isBadMessage } from '../../../../base/errors.ts';
@@ -27,6 +19,7 @@ import { LIMITS } from '../../../../base/limits.ts';
 import type { Signer } from '../../../../base/ports.ts';
 import { series } from '../../../../ucxl/address.ts';
 import type { RecordKind } from '../../../../ucxl/kinds.ts';
+import { requestIdOf } from '../../../request-id.ts';
 import { ELEMENT_BYTES, LONGEST_SIGNATURE_BYTES } from '../../../suites/sizes.ts';
 import type { Message, Suite } from '../../../suites/types.ts';
 import type { KeyInfo, SignatureResult } from '../../../types.ts';
@@ -37,21 +30,6 @@ const RESULT_TYPE = 'application/vnd.bzzz.result+cbor';
 
 /** Signature domain of the results of one cluster. */
 export const resultDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/mpc/result/1`;
-
-/** The values that identify a request: two requests with the same ones are equal. */
-export interface RequestParts {
-  readonly clusterId: ClusterId;
-  readonly keyId: KeyId;
-  readonly purpose: string;
-  /** SHA-256 of the message. */
-  readonly messageHash: Uint8Array;
-}
-
-/** The id of a request: tagged SHA-256 of its parts, in hex. */
-export function requestIdOf({ clusterId, keyId, purpose, messageHash }: RequestParts): RequestId {
-  const parts = [utf8Bytes(clusterId), utf8Bytes(keyId), utf8Bytes(purpose), messageHash];
-  return toHex(taggedHash('bzzz/request/1', ...parts)) as RequestId;
-}
 
 /**
  * The request id as part of an address: 52 characters of base32, because 64 of hex are too long.

@@ -1,0 +1,76 @@
+/**
+ * Validates the rules that a request gives a key: message formats, limits and requesters. Key
+ * creation, import and `key rules` share these checks.
+ * @module
+ */
+
+import type { PeerId } from '../../base/brands.ts';
+import { compareText } from '../../base/bytes.ts';
+import { counted } from '../../base/counted.ts';
+import { LIMITS } from '../../base/limits.ts';
+import type { RosterView } from '../../roster/types.ts';
+import { allow } from '../key-config.ts';
+import { parseRules } from '../policy/formats/rule-text.ts';
+import { badRequest, membership } from '../runtime/plan.ts';
+import { checkMember } from '../selection.ts';
+import type { FormatRule, Party, SigningLimits, SuiteName } from '../types.ts';
+
+/**
+ * @param asked as `key create --allow` takes them.
+ * @throws BAD_REQUEST for rules that cannot be read, are too many, cannot be told apart, or are for
+ * messages that no key of the suite signs.
+ */
+export function checkRules(asked: readonly string[], suite: SuiteName): readonly FormatRule[] {
+  const rules = parseRules(asked);
+  const other = rules.find(({ form }) => form !== 'raw');
+  if (suite !== 'ed25519' && other !== undefined) {
+    throw badRequest(
+      `a ${suite} key signs no ${other.form}`,
+      'make a key of the suite ed25519, or allow raw',
+    );
+  }
+  if (allow.safeParse(rules).success) return rules;
+  throw badRequest(
+    `${counted(rules.length, 'rule')} for one key`,
+    'at most 16, with 1 KiB in all: make two keys, or give fewer names',
+  );
+}
+
+/** @returns undefined when nothing is limited. */
+export function checkLimits(
+  asked: SigningLimits | undefined,
+  mostBytes: number = LIMITS.largeMessageBytes,
+): SigningLimits | undefined {
+  const { messageBytes, perMinute } = asked ?? {};
+  const check = (what: string, n: number | undefined, most: number): void => {
+    if (n === undefined || (Number.isInteger(n) && n >= 1 && n <= most)) return;
+    throw badRequest(`${what}: ${n}`, `give a whole number from 1 to ${most}`);
+  };
+  check('longest message', messageBytes, mostBytes);
+  check('requests a minute', perMinute, LIMITS.requestsPerMinute);
+  if (messageBytes === undefined && perMinute === undefined) return undefined;
+  return {
+    ...(messageBytes === undefined ? {} : { messageBytes }),
+    ...(perMinute === undefined ? {} : { perMinute }),
+  };
+}
+
+/** By default only the holders. */
+export function requestersOf(
+  asked: readonly string[] | undefined,
+  parties: readonly Party[],
+  roster: RosterView,
+): readonly PeerId[] {
+  const named = asked === undefined || asked.length === 0 ? undefined : asked;
+  checkRequesters(named, roster);
+  const all = new Set(named ?? parties.map(({ peerId }) => peerId));
+  return ([...all] as PeerId[]).sort(compareText);
+}
+
+/** Checked first: a request that names impossible requesters must not wait for parties. */
+export function checkRequesters(asked: readonly string[] | undefined, roster: RosterView): void {
+  for (const peer of asked ?? []) checkMember('requester', peer, membership(roster));
+  if (new Set(asked).size > LIMITS.requesters) {
+    throw badRequest(`more than ${LIMITS.requesters} requesters`);
+  }
+}

@@ -1,0 +1,23 @@
+/**
+ * The request id: a hash that is equal for equal signing requests. It is the idempotency key
+ * under which a signature is stored and found again.
+ * @module
+ */
+
+import type { ClusterId, KeyId, RequestId } from '../base/brands.ts';
+import { taggedHash, toHex, utf8Bytes } from '../base/bytes.ts';
+
+/** The values that identify a request: two requests with the same ones are equal. */
+export interface RequestParts {
+  readonly clusterId: ClusterId;
+  readonly keyId: KeyId;
+  readonly purpose: string;
+  /** SHA-256 of the message. */
+  readonly messageHash: Uint8Array;
+}
+
+/** The id of a request: tagged SHA-256 of its parts, in hex. */
+export function requestIdOf({ clusterId, keyId, purpose, messageHash }: RequestParts): RequestId {
+  const parts = [utf8Bytes(clusterId), utf8Bytes(keyId), utf8Bytes(purpose), messageHash];
+  return toHex(taggedHash('bzzz/request/1', ...parts)) as RequestId;
+}

@@ -1,0 +1,98 @@
+/**
+ * The proposer's side of a session that needs all of its participants: sends them the proposal,
+ * and cancels the session if one refuses or the client disconnects.
+ * @module
+ */
+
+import type { PeerId } from '../../base/brands.ts';
+import type { ErrorShape } from '../../base/errors.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import type { Cancel } from '../../base/ports.ts';
+import { proposalHint } from '../request-errors.ts';
+import type { Live } from './live.ts';
+import { bodyFor } from './plan.ts';
+import type { Services } from './services.ts';
+import type { Kind, Session } from './session.ts';
+import { waitForEnd } from './wait.ts';
+import type { ProposeBody } from './wire.ts';
+import { TOPICS, wire } from './wire.ts';
+
+type ProposerServices = Pick<Services, 'deps' | 'self' | 'background'>;
+
+/** A session that needs all of its parties. */
+type Proposed = Live & Pick<Session<Kind>, 'giveUp'>;
+
+/**
+ * The end of a session that this node proposed for a client; it is cancelled when the client goes.
+ * @throws INTERRUPTED then.
+ */
+export function untilClientGoes<E>(
+  session: Proposed & { onEnd(callback: (end: E) => void): Cancel },
+  signal: AbortSignal,
+  services: Pick<Services, 'deps' | 'self'>,
+): Promise<E> {
+  const reason = 'its client went away';
+  return waitForEnd(session, signal, () => {
+    session.cancel(services.self, reason);
+    sendCancel(session, reason, services);
+  });
+}
+
+/** Sends the proposal to every other party. */
+export function proposeToAll(
+  session: Proposed,
+  body: ProposeBody,
+  services: ProposerServices,
+): void {
+  for (const peer of session.parties) {
+    if (peer === services.self) continue;
+    const frame = wire.propose(bodyFor(peer, body, undefined, services.deps));
+    services.background('send a request', propose(session, peer, frame, services));
+  }
+}
+
+/**
+ * Time for a party to take a proposal. One that got another address is given up after 5 s, and
+ * then connected anew.
+ */
+const PROPOSE_MS = 15_000;
+
+/** Every party is needed: one refusal, or one that cannot be reached, ends the session. */
+async function propose(
+  session: Proposed,
+  peer: PeerId,
+  body: Uint8Array,
+  services: Pick<Services, 'deps' | 'self'>,
+): Promise<void> {
+  const failed = await services.deps.direct.request(peer, TOPICS.propose, body, PROPOSE_MS).then(
+    (answer) => wire.readAnswer(answer),
+    (thrown: unknown) => toBzzzError(thrown),
+  );
+  if (failed === undefined || session.ended) return;
+  const { proposal } = session.sealed;
+  const { keyring } = services.deps;
+  const name = 'name' in proposal ? proposal.name : keyring.byId(proposal.keyId)?.key.name;
+  const reason: ErrorShape = new BzzzError(failed.code, `${peer} refused: ${failed.message}`, {
+    ...proposalHint(failed, proposal.kind, name),
+    details: { ...failed.details, party: peer },
+  }).toShape();
+  session.giveUp(reason);
+  sendCancel(session, reason.message, services);
+}
+
+/** Sends the parties the end of a session, so that none waits for the deadline. */
+export function sendCancel(
+  session: Live,
+  reason: string,
+  { deps, self }: Pick<Services, 'deps' | 'self'>,
+): void {
+  const { direct, logger } = deps;
+  const body = wire.cancel(session.sid, reason);
+  for (const peer of session.parties) {
+    if (peer === self) continue;
+    direct.send(peer, TOPICS.cancel, body).catch((thrown: unknown) => {
+      const { code } = toBzzzError(thrown);
+      logger.debug({ sessionId: session.sid, peer, code }, 'a cancellation was not heard');
+    });
+  }
+}
