@@ -30,7 +30,7 @@ import {
   threshold,
 } from './key-config.ts';
 import { requestIdOf } from './request-id.ts';
-import { ELEMENT_BYTES } from './suites/sizes.ts';
+import { ELEMENT_BYTES } from './suite-sizes.ts';
 import type {
   DkgProposal,
   KeygenProposal,

@@ -15,7 +15,7 @@ import { decode, field } from '../../base/codec.ts';
 import type { OpenedEnvelope } from '../../base/envelope.ts';
 import { assert, BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { ELEMENT_BYTES } from '../suites/sizes.ts';
+import { ELEMENT_BYTES } from '../suite-sizes.ts';
 import type { DkgPublic } from '../suites/types.ts';
 
 /** "My share of this key is on disk." */

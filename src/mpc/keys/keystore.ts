@@ -17,7 +17,7 @@ import { decode, encode, field } from '../../base/codec.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, Random } from '../../base/ports.ts';
-import { ELEMENT_BYTES } from '../suites/sizes.ts';
+import { ELEMENT_BYTES } from '../suite-sizes.ts';
 import type { KeyShare } from '../types.ts';
 import { Erasure } from './erasure.ts';
 import type { KeySource } from './keyfile.ts';

@@ -10,7 +10,7 @@ import type { KeyDocument, VerifyDocument } from '../../../mpc/api/documents.ts'
 import { checkMeta } from '../../../mpc/api/meta-text.ts';
 import { pastedText } from '../../../mpc/formats/files/pasted-text.ts';
 import { FILE_FORMATS, type FileFormat } from '../../../mpc/formats/files/types.ts';
-import { SIGNATURE_BYTES } from '../../../mpc/suites/sizes.ts';
+import { SIGNATURE_BYTES } from '../../../mpc/suite-sizes.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';

@@ -12,7 +12,7 @@ import type { OpenedEnvelope } from '../../../../base/envelope.ts';
 import { BzzzError } from '../../../../base/errors.ts';
 import { LIMITS } from '../../../../base/limits.ts';
 import type { Signer } from '../../../../base/ports.ts';
-import { ELEMENT_BYTES } from '../../../suites/sizes.ts';
+import { ELEMENT_BYTES } from '../../../suite-sizes.ts';
 
 interface Head {
   readonly v: 1;

@@ -13,7 +13,7 @@ import type { ClusterId, PeerId, SessionId } from '../../../../base/brands.ts';
 import { decode, encode, field, wireObject } from '../../../../base/codec.ts';
 import { BzzzError, type ErrorCode, knownCode } from '../../../../base/errors.ts';
 import { LIMITS } from '../../../../base/limits.ts';
-import { ELEMENT_BYTES } from '../../../suites/sizes.ts';
+import { ELEMENT_BYTES } from '../../../suite-sizes.ts';
 import type { MachineDeps } from '../../../types.ts';
 
 /** The reason why a holder does not sign. */

@@ -20,7 +20,7 @@ import type { Signer } from '../../../../base/ports.ts';
 import { series } from '../../../../ucxl/address.ts';
 import type { RecordKind } from '../../../../ucxl/kinds.ts';
 import { requestIdOf } from '../../../request-id.ts';
-import { ELEMENT_BYTES, LONGEST_SIGNATURE_BYTES } from '../../../suites/sizes.ts';
+import { ELEMENT_BYTES, LONGEST_SIGNATURE_BYTES } from '../../../suite-sizes.ts';
 import type { Message, Suite } from '../../../suites/types.ts';
 import type { KeyInfo, SignatureResult } from '../../../types.ts';
 import { SUITES } from '../../../types.ts';

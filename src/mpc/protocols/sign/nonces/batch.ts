@@ -16,7 +16,7 @@ import { decode, encode, field, wireObject } from '../../../../base/codec.ts';
 import { type OpenedEnvelope, openEnvelope } from '../../../../base/envelope.ts';
 import { BzzzError } from '../../../../base/errors.ts';
 import type { Signer } from '../../../../base/ports.ts';
-import { ELEMENT_BYTES } from '../../../suites/sizes.ts';
+import { ELEMENT_BYTES } from '../../../suite-sizes.ts';
 import { NONCE_LIMITS } from './types.ts';
 
 /** Signature domain of batches of one cluster. */

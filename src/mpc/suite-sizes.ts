@@ -3,7 +3,7 @@
  * points, scalars or signatures raises these limits. What a suite accepts is up to the suite.
  * @module
  */
-import type { SuiteName } from '../types.ts';
+import type { SuiteName } from './types.ts';
 
 /** Points, scalars and proofs. Longer than valid ones, so that invalid ones can be evidence. */
 export const ELEMENT_BYTES = 96;
