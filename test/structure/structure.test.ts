@@ -94,9 +94,20 @@ describe('the source tree', () => {
       return seen;
     };
     expect(imports.size).toBeGreaterThan(20);
-    // The session runtime and the protocols still import each other.
-    const checked = [...imports.keys()].filter((folder) => !folder.startsWith('src/mpc'));
-    expect(checked.filter((folder) => reaches(folder).has(folder))).toEqual([]);
+    expect([...imports.keys()].filter((folder) => reaches(folder).has(folder))).toEqual([]);
+  });
+
+  it('keeps protocols out of the runtime and out of each other', () => {
+    const protocolOf = (file: string) => /^src\/mpc\/protocols\/([^/]+)\//.exec(file)?.[1];
+    const files = sources('src/mpc').filter((file) => !file.startsWith('src/mpc/service/'));
+    const wrong = files.flatMap((file) =>
+      [...read(file).matchAll(/(?:from|import\()\s*'(\.[^']+)'/g)]
+        .map(([, target = '']) => relative(root, resolve(root, dirname(file), target)))
+        .filter((path) => ![undefined, protocolOf(file)].includes(protocolOf(path)))
+        .map((path) => `${file} -> ${path}`),
+    );
+    expect(new Set(files.flatMap((file) => protocolOf(file) ?? [])).size).toBeGreaterThan(2);
+    expect(wrong).toEqual([]);
   });
 
   it('imports only direct dependencies, and uses all of them', () => {

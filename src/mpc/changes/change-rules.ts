@@ -14,18 +14,18 @@ import type { KeyEntry } from '../keys/keyring.ts';
 import { badRequest, timeoutOf } from '../runtime/plan.ts';
 import type { PartyDeps } from '../runtime/ports.ts';
 import { connectedPeers } from '../runtime/presence.ts';
-import type { Services } from '../runtime/services.ts';
 import { throwIfGone } from '../runtime/wait.ts';
 import type { KeyConfig, KeyInfo, SigningLimits } from '../types.ts';
 import type { ChangeSession } from './document.ts';
 import { requireTerms } from './holder-versions.ts';
 import { checkLimits, checkRules, requestersOf } from './rule-checks.ts';
+import type { KeyServices } from './services.ts';
 
 /** Gives a key other rules. @throws BAD_REQUEST, NOT_A_MEMBER; what {@link askTerms} throws. */
 export async function changeRules(
   request: KeyRulesRequest,
   signal: AbortSignal,
-  services: Pick<Services, 'deps' | 'options' | 'shares' | 'changes'>,
+  services: Pick<KeyServices, 'deps' | 'options' | 'shares' | 'changes'>,
 ): Promise<KeyEntry> {
   const { keyring, roster, clock } = services.deps;
   const untilMs = clock.now() + timeoutOf(request.timeoutMs, services.options);
@@ -73,7 +73,7 @@ export async function askTerms(
   terms: KeyConfig,
   untilMs: number,
   signal: AbortSignal,
-  { changes, deps }: Pick<Services, 'changes' | 'deps'>,
+  { changes, deps }: Pick<KeyServices, 'changes' | 'deps'>,
 ): Promise<KeyEntry> {
   throwIfGone(signal);
   requireTerms(connectedHolders(entry.key, deps), terms, deps);
@@ -119,7 +119,7 @@ function endOf(
   id: ChangeId,
   waitMs: number,
   signal: AbortSignal,
-  { changes, deps }: Pick<Services, 'changes' | 'deps'>,
+  { changes, deps }: Pick<KeyServices, 'changes' | 'deps'>,
 ): Promise<ChangeSession> {
   return new Promise((resolve, reject) => {
     const settle = (act: () => void): void => {

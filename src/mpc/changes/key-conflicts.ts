@@ -10,11 +10,11 @@ import type { ForgetKeysRequest, TrustKeyRequest } from '../api/requests.ts';
 import { linkInForce } from '../certificate/history.ts';
 import { epochOf } from '../certificate/link.ts';
 import { badRequest } from '../runtime/plan.ts';
-import type { Services } from '../runtime/services.ts';
 import type { Comparison } from './key-states.ts';
+import type { KeyServices } from './services.ts';
 
 export type Parts = Pick<
-  Services,
+  KeyServices,
   'deps' | 'self' | 'clusterId' | 'states' | 'shares' | 'changes' | 'certificates'
 >;
 

@@ -8,8 +8,8 @@ import type { RetireKeyRequest } from '../api/requests.ts';
 import { checkInUse } from '../certificate/retirement.ts';
 import type { KeyEntry } from '../keys/keyring.ts';
 import type { StopReason } from '../keys/stopped-keys.ts';
-import type { Services } from '../runtime/services.ts';
-import type { Sessions } from '../runtime/sessions.ts';
+import type { SessionKind } from '../runtime/kind.ts';
+import type { KeyServices } from './services.ts';
 
 /**
  * Ends the use of a key on this host. The other holders sign without it.
@@ -18,13 +18,12 @@ import type { Sessions } from '../runtime/sessions.ts';
 export async function stopKey(
   entry: KeyEntry,
   reason: StopReason,
-  { deps, shares, nonces }: Pick<Services, 'deps' | 'shares' | 'nonces'>,
-  sessions: Pick<Sessions, 'endSigning'>,
+  { deps, shares }: Pick<KeyServices, 'deps' | 'shares'>,
+  kinds: readonly SessionKind[],
 ): Promise<void> {
   const { keyId, name } = entry.key;
   await shares.stop(entry, reason);
-  nonces.prune();
-  sessions.endSigning(keyId, 'the key was stopped on this host');
+  for (const kind of kinds) kind.onKeyStopped?.(keyId);
   deps.logger.warn({ keyId, name }, 'a key was stopped on this host');
   deps.emit('key.stopped', { keyId, name });
 }
@@ -40,7 +39,7 @@ export type RequireOwner = (why: string) => void;
 export async function startKey(
   entry: KeyEntry,
   requireOwner: RequireOwner,
-  { deps, shares, changes }: Pick<Services, 'deps' | 'shares' | 'changes'>,
+  { deps, shares, changes }: Pick<KeyServices, 'deps' | 'shares' | 'changes'>,
 ): Promise<void> {
   const { keyId, name } = entry.key;
   checkInUse({ ...entry, isRestored: false }, { isStopped: () => false });
@@ -67,15 +66,15 @@ export async function startKey(
  */
 export async function retireKey(
   { key: name, wipe = false }: RetireKeyRequest,
-  services: Pick<Services, 'deps' | 'shares' | 'nonces' | 'changes'>,
-  sessions: Pick<Sessions, 'endSigning' | 'endResharing'>,
+  services: Pick<KeyServices, 'deps' | 'shares' | 'changes'>,
+  kinds: readonly SessionKind[],
 ): Promise<void> {
   const entry = services.deps.keyring.get(name);
   if (entry.retirement === undefined) {
     await services.changes.ask(entry, null);
-    await stopKey(entry, 'retired', services, sessions);
+    await stopKey(entry, 'retired', services, kinds);
   }
   if (!wipe) return;
-  sessions.endResharing(entry.key.keyId, 'the shares of the key were erased on this host');
+  for (const kind of kinds) kind.onErasingShares?.(entry.key.keyId);
   await services.shares.wipe(entry);
 }

@@ -6,43 +6,26 @@
 import type { PeerId, SessionId } from '../../base/brands.ts';
 import { BzzzError, type ErrorShape, isBadMessage, toBzzzError } from '../../base/errors.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
-import { checkEpoch } from '../keys/epoch.ts';
-import { isDkg, isKeygen, isRepair, isReshare, isSigning, openProposal } from '../proposal.ts';
-import {
-  answerInquiry,
-  answerLate,
-  readLateCertificate,
-  readLateInquiry,
-} from '../protocols/dkg/late-messages.ts';
-import { hasAttested } from '../protocols/dkg/recover.ts';
-import { offerLink } from '../protocols/dkg/reshare-session.ts';
-import { admitRepair } from '../protocols/repair/admit-repair.ts';
-import { acceptFinishedResult } from '../protocols/sign/finished-result.ts';
-import type { SigningStart } from '../protocols/sign/machine/types.ts';
-import { servePieces } from '../protocols/sign/pieces.ts';
-import { SigningSession } from '../protocols/sign/signing-session.ts';
+import { openProposal } from '../proposal.ts';
 import { isTerminal } from '../sessions/fold.ts';
 import { openMeta } from '../sessions/meta.ts';
-import type { SignedProposal, SignProposal } from '../types.ts';
-import {
-  type AdmissionContext,
-  type AdmittedSigning,
-  admitKeygen,
-  admitReshare,
-  admitSigning,
-  learnedKey,
-} from './admit.ts';
+import type { Proposal, SignedProposal } from '../types.ts';
 import { type EarlyMessage, EarlyMessages } from './early-messages.ts';
-import { bodyFor } from './plan.ts';
-import { seatsOf } from './seats.ts';
+import type { SessionKind } from './kind.ts';
+import type { Live } from './live.ts';
 import type { Services } from './services.ts';
-import type { Sessions } from './sessions.ts';
+import type { SessionReports } from './session-reports.ts';
 import { type ProposeBody, TOPICS, wire } from './wire.ts';
 
-interface InboundContext
-  extends AdmissionContext,
-    Pick<Services, 'options' | 'results' | 'background'> {
-  readonly registry: Sessions;
+/** The part of the session registry that the handlers use. */
+interface Registry {
+  readonly kinds: readonly SessionKind[];
+  readonly reports: SessionReports;
+  kindOf(proposal: Proposal): SessionKind;
+  find(sid: SessionId): Live | undefined;
+  has(sid: SessionId): boolean;
+  once(sid: SessionId, work: () => Promise<void>): Promise<void>;
+  observe(sealed: SignedProposal): void;
 }
 
 /**
@@ -66,17 +49,17 @@ class ForgedCopy extends BzzzError {}
 
 /** The handlers of the direct topics. */
 export class Inbound {
-  readonly #context: InboundContext;
-  readonly #registry: Sessions;
+  readonly #context: Services;
+  readonly #registry: Registry;
   readonly #early: EarlyMessages;
   /** Orders the checks of the copies of one proposal. */
   readonly #copies = new KeyQueue();
   /** Checks that have not ended, by session and sender. */
   readonly #checking = new Map<string, Promise<void>>();
 
-  constructor(context: InboundContext) {
+  constructor(context: Services, registry: Registry) {
     this.#context = context;
-    this.#registry = context.registry;
+    this.#registry = registry;
     this.#early = new EarlyMessages(context.deps.clock, (sid, from) => {
       context.background('fetch the request of a session', this.#fetch(sid, from));
     });
@@ -89,7 +72,6 @@ export class Inbound {
   start(): void {
     const { direct } = this.#context.deps;
     direct.handle(TOPICS.propose, async (from, bytes) => this.#onPropose(from, bytes));
-    servePieces(this.#context);
     direct.handle(TOPICS.fetch, async (from, bytes) => this.#onFetch(from, bytes));
     direct.handle(TOPICS.message, async (from, bytes) => {
       const { sid, envelope } = wire.readMessage(bytes);
@@ -135,10 +117,7 @@ export class Inbound {
     if (live?.body === undefined || !(live.parties.includes(from) || proposer === from)) {
       throw new BzzzError('NOT_FOUND', `no session ${sid} to pass on`);
     }
-    const signing = live instanceof SigningSession ? live : undefined;
-    signing?.lacksProposal(from);
-    const keyId = signing?.sealed.proposal.keyId;
-    return wire.propose(bodyFor(from, live.body, keyId, this.#context.deps));
+    return wire.propose(live.proposalFor(from, live.body));
   }
 
   /** Asks a party of a session that this node does not have for its proposal. */
@@ -168,53 +147,25 @@ export class Inbound {
       live.receive(from, envelope);
       return;
     }
-    const inquiry = readLateInquiry(envelope, this.#context);
-    if (inquiry !== undefined) {
-      if (isReshare(inquiry)) {
-        // This node cannot answer for an epoch that it does not know: it learns it for next time.
-        const learned = learnedKey(from, inquiry.proposal, this.#context);
-        this.#context.background('learn keys', learned);
-      }
-      await this.#registry.resumeDealt(inquiry);
-      const woken = this.#registry.find(sid);
-      if (woken === undefined) answerInquiry(from, inquiry, this.#context, this.#registry);
-      else woken.receive(from, envelope);
-      return;
-    }
-    const certificate = readLateCertificate(envelope);
-    if (certificate !== undefined) {
-      await this.#learn(from, sid, certificate);
-      return;
+    for (const kind of this.#registry.kinds) {
+      const handled = kind.claimMessage?.(from, sid, envelope);
+      if (handled !== undefined) return await handled;
     }
     const known = this.#context.deps.sessions.get(sid);
     const isOut = known?.view.parties.get(this.#context.self) === 'refused';
     if (known !== undefined && (isOut || isTerminal(known.view.state))) {
-      await answerLate(from, envelope, known.signed, refused, this.#context, this.#registry);
+      const { signed: sealed } = known;
+      await this.#registry.kindOf(sealed.proposal).respondLate?.(from, sealed, envelope, refused);
     } else {
       this.#early.add(sid, { from, envelope });
     }
-  }
-
-  /** The certificate of a session that is over here: a new key's, or the next epoch's. */
-  async #learn(from: PeerId, sid: SessionId, certificate: Uint8Array): Promise<void> {
-    const { deps, certificates } = this.#context;
-    const sealed = deps.sessions.get(sid)?.signed;
-    if (sealed === undefined || !isReshare(sealed)) {
-      await deps.keyring.add(certificate);
-      return;
-    }
-    const { proposal } = sealed;
-    const isKnown = deps.keyring.byId(proposal.keyId) !== undefined;
-    const entry = isKnown ? await offerLink(certificate, proposal, this.#context) : undefined;
-    // New holders need the agreed change too, which the sender's whole certificate has.
-    if ((entry?.key.epoch ?? 0) <= proposal.keyEpoch) await certificates.pull(from);
   }
 
   /** Takes part, then handles the message that came with the proposal. @throws the refusal. */
   async #join(from: PeerId, body: ProposeBody, first: Uint8Array | null): Promise<void> {
     const sealed = openProposal(body.proposal, this.#context.clusterId);
     if (first !== null && !this.#isKnown(sealed.sid)) {
-      if (await acceptFinishedResult(sealed, body, first, this.#context, this.#registry)) return;
+      if (await this.#registry.kindOf(sealed.proposal).acceptResult?.(sealed, body, first)) return;
     }
     const { sid } = sealed;
     // The session gets it as soon as it is open, while its record is being written.
@@ -270,11 +221,12 @@ export class Inbound {
 
   async #admit(from: PeerId, sealed: SignedProposal, body: ProposeBody): Promise<void> {
     const { sessions } = this.#context.deps;
+    const kind = this.#registry.kindOf(sealed.proposal);
     const known = sessions.get(sealed.sid);
     const over = known !== undefined && isTerminal(known.view.state);
     const refused = known?.view.parties.get(this.#context.self) === 'refused';
-    const restarted = known?.participating === true && !isSigning(sealed);
-    if (refused && isSigning(sealed)) this.#checkEpoch(sealed.proposal);
+    const restarted = known?.participating === true && kind.rejoinsAfterRestart !== true;
+    if (refused) kind.explainRefusal?.(sealed.proposal);
     if (over || refused || restarted || sessions.refusals.has(sealed.sid)) {
       const why = over
         ? 'it is over'
@@ -285,64 +237,15 @@ export class Inbound {
         hint: 'ask again with a new request',
       });
     }
-    // The records above can be evicted. A second run would erase the share that the first attested.
-    if (isDkg(sealed) && (await hasAttested(sealed.sid, this.#context))) {
-      throw new BzzzError('CONFLICT', `session ${sealed.sid} is known: this node attested it`, {
-        hint: 'ask again with a new request',
-      });
-    }
-    if (isKeygen(sealed)) {
-      admitKeygen(from, sealed, body, this.#context);
-      await this.#registry.openKeygen(sealed, body);
-    } else if (isReshare(sealed)) {
-      const { entry, share } = await admitReshare(from, sealed, body, this.#context);
-      const { key, hash } = entry;
-      const old = { key, hash, ...(share === undefined ? {} : { share }) };
-      await this.#registry.openReshare(sealed, body, old);
-    } else if (isRepair(sealed)) {
-      const start = await admitRepair(from, sealed, body, this.#context);
-      await this.#registry.openRepair(start, body);
-    } else if (isSigning(sealed)) {
-      const again = known?.participating === true;
-      const admitted = await admitSigning(from, sealed, body, this.#context, again);
-      try {
-        const start = await this.#signingStart(sealed, admitted);
-        await this.#registry.openSigning(start, body, [from]);
-      } catch (error) {
-        // A disk that was full for a moment costs the request no signer (S3).
-        this.#context.ledger.release(sealed.sid);
-        throw error;
-      }
-    }
-  }
-
-  /**
-   * A requester begins anew if it learns of newer shares. It may have missed the first refusal.
-   * @throws STALE_EPOCH.
-   */
-  #checkEpoch({ keyId, keyEpoch }: SignProposal): void {
-    const key = this.#context.deps.keyring.byId(keyId)?.key;
-    if (key !== undefined && key.epoch > keyEpoch) checkEpoch(key, keyEpoch);
-  }
-
-  /** Adds the result if this node has one, in memory or on its disk (S6). */
-  async #signingStart(
-    sealed: SignedProposal<SignProposal>,
-    parts: AdmittedSigning,
-  ): Promise<SigningStart> {
-    const { results, options, deps } = this.#context;
-    const known = sealed.proposal.fresh ? undefined : await results.find(parts, 'local');
-    const result = known === undefined ? {} : { result: known.envelope };
-    // Microseconds since the start: more than the attempts that this run has made.
-    const countFrom = Math.floor(deps.clock.now() * 1_000);
-    return { sealed, boot: options.boot, countFrom, ...parts, ...result };
+    await kind.admit(from, sealed, body);
   }
 
   /** Remembers a refusal, for the operator of this node to see. */
   async #noteRefusal(sealed: SignedProposal, error: ErrorShape, meta?: string): Promise<void> {
-    const { sessions, keyring } = this.#context.deps;
+    const { sessions } = this.#context.deps;
     if (sessions.get(sealed.sid)?.participating === true) return;
-    const parties = seatsOf(sealed, keyring)?.parties ?? [];
+    const parties =
+      this.#registry.kindOf(sealed.proposal).participants(sealed.proposal)?.parties ?? [];
     await sessions.register(sealed, parties, parties.length, {
       participating: false,
       sync: false,

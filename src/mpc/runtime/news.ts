@@ -9,9 +9,9 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { openProposal } from '../proposal.ts';
 import { type OpenedEvent, openEvent } from '../sessions/events.ts';
-import type { SignedProposal } from '../types.ts';
+import type { Proposal, SignedProposal } from '../types.ts';
+import type { Participants } from './kind.ts';
 import type { PartyDeps } from './ports.ts';
-import { seatsOf } from './seats.ts';
 import { TOPICS, wire } from './wire.ts';
 
 /**
@@ -31,8 +31,9 @@ interface Item {
 }
 
 export interface NewsDeps
-  extends Pick<PartyDeps, 'gossip' | 'roster' | 'keyring' | 'sessions' | 'clock' | 'logger'> {
+  extends Pick<PartyDeps, 'gossip' | 'roster' | 'sessions' | 'clock' | 'logger'> {
   readonly clusterId: ClusterId;
+  readonly participants: (proposal: Proposal) => Participants | undefined;
   /** An event of another node that was new here. */
   readonly onEvent: (opened: OpenedEvent) => void;
   /** An event of a session whose proposal did not come here. */
@@ -144,7 +145,7 @@ export class SessionNewsService {
     const sealed = openProposal(bytes, clusterId);
     if (sessions.get(sealed.sid) !== undefined) return;
     if (roster().standing(sealed.proposal.proposer) !== 'member') return;
-    const seats = seatsOf(sealed, this.#deps.keyring);
+    const seats = this.#deps.participants(sealed.proposal);
     if (seats === undefined) return;
     await sessions.register(sealed, seats.parties, seats.needed, {
       participating: false,

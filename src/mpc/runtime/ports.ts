@@ -12,8 +12,6 @@ import type { Keystore } from '../keys/keystore.ts';
 import type { StoppedKeys } from '../keys/stopped-keys.ts';
 import type { PolicyJudge } from '../policy/policy-program.ts';
 import type { PartyPool } from '../pool.ts';
-import type { LargeDeps } from '../protocols/sign/large-messages.ts';
-import type { Outbox } from '../protocols/sign/outbox.ts';
 import type { SessionStore } from '../sessions/store.ts';
 import type { Suites } from '../suites/types.ts';
 import type { PolicyMode } from '../types.ts';
@@ -94,18 +92,10 @@ export interface PartyDeps {
   readonly stops: StoppedKeys;
   /** Changes of keys that somebody asked for. */
   readonly changes: KeyValue;
-  /** The holders of imports that this host attested and that have not completed. */
-  readonly imports: KeyValue;
   readonly keyring: Keyring;
   readonly sessions: SessionStore;
   readonly records: RecordsPort;
-  /** Results on their way to their addresses. */
-  readonly outbox: Outbox;
-  /** A namespace for signatures that outlive their results. */
-  readonly answers: KeyValue;
   readonly suites: Suites;
-  /** Room for messages above 1 MiB. */
-  readonly spool: LargeDeps['spool'];
   /** Says yes or no to every signing request, when the operator has set a program. */
   readonly judge?: PolicyJudge;
   /** Tells the node's event log. */

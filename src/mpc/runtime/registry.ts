@@ -1,100 +1,82 @@
 /**
- * The sessions of this node: opens them, feeds them messages from the network, and closes them some
- * time after their end. `party.ts` makes the one registry. No session speaks before its record is
- * written.
+ * The registry of this host's active sessions, and of the session kinds that run them. It writes a
+ * session's record before the session sends anything, buffers messages that arrive early, and keeps
+ * a bounded number of ended sessions so that they can respond to slow peers.
  * @module
  */
-import type { KeyId, PeerId, RequestId, SessionId } from '../../base/brands.ts';
-import { BzzzError, toBzzzError } from '../../base/errors.ts';
+
+import type { KeyId, PeerId, SessionId } from '../../base/brands.ts';
+import { assert, toBzzzError } from '../../base/errors.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { TokenLedger } from '../join-token.ts';
-import type { KeyEntry } from '../keys/keyring.ts';
-import { type PolicyContext, sizeOf } from '../policy/policy.ts';
-import { isPrivate } from '../policy/private-results.ts';
-import type { SigningRequest } from '../policy/request.ts';
-import { DealtSession } from '../protocols/dkg/dealt-session.ts';
-import { KeygenSession } from '../protocols/dkg/keygen-session.ts';
-import type { OldEpoch } from '../protocols/dkg/machine/reshare-dealing.ts';
-import { dealtSession, readPersisted } from '../protocols/dkg/recover.ts';
-import { ReshareSession, requireUnlocked } from '../protocols/dkg/reshare-session.ts';
-import type { RepairStart } from '../protocols/repair/machine/types.ts';
-import { RepairSession } from '../protocols/repair/repair-session.ts';
-import { Arbitration } from '../protocols/sign/arbiter.ts';
-import type { VerifiedResult } from '../protocols/sign/machine/result.ts';
-import type { SigningStart } from '../protocols/sign/machine/types.ts';
-import { type SigningHost, SigningSession } from '../protocols/sign/signing-session.ts';
-import { isSameApprovalScope } from '../sessions/approvals.ts';
+import type { KeyEntry } from '../keys/key-entry.ts';
+import type { PolicyContext } from '../policy/policy.ts';
+import { sizeOf } from '../policy/policy.ts';
+import type { SessionEvent } from '../sessions/events.ts';
 import type { RegisterOptions } from '../sessions/store.ts';
-import type {
-  DkgProposal,
-  KeygenProposal,
-  ReshareProposal,
-  SignedProposal,
-  SignProposal,
-} from '../types.ts';
-import { checkStart } from './admit.ts';
+import type { Proposal, SignedProposal } from '../types.ts';
 import { EndedSessions } from './ended-sessions.ts';
 import { Inbound } from './inbound.ts';
-import type { Ended, Live } from './live.ts';
+import type { SessionKind } from './kind.ts';
+import type { Live } from './live.ts';
 import { SessionNewsService } from './news.ts';
 import type { Services } from './services.ts';
-import { onEvent, onUnknownEvent } from './session-events.ts';
 import { SessionReports } from './session-reports.ts';
-import type { AnySession, Sessions } from './sessions.ts';
+import { SessionTraces } from './session-traces.ts';
 import { Watch } from './watchdog.ts';
-import { type ProposeBody, TOPICS, wire } from './wire.ts';
+import { TOPICS, wire } from './wire.ts';
 
-/**
- * How long a message waits for a party of a session that needs them all. On a busy machine, one
- * that got another address is connected again after 15 s.
- */
-const DEALT_TTL_MS = 60_000;
+/** A subclass of `Session`, used to look up the sessions of one kind. */
+type SessionClass<S> = abstract new (...args: never) => S;
 
-const UNFINISHED_PER_PROPOSER = 64;
-
-/** Every session with a machine here. */
-export class SessionRegistry implements Sessions {
+export class SessionRegistry {
   readonly reports: SessionReports;
+  readonly traces: SessionTraces;
+  /** The join tokens that this host has redeemed. */
+  readonly ledger = new TokenLedger();
   readonly #services: Services;
-  /** The part of this node that sessions can use. */
-  readonly #host: SigningHost;
-  readonly #live = new Map<SessionId, AnySession>();
+  readonly #kinds: SessionKind[] = [];
+  readonly #live = new Map<SessionId, Live>();
   readonly #ended = new EndedSessions((sid) => this.#live.delete(sid));
   readonly #opening = new Map<SessionId, Promise<void>>();
   readonly #inbound: Inbound;
   readonly #watch: Watch;
   readonly #news: SessionNewsService;
-  readonly #arbitration: Arbitration;
   #unsubscribe: Cancel | undefined;
   #draining = false;
   #closed = false;
 
   constructor(services: Services) {
     this.#services = services;
-    const { deps, options, self, clusterId, latency, background } = services;
-    this.#arbitration = new Arbitration(deps.clock, ({ sid, standBack }) => {
-      const live = this.#live.get(sid);
-      if (live instanceof SigningSession) live.rule(standBack);
-    });
+    const { deps, options, self, clusterId, background } = services;
+    const participants = (proposal: Proposal) => this.kindOf(proposal).participants(proposal);
+    this.traces = new SessionTraces({ ...deps, clusterId, participants });
     this.#watch = new Watch(deps, options.stallMs ?? 10_000, () => this.live());
     this.#news = new SessionNewsService({
       ...deps,
       clusterId,
-      onEvent: (opened) => onEvent(opened, services),
-      onUnknownEvent: (opened) => onUnknownEvent(opened, services),
-      onProposal: (sealed) => this.#watch.observe(sealed),
+      participants,
+      onEvent: ({ event }) => this.#onPeerEvent(event),
+      onUnknownEvent: ({ event }) => this.#onUnknownSessionEvent(event),
+      onProposal: (sealed) => this.observe(sealed),
     });
-    this.reports = new SessionReports({ ...deps, self, latency, background, news: this.#news });
-    this.#host = {
-      ...services,
-      reports: this.reports,
-      send: (sid, to, envelope) => this.send(sid, to, envelope),
-      over: (live, end) => this.#over(live, end),
-      released: ({ sealed }, effect) => this.#arbitration.step(effect, sealed),
-      refused: ({ sealed }) => this.#rankStuck(sealed.proposal.requestId),
-      learnResult: (start, result) => this.learnResult(start.sealed, result, start),
-    };
-    this.#inbound = new Inbound({ ...services, ledger: new TokenLedger(), registry: this });
+    this.reports = new SessionReports({ ...deps, self, background, news: this.#news });
+    this.#inbound = new Inbound(services, this);
+  }
+
+  /** Adds a protocol. Must be called before `start`. */
+  addKind(kind: SessionKind): void {
+    this.#kinds.push(kind);
+  }
+
+  get kinds(): readonly SessionKind[] {
+    return this.#kinds;
+  }
+
+  kindOf({ kind: name }: Proposal): SessionKind {
+    const kind = this.#kinds.find(({ names }) => names.includes(name));
+    assert(kind !== undefined, 'every kind of proposal has a protocol');
+    return kind;
   }
 
   /** Sessions that have not ended. */
@@ -106,13 +88,20 @@ export class SessionRegistry implements Sessions {
     return this.#draining;
   }
 
-  /** Running timers; none is left when no session runs. */
-  get timers(): number {
-    const sessions = this.live().reduce((sum, { timers }) => sum + timers, 0);
-    const parts = [this.#inbound, this.#arbitration, this.#watch, this.#news, this.reports];
-    return parts.reduce((sum, { timers }) => sum + timers, sessions);
+  get closed(): boolean {
+    return this.#closed;
   }
 
+  /** The number of pending timers of all sessions and kinds. It is 0 on an idle host. */
+  get timers(): number {
+    const parts = [this.#inbound, this.#watch, this.#news, this.reports, this.traces];
+    return [...parts, ...this.#kinds, ...this.live()].reduce(
+      (sum, { timers = 0 }) => sum + timers,
+      0,
+    );
+  }
+
+  /** This host's current state, as input for admission checks. */
   get policy(): PolicyContext {
     const { self, deps } = this.#services;
     return {
@@ -131,288 +120,100 @@ export class SessionRegistry implements Sessions {
     };
   }
 
-  live(): readonly AnySession[] {
+  /** All sessions in memory, including the ended ones that still respond to peers. */
+  live(): readonly Live[] {
     return [...this.#live.values()];
   }
 
-  find(sid: SessionId): AnySession | undefined {
+  /** Like `live`, but only the sessions of one class. */
+  liveOf<S extends Live>(type: SessionClass<S>): readonly S[] {
+    return this.live().filter((session): session is S => session instanceof type);
+  }
+
+  find(sid: SessionId): Live | undefined {
     return this.#live.get(sid);
+  }
+
+  /** Like `find`, but returns undefined for a session of another class. */
+  findOf<S extends Live>(type: SessionClass<S>, sid: SessionId): S | undefined {
+    const session = this.#live.get(sid);
+    return session instanceof type ? session : undefined;
   }
 
   has(sid: SessionId): boolean {
     return this.#live.has(sid);
   }
 
-  /** Watches a session that others run until it ends. */
+  /** Tracks a session that other hosts run, and marks it expired if no end is reported in time. */
   observe(sealed: SignedProposal): void {
     this.#watch.observe(sealed);
   }
 
-  nameTaken(name: string, exceptImportsOf?: Uint8Array): boolean {
-    const { deps, gatherings } = this.#services;
-    if (deps.keyring.byName(name).length > 0 || gatherings.nameTaken(name)) return true;
-    return this.live().some(
-      (live) =>
-        live instanceof KeygenSession &&
-        live.sealed.proposal.name === name &&
-        !(exceptImportsOf !== undefined && live.imports(exceptImportsOf)) &&
-        (!live.ended || live.pending),
-    );
-  }
-
-  /** Answers peers from now on. */
+  /** Starts serving peers. */
   start(): void {
+    const { deps, options } = this.#services;
+    if (options.leavesTraces === true) this.traces.start();
     this.#inbound.start();
-    this.#unsubscribe = this.#services.deps.direct.onPeer((peer, live) => {
-      if (!live) this.#arbitration.gone(peer);
-      for (const session of this.live()) {
-        if (live && session instanceof DealtSession) session.met(peer);
-        else if (!live && session instanceof SigningSession) {
-          // It may be gone because it was removed.
-          session.recheck();
-          session.gone(peer);
-        }
-      }
-      this.#rankStuck();
+    this.#unsubscribe = deps.direct.onPeer((peer, connected) => {
+      for (const kind of this.#kinds) kind.onPeer?.(peer, connected);
     });
     this.#news.start();
     this.#watch.resume();
   }
 
-  /** Refuses new sessions from now on; running ones go on. */
+  /** Refuses new sessions from now on. Running sessions continue. */
   drain(): void {
     this.#draining = true;
+    for (const kind of this.#kinds) kind.drain?.();
   }
 
-  /** Ends every session's machine, with all that it holds. */
+  /** Stores unpublished records locally, before a shutdown. */
+  async flush(): Promise<void> {
+    await Promise.all([...this.#kinds.map((kind) => kind.flush?.()), this.traces.flush()]);
+  }
+
+  /** Closes every session, which wipes its secrets, and then every kind. */
   close(): void {
     this.#closed = true;
     for (const live of this.#live.values()) live.close();
     this.#live.clear();
     this.#ended.clear();
-    this.#arbitration.close();
     this.#unsubscribe?.();
     this.reports.close();
     this.#inbound.close();
     this.#news.close();
     this.#watch.close();
+    this.traces.close();
+    for (const kind of this.#kinds) kind.close?.();
   }
 
-  /** Opens a key generation that this node may take part in. The machine remembers it durably. */
-  async openKeygen(
-    sealed: SignedProposal<KeygenProposal>,
-    body: ProposeBody,
-  ): Promise<KeygenSession> {
-    const session = new KeygenSession(this.#host, sealed, body);
-    // A party takes part from its stored `accepted` on; a proposer that is no party, from now.
-    const participating = !session.parties.includes(this.#services.self);
-    await this.#open(session, session.parties.length, { participating, sync: false });
-    return session;
-  }
-
-  /** Opens a refresh or a reshare; see {@link openKeygen}. */
-  async openReshare(
-    sealed: SignedProposal<ReshareProposal>,
-    body: ProposeBody,
-    old: OldEpoch,
-  ): Promise<ReshareSession> {
-    const session = new ReshareSession(this.#host, sealed, body, old);
-    const participating = !session.parties.includes(this.#services.self);
-    await this.#open(session, session.parties.length, { participating, sync: false });
-    return session;
-  }
-
-  /** Opens the repair of a share. */
-  async openRepair(start: RepairStart, body: ProposeBody): Promise<RepairSession> {
-    const session = new RepairSession(this.#host, start, body);
-    await this.#open(session, session.parties.length, { participating: true, sync: true });
-    return session;
+  onKeyChanged(entry: KeyEntry): void {
+    for (const kind of this.#kinds) kind.onKeyChanged?.(entry);
+    for (const live of this.live()) live.onKeyChanged(entry);
   }
 
   /**
-   * One change of an epoch at a time: a seat that agreed to one agrees to no other.
-   * @throws CONFLICT.
+   * Writes the record of a session and then starts it.
+   * @param needed how many participants must join.
+   * @throws DISK_FAILED, after closing the session.
    */
-  checkUnlocked(proposal: ReshareProposal): void {
-    requireUnlocked(this.live(), proposal, this.#services.deps);
-  }
-
-  /**
-   * A session that this node attested waits for its outcome without a deadline, with a share on
-   * disk. @throws BUSY if too many sessions of this proposer do.
-   */
-  checkUnfinished(proposer: PeerId, isHandover = false): void {
-    const count = this.live().filter(
-      (live) => live.pending && live.sealed.proposal.proposer === proposer,
-    ).length;
-    // Handovers get more, so that the refreshes that a holder stalls cannot block its removal.
-    if (count < UNFINISHED_PER_PROPOSER * (isHandover ? 2 : 1)) return;
-    throw new BzzzError('BUSY', `${count} key sessions of ${proposer} have not finished`, {
-      hint: 'start their participants, or ask on another host',
-    });
-  }
-
-  /**
-   * Opens a signing session.
-   * @param informed peers that have the proposal.
-   * @throws BAD_MESSAGE when the proposal does not fit its request; what `checkStart` throws.
-   */
-  async openSigning(
-    given: SigningStart,
-    body: ProposeBody,
-    informed: readonly PeerId[],
-  ): Promise<SigningSession> {
-    const start = checkStart(given, this.#services);
-    const session = new SigningSession(this.#host, start, body, informed);
-    const options = { participating: true, sync: false, meta: start.meta };
-    const remembered = this.#remember(session, start.key.threshold, options);
-    // The machine works while the record is written; its messages wait for that.
-    this.#begin(session);
-    try {
-      await remembered;
-    } catch (error) {
-      this.#arbitration.step({ type: 'ended' }, session.sealed);
-      throw error;
-    }
+  async open(session: Live, needed: number, options: RegisterOptions): Promise<void> {
+    await this.register(session, needed, options);
     if (this.#closed) session.close();
-    else session.release();
-    return session;
+    else this.begin(session);
   }
 
-  /** Takes a session that ends in a certificate up again as the disk has it. */
-  resumeDealt(sealed: SignedProposal<DkgProposal>): Promise<void> {
-    return this.once(sealed.sid, async () => {
-      if (this.#live.has(sealed.sid)) return;
-      const persisted = await readPersisted(sealed, this.#host, this);
-      if (persisted === undefined || this.#closed) return;
-      const session = dealtSession(sealed, this.#host);
-      const options = { participating: true, sync: true };
-      const { parties } = session;
-      await this.#services.deps.sessions.register(sealed, parties, parties.length, options);
-      if (this.#closed) return;
-      // Only now: before `resume`, the machine does not know that it attested, and would refuse.
-      this.#live.set(sealed.sid, session);
-      this.#watch.wake();
-      session.resume(persisted);
-    });
-  }
-
-  /** A key, or new terms of one, are known. */
-  renewed(entry: KeyEntry): void {
-    const { deps, background } = this.#services;
-    if (entry.retirement !== undefined) this.endSigning(entry.key.keyId, 'the key was retired');
-    background(
-      'forget answers to former requesters',
-      deps.sessions.approvals.deleteDisallowed(entry.key),
-    );
-    for (const live of this.live()) {
-      if (live instanceof SigningSession) live.recheck();
-      if (live.sid === entry.key.sid && live instanceof DealtSession) live.certify(entry.newest);
-      else if (live instanceof ReshareSession) live.passedBy(entry);
-    }
-  }
-
-  endImports(groupKey: Uint8Array): void {
-    for (const live of this.live()) {
-      if (live instanceof KeygenSession && live.imports(groupKey)) {
-        live.abandon({ code: 'CANCELLED', message: 'the operator imported the key again' });
-      }
-    }
-  }
-
-  endResharing(keyId: KeyId, reason: string): void {
-    for (const live of this.live()) {
-      if (live instanceof ReshareSession && live.sealed.proposal.keyId === keyId) {
-        live.abandon({ code: 'CANCELLED', message: reason });
-      }
-    }
-  }
-
-  endSigning(keyId: KeyId, reason: string): void {
-    for (const live of this.live()) {
-      const { proposal } = live.sealed;
-      if (proposal.kind !== 'sign' || proposal.keyId !== keyId || live.ended) continue;
-      live.cancel(this.#services.self, reason);
-    }
-  }
-
-  send(sid: SessionId, to: readonly PeerId[], envelope: Uint8Array): void {
-    const { self, deps } = this.#services;
-    const body = wire.message(sid, envelope);
-    const ttlMs = this.#live.get(sid) instanceof DealtSession ? DEALT_TTL_MS : undefined;
-    for (const peer of to) {
-      if (peer === self) continue;
-      deps.direct.send(peer, TOPICS.message, body, ttlMs).catch((error: unknown) => {
-        const { code } = toBzzzError(error);
-        deps.logger.debug({ sessionId: sid, peer, code }, 'a session message was not heard');
-      });
-    }
-  }
-
-  /** A valid result that ended a session. Other sessions of the request end with it. */
-  learnResult(
-    { sid, proposal: { proposer } }: SignedProposal<SignProposal>,
-    result: VerifiedResult,
-    request: SigningRequest,
-  ): void {
-    const { requestId } = result.record;
-    const { results, self, deps, background } = this.#services;
-    if (isPrivate(request)) {
-      const holders = request.key.parties.map(({ peerId }) => peerId);
-      results.keepPrivate(sid, result, new Set([proposer, ...holders]));
-    } else {
-      results.keep(sid, result, result.author === self ? 'author' : 'witness');
-    }
-    background('forget an operator’s answer', deps.sessions.approvals.deleteForRequest(requestId));
-    const made = this.#live.get(sid);
-    for (const live of this.live()) {
-      if (!(live instanceof SigningSession) || live.sid === sid || live.ended) continue;
-      const { proposal } = live.sealed;
-      if (proposal.requestId !== requestId) continue;
-      if (!proposal.fresh) live.offer(result.envelope);
-      else if (
-        made instanceof SigningSession &&
-        isSameApprovalScope(made.sealed.proposal, proposal)
-      ) {
-        live.spend();
-      }
-    }
-  }
-
-  #over(live: Live, end: Ended<object>): void {
-    const { deps, background } = this.#services;
-    if (end.state === 'completed') {
-      background('note the end of a session', deps.sessions.markCompleted(live.sid));
-      if (live instanceof RepairSession) this.#signAgain(live.sealed.proposal.keyId);
-    }
-    this.reports.end(live, end);
-    if (live instanceof SigningSession) this.#arbitration.step({ type: 'ended' }, live.sealed);
-    this.#ended.add(live);
-  }
-
-  // -- housekeeping
-
-  /** A share may be back: signing sessions of this node that began without it can use it now. */
-  #signAgain(keyId: KeyId): void {
-    for (const live of this.live()) {
-      if (!(live instanceof SigningSession) || live.sealed.proposal.keyId !== keyId) continue;
-      this.#services.background('sign with a share that is back', live.regain());
-    }
-  }
-
-  async #open(session: AnySession, needed: number, options: RegisterOptions): Promise<void> {
-    await this.#remember(session, needed, options);
-    if (this.#closed) session.close();
-    else this.#begin(session);
-  }
-
-  async #remember(session: AnySession, needed: number, options: RegisterOptions): Promise<void> {
+  /**
+   * The first half of `open`: adds the session and writes its record. The session must not send
+   * anything until this resolves, because a host that forgets what it signed could be blamed for
+   * equivocation after a restart.
+   */
+  async register(session: Live, needed: number, options: RegisterOptions): Promise<void> {
     const { sid, sealed, parties } = session;
-    // Added before the first await: it reserves the key's name, and a second proposal finds it.
+    // Add it before the first await, so that a concurrent proposal sees it and any name it reserves.
     this.#live.set(sid, session);
     this.reports.meter.begin(sid);
     try {
-      // Stored before it sends: a party that forgets what it has signed would be blamed.
       await this.#services.deps.sessions.register(sealed, parties, needed, options);
     } catch (error) {
       session.close();
@@ -422,48 +223,78 @@ export class SessionRegistry implements Sessions {
     }
   }
 
-  #begin(session: AnySession): void {
-    const { sid } = session;
+  /** The second half of `open`: starts the machine and delivers the messages that arrived early. */
+  begin(session: Live): void {
     this.reports.begin(session);
-    if (session instanceof SigningSession) {
-      this.#rankStuck(session.sealed.proposal.requestId);
-      this.#arbitration.step({ type: 'opened' }, session.sealed);
-      this.#offerKnown(session);
-    }
     session.start();
-    for (const { from, envelope } of this.#inbound.takeEarly(sid)) session.receive(from, envelope);
+    for (const { from, envelope } of this.#inbound.takeEarly(session.sid))
+      session.receive(from, envelope);
     this.#watch.wake();
   }
 
-  /**
-   * Ranks sessions that cannot end with a signature now behind others of their request. Must be
-   * called whenever that may have changed: holders that rank sessions differently wait for each
-   * other.
-   * @param only of this request. @default all
-   */
-  #rankStuck(only?: RequestId): void {
-    for (const live of this.live()) {
-      if (!(live instanceof SigningSession) || live.ended || !live.wasRefused) continue;
-      if (only !== undefined && live.sealed.proposal.requestId !== only) continue;
-      this.#arbitration.step({ type: live.isStuck ? 'stuck' : 'able' }, live.sealed);
-    }
+  /** Adds a session that was restored from disk. The caller must resume its machine at once. */
+  restore(session: Live): void {
+    this.#live.set(session.sid, session);
+    this.#watch.wake();
   }
 
-  /**
-   * Another session may have got a result while this one opened; without it, both would sign (S6).
-   */
-  #offerKnown(session: SigningSession): void {
-    const { fresh, requestId } = session.sealed.proposal;
-    const known = fresh ? undefined : this.#services.results.ofRequest(requestId);
-    if (known !== undefined) session.offer(known);
+  /** Makes an ended session eligible for eviction. */
+  markEnded(session: Live): void {
+    this.#ended.add(session);
   }
 
-  /** One opening per session at a time; later callers get the first one's outcome. */
+  /** Single-flight: while `work` opens a session, other callers share its outcome. */
   once(sid: SessionId, work: () => Promise<void>): Promise<void> {
     const running = this.#opening.get(sid);
     if (running !== undefined) return running;
     const promise = work().finally(() => this.#opening.delete(sid));
     this.#opening.set(sid, promise);
     return promise;
+  }
+
+  /** Sends a machine's message to peers, in order per peer. A delivery failure is only logged. */
+  send(sid: SessionId, to: readonly PeerId[], envelope: Uint8Array): void {
+    const { self, deps } = this.#services;
+    const body = wire.message(sid, envelope);
+    const ttlMs = this.#live.get(sid)?.messageTtlMs;
+    for (const peer of to) {
+      if (peer === self) continue;
+      deps.direct.send(peer, TOPICS.message, body, ttlMs).catch((error: unknown) => {
+        const { code } = toBzzzError(error);
+        deps.logger.debug({ sessionId: sid, peer, code }, 'a session message was not heard');
+      });
+    }
+  }
+
+  /** Emits a peer's session event locally, and fetches a certificate that the event announces. */
+  #onPeerEvent({ sid, author, kind, data }: SessionEvent): void {
+    const { deps, self, certificates, background } = this.#services;
+    if (kind !== 'note') deps.emit(`session.${kind}`, { sessionId: sid, author, ...data });
+    if (data.culprits?.includes(self) === true) {
+      deps.emit('party.reported', { sessionId: sid, by: author });
+    }
+    if (data.keyId !== undefined && this.#lacksCertificate(sid, data.keyId)) {
+      background('learn key', certificates.pull(author));
+    }
+  }
+
+  /**
+   * Only the proposer gossips a proposal. A host that missed it must still fetch the certificate
+   * that an event announces, or it would stay in the previous epoch.
+   */
+  #onUnknownSessionEvent({ author, data }: SessionEvent): void {
+    const { deps, certificates, background } = this.#services;
+    if (data.keyId === undefined || deps.roster().standing(author) !== 'member') return;
+    background('learn key', certificates.pull(author));
+  }
+
+  /** Whether this host lacks the key, or the epoch of it, that a session created. */
+  #lacksCertificate(sid: SessionId, keyId: KeyId): boolean {
+    const { keyring, sessions } = this.#services.deps;
+    const known = keyring.byId(keyId);
+    if (known === undefined) return true;
+    const proposal = sessions.get(sid)?.signed.proposal;
+    if (proposal === undefined) return false;
+    return known.key.epoch < (this.kindOf(proposal).createdEpoch?.(proposal) ?? 0);
   }
 }

@@ -39,20 +39,6 @@ interface Running {
   since: Millis;
 }
 
-const OF_SIGNING: Readonly<Record<string, string>> = {
-  driving: 'driving',
-  resumed: 'driving',
-  package: 'signing',
-  share: 'gathering',
-  superseded: 'standing-back',
-};
-
-/** The phase that begins with an event; undefined when the event begins none. */
-function phaseOf(event: string, data: Readonly<Record<string, unknown>>): string | undefined {
-  if (event !== 'phase') return OF_SIGNING[event];
-  return typeof data.phase === 'string' ? data.phase : undefined;
-}
-
 /** Bounded by the running sessions: there are few kinds and phases. */
 export class SessionMeter {
   readonly #clock: Clock;
@@ -69,15 +55,9 @@ export class SessionMeter {
     this.#running.set(sid, { begun: now, phase: 'opening', since: now });
   }
 
-  event(
-    sid: SessionId,
-    kind: Protocol,
-    event: string,
-    data: Readonly<Record<string, unknown>>,
-  ): void {
+  enterPhase(sid: SessionId, kind: Protocol, phase: string): void {
     const running = this.#running.get(sid);
-    const phase = phaseOf(event, data);
-    if (running === undefined || phase === undefined || phase === running.phase) return;
+    if (running === undefined || phase === running.phase) return;
     const now = this.#clock.now();
     add(this.#phases, kind, running.phase, now - running.since);
     running.phase = phase;

@@ -11,26 +11,17 @@ import type { PeerId, SessionId } from '../../base/brands.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { inShort } from '../formats/reading.ts';
-import { isSigning } from '../proposal.ts';
-import type { AttemptLatency } from '../protocols/sign/attempt-latency.ts';
 import type { EventData, EventKind } from '../sessions/events.ts';
-import type { SignedProposal } from '../types.ts';
+import type { CommonEffect, SignedProposal } from '../types.ts';
 import { Accusations } from './accusations.ts';
 import type { Ended, Live } from './live.ts';
 import type { SessionNewsService } from './news.ts';
 import type { PartyDeps } from './ports.ts';
 import { SessionMeter } from './session-meter.ts';
 
-/**
- * Signing sessions that take longer than this, and longer than others of their key, are reported
- * while they run. In ms.
- */
-const MOMENT_MS = 250;
-
 export interface ReportsDeps
   extends Pick<PartyDeps, 'sessions' | 'keyring' | 'clock' | 'logger' | 'emit'> {
   readonly self: PeerId;
-  readonly latency: AttemptLatency;
   readonly news: SessionNewsService;
   /** Runs work nobody waits for; its failure is logged. */
   readonly background: (what: string, work: Promise<unknown>) => void;
@@ -78,13 +69,12 @@ export class SessionReports {
   }
 
   /** A session begins: reported at once, or after a moment if it is a signature. */
-  begin({ sid, sealed }: Live): void {
-    if (!isSigning(sealed)) {
+  begin({ sid, sealed, reportDelayMs }: Live): void {
+    if (reportDelayMs === undefined) {
       this.#propose(sealed);
       return;
     }
-    const { clock, latency } = this.#deps;
-    const cancel = clock.after(latency.longMs(sealed.proposal.keyId, MOMENT_MS), () => {
+    const cancel = this.#deps.clock.after(reportDelayMs, () => {
       this.#untold.delete(sid);
       this.#propose(sealed);
       this.add(sid, 'joined');
@@ -93,9 +83,13 @@ export class SessionReports {
   }
 
   /** Something happened in the machine: for `session watch` and the log. */
-  progress({ sid, sealed }: Live, kind: string, data: Readonly<Record<string, unknown>>): void {
+  progress(
+    { sid, sealed }: Live,
+    { kind, data }: Extract<CommonEffect, { type: 'event' }>,
+    phase?: string,
+  ): void {
     const { self, logger, emit } = this.#deps;
-    this.meter.event(sid, sealed.proposal.kind, kind, data);
+    if (phase !== undefined) this.meter.enterPhase(sid, sealed.proposal.kind, phase);
     logger.debug({ sessionId: sid, event: kind, ...data }, 'session');
     emit('session.progress', { sessionId: sid, event: kind, ...data });
     if (kind === 'culprit' && (data.peerId === self || data.party === self)) {

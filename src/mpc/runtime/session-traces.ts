@@ -16,8 +16,9 @@ import type { Chain, EventKind, OpenedEvent } from '../sessions/events.ts';
 import { encodeEvents, openEvents } from '../sessions/events-kind.ts';
 import { foldSession } from '../sessions/fold.ts';
 import type { KnownSession } from '../sessions/store.ts';
+import type { Proposal } from '../types.ts';
+import type { Participants } from './kind.ts';
 import type { PartyDeps } from './ports.ts';
-import { seatsOf } from './seats.ts';
 
 /** After its last event. Most parties end together, and a late event often follows the end. */
 const SOON_MS = 1_000;
@@ -35,11 +36,9 @@ const ENDS: ReadonlySet<EventKind> = new Set<EventKind>([
 ]);
 
 export interface SessionTracesDeps
-  extends Pick<
-    PartyDeps,
-    'records' | 'sessions' | 'keyring' | 'roster' | 'clock' | 'logger' | 'signer'
-  > {
+  extends Pick<PartyDeps, 'records' | 'sessions' | 'roster' | 'clock' | 'logger' | 'signer'> {
   readonly clusterId: ClusterId;
+  readonly participants: (proposal: Proposal) => Participants | undefined;
 }
 
 /** Where the proposal and the reports of a session are. */
@@ -110,14 +109,14 @@ export class SessionTraces {
    * @returns undefined if no proposal was found.
    */
   async read(sid: SessionId): Promise<KnownSession | undefined> {
-    const { records, roster, keyring, clusterId, clock, signer } = this.#deps;
+    const { records, roster, participants, clusterId, clock, signer } = this.#deps;
     const [found] = await records.candidates(
       series(proposalAddress(roster().clusterName, sid)),
       'anywhere',
     );
     if (found === undefined) return undefined;
     const sealed = openProposal(found, clusterId);
-    const { parties, needed } = seatsOf(sealed, keyring) ?? { parties: [], needed: 1 };
+    const { parties, needed } = participants(sealed.proposal) ?? { parties: [], needed: 1 };
     const { proposer } = sealed.proposal;
     const events = await this.#eventsOf(sid, authorsOf(proposer, parties));
     const chains = new Map(

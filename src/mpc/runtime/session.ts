@@ -8,12 +8,20 @@ import type { Millis, PeerId, SessionId } from '../../base/brands.ts';
 import { type ErrorShape, toBzzzError } from '../../base/errors.ts';
 import type { Step } from '../../base/machine-runner.ts';
 import type { Cancel } from '../../base/ports.ts';
+import type { KeyEntry } from '../keys/key-entry.ts';
 import type { CommonEffect, Proposal, SessionInput, SignedProposal } from '../types.ts';
 import { SessionActor } from './actor.ts';
-import type { Host } from './host.ts';
 import { type Ended, type Live, Waiters } from './live.ts';
+import { bodyFor } from './plan.ts';
+import type { SessionRegistry } from './registry.ts';
+import type { Services } from './services.ts';
 import { traceEffect } from './trace.ts';
 import type { ProposeBody } from './wire.ts';
+
+/** The services and the registry that a session runs in. */
+export interface SessionContext extends Services {
+  readonly registry: SessionRegistry;
+}
 
 /** The types of one kind of machine, beside those that all have. */
 export interface Kind {
@@ -61,7 +69,7 @@ export abstract class Session<K extends Kind> implements Live {
   readonly sealed: SignedProposal<K['proposal']>;
   readonly parties: readonly PeerId[];
   readonly body: ProposeBody | undefined;
-  protected readonly host: Host;
+  protected readonly host: SessionContext;
   readonly #actor: SessionActor<K['state'], Input<K>, Effect<K>>;
   readonly #waiters = new Waiters<Ended<K['completed']>>();
   /** Why the proposer gave the session up; the machine knows only that it was cancelled. */
@@ -69,7 +77,7 @@ export abstract class Session<K extends Kind> implements Live {
   #lastProgress: Millis;
   #ended = false;
 
-  constructor(host: Host, { sealed, parties, body, state, step }: Machine<K>) {
+  constructor(host: SessionContext, { sealed, parties, body, state, step }: Machine<K>) {
     const { clock } = host.deps;
     this.host = host;
     this.sid = sealed.sid;
@@ -119,6 +127,16 @@ export abstract class Session<K extends Kind> implements Live {
     this.feed({ type: 'cancel', by, reason });
   }
 
+  cancelByOperator(reason: string): void {
+    this.cancel(this.host.self, reason);
+  }
+
+  proposalFor(peer: PeerId, body: ProposeBody): ProposeBody {
+    return bodyFor(peer, body, undefined, this.host.deps);
+  }
+
+  onKeyChanged(_entry: KeyEntry): void {}
+
   /** Ends the session as its proposer, for a reason of this node. */
   giveUp(reason: ErrorShape): void {
     if (this.#ended) return;
@@ -156,11 +174,25 @@ export abstract class Session<K extends Kind> implements Live {
   protected abstract perform(effect: K['effect']): Following<K>;
 
   protected send(to: readonly PeerId[], envelope: Uint8Array): void {
-    this.host.send(this.sid, to, envelope);
+    this.host.registry.send(this.sid, to, envelope);
   }
 
   /** Adds an event to this node's chain of the session. Every event costs all nodes. */
   protected note(_kind: string, _data: Readonly<Record<string, unknown>>): void {}
+
+  /** Returns the metrics phase that a machine event starts, if any. */
+  protected phaseOf(
+    event: string,
+    { phase }: Readonly<Record<string, unknown>>,
+  ): string | undefined {
+    return event === 'phase' && typeof phase === 'string' ? phase : undefined;
+  }
+
+  /** Called when the session completes, before that is reported. */
+  protected onCompleted(): void {}
+
+  /** Called after any end has been reported, before the `onEnd` callbacks. */
+  protected onFinished(): void {}
 
   /** The machine reported an end, perhaps once more. */
   protected finish(outcome: Ended<K['completed']>): void {
@@ -170,7 +202,14 @@ export abstract class Session<K extends Kind> implements Live {
         ? outcome
         : { ...outcome, state: 'failed', error: reason };
     this.#ended = true;
-    this.host.over(this, end);
+    const { deps, background, registry } = this.host;
+    if (end.state === 'completed') {
+      background('note the end of a session', deps.sessions.markCompleted(this.sid));
+      this.onCompleted();
+    }
+    registry.reports.end(this, end);
+    this.onFinished();
+    registry.markEnded(this);
     this.#waiters.settle(end);
   }
 
@@ -187,7 +226,7 @@ export abstract class Session<K extends Kind> implements Live {
         return undefined;
       case 'event':
         this.#lastProgress = this.host.deps.clock.now();
-        this.host.reports.progress(this, effect.kind, effect.data);
+        this.host.registry.reports.progress(this, effect, this.phaseOf(effect.kind, effect.data));
         this.note(effect.kind, effect.data);
         return undefined;
     }

@@ -8,7 +8,7 @@ import { z } from 'zod';
 import type { KeyId, PeerId, SessionId } from '../../base/brands.ts';
 import { fromHex, toHex } from '../../base/bytes.ts';
 import { decode, encode, field, wireObject } from '../../base/codec.ts';
-import { BzzzError, type ErrorShape } from '../../base/errors.ts';
+import { BzzzError, type ErrorShape, isBadMessage } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { RETIREMENT_BYTES } from '../certificate/retirement.ts';
 import { TOKEN_BYTES } from '../join-token.ts';
@@ -291,3 +291,13 @@ export const wire = {
   news: (news: Omit<SessionNews, 'v'>) => encode({ v: 1, ...news }),
   readNews: (bytes: Uint8Array) => decode('session news', gossipSchema, bytes, LIMITS.gossipBytes),
 } as const;
+
+/** Returns undefined if `read` throws BAD_MESSAGE. For messages that may be of another type. */
+export function tryRead<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (isBadMessage(error)) return undefined;
+    throw error;
+  }
+}

@@ -2,14 +2,9 @@
  * Makes the JSON documents of keys and sessions that the control socket shows.
  * @module
  */
-import type { PeerId } from '../../base/brands.ts';
+
 import { toHex } from '../../base/bytes.ts';
-import type {
-  ApprovalDocument,
-  KeyDocument,
-  OpenChangeDocument,
-  SessionDocument,
-} from '../api/documents.ts';
+import type { KeyDocument, OpenChangeDocument, SessionDocument } from '../api/documents.ts';
 import { certificateAddress } from '../certificate/certificate.ts';
 import { linkInForce } from '../certificate/history.ts';
 import { epochOf } from '../certificate/link.ts';
@@ -20,16 +15,13 @@ import type { KeyEntry } from '../keys/keyring.ts';
 import type { ShareStanding } from '../keys/share-book.ts';
 import type { StopReason } from '../keys/stopped-keys.ts';
 import { ruleText } from '../policy/formats/rule-text.ts';
-import { dkgParticipants, requestTagOf } from '../proposal.ts';
-import type { Attestation } from '../protocols/dkg/machine/index.ts';
-import { operatorsReason } from '../protocols/sign/denied-text.ts';
-import type { Refusal } from '../protocols/sign/machine/messages.ts';
-import { isTerminal, type PartyState } from '../sessions/fold.ts';
+import type { PendingKey } from '../protocols/dkg/kind.ts';
+import type { SessionDescription } from '../runtime/kind.ts';
 import type { KnownSession } from '../sessions/store.ts';
 import { suiteOf } from '../suites/index.ts';
 import { taprootScript } from '../suites/secp256k1-tr.ts';
 import type { Suites } from '../suites/types.ts';
-import type { KeygenProposal, KeyInfo, Proposal, SignedProposal } from '../types.ts';
+import type { KeyInfo } from '../types.ts';
 
 const statusOf = (standing: ShareStanding): KeyDocument['status'] =>
   standing === 'none' ? 'public' : standing;
@@ -103,8 +95,7 @@ function openChange({
 
 /** A key that this party attested and whose certificate has not come. */
 export function pendingDocument(
-  { sid, proposal }: SignedProposal<KeygenProposal>,
-  { keyId, public: outcome }: Attestation,
+  { sealed: { sid, proposal }, attestation: { keyId, public: outcome } }: PendingKey,
   clusterName: string,
   suites: Suites,
 ): KeyDocument {
@@ -142,99 +133,30 @@ function publicParts(key: PublicKeyParts, clusterName: string, suites: Suites) {
   };
 }
 
-/** What this node knows of a session beside its record. */
-interface SessionKnowledge {
-  /** Whether it gives the holders of a key new shares and changes nothing else. */
-  readonly isRefresh: boolean;
-  readonly approval: ApprovalDocument | undefined;
-  /** Of a signature that is quickly made only the proposer tells; its result names the others. */
-  readonly signers: readonly PeerId[];
-  readonly refusals: ReadonlyMap<PeerId, Refusal>;
-}
-
-/** What a session is about. The proposal is on the disk, so this is known after its end too. */
-function subjectOf(proposal: Proposal, key: KeyInfo | undefined): Partial<SessionDocument> {
-  const { name, purpose } = proposal.kind === 'keygen' ? proposal : (key ?? {});
-  return {
-    ...(name === undefined ? {} : { key: name }),
-    ...(proposal.kind === 'sign'
-      ? {
-          purpose: proposal.purpose,
-          requester: proposal.proposer,
-          messageHash: toHex(proposal.messageHash),
-          requestId: proposal.requestId,
-          askId: requestTagOf(proposal),
-        }
-      : purpose === undefined
-        ? {}
-        : { purpose }),
-  };
-}
-
-/** States in which a holder may still sign. */
-const OPEN: ReadonlySet<unknown> = new Set<PartyState>(['invited', 'joined', 'running']);
-
-/** The holders whose operators have not answered, as far as this node knows. */
-function waitingOf(
-  { signed: { proposal }, view }: KnownSession,
-  key: KeyInfo | undefined,
-  refusals: SessionKnowledge['refusals'],
-): Pick<SessionDocument, 'waitingFor' | 'needs'> {
-  if (proposal.kind !== 'sign' || key?.policy !== 'approve' || isTerminal(view.state)) return {};
-  const approved = new Set(
-    view.events.flatMap(({ event }) => (event.data.what === 'approved' ? [event.author] : [])),
-  );
-  const able = key.parties
-    .map(({ peerId }) => peerId)
-    .filter((peer) => OPEN.has(view.parties.get(peer) ?? 'invited') && !refusals.has(peer));
-  const isYes = (peer: PeerId): boolean => peer === proposal.proposer || approved.has(peer);
-  const waitingFor = able.filter((peer) => !isYes(peer));
-  const needs = Math.max(0, key.threshold - able.filter(isYes).length);
-  return waitingFor.length === 0 ? {} : { waitingFor, needs };
-}
-
-function refusalsOf(refusals: SessionKnowledge['refusals']): Pick<SessionDocument, 'refusals'> {
-  if (refusals.size === 0) return {};
-  return {
-    refusals: [...refusals].map(([peerId, { rule, reason }]) => {
-      const said = rule === 'approval' ? operatorsReason(reason) : reason;
-      return {
-        peerId,
-        ...(rule === undefined ? {} : { rule }),
-        ...(said === undefined ? {} : { reason: said }),
-      };
-    }),
-  };
-}
-
-/** @param key of a signing session, where it is known. */
 export function sessionDocument(
-  session: KnownSession,
-  key: KeyInfo | undefined,
-  { isRefresh, approval, signers, refusals }: SessionKnowledge,
+  { signed: sealed, view, receivedAtMs, meta }: KnownSession,
+  description: SessionDescription,
 ): SessionDocument {
-  const { signed: sealed, view, receivedAtMs, meta } = session;
   const { proposal } = sealed;
-  const isDealt = proposal.kind === 'keygen' || proposal.kind === 'reshare';
-  const seats = isDealt ? dkgParticipants(proposal) : (key?.parties ?? []);
-  const keyId = proposal.kind === 'keygen' ? view.keyId : proposal.keyId;
+  const { parties, completedBy, refresh, waitingFor, needs, refusals, approval, ...subject } =
+    description;
   return {
     sessionId: sealed.sid,
     kind: proposal.kind,
     state: view.state,
-    ...(isRefresh ? { refresh: true } : {}),
+    ...(refresh && { refresh }),
     ...(view.reported ? { reported: true } : {}),
-    ...(keyId === undefined ? {} : { keyId }),
-    ...subjectOf(proposal, key),
+    ...subject,
     ...(meta === undefined ? {} : { meta }),
     initiator: proposal.proposer,
-    ...waitingOf(session, key, refusals),
-    ...refusalsOf(refusals),
-    parties: seats.map(({ peerId, index, role }) => ({
+    ...(waitingFor && { waitingFor }),
+    ...(needs === undefined ? {} : { needs }),
+    ...(refusals && { refusals }),
+    parties: parties.map(({ peerId, index, role }) => ({
       peerId,
       index,
       role,
-      state: signers.includes(peerId) ? 'completed' : (view.parties.get(peerId) ?? 'invited'),
+      state: completedBy?.includes(peerId) ? 'completed' : (view.parties.get(peerId) ?? 'invited'),
     })),
     attempt: view.attempt,
     createdAt: iso(receivedAtMs),

@@ -33,35 +33,27 @@ import { changeRules } from '../changes/change-rules.ts';
 import { forgetKeys, trustKey } from '../changes/key-conflicts.ts';
 import { resolveKey } from '../changes/resolve-key.ts';
 import { type RequireOwner, retireKey, startKey, stopKey } from '../changes/retire-key.ts';
+import { KeyServices } from '../changes/services.ts';
 import { type KeyAge, validityOf } from '../keys/key-age.ts';
 import { exportKey, type KeyExportFormat, keyPackageOf } from '../keys/key-export.ts';
 import { keyToJson } from '../keys/key-package.ts';
 import type { KeyEntry } from '../keys/keyring.ts';
 import { wipe } from '../keys/sharefile.ts';
-import { isPrivate } from '../policy/private-results.ts';
 import { createKey } from '../protocols/dkg/create-key.ts';
 import { importKey } from '../protocols/dkg/import-key.ts';
 import { joinGathering } from '../protocols/dkg/join-gathering.ts';
-import { KeygenSession } from '../protocols/dkg/keygen-session.ts';
-import { recoverSessions } from '../protocols/dkg/recover.ts';
 import { changeKey, dealTerms } from '../protocols/dkg/reshare-key.ts';
-import { repairKey } from '../protocols/repair/repair-key.ts';
-import {
-  type CheckedRequest,
-  checkSignRequest,
-  withNewEpoch,
-} from '../protocols/sign/plan-signature.ts';
-import { Signatures, type Signed } from '../protocols/sign/sign.ts';
-import { atHolders, type SignCall, withMessage } from '../protocols/sign/sign-large.ts';
-import { checkMaySign, ownShare } from '../runtime/admit.ts';
+import type { SignCall } from '../protocols/sign/sign-large.ts';
+import { ownShare } from '../runtime/admit.ts';
 import type { PartyDeps, PartyOptions } from '../runtime/ports.ts';
 import { SessionRegistry } from '../runtime/registry.ts';
-import { Services } from '../runtime/services.ts';
 import type { SessionFigures } from '../runtime/session-meter.ts';
 import { suiteOf } from '../suites/index.ts';
 import type { KeyInfo } from '../types.ts';
 import { AllKeys, type KeyGlance } from './all-keys.ts';
 import { historyParts, keyDocument, pendingDocument } from './documents.ts';
+import type { Kinds, PartyServiceDeps } from './kinds.ts';
+import { createKinds } from './kinds.ts';
 import { SessionBook } from './session-book.ts';
 
 /** @property dropped requests that found the line full. */
@@ -74,68 +66,68 @@ export interface PartyFigures extends SessionFigures {
 /** The one entrance to keys, signatures and sessions. */
 export class Party {
   readonly name = 'party';
+  /** The protocols. An API operation can call its protocol directly. */
+  readonly kinds: Kinds;
   readonly #options: PartyOptions;
   readonly #deps: PartyDeps;
-  readonly #services: Services;
+  readonly #services: KeyServices;
   readonly #registry: SessionRegistry;
-  readonly #signatures: Signatures;
   readonly #sessions: SessionBook;
   readonly #allKeys: AllKeys;
   #started = false;
 
-  constructor(options: PartyOptions, deps: PartyDeps) {
+  constructor(options: PartyOptions, deps: PartyServiceDeps) {
     this.#options = options;
     this.#deps = deps;
-    const services = new Services(options, deps, {
-      isBusy: () => this.liveSessions > 0,
-      deal: (...terms) => dealTerms(...terms, services, this.#registry),
-    });
+    const services = new KeyServices(options, deps, (...terms) =>
+      dealTerms(...terms, this.kinds.dkg.context),
+    );
+    const registry = new SessionRegistry(services);
+    const context = { ...services, registry };
     this.#services = services;
-    this.#registry = new SessionRegistry(services);
-    this.#signatures = new Signatures(services, this.#registry);
-    this.#sessions = new SessionBook(services, this.#registry);
+    this.#registry = registry;
+    this.kinds = createKinds(context, deps);
+    for (const kind of Object.values(this.kinds)) registry.addKind(kind);
+    this.#sessions = new SessionBook(context, this.kinds.sign.approvals);
     this.#allKeys = new AllKeys(services);
   }
 
   /** Resumes what the last run left, then answers peers. */
   async start(): Promise<void> {
     const { keyring } = this.#deps;
-    const { shares, changes, imports } = this.#services;
+    const { shares, changes } = this.#services;
+    const { kinds } = this.#registry;
     for (const entry of keyring.list()) await shares.update(entry);
-    await imports.eraseUnrecorded(shares);
+    for (const kind of kinds) await kind.load?.();
     keyring.onChange((entry) => {
-      this.#services.renewed(entry);
-      this.#registry.renewed(entry);
+      this.#services.onKeyChanged(entry);
+      this.#registry.onKeyChanged(entry);
     });
     await changes.load();
+    for (const kind of kinds) kind.start?.();
     this.#services.start();
     this.#registry.start();
-    await recoverSessions(this.#services, this.#registry);
+    for (const kind of kinds) await kind.recover?.();
     changes.start();
     this.#started = true;
   }
 
   /** Refuses new sessions and waits for the running ones, at most `graceMs`. */
   async drain(graceMs: number): Promise<void> {
-    this.#refuseNew();
+    this.#registry.drain();
     const { clock } = this.#deps;
     const end = clock.now() + graceMs;
     while (this.#registry.liveSessions > 0 && clock.now() < end) {
       await pause(clock, 20);
     }
-    await Promise.all([this.#services.results.flush(), this.#services.traces.flush()]);
+    await this.#registry.flush();
   }
 
   async stop(): Promise<void> {
     this.#started = false;
-    this.#refuseNew();
+    this.#registry.drain();
     this.#registry.close();
     this.#services.close();
-  }
-
-  #refuseNew(): void {
-    this.#registry.drain();
-    this.#services.gatherings.drain();
   }
 
   /** Call it whenever a stream to a member has opened: keys are learned from it. */
@@ -157,7 +149,7 @@ export class Party {
 
   /** How sessions ended, where their time went, and what waits. */
   figures(): PartyFigures {
-    const { waiting, dropped } = this.#signatures.queue;
+    const { waiting, dropped } = this.kinds.sign.signatures.queue;
     const { meter } = this.#registry.reports;
     return { ...meter.figures(), running: this.liveSessions, waiting, dropped };
   }
@@ -187,7 +179,7 @@ export class Party {
    */
   async createKey(request: CreateKeyRequest, signal: AbortSignal): Promise<KeyDocument> {
     this.#checkAble();
-    return this.key(await createKey(request, signal, this.#services, this.#registry));
+    return this.key(await createKey(request, signal, this.kinds.dkg.context));
   }
 
   /**
@@ -197,7 +189,7 @@ export class Party {
    */
   async changeKey(request: ChangeKeyRequest, signal: AbortSignal): Promise<KeyDocument> {
     this.#checkAble();
-    const { key } = await changeKey(request, signal, this.#services, this.#registry);
+    const { key } = await changeKey(request, signal, this.kinds.dkg.context);
     return this.key(key.keyId);
   }
 
@@ -207,7 +199,7 @@ export class Party {
    */
   async repairKey(request: RepairKeyRequest, signal: AbortSignal): Promise<KeyDocument> {
     this.#checkAble();
-    await repairKey(request, signal, this.#services, this.#registry);
+    await this.kinds.repair.repair(request, signal);
     return this.key(request.key);
   }
 
@@ -217,7 +209,7 @@ export class Party {
    */
   async retireKey(request: RetireKeyRequest): Promise<KeyDocument> {
     this.#checkAble();
-    await retireKey(request, this.#services, this.#registry);
+    await retireKey(request, this.#services, this.#registry.kinds);
     return this.key(request.key);
   }
 
@@ -251,7 +243,7 @@ export class Party {
   /** Ends the use of a key on this host alone. @throws NOT_FOUND, CONFLICT; DISK_FAILED. */
   async stopKey(name: string): Promise<KeyDocument> {
     const entry = this.#deps.keyring.get(name);
-    await stopKey(entry, 'stopped', this.#services, this.#registry);
+    await stopKey(entry, 'stopped', this.#services, this.#registry.kinds);
     return this.key(name);
   }
 
@@ -272,44 +264,7 @@ export class Party {
    */
   async sign(request: SignCall, signal: AbortSignal): Promise<SignDocument> {
     this.#checkAble();
-    const { clock, keyring, suites } = this.#deps;
-    const startedAt = clock.now();
-    const entry = keyring.get(request.key);
-    const { key } = entry;
-    checkMaySign(entry, this.#services);
-    const signed = await withMessage(request, key, this.#services, async (whole) => {
-      const checked = checkSignRequest(whole, key, this.#services);
-      return { ...(await this.#signed(checked, signal)), isPublic: !isPrivate(checked) };
-    });
-    const { result, attempts, cached, isPublic } = signed;
-    const { requestId } = result;
-    return {
-      signature: toHex(result.signature),
-      publicKey: toHex(suiteOf(key.suite, suites).publicKeyBytes(key.groupKey)),
-      suite: key.suite,
-      messageHash: toHex(result.messageHash),
-      signers: result.signers,
-      sessionId: result.sid,
-      address: isPublic ? this.#services.results.address(requestId) : null,
-      requestId,
-      attempts,
-      cached,
-      elapsedMs: Math.round((clock.now() - startedAt) * 100) / 100,
-    };
-  }
-
-  /** When the key gets new shares meanwhile, the request continues with those. */
-  async #signed(request: CheckedRequest, signal: AbortSignal): Promise<Signed> {
-    const { key } = request;
-    try {
-      return await atHolders(request, signal, this.#services, (ready) =>
-        this.#signatures.get(ready, signal),
-      );
-    } catch (error) {
-      const now = this.#deps.keyring.byId(key.keyId)?.key;
-      if (signal.aborted || now === undefined || now.sid === key.sid) throw error;
-      return this.#signed(withNewEpoch(request, now, this.#services), signal);
-    }
+    return this.kinds.sign.sign(request, signal);
   }
 
   /**
@@ -342,13 +297,9 @@ export class Party {
   }
 
   #pending(): readonly KeyDocument[] {
-    const { keyring, suites, roster } = this.#deps;
+    const { suites, roster } = this.#deps;
     const { clusterName } = roster();
-    return this.#registry.live().flatMap((live) => {
-      if (!(live instanceof KeygenSession) || live.attestation === undefined) return [];
-      if (keyring.byId(live.attestation.keyId) !== undefined) return [];
-      return [pendingDocument(live.sealed, live.attestation, clusterName, suites)];
-    });
+    return this.kinds.dkg.pendingKeys().map((key) => pendingDocument(key, clusterName, suites));
   }
 
   /**
@@ -436,7 +387,7 @@ export class Party {
    * exchanged ahead. @throws NOT_FOUND, CONFLICT.
    */
   readySignatures(name: string): number {
-    return this.#services.nonces.ready(this.#deps.keyring.get(name).key);
+    return this.kinds.sign.context.nonces.ready(this.#deps.keyring.get(name).key);
   }
 
   /**
@@ -512,7 +463,7 @@ export class Party {
 
   /** Keys that wait here for their parties, because discovery fails. */
   gatherings(): readonly GatheringDocument[] {
-    return this.#services.gatherings.list();
+    return this.kinds.dkg.context.gatherings.list();
   }
 
   /**
@@ -527,8 +478,7 @@ export class Party {
   /** @throws what `importKey` throws; DRAINING. */
   async importKey(request: ImportKeyRequest, signal: AbortSignal): Promise<ImportDocument> {
     this.#checkAble();
-    const [services, registry] = [this.#services, this.#registry];
-    const { keyId, waitingFor } = await importKey(request, signal, services, registry);
+    const { keyId, waitingFor } = await importKey(request, signal, this.kinds.dkg.context);
     if (keyId === undefined) return { state: 'waiting', waitingFor, key: null };
     return { state: 'done', waitingFor, key: this.key(keyId) };
   }

@@ -8,7 +8,8 @@ import { StoppedKeys } from '../../../src/mpc/keys/stopped-keys.ts';
 import type { PolicyJudge } from '../../../src/mpc/policy/policy-program.ts';
 import { type AnnouncedParty, createPool } from '../../../src/mpc/pool.ts';
 import { Outbox } from '../../../src/mpc/protocols/sign/outbox.ts';
-import type { PartyDeps, PartyOptions, RecordsPort } from '../../../src/mpc/runtime/ports.ts';
+import type { PartyOptions, RecordsPort } from '../../../src/mpc/runtime/ports.ts';
+import type { PartyServiceDeps } from '../../../src/mpc/service/kinds.ts';
 import { Party } from '../../../src/mpc/service/party.ts';
 import { SessionStore } from '../../../src/mpc/sessions/store.ts';
 import { SUITE_TABLE } from '../../../src/mpc/suites/index.ts';
@@ -65,7 +66,7 @@ export interface TestNode {
   readonly log: string[];
   readonly events: { readonly kind: string; readonly data: Readonly<Record<string, unknown>> }[];
   party: Party;
-  deps: PartyDeps;
+  deps: PartyServiceDeps;
   boot: number;
   up: boolean;
 }
@@ -129,7 +130,7 @@ export interface ClusterOptions {
   /** Whether a node's operator consents to changes of keys. @default all do */
   readonly consents?: (name: string) => boolean;
   /** Changes the program of a node: what its party service sees of the node. */
-  readonly doctor?: (name: string, deps: PartyDeps) => PartyDeps;
+  readonly doctor?: (name: string, deps: PartyServiceDeps) => PartyServiceDeps;
   /** Room of each node for messages above 1 MiB. */
   readonly spoolBytes?: number;
   /** Other suites than the real ones. */
@@ -234,7 +235,7 @@ export class TestCluster {
       random,
       source,
     });
-    const deps: PartyDeps = {
+    const deps: PartyServiceDeps = {
       roster: () => this.roster(),
       direct,
       gossip,

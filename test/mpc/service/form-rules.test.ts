@@ -4,8 +4,8 @@ import type { PeerId, SessionId } from '../../../src/base/brands.ts';
 import { fromHex, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import type { KeyEntry, Keyring } from '../../../src/mpc/keys/keyring.ts';
 import { sealMessage } from '../../../src/mpc/protocols/sign/machine/messages.ts';
-import type { PartyDeps } from '../../../src/mpc/runtime/ports.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
+import type { PartyServiceDeps } from '../../../src/mpc/service/kinds.ts';
 import { login, userCertificate } from '../../support/ssh-bytes.ts';
 import { clusterId, forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
 
@@ -40,7 +40,7 @@ describe('a key for certificates of one user, with eight hours at most', () => {
   let cluster: TestCluster;
   let ca: Uint8Array;
   beforeAll(async () => {
-    const doctor = (name: string, deps: PartyDeps): PartyDeps =>
+    const doctor = (name: string, deps: PartyServiceDeps): PartyServiceDeps =>
       name === 'node0' ? { ...deps, keyring: careless(deps.keyring) } : deps;
     cluster = await TestCluster.start(3, { doctor });
     const made = await create(cluster, 'ca', ['ssh-cert:principal=deploy,max=8h']);

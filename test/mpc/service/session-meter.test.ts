@@ -29,12 +29,12 @@ describe('the session meter', () => {
     for (let i = 0; i < 2; i++) {
       meter.begin(sid);
       pass(1);
-      meter.event(sid, 'sign', 'driving', { attempt: 1 });
+      meter.enterPhase(sid, 'sign', 'driving');
       pass(2);
-      meter.event(sid, 'sign', 'package', {});
+      meter.enterPhase(sid, 'sign', 'signing');
       pass(3);
-      meter.event(sid, 'sign', 'share', {});
-      meter.event(sid, 'sign', 'culprit', {});
+      meter.enterPhase(sid, 'sign', 'gathering');
+      meter.enterPhase(sid, 'sign', 'gathering');
       pass(4);
       meter.end(sid, 'sign', { state: 'completed' });
     }
@@ -52,9 +52,9 @@ describe('the session meter', () => {
   it('takes the phases of a key generation from its events', () => {
     const { meter, pass } = meterAt();
     meter.begin(sid);
-    meter.event(sid, 'keygen', 'phase', { phase: 'commitments' });
+    meter.enterPhase(sid, 'keygen', 'commitments');
     pass(5);
-    meter.event(sid, 'keygen', 'phase', { phase: 'commitments' });
+    meter.enterPhase(sid, 'keygen', 'commitments');
     pass(5);
     meter.end(sid, 'keygen', failure);
     expect(meter.figures().phases).toContainEqual({
@@ -71,7 +71,7 @@ describe('the session meter', () => {
     meter.begin(sid);
     meter.end(sid, 'sign', { state: 'completed' });
     meter.end(sid, 'sign', { state: 'completed' });
-    meter.event('b2'.repeat(32) as SessionId, 'sign', 'driving', {});
+    meter.enterPhase('b2'.repeat(32) as SessionId, 'sign', 'driving');
     expect(meter.figures().ended).toMatchObject([{ count: 1 }]);
   });
 

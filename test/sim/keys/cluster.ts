@@ -19,8 +19,8 @@ import { keyStateWire } from '../../../src/mpc/changes/key-state-wire.ts';
 import { CHANGE_TOPIC, encodeChanges } from '../../../src/mpc/changes/wire.ts';
 import { keyConfigOf, sameKeyConfig, withKeyConfig } from '../../../src/mpc/key-config.ts';
 import { pack } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
-import type { PartyDeps } from '../../../src/mpc/runtime/ports.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
+import type { PartyServiceDeps } from '../../../src/mpc/service/kinds.ts';
 import type { KeyConfig } from '../../../src/mpc/types.ts';
 import { forever, type TestNode, until } from '../../mpc/service/cluster.ts';
 import {
@@ -122,7 +122,7 @@ class Campaign {
    * A faulty host compares nothing itself, tells each peer that their states are the same, and
    * passes on only the certificates that the adversary has chosen.
    */
-  #corrupt(deps: PartyDeps): PartyDeps {
+  #corrupt(deps: PartyServiceDeps): PartyServiceDeps {
     const { direct, tags } = deps;
     const handle: Direct['handle'] = (topic, handler) =>
       direct.handle(topic, async (from, body) => {

@@ -95,9 +95,9 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     name: 'two changes of one epoch are agreed to',
     edits: [
       {
-        file: 'src/mpc/runtime/registry.ts',
-        snippet: '    requireUnlocked(this.live(), proposal, this.#services.deps);\n',
-        replacement: '',
+        file: 'src/mpc/protocols/dkg/reshare-session.ts',
+        snippet: 'if (one.ended && !one.pending) continue;',
+        replacement: 'continue;',
       },
     ],
     expects: ['K2', 'K4'],

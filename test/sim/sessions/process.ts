@@ -9,7 +9,7 @@ import { Keyring } from '../../../src/mpc/keys/keyring.ts';
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
 import { StoppedKeys } from '../../../src/mpc/keys/stopped-keys.ts';
 import { Outbox } from '../../../src/mpc/protocols/sign/outbox.ts';
-import type { PartyDeps } from '../../../src/mpc/runtime/ports.ts';
+import type { PartyServiceDeps } from '../../../src/mpc/service/kinds.ts';
 import { Party } from '../../../src/mpc/service/party.ts';
 import { SessionStore } from '../../../src/mpc/sessions/store.ts';
 import { MemorySpools } from '../../support/memory-spool.ts';
@@ -31,7 +31,7 @@ export class Process {
   readonly endpoint: Endpoint;
   /** Set when it answers requests. */
   party: Party | undefined;
-  deps: PartyDeps | undefined;
+  deps: PartyServiceDeps | undefined;
   dead = false;
   paused = false;
   /** The world's clock at its start, for deadlines that begin anew. */
@@ -132,7 +132,7 @@ export class Process {
       random,
       source,
     });
-    const deps: PartyDeps = {
+    const deps: PartyServiceDeps = {
       roster: () => world.roster,
       direct: this.endpoint.direct,
       gossip: this.endpoint.gossip,

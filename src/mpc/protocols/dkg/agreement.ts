@@ -6,17 +6,17 @@
 import { toBzzzError } from '../../../base/errors.ts';
 import { checkInUse } from '../../certificate/retirement.ts';
 import { dkgPeers } from '../../proposal.ts';
-import type { Host } from '../../runtime/host.ts';
 import type { ReshareProposal } from '../../types.ts';
+import type { DkgContext } from './context.ts';
 import { changedDuringReshare, checkNotOvertaking, isRefresh } from './machine/reshare-rules.ts';
 
 export class Agreement {
-  readonly #host: Host;
+  readonly #host: DkgContext;
   readonly #proposal: ReshareProposal;
   /** The configuration hash that all participants had at the start; undefined if they differed. */
   #early: Promise<string | undefined> | undefined;
 
-  constructor(host: Host, proposal: ReshareProposal) {
+  constructor(host: DkgContext, proposal: ReshareProposal) {
     this.#host = host;
     this.#proposal = proposal;
   }

@@ -9,14 +9,13 @@ import { checkKeygen } from '../../policy/policy.ts';
 import type { Plan } from '../../runtime/plan.ts';
 import { planPatiently } from '../../runtime/presence.ts';
 import { proposeToAll, untilClientGoes } from '../../runtime/propose.ts';
-import type { Services } from '../../runtime/services.ts';
-import type { Sessions } from '../../runtime/sessions.ts';
 import { failureError } from '../../runtime/wait.ts';
 import type { KeygenProposal } from '../../types.ts';
+import type { DkgContext } from './context.ts';
+import { openDealt } from './dealt-session.ts';
 import { gatheringWish, hasMembersFor } from './gatherings.ts';
+import { isNameTaken, KeygenSession } from './keygen-session.ts';
 import { planKey } from './plan-key.ts';
-
-type KeygenServices = Pick<Services, 'deps' | 'options' | 'self' | 'gatherings' | 'background'>;
 
 /**
  * Waits for parties (`gatherings.ts`) when there are too few and discovery itself fails.
@@ -28,11 +27,10 @@ type KeygenServices = Pick<Services, 'deps' | 'options' | 'self' | 'gatherings' 
 export async function createKey(
   request: CreateKeyRequest,
   signal: AbortSignal,
-  services: KeygenServices,
-  registry: Pick<Sessions, 'policy' | 'nameTaken' | 'openKeygen'>,
+  context: DkgContext,
 ): Promise<KeyId> {
-  const { deps, options } = services;
-  const taken = (name: string): boolean => registry.nameTaken(name);
+  const { deps, options } = context;
+  const taken = (name: string): boolean => isNameTaken(name, context);
   // Where discovery itself fails, the operator learns that at once, and the key waits for longer.
   const mayCome = (): boolean =>
     hasMembersFor(request, deps) &&
@@ -43,12 +41,12 @@ export async function createKey(
   } catch (thrown) {
     const wish = gatheringWish(request, thrown, options, deps);
     if (wish === undefined) throw thrown;
-    return services.gatherings.gather(wish, signal, async (timeoutMs, pool) => {
+    return context.gatherings.gather(wish, signal, async (timeoutMs, pool) => {
       const ready = planKey({ ...request, timeoutMs }, taken, options, { ...deps, pool });
-      return runKeygen(ready, signal, services, registry);
+      return runKeygen(ready, signal, context);
     });
   }
-  return runKeygen(plan, signal, services, registry);
+  return runKeygen(plan, signal, context);
 }
 
 /**
@@ -58,17 +56,16 @@ export async function createKey(
 export async function runKeygen(
   plan: Plan<KeygenProposal>,
   signal: AbortSignal,
-  services: Pick<Services, 'deps' | 'self' | 'background'>,
-  registry: Pick<Sessions, 'policy' | 'nameTaken' | 'openKeygen'>,
+  context: DkgContext,
 ): Promise<KeyId> {
-  const { self } = services;
-  const taken = (name: string): boolean => registry.nameTaken(name);
+  const { self, registry } = context;
+  const taken = (name: string): boolean => isNameTaken(name, context);
   const { proposal } = plan.sealed;
   const parties = proposal.parties.map(({ peerId }) => peerId);
   if (parties.includes(self)) checkKeygen(proposal, registry.policy, taken);
-  const session = await registry.openKeygen(plan.sealed, plan.body);
-  proposeToAll(session, plan.body, services);
-  const outcome = await untilClientGoes(session, signal, services);
+  const session = await openDealt(new KeygenSession(context, plan.sealed, plan.body), context);
+  proposeToAll(session, plan.body, context);
+  const outcome = await untilClientGoes(session, signal, context);
   if (outcome.state !== 'completed') throw failureError(outcome, session.sid);
   return outcome.keyInfo.keyId;
 }

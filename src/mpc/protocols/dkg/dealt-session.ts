@@ -7,14 +7,17 @@
 import type { PeerId } from '../../../base/brands.ts';
 import { openEnvelope } from '../../../base/envelope.ts';
 import { type ErrorShape, toBzzzError } from '../../../base/errors.ts';
+import type { KeyEntry } from '../../keys/key-entry.ts';
 import { isInMemoryOnly } from '../../keys/memory-shares.ts';
 import { dkgPeers } from '../../proposal.ts';
-import type { Host } from '../../runtime/host.ts';
+import type { Live } from '../../runtime/live.ts';
+import { sendCancel } from '../../runtime/propose.ts';
 import { type KindOf, Session } from '../../runtime/session.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import { suiteOf } from '../../suites/index.ts';
 import type { DkgProposal, KeyInfo, KeyShare, SignedProposal } from '../../types.ts';
 import { encodeAttestation } from './attestation.ts';
+import type { DkgContext } from './context.ts';
 import {
   type Attestation,
   checkPending,
@@ -30,6 +33,12 @@ import {
   resumeKeygen,
   stepKeygen,
 } from './machine/index.ts';
+
+/**
+ * How long the transport keeps a message for a disconnected participant. A DKG needs all of them,
+ * and one whose address has changed can take 15 s to reconnect on a busy machine.
+ */
+const MESSAGE_TTL_MS = 60_000;
 
 type Store = Extract<KeygenEffect, { readonly type: 'store' }>;
 
@@ -55,6 +64,7 @@ type Dealt<P extends DkgProposal> = KindOf<
 
 /** One running session. */
 export abstract class DealtSession<P extends DkgProposal> extends Session<Dealt<P>> {
+  readonly messageTtlMs = MESSAGE_TTL_MS;
   readonly #kind: DealtKind;
   readonly #deps: KeygenDeps;
   #pending = false;
@@ -64,7 +74,7 @@ export abstract class DealtSession<P extends DkgProposal> extends Session<Dealt<
   #attestation: Attestation | undefined;
 
   constructor(
-    host: Host,
+    host: DkgContext,
     sealed: SignedProposal<P>,
     body: ProposeBody | undefined,
     kind: DealtKind,
@@ -100,6 +110,15 @@ export abstract class DealtSession<P extends DkgProposal> extends Session<Dealt<
   override receive(from: PeerId, envelope: Uint8Array): void {
     const takesPart = this.parties.includes(from) || from === this.sealed.proposal.proposer;
     if (takesPart) super.receive(from, envelope);
+  }
+
+  override onKeyChanged(entry: KeyEntry): void {
+    if (entry.key.sid === this.sid) this.certify(entry.newest);
+  }
+
+  override cancelByOperator(reason: string): void {
+    super.cancelByOperator(reason);
+    if (this.sealed.proposal.proposer === this.host.self) sendCancel(this, reason, this.host);
   }
 
   /** A certificate that arrived in another way. */
@@ -213,8 +232,8 @@ export abstract class DealtSession<P extends DkgProposal> extends Session<Dealt<
   async #storeAccepted(): Promise<void> {
     const options = { participating: true, sync: true };
     await this.host.deps.sessions.register(this.sealed, this.parties, this.parties.length, options);
-    this.host.reports.add(this.sid, 'joined');
-    this.host.reports.add(this.sid, 'started');
+    this.host.registry.reports.add(this.sid, 'joined');
+    this.host.registry.reports.add(this.sid, 'started');
   }
 
   async #storeShare(share: KeyShare, attestation: Attestation): Promise<void> {
@@ -241,11 +260,11 @@ export abstract class DealtSession<P extends DkgProposal> extends Session<Dealt<
 
   protected override note(kind: string): void {
     if (kind === 'phase' || kind === 'resumed' || kind === 'bad-message') return;
-    this.host.reports.add(this.sid, 'note', { what: kind });
+    this.host.registry.reports.add(this.sid, 'note', { what: kind });
   }
 }
 
-function machineDeps(host: Host, { suite: name }: DkgProposal, kind: DealtKind): KeygenDeps {
+function machineDeps(host: DkgContext, { suite: name }: DkgProposal, kind: DealtKind): KeygenDeps {
   const { self, clusterId, deps } = host;
   const { random, signer, suites } = deps;
   const suite = suiteOf(name, suites);
@@ -260,4 +279,15 @@ function machineDeps(host: Host, { suite: name }: DkgProposal, kind: DealtKind):
     ...(dealing === undefined ? {} : { dealing }),
     needsClearance: kind.beforeAttesting !== undefined,
   };
+}
+
+/** Opens a new session. A participant's machine syncs the record itself, before it sends. */
+export async function openDealt<S extends Live>(
+  session: S,
+  { self, registry }: DkgContext,
+): Promise<S> {
+  // A participant takes part once its machine has stored `accepted`. Any other proposer does now.
+  const participating = !session.parties.includes(self);
+  await registry.open(session, session.parties.length, { participating, sync: false });
+  return session;
 }

@@ -7,9 +7,9 @@ import { BzzzError } from '../../../base/errors.ts';
 import type { ImportKeyRequest } from '../../api/requests.ts';
 import { type ImportTerms, readPackages } from '../../keys/import-terms.ts';
 import { wipe } from '../../keys/sharefile.ts';
-import type { Services } from '../../runtime/services.ts';
-import type { Sessions } from '../../runtime/sessions.ts';
+import type { DkgContext } from './context.ts';
 import { runKeygen } from './create-key.ts';
+import { isNameTaken, KeygenSession } from './keygen-session.ts';
 import { planImport, planTerms } from './plan-key.ts';
 
 /**
@@ -21,15 +21,14 @@ import { planImport, planTerms } from './plan-key.ts';
 export async function importKey(
   request: ImportKeyRequest,
   signal: AbortSignal,
-  services: Pick<Services, 'deps' | 'options' | 'self' | 'imports' | 'shares' | 'background'>,
-  registry: Pick<Sessions, 'policy' | 'nameTaken' | 'openKeygen' | 'endImports'>,
+  context: DkgContext,
 ): Promise<{ readonly keyId?: KeyId; readonly waitingFor: readonly PeerId[] }> {
-  const { deps, options, self, imports, shares } = services;
+  const { deps, options, self, imports, shares, registry } = context;
   const read = readPackages(request.keyPackage, request.publicKeyPackage, deps.suites);
   let terms: ImportTerms;
   try {
     const { groupKey } = read.public;
-    const nameTaken = (name: string): boolean => registry.nameTaken(name, groupKey);
+    const nameTaken = (name: string): boolean => isNameTaken(name, context, groupKey);
     terms = planTerms(request, read, nameTaken, options, deps);
     const seat = terms.parties[read.share.index - 1];
     if (seat !== self) {
@@ -41,7 +40,10 @@ export async function importKey(
     await imports.checkRetry(terms);
     // This command replaces every earlier attempt. The operator has the files, so nothing is lost.
     imports.drop(groupKey);
-    registry.endImports(groupKey);
+    for (const live of registry.liveOf(KeygenSession)) {
+      if (!live.imports(groupKey)) continue;
+      live.abandon({ code: 'CANCELLED', message: 'the operator imported the key again' });
+    }
     await shares.clearImportsOf(groupKey);
     imports.add(terms, read);
   } catch (error) {
@@ -52,5 +54,5 @@ export async function importKey(
   const waitingFor = await imports.missing(terms);
   if (waitingFor.length > 0) return { waitingFor };
   const plan = planImport(terms, request.timeoutMs, options, deps);
-  return { keyId: await runKeygen(plan, signal, services, registry), waitingFor };
+  return { keyId: await runKeygen(plan, signal, context), waitingFor };
 }

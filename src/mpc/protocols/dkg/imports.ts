@@ -22,7 +22,7 @@ import { fromHex, toHex } from '../../../base/bytes.ts';
 import { decode, encode, field } from '../../../base/codec.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import type { Cancel } from '../../../base/ports.ts';
+import type { Cancel, KeyValue } from '../../../base/ports.ts';
 import type { ImportedShare } from '../../keys/import-terms.ts';
 import { type ImportTerms, importTermsOf, termsDigest } from '../../keys/import-terms.ts';
 import type { ShareBook } from '../../keys/share-book.ts';
@@ -40,7 +40,9 @@ interface Imported extends ImportedShare {
   readonly stop: Cancel;
 }
 
-type ImportDeps = Pick<PartyDeps, 'direct' | 'clock' | 'signer' | 'logger' | 'imports' | 'roster'>;
+interface ImportDeps extends Pick<PartyDeps, 'direct' | 'clock' | 'signer' | 'logger' | 'roster'> {
+  readonly imports: KeyValue;
+}
 
 /** The last attempt that this host attested. It has all holders of earlier ones that are members. */
 const rowSchema = z.object({

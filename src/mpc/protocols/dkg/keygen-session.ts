@@ -3,15 +3,19 @@
  * @module
  */
 import { equalBytes } from '../../../base/bytes.ts';
-import type { Host } from '../../runtime/host.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import type { KeygenProposal, KeyInfo, SignedProposal } from '../../types.ts';
+import type { DkgContext } from './context.ts';
 import { DealtSession } from './dealt-session.ts';
 import { importDealing } from './machine/index.ts';
 
 /** One running key generation. */
 export class KeygenSession extends DealtSession<KeygenProposal> {
-  constructor(host: Host, sealed: SignedProposal<KeygenProposal>, body: ProposeBody | undefined) {
+  constructor(
+    host: DkgContext,
+    sealed: SignedProposal<KeygenProposal>,
+    body: ProposeBody | undefined,
+  ) {
     const { proposal } = sealed;
     const { imported } = proposal;
     super(host, sealed, body, {
@@ -36,7 +40,7 @@ export class KeygenSession extends DealtSession<KeygenProposal> {
 }
 
 async function keep(
-  host: Host,
+  host: DkgContext,
   { sid, proposal }: SignedProposal<KeygenProposal>,
   certificate: Uint8Array,
   { keyId, name }: KeyInfo,
@@ -50,4 +54,24 @@ async function keep(
   logger.info({ sessionId: sid, keyId, name }, 'a key was made');
   emit('key.created', { keyId, name, sessionId: sid });
   host.publish(entry, proposal.proposer === host.self ? 'author' : 'witness');
+}
+
+/**
+ * Whether a key, an enrollment or an unfinished key generation has this name.
+ * @param exceptImportsOf a public key whose unfinished imports do not count.
+ */
+export function isNameTaken(
+  name: string,
+  { deps, gatherings, registry }: DkgContext,
+  exceptImportsOf?: Uint8Array,
+): boolean {
+  if (deps.keyring.byName(name).length > 0 || gatherings.nameTaken(name)) return true;
+  return registry
+    .liveOf(KeygenSession)
+    .some(
+      (live) =>
+        live.sealed.proposal.name === name &&
+        !(exceptImportsOf !== undefined && live.imports(exceptImportsOf)) &&
+        (!live.ended || live.pending),
+    );
 }

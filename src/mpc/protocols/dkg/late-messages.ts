@@ -1,80 +1,73 @@
 /**
- * Answers messages for sessions that have no machine here: they ended, or were known before a
- * restart. inbound.ts calls this.
+ * Handles DKG messages for sessions that are not active on this host, because they have ended or
+ * the host has restarted. An inquiry asks for a session's outcome, and a certificate delivers it.
  * @module
  */
-import type { PeerId } from '../../../base/brands.ts';
-import { openEnvelope } from '../../../base/envelope.ts';
-import { isBadMessage } from '../../../base/errors.ts';
-import { dkgPeers, isSigning } from '../../proposal.ts';
-import type { Services } from '../../runtime/services.ts';
-import type { Sessions } from '../../runtime/sessions.ts';
+
+import type { PeerId, SessionId } from '../../../base/brands.ts';
+import { dkgPeers, isReshare } from '../../proposal.ts';
+import { learnedKey } from '../../runtime/admit.ts';
+import { tryRead } from '../../runtime/wire.ts';
 import type { DkgProposal, SignedProposal } from '../../types.ts';
-import { isDriving } from '../sign/machine/machine.ts';
-import { NO_PART, openMessage, packResult, sealMessage } from '../sign/machine/messages.ts';
-import { readInquiry } from './machine/index.ts';
+import type { DkgContext } from './context.ts';
+import { readInquiry } from './machine/inquiry.ts';
 import { pack, unpack } from './machine/messages.ts';
+import { resumeDealt } from './recover.ts';
+import { offerLink } from './reshare-session.ts';
 
-/** @returns undefined when `read` finds that the bytes are something else. */
-function attempt<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch (error) {
-    // A late message of another kind is no fault: the reader of that kind judges it.
-    if (isBadMessage(error)) return undefined;
-    throw error;
+/** Returns undefined unless the message is a certificate, or an inquiry that names this host. */
+export function handleLateMessage(
+  from: PeerId,
+  sid: SessionId,
+  envelope: Uint8Array,
+  context: DkgContext,
+): Promise<void> | undefined {
+  const inquiry = tryRead(() => readInquiry(envelope, context.clusterId));
+  if (inquiry !== undefined && dkgPeers(inquiry.proposal).includes(context.self)) {
+    return onInquiry(from, sid, envelope, inquiry, context);
   }
+  const packet = tryRead(() => unpack(envelope));
+  return packet?.kind === 'certificate'
+    ? onCertificate(from, sid, packet.body, context)
+    : undefined;
 }
 
-/** The proposal that a party asks about, if the message is an inquiry and has a seat for us. */
-export const readLateInquiry = (
-  envelope: Uint8Array,
-  { clusterId, self }: Pick<Services, 'clusterId' | 'self'>,
-): SignedProposal<DkgProposal> | undefined => {
-  const sealed = attempt(() => readInquiry(envelope, clusterId));
-  return sealed !== undefined && dkgPeers(sealed.proposal).includes(self) ? sealed : undefined;
-};
-
-/** The certificate that was sent about a session that is over here, if the message is one. */
-export const readLateCertificate = (envelope: Uint8Array): Uint8Array | undefined => {
-  const packet = attempt(() => unpack(envelope));
-  return packet?.kind === 'certificate' ? packet.body : undefined;
-};
-
-/** Answers an inquiry about a change that is certified, with its certificate. */
-export function answerInquiry(
+/** Resumes the session so that its machine responds, or sends the certificate of a reshare. */
+async function onInquiry(
   from: PeerId,
-  { sid, proposal }: SignedProposal<DkgProposal>,
-  { deps }: Pick<Services, 'deps'>,
-  registry: Pick<Sessions, 'send'>,
-): void {
-  if (proposal.kind !== 'reshare') return;
-  const entry = deps.keyring.byId(proposal.keyId);
-  if (entry?.key.sid !== sid) return;
-  registry.send(sid, [from], pack('certificate', entry.newest));
-}
-
-/**
- * Answers a driver that missed the end of a session, or this node's refusal: with the result, or
- * with a refusal.
- * @param refused the refusal is on its way already, so only a result is sent.
- */
-export async function answerLate(
-  from: PeerId,
+  sid: SessionId,
   envelope: Uint8Array,
-  sealed: SignedProposal,
-  refused: boolean,
-  { results, clusterId, deps }: Pick<Services, 'results' | 'clusterId' | 'deps'>,
-  registry: Pick<Sessions, 'send'>,
+  inquiry: SignedProposal<DkgProposal>,
+  context: DkgContext,
 ): Promise<void> {
-  if (!isSigning(sealed)) return;
-  const { sid, proposal } = sealed;
-  const asked = attempt(() => openMessage(sid, envelope, { clusterId, open: openEnvelope }));
-  if (asked?.author !== from) return;
-  if (!isDriving(asked.message.kind)) return;
-  const record = results.ofSession(sid, from) ?? (await results.stored(proposal));
-  if (record !== undefined) registry.send(sid, [from], packResult(record));
-  else if (!refused) {
-    registry.send(sid, [from], sealMessage(sid, NO_PART, { clusterId, signer: deps.signer }));
+  const { deps, registry, background } = context;
+  // This host cannot respond about an epoch that it does not know. Fetch it for the next inquiry.
+  if (isReshare(inquiry)) background('learn keys', learnedKey(from, inquiry.proposal, context));
+  await resumeDealt(inquiry, context);
+  const resumed = registry.find(sid);
+  if (resumed !== undefined) return resumed.receive(from, envelope);
+  if (!isReshare(inquiry)) return;
+  const entry = deps.keyring.byId(inquiry.proposal.keyId);
+  if (entry?.key.sid !== inquiry.sid) return;
+  registry.send(inquiry.sid, [from], pack('certificate', entry.newest));
+}
+
+/** Adds the certificate of a new key, or of a key's next epoch, to the keyring. */
+async function onCertificate(
+  from: PeerId,
+  sid: SessionId,
+  certificate: Uint8Array,
+  context: DkgContext,
+): Promise<void> {
+  const { deps, certificates } = context;
+  const sealed = deps.sessions.get(sid)?.signed;
+  if (sealed === undefined || !isReshare(sealed)) {
+    await deps.keyring.add(certificate);
+    return;
   }
+  const { proposal } = sealed;
+  const isKnown = deps.keyring.byId(proposal.keyId) !== undefined;
+  const entry = isKnown ? await offerLink(certificate, proposal, context) : undefined;
+  // A change of holders also needs the operators' consents, which are in the full certificate.
+  if ((entry?.key.epoch ?? 0) <= proposal.keyEpoch) await certificates.pull(from);
 }

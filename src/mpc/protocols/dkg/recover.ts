@@ -9,15 +9,35 @@ import { firstLink } from '../../certificate/history.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import { checkCommon } from '../../policy/policy.ts';
 import { isDkg, isKeygen, isReshare } from '../../proposal.ts';
-import type { Host } from '../../runtime/host.ts';
-import type { Sessions } from '../../runtime/sessions.ts';
 import { isTerminal } from '../../sessions/fold.ts';
 import { suiteOf } from '../../suites/index.ts';
 import type { DkgProposal, SignedProposal } from '../../types.ts';
 import { decodeAttestation } from './attestation.ts';
+import type { DkgContext } from './context.ts';
 import { KeygenSession } from './keygen-session.ts';
 import { type Attestation, checkPending, type PersistedKeygen } from './machine/index.ts';
 import { dropPassedRefusals, ReshareSession } from './reshare-session.ts';
+
+/** Restores a session from disk, unless it is active already or nothing is left to resume. */
+export function resumeDealt(sealed: SignedProposal<DkgProposal>, host: DkgContext): Promise<void> {
+  const { registry, deps } = host;
+  return registry.once(sealed.sid, async () => {
+    if (registry.has(sealed.sid)) return;
+    const persisted = await readPersisted(sealed, host);
+    if (persisted === undefined || registry.closed) return;
+    const session = dealtSession(sealed, host);
+    const { parties } = session;
+    await deps.sessions.register(sealed, parties, parties.length, {
+      participating: true,
+      sync: true,
+    });
+    if (registry.closed) return;
+    // No await may separate these calls. Before `resume`, the machine does not know that it has
+    // attested, and would refuse the session.
+    registry.restore(session);
+    session.resume(persisted);
+  });
+}
 
 /**
  * Collects the input of `resumeKeygen`.
@@ -26,10 +46,9 @@ import { dropPassedRefusals, ReshareSession } from './reshare-session.ts';
  * stays silent until an operator has looked; or this node had no part in the session and refuses no
  * more made-up sessions of its proposer.
  */
-export async function readPersisted(
+async function readPersisted(
   sealed: SignedProposal<DkgProposal>,
-  host: Host,
-  registry: Pick<Sessions, 'policy'>,
+  host: DkgContext,
 ): Promise<PersistedKeygen | undefined> {
   const { keyring, sessions, logger } = host.deps;
   const { sid, proposal } = sealed;
@@ -59,7 +78,7 @@ export async function readPersisted(
     const attestation = await attested(sealed, host);
     if (attestation !== undefined) return { sealed, attestation };
     const takesPart = sessions.get(sid)?.participating === true;
-    return takesPart || mayRefuse(proposal, host, registry) ? { sealed } : undefined;
+    return takesPart || mayRefuse(proposal, host) ? { sealed } : undefined;
   } catch (thrown) {
     const { code, message } = toBzzzError(thrown);
     logger.error(
@@ -78,11 +97,7 @@ export async function readPersisted(
  * Whether this node refuses a session that it does not know. Each refusal stays on the disk.
  * Silence only delays the proposer's own sessions.
  */
-function mayRefuse(
-  proposal: DkgProposal,
-  { deps }: Pick<Host, 'deps'>,
-  registry: Pick<Sessions, 'policy'>,
-): boolean {
+function mayRefuse(proposal: DkgProposal, { deps, registry }: DkgContext): boolean {
   try {
     checkCommon(proposal, registry.policy);
   } catch (thrown) {
@@ -94,9 +109,9 @@ function mayRefuse(
 }
 
 /** The machine that continues from the result of {@link readPersisted}. */
-export function dealtSession(
+function dealtSession(
   sealed: SignedProposal<DkgProposal>,
-  host: Host,
+  host: DkgContext,
 ): KeygenSession | ReshareSession {
   if (isKeygen(sealed)) return new KeygenSession(host, sealed, undefined);
   const entry = isReshare(sealed) ? host.deps.keyring.byId(sealed.proposal.keyId) : undefined;
@@ -107,7 +122,7 @@ export function dealtSession(
 }
 
 /** The next epoch is certified, by this session or another: settles what the session left. */
-async function passed(sid: SessionId, host: Host): Promise<void> {
+async function passed(sid: SessionId, host: DkgContext): Promise<void> {
   const { keyring, sessions } = host.deps;
   const entry = keyring.bySession(sid);
   if (entry !== undefined) {
@@ -116,12 +131,15 @@ async function passed(sid: SessionId, host: Host): Promise<void> {
   }
   await sessions.dropConsent(sid);
   const stale = { code: 'STALE_EPOCH', message: 'another change was certified' } as const;
-  if (entry === undefined) host.reports.add(sid, 'failed', stale);
-  else host.reports.add(sid, 'completed', { keyId: entry.key.keyId });
+  if (entry === undefined) host.registry.reports.add(sid, 'failed', stale);
+  else host.registry.reports.add(sid, 'completed', { keyId: entry.key.keyId });
 }
 
 /** Whether the disk has a share or a consent of a session, so its statement may have been sent. */
-export async function hasAttested(sid: SessionId, { deps }: Pick<Host, 'deps'>): Promise<boolean> {
+export async function hasAttested(
+  sid: SessionId,
+  { deps }: Pick<DkgContext, 'deps'>,
+): Promise<boolean> {
   const { keystore, sessions } = deps;
   if ((await sessions.consent(sid)) !== undefined) return true;
   return (await keystore.pendingSessions()).includes(sid);
@@ -130,7 +148,7 @@ export async function hasAttested(sid: SessionId, { deps }: Pick<Host, 'deps'>):
 /** @throws SHARE_CORRUPT, BAD_MESSAGE. */
 async function attested(
   { sid, proposal }: SignedProposal<DkgProposal>,
-  { deps: { keystore, sessions, suites } }: Pick<Host, 'deps'>,
+  { deps: { keystore, sessions, suites } }: Pick<DkgContext, 'deps'>,
 ): Promise<Attestation | undefined> {
   const consent = await sessions.consent(sid);
   if (consent !== undefined) return decodeAttestation(consent);
@@ -146,15 +164,12 @@ async function attested(
 }
 
 /** Resumes every such session that was running, or left a share without a certificate. */
-export async function recoverSessions(
-  { deps, shares }: Pick<Host, 'deps' | 'shares'>,
-  registry: Pick<Sessions, 'resumeDealt'>,
-): Promise<void> {
+export async function recoverSessions(host: DkgContext): Promise<void> {
+  const { deps, shares } = host;
   const { sessions, keystore, keyring, logger } = deps;
   await dropPassedRefusals(deps);
   for (const { signed: sealed, participating, view } of sessions.list()) {
-    if (isDkg(sealed) && participating && !isTerminal(view.state))
-      await registry.resumeDealt(sealed);
+    if (isDkg(sealed) && participating && !isTerminal(view.state)) await resumeDealt(sealed, host);
   }
   // The share of a rival link in the current epoch stays on disk, but waits for nothing.
   const rivals = (await shares.pending.list())
@@ -163,7 +178,7 @@ export async function recoverSessions(
   const awaited = (await keystore.pendingSessions()).filter((sid) => !rivals.includes(sid));
   for (const sid of [...awaited, ...(await sessions.consents())]) {
     const sealed = sessions.get(sid)?.signed;
-    if (sealed !== undefined && isDkg(sealed)) await registry.resumeDealt(sealed);
+    if (sealed !== undefined && isDkg(sealed)) await resumeDealt(sealed, host);
     // Kept, because the certificate may still arrive, or an inquiry that contains the proposal.
     else if (!sessions.refusals.has(sid))
       logger.error(

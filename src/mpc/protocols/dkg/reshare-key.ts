@@ -17,15 +17,15 @@ import { wipe } from '../../keys/sharefile.ts';
 import { checkCommon } from '../../policy/policy.ts';
 import { checkRefreshes } from '../../policy/rate.ts';
 import { dkgPeers } from '../../proposal.ts';
-import { dealersShare } from '../../runtime/admit.ts';
 import { type Plan, timeoutOf } from '../../runtime/plan.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
 import { planPatiently } from '../../runtime/presence.ts';
 import { proposeToAll, untilClientGoes } from '../../runtime/propose.ts';
-import type { Services } from '../../runtime/services.ts';
-import type { Sessions } from '../../runtime/sessions.ts';
 import { failureError } from '../../runtime/wait.ts';
 import type { Failure, KeyConfig, Party, ReshareProposal } from '../../types.ts';
+import { dealersShare } from './admit.ts';
+import type { DkgContext } from './context.ts';
+import { openDealt } from './dealt-session.ts';
 import {
   changedDuringReshare,
   checkNotOvertaking,
@@ -33,12 +33,7 @@ import {
   isRefresh,
 } from './machine/reshare-rules.ts';
 import { planChange } from './plan-change.ts';
-
-type ReshareServices = Pick<
-  Services,
-  'deps' | 'options' | 'self' | 'shares' | 'rates' | 'background'
->;
-type ReshareSessions = Pick<Sessions, 'policy' | 'checkUnlocked' | 'openReshare'>;
+import { ReshareSession, requireUnlocked } from './reshare-session.ts';
 
 /** The first attempt, and one more for each of two holders that cannot or must not deal. */
 const ATTEMPTS = 3;
@@ -54,12 +49,11 @@ const ATTEMPTS = 3;
 export async function changeKey(
   request: ChangeKeyRequest,
   signal: AbortSignal,
-  services: ReshareServices & Pick<Services, 'changes'>,
-  registry: ReshareSessions,
+  context: DkgContext,
 ): Promise<KeyEntry> {
-  const { deps, changes } = services;
+  const { deps, changes } = context;
   const { keyring, clock } = deps;
-  const untilMs = clock.now() + timeoutOf(request.timeoutMs, services.options);
+  const untilMs = clock.now() + timeoutOf(request.timeoutMs, context.options);
   const entry = keyring.get(request.key);
   const wish = { ...request, participants: inOrder(request.participants, entry) };
   const { threshold = entry.key.threshold, participants } = wish;
@@ -69,14 +63,14 @@ export async function changeKey(
       samePeers(participants as readonly PeerId[], peersOf(entry.key.parties)));
   // The same command again, after its change took effect without the client.
   if (same && participants && changes.ended.answered(entry.key, entry.key)) return entry;
-  if (same) return deal(request, signal, services, registry);
-  const { sealed } = await plan(wish, new Set(), new Set(), signal, services, registry);
+  if (same) return deal(request, signal, context);
+  const { sealed } = await plan(wish, new Set(), new Set(), signal, context);
   const { proposal } = sealed;
-  registry.checkUnlocked(proposal);
+  requireUnlocked(proposal, context);
   const { parties, requesters } = proposal;
   const terms: KeyConfig = { ...keyConfigOf(entry.key), threshold, parties, requesters };
   requireTerms(dkgPeers(proposal), terms, deps);
-  return askTerms(entry, terms, untilMs, signal, services);
+  return askTerms(entry, terms, untilMs, signal, context);
 }
 
 /**
@@ -102,25 +96,23 @@ export async function dealTerms(
   { threshold, parties }: KeyConfig,
   timeoutMs: number,
   signal: AbortSignal,
-  services: ReshareServices,
-  registry: ReshareSessions,
+  context: DkgContext,
 ): Promise<void> {
   const participants = peersOf(parties);
-  await deal({ key: keyId, threshold, participants, timeoutMs }, signal, services, registry);
+  await deal({ key: keyId, threshold, participants, timeoutMs }, signal, context);
 }
 
 async function deal(
   request: ChangeKeyRequest,
   signal: AbortSignal,
-  services: ReshareServices,
-  registry: ReshareSessions,
+  context: DkgContext,
 ): Promise<KeyEntry> {
-  const { self, deps, shares } = services;
+  const { self, deps, shares } = context;
   const hasShare = shares.standing(deps.keyring.get(request.key).key.keyId) === 'active';
   const unfit = new Set<PeerId>(hasShare ? [] : [self]);
   const away = new Set<PeerId>();
   for (let attempt = 1; ; attempt++) {
-    const end = await attemptChange(request, unfit, away, signal, services, registry);
+    const end = await attemptChange(request, unfit, away, signal, context);
     if (!('failure' in end)) return end.entry;
     const { failure, error } = end;
     const { culprits } = failure;
@@ -161,15 +153,14 @@ async function attemptChange(
   unfit: ReadonlySet<PeerId>,
   away: ReadonlySet<PeerId>,
   signal: AbortSignal,
-  services: ReshareServices,
-  registry: ReshareSessions,
+  context: DkgContext,
 ): Promise<End> {
-  const { entry, ...planned } = await plan(request, unfit, away, signal, services, registry);
-  const { deps, rates } = services;
+  const { entry, ...planned } = await plan(request, unfit, away, signal, context);
+  const { deps, rates } = context;
   const { proposal } = planned.sealed;
-  const share = await dealersShare(proposal, entry.key, services);
+  const share = await dealersShare(proposal, entry.key, context);
   try {
-    registry.checkUnlocked(proposal);
+    requireUnlocked(proposal, context);
     if (isRefresh(proposal, entry.key)) {
       checkRefreshes(entry.key, rates, deps.clock.now());
     }
@@ -179,9 +170,12 @@ async function attemptChange(
   }
   const { key, hash } = entry;
   const old = { key, hash, ...(share === undefined ? {} : { share }) };
-  const session = await registry.openReshare(planned.sealed, planned.body, old);
-  proposeToAll(session, planned.body, services);
-  const outcome = await untilClientGoes(session, signal, services);
+  const session = await openDealt(
+    new ReshareSession(context, planned.sealed, planned.body, old),
+    context,
+  );
+  proposeToAll(session, planned.body, context);
+  const outcome = await untilClientGoes(session, signal, context);
   if (outcome.state !== 'completed') {
     return { failure: outcome, error: failureError(outcome, session.sid) };
   }
@@ -196,8 +190,7 @@ async function plan(
   unfit: ReadonlySet<PeerId>,
   away: ReadonlySet<PeerId>,
   signal: AbortSignal,
-  { deps, options, shares }: ReshareServices,
-  registry: ReshareSessions,
+  { deps, options, shares, registry }: DkgContext,
 ): Promise<Plan<ReshareProposal> & { readonly entry: KeyEntry }> {
   const planNow = () => {
     const entry = deps.keyring.get(request.key);

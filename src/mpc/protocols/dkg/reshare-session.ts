@@ -8,12 +8,11 @@ import { isHolder } from '../../keys/key-entry.ts';
 import type { KeyEntry } from '../../keys/keyring.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import { dkgPeers } from '../../proposal.ts';
-import type { Host } from '../../runtime/host.ts';
-import type { Live } from '../../runtime/live.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import type { KeyInfo, ReshareProposal, SignedProposal } from '../../types.ts';
 import { Agreement } from './agreement.ts';
+import type { DkgContext } from './context.ts';
 import { DealtSession } from './dealt-session.ts';
 import { type OldEpoch, reshareDealing } from './machine/reshare-dealing.ts';
 import { isRefresh } from './machine/reshare-rules.ts';
@@ -25,7 +24,7 @@ export class ReshareSession extends DealtSession<ReshareProposal> {
 
   /** @param old its share is wiped when it was dealt, and at the latest when the session closes. */
   constructor(
-    host: Host,
+    host: DkgContext,
     sealed: SignedProposal<ReshareProposal>,
     body: ProposeBody | undefined,
     old: OldEpoch,
@@ -48,7 +47,9 @@ export class ReshareSession extends DealtSession<ReshareProposal> {
   }
 
   /** The key has a new state. A session for an epoch that the key has reached is over. */
-  passedBy({ key, state }: KeyEntry): void {
+  override onKeyChanged(entry: KeyEntry): void {
+    super.onKeyChanged(entry);
+    const { key, state } = entry;
     const { keyId, keyEpoch } = this.sealed.proposal;
     if (key.keyId !== keyId || key.epoch <= keyEpoch || key.sid === this.sid) return;
     // Peers may have only a later certificate by now, which contains this session's link.
@@ -78,7 +79,7 @@ export class ReshareSession extends DealtSession<ReshareProposal> {
 export async function offerLink(
   link: Uint8Array,
   proposal: ReshareProposal,
-  { deps: { keyring }, changes }: Pick<Host, 'deps' | 'changes'>,
+  { deps: { keyring }, changes }: Pick<DkgContext, 'deps' | 'changes'>,
 ): Promise<KeyEntry> {
   const agreed = changes.agreed(keyring.get(proposal.keyId), proposal, true);
   return (await keyring.addEpoch(proposal.keyId, link, agreed)).entry;
@@ -86,7 +87,7 @@ export async function offerLink(
 
 /** Stores the new state, then switches the share. The next start repairs a crash in between. */
 async function keep(
-  host: Host,
+  host: DkgContext,
   { sid, proposal }: SignedProposal<ReshareProposal>,
   link: Uint8Array,
   { keyId, name, epoch, threshold, parties }: KeyInfo,
@@ -130,20 +131,16 @@ export const dropPassedRefusals = ({
  *   with fewer participants, or has a proposer that will be no holder while this one's will.
  *   Otherwise a holder could block its own removal. All participants need the tag `keys/3`, because
  *   older hosts erase the shares of a rival link.
- * @param live every session with a machine here.
  * @throws CONFLICT while another session of the same epoch is open.
  */
-export function requireUnlocked(
-  live: readonly Live[],
-  wanted: ReshareProposal,
-  { roster, tags, keyring }: Pick<PartyDeps, 'roster' | 'tags' | 'keyring'>,
-): void {
+export function requireUnlocked(wanted: ReshareProposal, { deps, registry }: DkgContext): void {
+  const { roster, tags, keyring } = deps;
   const { members } = roster();
   const { key } = keyring.get(wanted.keyId);
   const asked = dkgPeers(wanted);
   const overrides = !isRefresh(wanted, key) && asked.every((peer) => tags.supports(peer, 'keys/3'));
-  for (const one of live) {
-    if (!(one instanceof ReshareSession) || (one.ended && !one.pending)) continue;
+  for (const one of registry.liveOf(ReshareSession)) {
+    if (one.ended && !one.pending) continue;
     const { proposal } = one.sealed;
     if (proposal.keyId !== wanted.keyId || proposal.keyEpoch !== wanted.keyEpoch) continue;
     const left = one.parties.filter((peer) => members.has(peer));

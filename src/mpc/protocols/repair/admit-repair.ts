@@ -10,17 +10,11 @@ import type { KeyEntry } from '../../keys/keyring.ts';
 import type { ShareBook } from '../../keys/share-book.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import { checkCommon } from '../../policy/policy.ts';
-import {
-  type AdmissionContext,
-  checkSender,
-  learnedKey,
-  ownShare,
-  redeem,
-  seatOf,
-} from '../../runtime/admit.ts';
+import { checkSender, learnedKey, ownShare, redeem, seatOf } from '../../runtime/admit.ts';
 import type { Services } from '../../runtime/services.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import type { KeyInfo, RepairProposal, SignedProposal } from '../../types.ts';
+import type { ProtocolContext } from '../context.ts';
 import type { RepairStart } from './machine/types.ts';
 import { repairSeats } from './repair-session.ts';
 
@@ -86,7 +80,7 @@ async function intact(entry: KeyEntry, shares: ShareBook): ReturnType<ShareBook[
 export async function startOfRepair(
   sealed: SignedProposal<RepairProposal>,
   key: KeyInfo,
-  { deps, shares, states, self }: Pick<Services, 'deps' | 'shares' | 'states' | 'self'>,
+  { deps, shares, states, self }: ProtocolContext,
 ): Promise<RepairStart> {
   const index = key.parties.find(({ peerId }) => peerId === self)?.index ?? 0;
   if (!sealed.proposal.helpers.includes(index)) return { sealed, key };
@@ -111,7 +105,7 @@ export async function admitRepair(
   from: PeerId,
   sealed: SignedProposal<RepairProposal>,
   body: ProposeBody,
-  context: AdmissionContext,
+  context: ProtocolContext,
 ): Promise<RepairStart> {
   const { proposal } = sealed;
   const entry = await learnedKey(from, proposal, context, body.link);

@@ -22,17 +22,12 @@ import {
 import type { PartyDeps, PartyOptions } from '../../runtime/ports.ts';
 import { connectedPeers, missingOf } from '../../runtime/presence.ts';
 import { proposeToAll, untilClientGoes } from '../../runtime/propose.ts';
-import type { Services } from '../../runtime/services.ts';
-import type { Sessions } from '../../runtime/sessions.ts';
 import { failureError, throwIfGone } from '../../runtime/wait.ts';
 import type { KeyInfo, Party, RepairProposal } from '../../types.ts';
+import type { ProtocolContext } from '../context.ts';
 import { checkRepair, startOfRepair } from './admit-repair.ts';
 import type { RepairSession } from './repair-session.ts';
-
-type RepairServices = Pick<
-  Services,
-  'deps' | 'options' | 'self' | 'shares' | 'states' | 'background'
->;
+import { openRepairSession } from './repair-session.ts';
 
 /**
  * Rebuilds the share of one party by the others, as the proposer. A helper whose death nobody
@@ -44,22 +39,15 @@ type RepairServices = Pick<
 export async function repairKey(
   request: RepairKeyRequest,
   signal: AbortSignal,
-  services: RepairServices,
-  registry: Pick<Sessions, 'policy' | 'openRepair'>,
+  context: ProtocolContext,
 ): Promise<void> {
-  const { clock } = services.deps;
-  const until = clock.now() + timeoutOf(request.timeoutMs, services.options);
+  const { clock } = context.deps;
+  const until = clock.now() + timeoutOf(request.timeoutMs, context.options);
   const failures = new Map<PeerId, number>();
   for (let left = ATTEMPTS; ; left--) {
     const timeoutMs = Math.max(1, Math.ceil((until - clock.now()) / left));
-    const session = await beginRepair(
-      { ...request, timeoutMs },
-      failures,
-      signal,
-      services,
-      registry,
-    );
-    const outcome = await untilClientGoes(session, signal, services);
+    const session = await beginRepair({ ...request, timeoutMs }, failures, signal, context);
+    const outcome = await untilClientGoes(session, signal, context);
     if (outcome.state === 'completed') return;
     const isLast = left === 1 || clock.now() >= until;
     if (isLast || !PASSING.has(outcome.error.code)) throw failureError(outcome, session.sid);
@@ -78,11 +66,10 @@ async function beginRepair(
   request: RepairKeyRequest,
   failures: ReadonlyMap<PeerId, number>,
   signal: AbortSignal,
-  services: RepairServices,
-  registry: Pick<Sessions, 'policy' | 'openRepair'>,
+  context: ProtocolContext,
 ): Promise<RepairSession> {
   throwIfGone(signal);
-  const { deps, options, shares } = services;
+  const { deps, options, shares, registry } = context;
   const { parties, threshold } = deps.keyring.get(request.key).key;
   const lost = request.peer as PeerId;
   const others = parties.flatMap(({ peerId }) => (peerId === lost ? [] : [peerId]));
@@ -93,9 +80,9 @@ async function beginRepair(
   checkInUse(entry, shares);
   const { sealed, body } = planRepair(request, key, failures, options, deps);
   checkCommon(sealed.proposal, registry.policy);
-  await checkRepair(sealed.proposal, entry, services);
-  const session = await registry.openRepair(await startOfRepair(sealed, key, services), body);
-  proposeToAll(session, body, services);
+  await checkRepair(sealed.proposal, entry, context);
+  const session = await openRepairSession(await startOfRepair(sealed, key, context), body, context);
+  proposeToAll(session, body, context);
   return session;
 }
 

@@ -7,7 +7,7 @@ import { openEnvelope } from '../../../base/envelope.ts';
 import { toBzzzError } from '../../../base/errors.ts';
 import { checkEpoch } from '../../keys/epoch.ts';
 import { wipe } from '../../keys/sharefile.ts';
-import type { Host } from '../../runtime/host.ts';
+import type { SessionContext } from '../../runtime/session.ts';
 import { type KindOf, Session } from '../../runtime/session.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import { suiteOf } from '../../suites/index.ts';
@@ -25,7 +25,7 @@ type Repair = KindOf<RepairProposal, RepairState, SessionInput, RepairEffect, Re
 export class RepairSession extends Session<Repair> {
   readonly #start: RepairStart;
 
-  constructor(host: Host, start: RepairStart, body: ProposeBody) {
+  constructor(host: SessionContext, start: RepairStart, body: ProposeBody) {
     const { self, clusterId } = host;
     const { random, signer, suites } = host.deps;
     const suite = suiteOf(start.key.suite, suites);
@@ -42,14 +42,18 @@ export class RepairSession extends Session<Repair> {
   }
 
   override start(): void {
-    this.host.reports.add(this.sid, 'joined');
-    this.host.reports.add(this.sid, 'started');
+    this.host.registry.reports.add(this.sid, 'joined');
+    this.host.registry.reports.add(this.sid, 'started');
     super.start();
   }
 
   override close(): void {
     super.close();
     if (this.#start.share !== undefined) wipe(this.#start.share.signingShare);
+  }
+
+  protected override onCompleted(): void {
+    for (const kind of this.host.registry.kinds) kind.onShareRestored?.(this.sealed.proposal.keyId);
   }
 
   protected perform(effect: Repair['effect']): undefined | Promise<SessionInput> {
@@ -85,4 +89,15 @@ export class RepairSession extends Session<Repair> {
       return { type: 'storeFailed', name: 'share', error: error.toShape() };
     }
   }
+}
+
+/** Opens a repair session. Its record is synced first, so a restarted host never joins again. */
+export async function openRepairSession(
+  start: RepairStart,
+  body: ProposeBody,
+  context: SessionContext,
+): Promise<RepairSession> {
+  const session = new RepairSession(context, start, body);
+  await context.registry.open(session, session.parties.length, { participating: true, sync: true });
+  return session;
 }

@@ -6,14 +6,13 @@
 import { BzzzError } from '../../../base/errors.ts';
 import { checkRequester } from '../../policy/policy.ts';
 import { hashRequest } from '../../policy/request.ts';
-import { isSigning } from '../../proposal.ts';
-import type { Services } from '../../runtime/services.ts';
-import type { Sessions } from '../../runtime/sessions.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import { suiteOf } from '../../suites/index.ts';
-import type { SignedProposal } from '../../types.ts';
+import type { SignedProposal, SignProposal } from '../../types.ts';
+import type { SignContext } from './context.ts';
 import { unpackResult } from './machine/messages.ts';
 import { openResult, verifyResultOfAny } from './machine/result.ts';
+import type { SigningSessions } from './sessions.ts';
 
 /**
  * Keeps the result of a session that is not known here.
@@ -22,14 +21,14 @@ import { openResult, verifyResultOfAny } from './machine/result.ts';
  * @throws BAD_MESSAGE when the result is not one of this proposal.
  */
 export async function acceptFinishedResult(
-  sealed: SignedProposal,
+  sealed: SignedProposal<SignProposal>,
   { message, shown }: ProposeBody,
   first: Uint8Array,
-  { deps, clusterId }: Pick<Services, 'deps' | 'clusterId'>,
-  registry: Pick<Sessions, 'learnResult'>,
+  { deps, clusterId }: Pick<SignContext, 'deps' | 'clusterId'>,
+  sessions: SigningSessions,
 ): Promise<boolean> {
   const record = unpackResult(first);
-  if (!isSigning(sealed) || message === null || record === undefined) return false;
+  if (message === null || record === undefined) return false;
   const key = deps.keyring.byId(sealed.proposal.keyId)?.key;
   if (key === undefined) return false;
   const { sid, proposal } = sealed;
@@ -42,7 +41,7 @@ export async function acceptFinishedResult(
   const request = hashRequest(key, { message, shown }, clusterId);
   const epochs = deps.keyring.epochsOf(key.keyId);
   const result = verifyResultOfAny(opened, epochs, { ...request, suite });
-  registry.learnResult(sealed, result, request);
+  sessions.learnResult(sealed, result, request);
   const parties = key.parties.map(({ peerId }) => peerId);
   const options = { participating: false, sync: false, evidence: true };
   await deps.sessions.register(sealed, parties, key.threshold, options);

@@ -18,10 +18,10 @@ import type { Cancel } from '../../../base/ports.ts';
 import { outdated } from '../../changes/holder-versions.ts';
 import { distances } from '../../distance.ts';
 import { refusalHint, tooFewHolders } from '../../request-errors.ts';
-import type { Services } from '../../runtime/services.ts';
 import { throwIfGone } from '../../runtime/wait.ts';
 import { type PiecesOf, TOPICS, wire } from '../../runtime/wire.ts';
 import type { KeyInfo } from '../../types.ts';
+import type { SignContext } from './context.ts';
 
 /** Between two questions to a holder, in ms. */
 const POLL_MS = 100;
@@ -34,7 +34,7 @@ interface Asked {
   since: Millis;
 }
 
-type Parts = Pick<Services, 'deps' | 'self'>;
+type Parts = Pick<SignContext, 'deps' | 'self'>;
 
 /** One message on its way to the holders of a key. */
 export class HandOut {

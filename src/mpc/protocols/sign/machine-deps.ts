@@ -5,14 +5,14 @@
  */
 import { openEnvelope } from '../../../base/envelope.ts';
 import { slowestOfNearestMs } from '../../distance.ts';
-import type { Services } from '../../runtime/services.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import { suiteOf } from '../../suites/index.ts';
+import type { SignContext } from './context.ts';
 import { overPass } from './machine/timing.ts';
 import type { SigningDeps, SigningStart } from './machine/types.ts';
 import type { NoncePort } from './nonces/types.ts';
 
-type Parts = Pick<Services, 'deps' | 'self' | 'clusterId' | 'latency' | 'nonces'>;
+type Parts = Pick<SignContext, 'deps' | 'self' | 'clusterId' | 'latency' | 'nonces'>;
 
 const SLOW_BYTES_PER_MS = 10_000;
 

@@ -6,14 +6,15 @@
 import type { KeyId, PeerId } from '../../../base/brands.ts';
 import { toBzzzError } from '../../../base/errors.ts';
 import { checkMember, checkRequester } from '../../policy/policy.ts';
-import { checkMaySign, learnedKey, seatOf } from '../../runtime/admit.ts';
-import type { Services } from '../../runtime/services.ts';
+import { learnedKey, seatOf } from '../../runtime/admit.ts';
 import { TOPICS, wire } from '../../runtime/wire.ts';
 import type { KeyInfo } from '../../types.ts';
+import { checkMaySign } from './admit.ts';
+import type { SignContext } from './context.ts';
 import type { Progress } from './large-messages.ts';
 import { checkLength, sourcesOf } from './sources.ts';
 
-type Parts = Pick<Services, 'deps' | 'options' | 'self' | 'certificates' | 'shares' | 'large'>;
+type Parts = Pick<SignContext, 'deps' | 'options' | 'self' | 'certificates' | 'shares' | 'large'>;
 
 /** Answers from now on. */
 export function servePieces(services: Parts): void {

@@ -19,9 +19,9 @@ import {
   withLink,
 } from '../../runtime/plan.ts';
 import type { PartyDeps, PartyOptions } from '../../runtime/ports.ts';
-import type { Services } from '../../runtime/services.ts';
 import { signMeta } from '../../sessions/meta.ts';
 import type { KeyInfo, SignProposal } from '../../types.ts';
+import type { SignContext } from './context.ts';
 import type { HandOut } from './hand-out.ts';
 
 /** A client's request that the terms of its key allow. */
@@ -49,7 +49,7 @@ export interface Asking {
 export function checkSignRequest(
   { message, shown, meta: note, fresh, share, timeoutMs: asked }: SignRequest,
   key: KeyInfo,
-  { self, clusterId, options, deps }: Pick<Services, 'self' | 'clusterId' | 'options' | 'deps'>,
+  { self, clusterId, options, deps }: Pick<SignContext, 'self' | 'clusterId' | 'options' | 'deps'>,
 ): CheckedRequest {
   const timeoutMs = timeoutOf(asked, options, LIMITS.signRequestMs);
   const until = millis(deps.clock.now() + timeoutMs);
@@ -65,7 +65,7 @@ export function checkSignRequest(
 export function withNewEpoch(
   request: CheckedRequest,
   key: KeyInfo,
-  { self, deps }: Pick<Services, 'self' | 'deps'>,
+  { self, deps }: Pick<SignContext, 'self' | 'deps'>,
 ): CheckedRequest {
   checkRequester(key, self);
   checkMessage(key, request, deps.clock.wallMs(), deps.roster().clusterName);

@@ -7,6 +7,7 @@ import { BoundedMap } from '../../../base/bounded-map.ts';
 import type { ClusterId, PeerId, RequestId, SessionId } from '../../../base/brands.ts';
 import { equalBytes } from '../../../base/bytes.ts';
 import { isBadMessage, toBzzzError } from '../../../base/errors.ts';
+import type { KeyValue } from '../../../base/ports.ts';
 import type { SigningRequest } from '../../policy/request.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
 import { suiteOf } from '../../suites/index.ts';
@@ -24,6 +25,7 @@ import {
   sealResult,
   type VerifiedResult,
 } from './machine/result.ts';
+import type { Outbox } from './outbox.ts';
 import { ResultPublisher } from './result-publisher.ts';
 
 /** Sealed results kept in memory, of about 1 KB each. */
@@ -48,16 +50,10 @@ interface PrivateResult extends Kept {
 interface ResultDeps
   extends Pick<
     PartyDeps,
-    | 'records'
-    | 'outbox'
-    | 'answers'
-    | 'roster'
-    | 'keyring'
-    | 'suites'
-    | 'signer'
-    | 'clock'
-    | 'logger'
+    'records' | 'roster' | 'keyring' | 'suites' | 'signer' | 'clock' | 'logger'
   > {
+  readonly outbox: Outbox;
+  readonly answers: KeyValue;
   readonly large: Pick<LargeMessages, 'toVerify'>;
 }
 

@@ -7,9 +7,9 @@ import type { PeerId } from '../../../base/brands.ts';
 import { type BzzzError, toBzzzError } from '../../../base/errors.ts';
 import type { Live } from '../../runtime/live.ts';
 import { bodyFor } from '../../runtime/plan.ts';
-import type { Services } from '../../runtime/services.ts';
 import { type ProposeBody, TOPICS, wire } from '../../runtime/wire.ts';
 import type { SignedProposal, SignProposal } from '../../types.ts';
+import type { SignContext } from './context.ts';
 import type { Refusal } from './machine/messages.ts';
 
 /** The session whose proposal is sent. */
@@ -19,7 +19,7 @@ interface Proposed extends Pick<Live, 'sid' | 'ended' | 'cancel'> {
   refused(from: PeerId, refusal: Refusal): void;
 }
 
-type Parts = Pick<Services, 'deps' | 'self' | 'certificates'>;
+type Parts = Pick<SignContext, 'deps' | 'self' | 'certificates'>;
 
 /**
  * Whether a holder may be asked for a signature of this message. One above 1 MiB is at some of them

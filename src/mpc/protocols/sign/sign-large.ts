@@ -5,8 +5,8 @@
 import { millis } from '../../../base/brands.ts';
 import type { SignRequest } from '../../api/requests.ts';
 import { checkLarge, checkRequester } from '../../policy/policy.ts';
-import type { Services } from '../../runtime/services.ts';
 import type { KeyInfo } from '../../types.ts';
+import type { SignContext } from './context.ts';
 import { HandOut } from './hand-out.ts';
 import type { CheckedRequest } from './plan-signature.ts';
 
@@ -23,7 +23,7 @@ export interface SignCall extends Omit<SignRequest, 'message'> {
 export async function withMessage<T>(
   request: SignCall,
   key: KeyInfo,
-  { large, self }: Pick<Services, 'large' | 'self'>,
+  { large, self }: Pick<SignContext, 'large' | 'self'>,
   work: (request: SignRequest) => Promise<T>,
 ): Promise<T> {
   const { message } = request;
@@ -47,7 +47,7 @@ export async function withMessage<T>(
 export async function atHolders<T>(
   request: CheckedRequest,
   signal: AbortSignal,
-  services: Pick<Services, 'deps' | 'self' | 'large' | 'results'>,
+  services: Pick<SignContext, 'deps' | 'self' | 'large' | 'results'>,
   work: (request: CheckedRequest) => Promise<T>,
 ): Promise<T> {
   const { key, message, fresh, timeoutMs } = request;

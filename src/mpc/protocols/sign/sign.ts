@@ -14,16 +14,16 @@ import { checkRate } from '../../policy/rate.ts';
 import { tooFewHolders } from '../../request-errors.ts';
 import { membership } from '../../runtime/plan.ts';
 import { missingOf } from '../../runtime/presence.ts';
-import type { Services } from '../../runtime/services.ts';
-import type { Sessions } from '../../runtime/sessions.ts';
 import { failureError, throwIfGone, waitForEnd } from '../../runtime/wait.ts';
 import type { SignatureResult } from '../../types.ts';
 import { nextStep, noSignature } from './ask-again.ts';
+import type { SignContext } from './context.ts';
 import { toSignatureResult } from './machine/result.ts';
 import type { SigningOutcome } from './machine/types.ts';
 import { type Asking, type CheckedRequest, planSignature } from './plan-signature.ts';
 import { RequestQueue } from './request-queue.ts';
-import { SigningSession } from './signing-session.ts';
+import type { SigningSessions } from './sessions.ts';
+import type { SigningSession } from './signing-session.ts';
 
 /**
  * When a session takes longer than this, and longer than others of its key, the network is searched
@@ -56,25 +56,17 @@ interface Shared extends Asking {
   clients: number;
 }
 
-type SigningServices = Pick<
-  Services,
-  'deps' | 'options' | 'self' | 'results' | 'shares' | 'rates' | 'latency' | 'background'
->;
-
 /** Requests of this node's clients; equal ones share a session. */
 export class Signatures {
-  readonly #services: SigningServices;
-  readonly #registry: Pick<Sessions, 'live' | 'policy' | 'openSigning'>;
+  readonly #services: SignContext;
+  readonly #sessions: SigningSessions;
   readonly #running = new Map<RequestId, Running>();
   readonly #asked = new Map<RequestId, Shared>();
   readonly #queue = new RequestQueue();
 
-  constructor(
-    services: SigningServices,
-    registry: Pick<Sessions, 'live' | 'policy' | 'openSigning'>,
-  ) {
+  constructor(services: SignContext, sessions: SigningSessions) {
     this.#services = services;
-    this.#registry = registry;
+    this.#sessions = sessions;
   }
 
   /** Requests that wait for their turn, and those that found the line full. */
@@ -158,8 +150,8 @@ export class Signatures {
   async #underway(request: CheckedRequest, signal: AbortSignal): Promise<Signed | undefined> {
     const { requestId } = request;
     const { self } = this.#services;
-    for (const live of this.#registry.live()) {
-      if (!(live instanceof SigningSession) || live.ended) continue;
+    for (const live of this.#sessions.list()) {
+      if (live.ended) continue;
       const { proposal } = live.sealed;
       if (proposal.requestId !== requestId || proposal.fresh || proposal.proposer === self)
         continue;
@@ -243,7 +235,7 @@ export class Signatures {
     // A request that waits for hours goes on while a host is away.
     if (asking.name === undefined) await this.#enoughHolders(request, signal);
     const { sealed, body } = planSignature(request, asking, options, deps);
-    checkCommon(sealed.proposal, this.#registry.policy, sizeOf(request));
+    checkCommon(sealed.proposal, this.#services.registry.policy, sizeOf(request));
     checkRate(key, self, rates, deps.clock.now());
     await checkProgram(deps.judge, sealed, request);
     const holders = key.parties.map(({ peerId }) => peerId);
@@ -265,7 +257,7 @@ export class Signatures {
       meta,
       ...(share === undefined ? {} : { share }),
     };
-    const session = await this.#registry.openSigning(start, body, []);
+    const session = await this.#sessions.open(start, body, []);
     session.spread();
     const { handOut } = request;
     if (handOut !== undefined) session.onEnd(handOut.onMore(() => session.spread()));

@@ -11,14 +11,15 @@ import type { Reading } from '../../formats/types.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import { isPrivate } from '../../policy/private-results.ts';
 import type { SigningRequest } from '../../policy/request.ts';
-import { checkAllowed, ownShare, wantsApproval } from '../../runtime/admit.ts';
-import type { Host } from '../../runtime/host.ts';
-import type { Services } from '../../runtime/services.ts';
+import { ownShare } from '../../runtime/admit.ts';
+import { bodyFor } from '../../runtime/plan.ts';
 import { type KindOf, Session } from '../../runtime/session.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import type { KeyShare, SignProposal } from '../../types.ts';
+import { checkAllowed, wantsApproval } from './admit.ts';
 import { Approval } from './approval.ts';
 import type { LatencyReader } from './attempt-latency.ts';
+import type { SignContext } from './context.ts';
 import { deniedText } from './denied-text.ts';
 import type { Released, StandBack } from './machine/arbiter.ts';
 import { unanswering } from './machine/drive.ts';
@@ -38,9 +39,10 @@ import { machineDeps } from './machine-deps.ts';
 import { canHave, refusalOf, sendProposal } from './send-proposal.ts';
 
 /** What signing sessions use beside the parts of every session. */
-export interface SigningHost
-  extends Host,
-    Pick<Services, 'nonces' | 'latency' | 'certificates' | 'large'> {
+export interface SigningHost extends SignContext {
+  /** The session is about to start its machine. */
+  starting(session: SigningSession): void;
+  ended(session: SigningSession): void;
   /** A share of this session is about to leave. */
   released(session: SigningSession, effect: Released): void;
   /** A holder refused this session, or does not answer; see `isStuck`. */
@@ -53,6 +55,18 @@ type Signing = KindOf<SignProposal, SigningState, SigningInput, SigningEffect, S
 
 /** A holder that takes part in a session sends something at least this often, in ms. */
 const HEARD_MS = SIGNING_TIMING.retryMaxMs;
+
+/** A session is reported while it runs once it takes longer than this and than its key's usual. */
+const REPORT_DELAY_MS = 250;
+
+/** The metrics phase that each machine event starts. The values are metric labels. */
+const PHASES: Readonly<Record<string, string>> = {
+  driving: 'driving',
+  resumed: 'driving',
+  package: 'signing',
+  share: 'gathering',
+  superseded: 'standing-back',
+};
 
 /** One running signing session. */
 export class SigningSession extends Session<Signing> {
@@ -126,12 +140,17 @@ export class SigningSession extends Session<Signing> {
     return this.#approval?.document;
   }
 
+  get reportDelayMs(): number {
+    return this.#host.latency.longMs(this.sealed.proposal.keyId, REPORT_DELAY_MS);
+  }
+
   override start(): void {
+    this.#host.starting(this);
     if (this.#approval?.waits === true) {
       this.#report(this.#approval.document);
-      this.#host.reports.add(this.sid, 'note', { what: 'waiting' });
+      this.#host.registry.reports.add(this.sid, 'note', { what: 'waiting' });
     } else if (this.#approval !== undefined) {
-      this.#host.reports.add(this.sid, 'note', { what: 'approved' });
+      this.#host.registry.reports.add(this.sid, 'note', { what: 'approved' });
     }
     super.start();
   }
@@ -162,7 +181,7 @@ export class SigningSession extends Session<Signing> {
     this.#rememberYes();
     this.#share = share;
     this.feed({ type: 'approved', share });
-    this.#host.reports.add(this.sid, 'note', { what: 'approved' });
+    this.#host.registry.reports.add(this.sid, 'note', { what: 'approved' });
   }
 
   /** A share that was missing when this node proposed is there now: it signs as well (S3). */
@@ -188,6 +207,10 @@ export class SigningSession extends Session<Signing> {
     this.#asked().deny(reason);
     const said = { rule: 'approval', reason: deniedText(reason) };
     this.feedFirst({ type: 'withdraw', code: 'REFUSED_BY_POLICY', ...said });
+  }
+
+  override onKeyChanged(): void {
+    this.recheck();
   }
 
   /** Withdraws from the request of another host that roster and rules allow no more. */
@@ -224,8 +247,9 @@ export class SigningSession extends Session<Signing> {
    * A peer lost the session, or never had it. The next message brings it the proposal, to which it
    * answers if it cannot join: its share may be gone, or be of a newer epoch.
    */
-  lacksProposal(peer: PeerId): void {
+  override proposalFor(peer: PeerId, body: ProposeBody): ProposeBody {
     this.#informed.delete(peer);
+    return bodyFor(peer, body, this.sealed.proposal.keyId, this.#host.deps);
   }
 
   /** Holders that refused it, with their reasons. */
@@ -347,6 +371,14 @@ export class SigningSession extends Session<Signing> {
     }
   }
 
+  protected override phaseOf(event: string): string | undefined {
+    return PHASES[event];
+  }
+
+  protected override onFinished(): void {
+    this.#host.ended(this);
+  }
+
   protected override send(to: readonly PeerId[], envelope: Uint8Array): void {
     // By the next request it is known who did not answer the last one.
     if (this.wasRefused) this.#host.refused(this);
@@ -379,7 +411,7 @@ export class SigningSession extends Session<Signing> {
       this.#informed.add(peer);
       this.#host.background('send a request', sendProposal(this, peer, envelope, this.#host));
     } else if (envelope !== null) {
-      this.#host.send(this.sid, [peer], envelope);
+      this.#host.registry.send(this.sid, [peer], envelope);
     }
   }
 
@@ -391,9 +423,12 @@ export class SigningSession extends Session<Signing> {
       this.#host.refused(this);
     }
     if (kind === 'driving' && typeof data.attempt === 'number' && data.attempt > 1) {
-      this.#host.reports.add(this.sid, 'note', { what: 'retrying', attempt: data.attempt });
+      this.#host.registry.reports.add(this.sid, 'note', {
+        what: 'retrying',
+        attempt: data.attempt,
+      });
     } else if (kind === 'culprit' || kind === 'superseded' || kind === 'refused') {
-      this.#host.reports.add(this.sid, 'note', { what: kind });
+      this.#host.registry.reports.add(this.sid, 'note', { what: kind });
     }
   }
 

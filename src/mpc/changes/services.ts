@@ -1,0 +1,112 @@
+/**
+ * Constructs and owns the key management services of one host: its shares, the exchange of key
+ * certificates with peers, and the key changes that wait for operators. Every protocol uses them.
+ * @module
+ */
+
+import type { ClusterId, PeerId } from '../../base/brands.ts';
+import { toBzzzError } from '../../base/errors.ts';
+import { REPORT_IT } from '../../base/hints.ts';
+import { certificateAddress } from '../certificate/certificate.ts';
+import type { KeyEntry } from '../keys/key-entry.ts';
+import { ShareBook } from '../keys/share-book.ts';
+import { RateBook } from '../policy/rate.ts';
+import type { PartyDeps, PartyOptions } from '../runtime/ports.ts';
+import type { Services } from '../runtime/services.ts';
+import { CertificateExchange } from './certificates.ts';
+import type { DeskDeps } from './desk.ts';
+import { ChangeDesk } from './desk.ts';
+import { KeyStates } from './key-states.ts';
+import { Retirements } from './retirements.ts';
+
+export class KeyServices implements Services {
+  readonly deps: PartyDeps;
+  readonly options: PartyOptions;
+  readonly self: PeerId;
+  readonly clusterId: ClusterId;
+  readonly shares: ShareBook;
+  readonly rates = new RateBook();
+  readonly certificates: CertificateExchange;
+  /** Compares the state of single keys with peers, and records conflicts. */
+  readonly states: KeyStates;
+  /** Key changes that need the consent of operators. */
+  readonly changes: ChangeDesk;
+  readonly #retirements: Retirements;
+
+  /** @param deal runs the reshare that operators have agreed to. */
+  constructor(options: PartyOptions, deps: PartyDeps, deal: DeskDeps['deal']) {
+    this.deps = deps;
+    this.options = options;
+    this.self = deps.signer.peerId;
+    this.clusterId = deps.roster().clusterId;
+    const { self, clusterId, background } = this;
+    this.#retirements = new Retirements(deps, clusterId, (entry, by) =>
+      this.changes.ask(entry, null, by),
+    );
+    this.states = new KeyStates(deps);
+    this.certificates = new CertificateExchange(deps, {
+      states: this.states,
+      retired: (envelope) => this.#retirements.receive(envelope),
+    });
+    this.shares = new ShareBook({ ...deps, self, delegateMs: options.delegateMs });
+    this.changes = new ChangeDesk({
+      ...deps,
+      kv: deps.changes,
+      clusterId,
+      deal,
+      learnKeys: (from) => this.certificates.pull(from),
+      amended: (entry, isFirst) => {
+        this.publish(entry, isFirst ? 'author' : 'witness');
+        background(
+          'tell other hosts that a key is retired',
+          this.#retirements.sendToOldHosts(entry),
+        );
+      },
+    });
+  }
+
+  get timers(): number {
+    return this.changes.timers + this.states.timers;
+  }
+
+  /** Starts serving peers. The caller starts `changes` later, after sessions have recovered. */
+  start(): void {
+    this.certificates.start();
+    this.states.start();
+    this.#retirements.start();
+  }
+
+  close(): void {
+    this.states.close();
+    this.shares.close();
+    this.changes.close();
+  }
+
+  onKeyChanged(entry: KeyEntry): void {
+    this.#retirements.report(entry);
+    this.background('settle a share', this.shares.update(entry));
+  }
+
+  /** Publishes a key's certificate at its address; a failure is logged. */
+  readonly publish = (entry: KeyEntry, role: 'author' | 'witness'): void => {
+    const { key, certificate, isPortable } = entry;
+    // Every release validates a record as a self-contained chain, and would refuse this one.
+    if (!isPortable) return;
+    const address = certificateAddress(key.keyId, this.deps.roster().clusterName);
+    this.background(
+      'publish the certificate of a key',
+      this.deps.records.publish(address, certificate, role),
+    );
+  };
+
+  /**
+   * Runs work that nobody waits for; its failure is logged.
+   * @param what completes "could not …".
+   */
+  readonly background = (what: string, work: Promise<unknown>): void => {
+    work.catch((thrown: unknown) => {
+      const { code, message } = toBzzzError(thrown);
+      this.deps.logger.warn({ what, code, hint: REPORT_IT }, `could not ${what}: ${message}`);
+    });
+  };
+}

@@ -1,0 +1,126 @@
+/**
+ * Admission checks for key generation, refresh and reshare proposals from peers. A participant
+ * checks everything itself, because the proposer may be compromised.
+ * @module
+ */
+
+import type { PeerId } from '../../../base/brands.ts';
+import { BzzzError } from '../../../base/errors.ts';
+import { checkReshareFits } from '../../certificate/certificate.ts';
+import { checkInUse } from '../../certificate/retirement.ts';
+import type { KeyEntry } from '../../keys/key-entry.ts';
+import { wipe } from '../../keys/sharefile.ts';
+import { checkCommon, checkKeygen } from '../../policy/policy.ts';
+import { checkRefreshes, checkReshares } from '../../policy/rate.ts';
+import { dkgParticipants } from '../../proposal.ts';
+import { checkSender, learnedKey, ownShare, redeem, seatOf } from '../../runtime/admit.ts';
+import type { Services } from '../../runtime/services.ts';
+import type { ProposeBody } from '../../runtime/wire.ts';
+import type {
+  KeygenProposal,
+  KeyInfo,
+  KeyShare,
+  ReshareProposal,
+  SignedProposal,
+} from '../../types.ts';
+import type { DkgContext } from './context.ts';
+import { isNameTaken } from './keygen-session.ts';
+import type { OldEpoch } from './machine/reshare-dealing.ts';
+import { checkNotOvertaking, checkReshare, isRefresh } from './machine/reshare-rules.ts';
+import { requireUnlocked } from './reshare-session.ts';
+
+const UNFINISHED_PER_PROPOSER = 64;
+
+/**
+ * Checks a proposal for a new key. Synchronous: two proposals for one name cannot both pass.
+ * @throws what `checkKeygen` and `openToken` throw; UNAUTHORISED for a sender without a part.
+ */
+export function admitKeygen(
+  from: PeerId,
+  sealed: SignedProposal<KeygenProposal>,
+  body: ProposeBody,
+  context: DkgContext,
+): void {
+  const { parties } = sealed.proposal;
+  checkSender(from, sealed.proposal.proposer, parties);
+  const { policy } = context.registry;
+  checkKeygen(sealed.proposal, policy, (name) => isNameTaken(name, context));
+  checkUnfinished(sealed.proposal.proposer, false, context);
+  context.imports.check(sealed.proposal);
+  redeem(sealed, body, seatOf(context.self, parties), context);
+}
+
+/**
+ * Checks a proposal for new shares of a key, and opens this node's share if it deals.
+ * @throws what `checkReshare`, `checkReshareFits` and `openToken` throw; CONFLICT while another
+ * change of this epoch is open here; NOT_FOUND for a dealer whose share is not here.
+ */
+export async function admitReshare(
+  from: PeerId,
+  sealed: SignedProposal<ReshareProposal>,
+  body: ProposeBody,
+  context: DkgContext,
+): Promise<OldEpoch> {
+  const { proposal } = sealed;
+  const entry = await learnedKey(from, proposal, context, body.link);
+  checkInUse(entry, context.shares);
+  const { policy } = context.registry;
+  const seats = dkgParticipants(proposal);
+  checkSender(from, proposal.proposer, seats);
+  checkCommon(proposal, policy);
+  checkReshare(proposal, entry, policy.roster, await isAgreed(from, proposal, entry, context));
+  checkReshareFits(entry, sealed);
+  if (isRefresh(proposal, entry.key)) checkNotOvertaking(entry);
+  const seat = seatOf(context.self, seats);
+  const share = await dealersShare(proposal, entry.key, context);
+  try {
+    // After the last await: two proposals for one epoch cannot both pass.
+    requireUnlocked(proposal, context);
+    checkUnfinished(proposal.proposer, !isRefresh(proposal, entry.key), context);
+    redeem(sealed, body, seat, context);
+    const now = context.deps.clock.now();
+    if (isRefresh(proposal, entry.key)) checkRefreshes(entry.key, context.rates, now);
+    else checkReshares(entry.key, proposal.proposer, context.rates, now);
+  } catch (error) {
+    if (share !== undefined) wipe(share.signingShare);
+    throw error;
+  }
+  return { key: entry.key, hash: entry.hash, ...(share === undefined ? {} : { share }) };
+}
+
+/** Whether operators agreed to a change. The host that sent the proposal has their consents. */
+async function isAgreed(
+  from: PeerId,
+  proposal: ReshareProposal,
+  entry: KeyEntry,
+  { changes }: DkgContext,
+): Promise<boolean> {
+  if (isRefresh(proposal, entry.key)) return false;
+  if (changes.agreed(entry, proposal) === undefined) await changes.learn(from);
+  return changes.agreed(entry, proposal) !== undefined;
+}
+
+/** @throws NOT_FOUND when this node deals and has no share of the epoch. */
+export async function dealersShare(
+  { dealers }: ReshareProposal,
+  key: KeyInfo,
+  { shares, self }: Pick<Services, 'shares' | 'self'>,
+): Promise<KeyShare | undefined> {
+  return dealers.includes(self) ? ownShare(key, { shares, self }) : undefined;
+}
+
+/**
+ * Limits the attested sessions of one proposer. Each waits for its outcome without a deadline and
+ * keeps a share on disk.
+ * @throws BUSY at the limit.
+ */
+function checkUnfinished(proposer: PeerId, isHandover: boolean, { registry }: DkgContext): void {
+  const count = registry
+    .live()
+    .filter((live) => live.pending && live.sealed.proposal.proposer === proposer).length;
+  // Handovers get more, so that the refreshes that a holder stalls cannot block its removal.
+  if (count < UNFINISHED_PER_PROPOSER * (isHandover ? 2 : 1)) return;
+  throw new BzzzError('BUSY', `${count} key sessions of ${proposer} have not finished`, {
+    hint: 'start their participants, or ask on another host',
+  });
+}

@@ -1,0 +1,147 @@
+/**
+ * The session kind for distributed key generation (DKG). It handles `keygen` proposals, which create
+ * or import a key, and `reshare` proposals, which deal new shares of a key to the same holders (a
+ * refresh) or to others. Both need every participant and end with a certificate that all have signed.
+ * @module
+ */
+
+import type { KeyId, PeerId, SessionId } from '../../../base/brands.ts';
+import { BzzzError } from '../../../base/errors.ts';
+import { dkgParticipants, dkgPeers, isKeygen, isReshare } from '../../proposal.ts';
+import type { Participants, SessionDescription, SessionKind } from '../../runtime/kind.ts';
+import { describeKeySession } from '../../runtime/kind.ts';
+import type { ProposeBody } from '../../runtime/wire.ts';
+import type { SessionView } from '../../sessions/fold.ts';
+import type { DkgProposal, KeygenProposal, SignedProposal } from '../../types.ts';
+import type { ProtocolContext } from '../context.ts';
+import { admitKeygen, admitReshare } from './admit.ts';
+import type { DkgContext, DkgDeps } from './context.ts';
+import { DealtSession, openDealt } from './dealt-session.ts';
+import { Gatherings } from './gatherings.ts';
+import { ImportDesk } from './imports.ts';
+import { KeygenSession } from './keygen-session.ts';
+import { handleLateMessage } from './late-messages.ts';
+import { isRefresh } from './machine/reshare-rules.ts';
+import type { Attestation } from './machine/types.ts';
+import { hasAttested, recoverSessions } from './recover.ts';
+import { ReshareSession } from './reshare-session.ts';
+
+export class DkgKind implements SessionKind<DkgProposal> {
+  readonly names = ['keygen', 'reshare'] as const;
+  /** The context for this protocol's requests, such as `createKey`. */
+  readonly context: DkgContext;
+
+  constructor(context: ProtocolContext, own: DkgDeps) {
+    const { deps, clusterId } = context;
+    this.context = {
+      ...context,
+      imports: new ImportDesk({ ...deps, imports: own.imports }),
+      gatherings: new Gatherings(deps, clusterId),
+    };
+  }
+
+  participants(proposal: DkgProposal): Participants {
+    const parties = dkgPeers(proposal);
+    return { parties, needed: parties.length };
+  }
+
+  async admit(from: PeerId, sealed: SignedProposal<DkgProposal>, body: ProposeBody): Promise<void> {
+    const { context } = this;
+    // The runtime's replay check relies on records that can be evicted. A second run would erase
+    // the share that the first run attested.
+    if (await hasAttested(sealed.sid, context)) {
+      throw new BzzzError('CONFLICT', `session ${sealed.sid} is known: this node attested it`, {
+        hint: 'ask again with a new request',
+      });
+    }
+    if (isKeygen(sealed)) {
+      admitKeygen(from, sealed, body, context);
+      await openDealt(new KeygenSession(context, sealed, body), context);
+    } else if (isReshare(sealed)) {
+      const old = await admitReshare(from, sealed, body, context);
+      await openDealt(new ReshareSession(context, sealed, body, old), context);
+    }
+  }
+
+  describe({ proposal }: SignedProposal<DkgProposal>, { keyId }: SessionView): SessionDescription {
+    const parties = dkgParticipants(proposal);
+    if (proposal.kind === 'keygen') {
+      return { ...(keyId && { keyId }), key: proposal.name, purpose: proposal.purpose, parties };
+    }
+    const { keyring } = this.context.deps;
+    const before = keyring
+      .epochsOf(proposal.keyId)
+      .find(({ epoch }) => epoch === proposal.keyEpoch);
+    return {
+      ...describeKeySession(proposal.keyId, keyring.byId(proposal.keyId)?.key),
+      ...(before !== undefined && isRefresh(proposal, before) && { refresh: true }),
+      parties,
+    };
+  }
+
+  claimMessage(from: PeerId, sid: SessionId, message: Uint8Array): Promise<void> | undefined {
+    return handleLateMessage(from, sid, message, this.context);
+  }
+
+  createdEpoch(proposal: DkgProposal): number {
+    return proposal.kind === 'keygen' ? 0 : proposal.keyEpoch + 1;
+  }
+
+  onPeer(peer: PeerId, connected: boolean): void {
+    if (!connected) return;
+    for (const session of this.context.registry.liveOf(DealtSession)) session.met(peer);
+  }
+
+  onErasingShares(keyId: KeyId): void {
+    for (const session of this.context.registry.liveOf(ReshareSession)) {
+      if (session.sealed.proposal.keyId !== keyId) continue;
+      session.abandon({
+        code: 'CANCELLED',
+        message: 'the shares of the key were erased on this host',
+      });
+    }
+  }
+
+  load(): Promise<void> {
+    return this.context.imports.eraseUnrecorded(this.context.shares);
+  }
+
+  start(): void {
+    this.context.imports.start();
+    this.context.gatherings.start();
+  }
+
+  recover(): Promise<void> {
+    return recoverSessions(this.context);
+  }
+
+  drain(): void {
+    this.context.gatherings.drain();
+  }
+
+  close(): void {
+    this.context.imports.close();
+    this.context.gatherings.drain();
+  }
+
+  get timers(): number {
+    return this.context.imports.timers + this.context.gatherings.timers;
+  }
+
+  /** The new keys that this host has attested and whose certificate has not arrived. */
+  pendingKeys(): readonly PendingKey[] {
+    const { registry, deps } = this.context;
+    return registry
+      .liveOf(KeygenSession)
+      .flatMap(({ sealed, attestation }) =>
+        attestation === undefined || deps.keyring.byId(attestation.keyId) !== undefined
+          ? []
+          : [{ sealed, attestation }],
+      );
+  }
+}
+
+export interface PendingKey {
+  readonly sealed: SignedProposal<KeygenProposal>;
+  readonly attestation: Attestation;
+}

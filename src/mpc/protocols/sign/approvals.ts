@@ -1,0 +1,142 @@
+/**
+ * The operator's side of manual approval: lists, shows, approves and denies signing requests for keys
+ * with the policy `approve`. A request can outlast a session and continue in the next one, so the id
+ * of any of its sessions refers to the one that is running.
+ * @module
+ */
+
+import type { SessionId } from '../../../base/brands.ts';
+import { toHex } from '../../../base/bytes.ts';
+import { BzzzError } from '../../../base/errors.ts';
+import type { Content } from '../../policy/request.ts';
+import { isSigning, requestTagOf } from '../../proposal.ts';
+import type { PartyDeps } from '../../runtime/ports.ts';
+import { isSameApprovalScope } from '../../sessions/approvals.ts';
+import type { KnownSession } from '../../sessions/store.ts';
+import type { SignedProposal, SignProposal } from '../../types.ts';
+import type { SigningSessions } from './sessions.ts';
+import type { SigningSession } from './signing-session.ts';
+
+/** A message to sign, with its preimage if the message is a hash. */
+export interface MessageContent extends Omit<Content, 'message'> {
+  readonly message: Uint8Array;
+}
+
+export class Approvals {
+  readonly #deps: PartyDeps;
+  readonly #sessions: SigningSessions;
+
+  constructor(deps: PartyDeps, sessions: SigningSessions) {
+    this.#deps = deps;
+    this.#sessions = sessions;
+  }
+
+  /** The sessions that wait for this host's operator, oldest first. */
+  waiting(): readonly SessionId[] {
+    return this.#sessions
+      .list()
+      .filter(({ approval }) => approval?.state === 'waiting')
+      .map(({ sid }) => sid);
+  }
+
+  isApproved(sid: SessionId): boolean {
+    return this.#sessions.find(sid)?.approval?.state === 'approved';
+  }
+
+  /** The operator's stored decision that would apply to the request's next session. */
+  decision(sealed: SignedProposal): 'yes' | 'no' | undefined {
+    const { sessions, clock } = this.#deps;
+    if (!isSigning(sealed)) return undefined;
+    return sessions.approvals.find(sealed.proposal, clock.wallMs())?.answer;
+  }
+
+  /**
+   * Returns the message of an active session. Only its hash is stored on disk.
+   * @throws NOT_FOUND if the message is not in memory; TOO_LARGE above 1 MiB.
+   */
+  content(sid: SessionId): MessageContent {
+    const live = this.#sessions.find(sid);
+    if (live !== undefined) {
+      const { message, shown } = live.content;
+      if (message instanceof Uint8Array) return { message, shown };
+      throw new BzzzError('TOO_LARGE', `the message has ${message.length} bytes`, {
+        why: 'up to 1 MiB are shown',
+        hint: 'compare the SHA-256 in `bzzz session show` with that of the file',
+      });
+    }
+    throw new BzzzError('NOT_FOUND', `no message of session ${sid} is here`, {
+      why: 'it is not for a signature, or it is over: messages are kept in memory only',
+      hint: 'ask the host that requested the signature',
+    });
+  }
+
+  /**
+   * Returns the session to which a decision about `known` applies.
+   * @throws CONFLICT if the request has no signing session in memory.
+   */
+  current({ signed: sealed, view }: KnownSession): SigningSession {
+    const { sid } = sealed;
+    const live = this.#sessions.find(sid);
+    const next =
+      live?.ended === false || !isSigning(sealed) ? undefined : this.#nextOf(sealed.proposal);
+    const found = next ?? live;
+    if (found !== undefined) return found;
+    throw new BzzzError('CONFLICT', `session ${sid} is ${view.state}, and waits for no answer`, {
+      hint: '`bzzz session ls` shows what waits',
+    });
+  }
+
+  /**
+   * Denies a request, or revokes its approval. This host withdraws from the sessions at once, and
+   * the denial is on disk when the promise resolves.
+   * @returns the last session that was denied.
+   * @throws CONFLICT if there is nothing to deny; DISK_FAILED.
+   */
+  async deny(known: KnownSession, reason: string): Promise<SessionId> {
+    const { signed: sealed } = known;
+    const denied = isSigning(sealed) ? await this.#denyAll(sealed, reason) : undefined;
+    // Nothing waits for a decision, so this throws the matching CONFLICT.
+    if (denied === undefined) this.current(known).deny(reason);
+    return denied ?? sealed.sid;
+  }
+
+  /** Denies the waiting session of a request, and every session that runs on an earlier approval. */
+  async #denyAll(
+    sealed: SignedProposal<SignProposal>,
+    reason: string,
+  ): Promise<SessionId | undefined> {
+    const { sessions, keyring, clock, logger, emit } = this.#deps;
+    const { proposal } = sealed;
+    const running = this.#running(proposal).filter(({ approval, sealed: { proposal: other } }) =>
+      approval?.state === 'waiting'
+        ? requestTagOf(other) === requestTagOf(proposal)
+        : approval?.state === 'approved',
+    );
+    // A no can be said again: it may not have reached the disk.
+    if (running.length === 0 && this.decision(sealed) === undefined) return undefined;
+    for (const live of running) live.deny(reason);
+    const last = running.at(-1)?.sealed ?? sealed;
+    await sessions.approvals.put(last.proposal, { answer: 'no', reason }, clock.wallMs());
+    if (running.length > 0) return last.sid;
+    const { keyId, purpose, proposer: requester, messageHash } = proposal;
+    const key = keyring.byId(keyId)?.key.name;
+    const question = { key, purpose, requester, messageHash: toHex(messageHash) };
+    const said = { sessionId: last.sid, state: 'denied', ...question, reason };
+    logger.info(said, 'approval: denied');
+    emit('session.approval', said);
+    return last.sid;
+  }
+
+  /** The running session of the same client request. */
+  #nextOf(proposal: SignProposal): SigningSession | undefined {
+    const asking = requestTagOf(proposal);
+    return this.#running(proposal).find((live) => requestTagOf(live.sealed.proposal) === asking);
+  }
+
+  /** The running sessions to which a decision about `proposal` may apply. */
+  #running(proposal: SignProposal): readonly SigningSession[] {
+    return this.#sessions
+      .list()
+      .filter((live) => !live.ended && isSameApprovalScope(live.sealed.proposal, proposal));
+  }
+}

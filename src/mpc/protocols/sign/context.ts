@@ -1,0 +1,32 @@
+/**
+ * The services that signing sessions and requests use, in addition to those of every protocol.
+ * @module
+ */
+
+import type { KeyValue } from '../../../base/ports.ts';
+import type { ProtocolContext } from '../context.ts';
+import type { AttemptLatency } from './attempt-latency.ts';
+import type { LargeDeps, LargeMessages } from './large-messages.ts';
+import type { NonceExchange } from './nonce-exchange.ts';
+import type { Outbox } from './outbox.ts';
+import type { ResultBook } from './result-book.ts';
+
+export interface SignDeps {
+  /** Holds results until they are published in the DHT. */
+  readonly outbox: Outbox;
+  /** Stores signatures for longer than the DHT keeps their results. */
+  readonly answers: KeyValue;
+  /** Temporary disk space for messages above 1 MiB. */
+  readonly spool: LargeDeps['spool'];
+}
+
+export interface SignContext extends ProtocolContext {
+  /** Finds, caches and publishes finished signatures. */
+  readonly results: ResultBook;
+  /** Exchanges nonce commitments in advance, so that a signature takes one round trip. */
+  readonly nonces: NonceExchange;
+  /** Recent signing latency for each key, from which timeouts are derived. */
+  readonly latency: AttemptLatency;
+  /** Messages above 1 MiB. */
+  readonly large: LargeMessages;
+}

@@ -1,0 +1,80 @@
+/**
+ * Describes a signing session for the API: its request, pending approvals and refusals.
+ * @module
+ */
+
+import type { PeerId } from '../../../base/brands.ts';
+import { toHex } from '../../../base/bytes.ts';
+import type { SessionDocument } from '../../api/documents.ts';
+import { requestTagOf } from '../../proposal.ts';
+import type { SessionDescription } from '../../runtime/kind.ts';
+import { describeKeySession } from '../../runtime/kind.ts';
+import type { PartyState, SessionView } from '../../sessions/fold.ts';
+import { isTerminal } from '../../sessions/fold.ts';
+import type { KeyInfo, SignedProposal, SignProposal } from '../../types.ts';
+import type { SignContext } from './context.ts';
+import { operatorsReason } from './denied-text.ts';
+import type { Refusal } from './machine/messages.ts';
+import type { SigningSession } from './signing-session.ts';
+
+/** @param session undefined if the session is not active on this host. */
+export function describeSigning(
+  { sid, proposal }: SignedProposal<SignProposal>,
+  view: SessionView,
+  session: SigningSession | undefined,
+  { deps, results }: SignContext,
+): SessionDescription {
+  const key = deps.keyring.byId(proposal.keyId)?.key;
+  const refusals = session?.refusals ?? new Map<PeerId, Refusal>();
+  const approval = session?.approval;
+  return {
+    ...describeKeySession(proposal.keyId, key),
+    purpose: proposal.purpose,
+    requester: proposal.proposer,
+    messageHash: toHex(proposal.messageHash),
+    requestId: proposal.requestId,
+    askId: requestTagOf(proposal),
+    ...waitingOf(proposal, view, key, refusals),
+    ...refusalsOf(refusals),
+    ...(approval && { approval }),
+    // Only the proposer reports a fast session, but the result names all signers.
+    completedBy: results.signersOf(sid),
+  };
+}
+
+/** States in which a holder may still sign. */
+const OPEN: ReadonlySet<unknown> = new Set<PartyState>(['invited', 'joined', 'running']);
+
+/** The holders whose operators have not answered, as far as this node knows. */
+function waitingOf(
+  proposal: SignProposal,
+  view: SessionView,
+  key: KeyInfo | undefined,
+  refusals: ReadonlyMap<PeerId, Refusal>,
+): Pick<SessionDocument, 'waitingFor' | 'needs'> {
+  if (key?.policy !== 'approve' || isTerminal(view.state)) return {};
+  const approved = new Set(
+    view.events.flatMap(({ event }) => (event.data.what === 'approved' ? [event.author] : [])),
+  );
+  const able = key.parties
+    .map(({ peerId }) => peerId)
+    .filter((peer) => OPEN.has(view.parties.get(peer) ?? 'invited') && !refusals.has(peer));
+  const isYes = (peer: PeerId): boolean => peer === proposal.proposer || approved.has(peer);
+  const waitingFor = able.filter((peer) => !isYes(peer));
+  const needs = Math.max(0, key.threshold - able.filter(isYes).length);
+  return waitingFor.length === 0 ? {} : { waitingFor, needs };
+}
+
+function refusalsOf(refusals: ReadonlyMap<PeerId, Refusal>): Pick<SessionDocument, 'refusals'> {
+  if (refusals.size === 0) return {};
+  return {
+    refusals: [...refusals].map(([peerId, { rule, reason }]) => {
+      const said = rule === 'approval' ? operatorsReason(reason) : reason;
+      return {
+        peerId,
+        ...(rule === undefined ? {} : { rule }),
+        ...(said === undefined ? {} : { reason: said }),
+      };
+    }),
+  };
+}

@@ -1,0 +1,235 @@
+/**
+ * The `sign` session kind: FROST threshold signing (RFC 9591). Any threshold of a key's holders can
+ * complete a session, and another holder takes over if the coordinator fails. A signature is published
+ * in the DHT under its request id, unless it is private, so an equal request gets the same signature.
+ * @module
+ */
+
+import type { KeyId, PeerId } from '../../../base/brands.ts';
+import { toHex } from '../../../base/bytes.ts';
+import { openEnvelope } from '../../../base/envelope.ts';
+import type { Cancel } from '../../../base/ports.ts';
+import type { SignDocument } from '../../api/documents.ts';
+import { checkEpoch } from '../../keys/epoch.ts';
+import type { KeyEntry } from '../../keys/key-entry.ts';
+import { isPrivate } from '../../policy/private-results.ts';
+import type { Participants, SessionDescription, SessionKind } from '../../runtime/kind.ts';
+import { keyHolders } from '../../runtime/kind.ts';
+import type { ProposeBody } from '../../runtime/wire.ts';
+import { tryRead } from '../../runtime/wire.ts';
+import type { SessionView } from '../../sessions/fold.ts';
+import { suiteOf } from '../../suites/index.ts';
+import type { SignedProposal, SignProposal } from '../../types.ts';
+import type { ProtocolContext } from '../context.ts';
+import { admitSigning, checkMaySign } from './admit.ts';
+import { Approvals } from './approvals.ts';
+import { AttemptLatency } from './attempt-latency.ts';
+import type { SignContext, SignDeps } from './context.ts';
+import { describeSigning } from './describe.ts';
+import { acceptFinishedResult } from './finished-result.ts';
+import { LargeMessages } from './large-messages.ts';
+import { isDriving } from './machine/machine.ts';
+import { NO_PART, openMessage, packResult, sealMessage } from './machine/messages.ts';
+import { NonceExchange } from './nonce-exchange.ts';
+import { servePieces } from './pieces.ts';
+import type { CheckedRequest } from './plan-signature.ts';
+import { checkSignRequest, withNewEpoch } from './plan-signature.ts';
+import { ResultBook } from './result-book.ts';
+import { SigningSessions } from './sessions.ts';
+import type { Signed } from './sign.ts';
+import { Signatures } from './sign.ts';
+import type { SignCall } from './sign-large.ts';
+import { atHolders, withMessage } from './sign-large.ts';
+
+export class SignKind implements SessionKind<SignProposal> {
+  readonly names = ['sign'] as const;
+  /** Nonces exist only in memory, so a restarted holder cannot reuse one. */
+  readonly rejoinsAfterRestart = true;
+  readonly context: SignContext;
+  /** The requests of this host's clients. */
+  readonly signatures: Signatures;
+  readonly approvals: Approvals;
+  readonly #sessions: SigningSessions;
+  #unsubscribe: Cancel | undefined;
+
+  constructor(context: ProtocolContext, { outbox, answers, spool }: SignDeps) {
+    const { deps, options, self, clusterId, shares, registry, background } = context;
+    const large = new LargeMessages({ ...deps, spool });
+    const isBusy = (): boolean => registry.liveSessions > 0;
+    this.context = {
+      ...context,
+      large,
+      results: new ResultBook({ ...deps, outbox, answers, large }, clusterId, isBusy),
+      nonces: new NonceExchange({
+        ...deps,
+        clusterId,
+        self,
+        background,
+        boot: options.boot,
+        openShare: (key) => shares.open(key),
+      }),
+      latency: new AttemptLatency(deps.clock),
+    };
+    this.#sessions = new SigningSessions(this.context);
+    this.signatures = new Signatures(this.context, this.#sessions);
+    this.approvals = new Approvals(deps, this.#sessions);
+  }
+
+  /**
+   * Signs a message for a client, or returns the existing signature of an equal request.
+   * @throws NOT_FOUND or CONFLICT for the key name; the errors of `checkSignRequest` and `Signatures`.
+   */
+  async sign(request: SignCall, signal: AbortSignal): Promise<SignDocument> {
+    const { clock, keyring, suites } = this.context.deps;
+    const startedAt = clock.now();
+    const entry = keyring.get(request.key);
+    const { key } = entry;
+    checkMaySign(entry, this.context);
+    const signed = await withMessage(request, key, this.context, async (whole) => {
+      const checked = checkSignRequest(whole, key, this.context);
+      return { ...(await this.#signed(checked, signal)), isPublic: !isPrivate(checked) };
+    });
+    const { result, attempts, cached, isPublic } = signed;
+    const { requestId } = result;
+    return {
+      signature: toHex(result.signature),
+      publicKey: toHex(suiteOf(key.suite, suites).publicKeyBytes(key.groupKey)),
+      suite: key.suite,
+      messageHash: toHex(result.messageHash),
+      signers: result.signers,
+      sessionId: result.sid,
+      address: isPublic ? this.context.results.address(requestId) : null,
+      requestId,
+      attempts,
+      cached,
+      elapsedMs: Math.round((clock.now() - startedAt) * 100) / 100,
+    };
+  }
+
+  /** When the key gets new shares meanwhile, the request continues with those. */
+  async #signed(request: CheckedRequest, signal: AbortSignal): Promise<Signed> {
+    const { key } = request;
+    try {
+      return await atHolders(request, signal, this.context, (ready) =>
+        this.signatures.get(ready, signal),
+      );
+    } catch (error) {
+      const now = this.context.deps.keyring.byId(key.keyId)?.key;
+      if (signal.aborted || now === undefined || now.sid === key.sid) throw error;
+      return this.#signed(withNewEpoch(request, now, this.context), signal);
+    }
+  }
+
+  participants({ keyId }: SignProposal): Participants | undefined {
+    return keyHolders(this.context.deps.keyring.byId(keyId)?.key);
+  }
+
+  async admit(
+    from: PeerId,
+    sealed: SignedProposal<SignProposal>,
+    body: ProposeBody,
+  ): Promise<void> {
+    const { deps, options, results, registry } = this.context;
+    const again = deps.sessions.get(sealed.sid)?.participating === true;
+    const admitted = await admitSigning(from, sealed, body, this.context, again);
+    try {
+      // If this host already has a result, the session returns it instead of signing again (S6).
+      const known = sealed.proposal.fresh ? undefined : await results.find(admitted, 'local');
+      const result = known === undefined ? {} : { result: known.envelope };
+      // The uptime in microseconds exceeds the number of attempts that this process has made.
+      const countFrom = Math.floor(deps.clock.now() * 1_000);
+      const start = { sealed, boot: options.boot, countFrom, ...admitted, ...result };
+      await this.#sessions.open(start, body, [from]);
+    } catch (error) {
+      // Allow a retry, so that a transient disk error does not cost the request a signer (S3).
+      registry.ledger.release(sealed.sid);
+      throw error;
+    }
+  }
+
+  describe(sealed: SignedProposal<SignProposal>, view: SessionView): SessionDescription {
+    return describeSigning(sealed, view, this.#sessions.find(sealed.sid), this.context);
+  }
+
+  /** Repeats STALE_EPOCH, which makes the requester retry with the new shares. */
+  explainRefusal({ keyId, keyEpoch }: SignProposal): void {
+    const key = this.context.deps.keyring.byId(keyId)?.key;
+    if (key !== undefined && key.epoch > keyEpoch) checkEpoch(key, keyEpoch);
+  }
+
+  acceptResult(
+    sealed: SignedProposal<SignProposal>,
+    body: ProposeBody,
+    message: Uint8Array,
+  ): Promise<boolean> {
+    return acceptFinishedResult(sealed, body, message, this.context, this.#sessions);
+  }
+
+  /** Sends a coordinator the result, or else tells it that this host does not take part. */
+  async respondLate(
+    from: PeerId,
+    { sid, proposal }: SignedProposal<SignProposal>,
+    message: Uint8Array,
+    refusalSent: boolean,
+  ): Promise<void> {
+    const { results, clusterId, deps, registry } = this.context;
+    const opened = tryRead(() => openMessage(sid, message, { clusterId, open: openEnvelope }));
+    if (opened?.author !== from || !isDriving(opened.message.kind)) return;
+    const record = results.ofSession(sid, from) ?? (await results.stored(proposal));
+    if (record !== undefined) registry.send(sid, [from], packResult(record));
+    else if (!refusalSent) {
+      registry.send(sid, [from], sealMessage(sid, NO_PART, { clusterId, signer: deps.signer }));
+    }
+  }
+
+  onPeer(peer: PeerId, connected: boolean): void {
+    this.#sessions.onPeer(peer, connected);
+  }
+
+  onKeyChanged({ key, retirement }: KeyEntry): void {
+    const { deps, background } = this.context;
+    if (retirement !== undefined) this.#sessions.cancelAll(key.keyId, 'the key was retired');
+    background(
+      'forget answers to former requesters',
+      deps.sessions.approvals.deleteDisallowed(key),
+    );
+  }
+
+  onKeyStopped(keyId: KeyId): void {
+    this.context.nonces.prune();
+    this.#sessions.cancelAll(keyId, 'the key was stopped on this host');
+  }
+
+  /** Lets sessions that started without this host's share use it now. */
+  onShareRestored(keyId: KeyId): void {
+    for (const session of this.#sessions.list()) {
+      if (session.sealed.proposal.keyId !== keyId) continue;
+      this.context.background('sign with a share that is back', session.regain());
+    }
+  }
+
+  start(): void {
+    const { results, nonces, deps } = this.context;
+    results.resume();
+    nonces.start();
+    this.#unsubscribe = deps.keyring.onChange(() => nonces.prune());
+    servePieces(this.context);
+  }
+
+  flush(): Promise<void> {
+    return this.context.results.flush();
+  }
+
+  close(): void {
+    const { nonces, results, large } = this.context;
+    this.#sessions.close();
+    this.#unsubscribe?.();
+    nonces.close();
+    results.close();
+    large.close();
+  }
+
+  get timers(): number {
+    return this.#sessions.timers + this.context.results.timers + this.context.large.timers;
+  }
+}

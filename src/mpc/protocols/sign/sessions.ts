@@ -1,0 +1,151 @@
+/**
+ * Opens this host's signing sessions and coordinates those that serve the same request. Several
+ * hosts can propose an equal request at once. The arbiter makes all sessions but one yield, and the
+ * first result ends the others, so that every requester gets the same signature (S6).
+ * @module
+ */
+
+import type { KeyId, PeerId, RequestId, SessionId } from '../../../base/brands.ts';
+import { isPrivate } from '../../policy/private-results.ts';
+import type { SigningRequest } from '../../policy/request.ts';
+import type { ProposeBody } from '../../runtime/wire.ts';
+import { isSameApprovalScope } from '../../sessions/approvals.ts';
+import type { SignedProposal, SignProposal } from '../../types.ts';
+import { checkStart } from './admit.ts';
+import { Arbitration } from './arbiter.ts';
+import type { SignContext } from './context.ts';
+import type { VerifiedResult } from './machine/result.ts';
+import type { SigningStart } from './machine/types.ts';
+import type { SigningHost } from './signing-session.ts';
+import { SigningSession } from './signing-session.ts';
+
+export class SigningSessions {
+  readonly #context: SigningHost;
+  readonly #arbitration: Arbitration;
+
+  constructor(context: SignContext) {
+    this.#arbitration = new Arbitration(context.deps.clock, ({ sid, standBack }) =>
+      this.find(sid)?.rule(standBack),
+    );
+    this.#context = {
+      ...context,
+      starting: (session) => this.#onStarting(session),
+      ended: ({ sealed }) => this.#arbitration.step({ type: 'ended' }, sealed),
+      released: ({ sealed }, effect) => this.#arbitration.step(effect, sealed),
+      refused: ({ sealed }) => this.#rankStuck(sealed.proposal.requestId),
+      learnResult: (start, result) => this.learnResult(start.sealed, result, start),
+    };
+  }
+
+  get timers(): number {
+    return this.#arbitration.timers;
+  }
+
+  /** All signing sessions in memory, including ended ones. */
+  list(): readonly SigningSession[] {
+    return this.#context.registry.liveOf(SigningSession);
+  }
+
+  find(sid: SessionId): SigningSession | undefined {
+    return this.#context.registry.findOf(SigningSession, sid);
+  }
+
+  /**
+   * Opens a signing session. To save a disk write of latency, the machine starts while the
+   * session's record is being written. Its messages are held back until the write has finished.
+   * @param informed the peers that already have the proposal.
+   * @throws BAD_MESSAGE if the proposal does not match its request; the errors of `checkStart`.
+   */
+  async open(
+    given: SigningStart,
+    body: ProposeBody,
+    informed: readonly PeerId[],
+  ): Promise<SigningSession> {
+    const { registry } = this.#context;
+    const start = checkStart(given, this.#context);
+    const session = new SigningSession(this.#context, start, body, informed);
+    const options = { participating: true, sync: false, meta: start.meta };
+    const written = registry.register(session, start.key.threshold, options);
+    registry.begin(session);
+    try {
+      await written;
+    } catch (error) {
+      this.#arbitration.step({ type: 'ended' }, session.sealed);
+      throw error;
+    }
+    if (registry.closed) session.close();
+    else session.release();
+    return session;
+  }
+
+  /** Stores the verified result of a session, and ends the other sessions of the same request. */
+  learnResult(
+    { sid, proposal: { proposer } }: SignedProposal<SignProposal>,
+    result: VerifiedResult,
+    request: SigningRequest,
+  ): void {
+    const { requestId } = result.record;
+    const { results, self, deps, background } = this.#context;
+    if (isPrivate(request)) {
+      const holders = request.key.parties.map(({ peerId }) => peerId);
+      results.keepPrivate(sid, result, new Set([proposer, ...holders]));
+    } else {
+      results.keep(sid, result, result.author === self ? 'author' : 'witness');
+    }
+    background('forget an operator’s answer', deps.sessions.approvals.deleteForRequest(requestId));
+    const made = this.find(sid);
+    for (const live of this.list()) {
+      const { proposal } = live.sealed;
+      if (live.sid === sid || live.ended || proposal.requestId !== requestId) continue;
+      if (!proposal.fresh) live.offer(result.envelope);
+      else if (made !== undefined && isSameApprovalScope(made.sealed.proposal, proposal))
+        live.spend();
+    }
+  }
+
+  onPeer(peer: PeerId, connected: boolean): void {
+    if (!connected) {
+      this.#arbitration.gone(peer);
+      for (const session of this.list()) {
+        // The peer may have disconnected because it was removed from the roster.
+        session.recheck();
+        session.gone(peer);
+      }
+    }
+    this.#rankStuck();
+  }
+
+  /** Cancels this host's part in every running session of a key. */
+  cancelAll(keyId: KeyId, reason: string): void {
+    for (const live of this.list()) {
+      if (live.sealed.proposal.keyId === keyId && !live.ended)
+        live.cancel(this.#context.self, reason);
+    }
+  }
+
+  close(): void {
+    this.#arbitration.close();
+  }
+
+  #onStarting(session: SigningSession): void {
+    const { fresh, requestId } = session.sealed.proposal;
+    this.#rankStuck(requestId);
+    this.#arbitration.step({ type: 'opened' }, session.sealed);
+    // Another session may have produced a result during admission. Without it, both would sign (S6).
+    const known = fresh ? undefined : this.#context.results.ofRequest(requestId);
+    if (known !== undefined) session.offer(known);
+  }
+
+  /**
+   * Tells the arbiter which sessions cannot reach the threshold, so that it ranks them last. This
+   * must run whenever that may have changed: holders that rank sessions differently deadlock.
+   * @param only limits the update to one request.
+   */
+  #rankStuck(only?: RequestId): void {
+    for (const live of this.list()) {
+      if (live.ended || !live.wasRefused) continue;
+      if (only !== undefined && live.sealed.proposal.requestId !== only) continue;
+      this.#arbitration.step({ type: live.isStuck ? 'stuck' : 'able' }, live.sealed);
+    }
+  }
+}

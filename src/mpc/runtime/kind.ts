@@ -1,0 +1,136 @@
+/**
+ * The interface between the session runtime and a threshold protocol. Each folder in `protocols`
+ * implements it once, and `service/kinds.ts` lists the implementations.
+ *
+ * A session is one run of a protocol. It starts with a proposal, which is a request signed by the
+ * proposing host. The runtime passes a proposal to the kind that its `kind` field names.
+ * @module
+ */
+
+import type { KeyId, PeerId, SessionId } from '../../base/brands.ts';
+import type { SessionDocument } from '../api/documents.ts';
+import type { KeyEntry } from '../keys/key-entry.ts';
+import type { SessionView } from '../sessions/fold.ts';
+import type { KeyInfo, Party, Proposal, SignedProposal } from '../types.ts';
+import type { ProposeBody } from './wire.ts';
+
+/** The hosts that a proposal invites. */
+export interface Participants {
+  readonly parties: readonly PeerId[];
+  /** How many of them must join before the session can run. */
+  readonly needed: number;
+}
+
+/** The fields of a session's API response that depend on its kind. */
+export interface SessionDescription
+  extends Pick<
+    SessionDocument,
+    | 'refresh'
+    | 'keyId'
+    | 'key'
+    | 'purpose'
+    | 'requester'
+    | 'messageHash'
+    | 'requestId'
+    | 'askId'
+    | 'waitingFor'
+    | 'needs'
+    | 'refusals'
+    | 'approval'
+  > {
+  readonly parties: readonly Party[];
+  /** Participants that are known to have completed, even if they did not report it. */
+  readonly completedBy?: readonly PeerId[];
+}
+
+/** A threshold protocol. Only the first four members are required. */
+export interface SessionKind<P extends Proposal = Proposal> {
+  /** The values of a proposal's `kind` field that this protocol handles. */
+  readonly names: readonly P['kind'][];
+  /** Returns undefined if the proposal refers to a key that this host does not know yet. */
+  participants(proposal: P): Participants | undefined;
+  /**
+   * Validates a proposal from a peer and opens its session in the registry. The runtime has
+   * verified the proposer's signature and rejected replays. Every other check is up to the kind.
+   * @param from the sender, which is the proposer or a participant that relays the proposal.
+   * @throws the refusal, which is returned to the sender.
+   */
+  admit(from: PeerId, sealed: SignedProposal<P>, body: ProposeBody): Promise<void>;
+  /** Describes a session for the API. The session may have ended, or may run on other hosts. */
+  describe(sealed: SignedProposal<P>, view: SessionView): SessionDescription;
+
+  // Proposals and messages for sessions that are not active on this host.
+
+  /** Whether this host may join a session again after a restart. @default false */
+  readonly rejoinsAfterRestart?: boolean;
+  /** Called when a refused proposal is sent again. May throw a more useful error than CONFLICT. */
+  explainRefusal?(proposal: P): void;
+  /**
+   * Called with the message that accompanies the proposal of an unknown session.
+   * @returns true if the message was the session's result, so that no session must be opened.
+   */
+  acceptResult?(
+    sealed: SignedProposal<P>,
+    body: ProposeBody,
+    message: Uint8Array,
+  ): Promise<boolean>;
+  /**
+   * Offers a message whose session is not active here. The session may be unknown, so every kind
+   * is asked in turn.
+   * @returns undefined unless the kind recognizes the message and handles it.
+   */
+  claimMessage?(from: PeerId, sid: SessionId, message: Uint8Array): Promise<void> | undefined;
+  /**
+   * Responds to a peer that missed the end of a session or this host's refusal.
+   * @param refusalSent whether the peer already gets the refusal in response to its proposal.
+   */
+  respondLate?(
+    from: PeerId,
+    sealed: SignedProposal<P>,
+    message: Uint8Array,
+    refusalSent: boolean,
+  ): Promise<void>;
+  /** The key epoch that the session creates. A host that is behind it fetches the certificate. */
+  createdEpoch?(proposal: P): number;
+
+  // Notifications.
+
+  /** A peer connected or disconnected. */
+  onPeer?(peer: PeerId, connected: boolean): void;
+  /** A key was added or changed. Called before the sessions' own `onKeyChanged`. */
+  onKeyChanged?(entry: KeyEntry): void;
+  /** The operator stopped or retired a key on this host. */
+  onKeyStopped?(keyId: KeyId): void;
+  /** This host is about to erase its shares of a key. No session may store another one. */
+  onErasingShares?(keyId: KeyId): void;
+  /** A lost share of a key may be available again. */
+  onShareRestored?(keyId: KeyId): void;
+
+  // Lifecycle, in the order of the calls.
+
+  /** Reads or cleans up stored state, before this host serves peers. */
+  load?(): Promise<void>;
+  /** Registers the kind's own topics and starts its background work. */
+  start?(): void;
+  /** Resumes the sessions that a restart interrupted. */
+  recover?(): Promise<void>;
+  /** The host is shutting down and accepts no new work. May be called more than once. */
+  drain?(): void;
+  /** Stores pending work locally, after the active sessions have had time to end. */
+  flush?(): Promise<void>;
+  /** Cancels timers and wipes secrets. All sessions are closed by now. */
+  close?(): void;
+  /** The number of pending timers outside sessions. Tests use it to find leaks. */
+  readonly timers?: number;
+}
+
+/** The participants of a session that uses an existing key: its holders. */
+export const keyHolders = (key: KeyInfo | undefined): Participants | undefined =>
+  key && { parties: key.parties.map(({ peerId }) => peerId), needed: key.threshold };
+
+/** Describes a session that uses an existing key. @param key undefined if unknown on this host. */
+export const describeKeySession = (keyId: KeyId, key: KeyInfo | undefined): SessionDescription => ({
+  keyId,
+  ...(key && { key: key.name, purpose: key.purpose }),
+  parties: key?.parties ?? [],
+});
