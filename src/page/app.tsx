@@ -1,5 +1,6 @@
 /**
- * The page: everything on one screen, in the order in which people look for it.
+ * The root component of the web UI. It shows the cluster overview on one screen, with pending
+ * approvals and warnings first.
  * @module
  */
 import type { JSX } from 'preact';
@@ -7,45 +8,45 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { Connector } from '../client/types.ts';
 import { Hosts } from './hosts.tsx';
 import { Keys } from './keys.tsx';
-import { Live, type Seen } from './live.ts';
-import { Questions } from './questions.tsx';
+import { type LoadState, OverviewPoller } from './live.ts';
+import { PendingApprovals } from './questions.tsx';
 import { Signatures, ThisHost, Warnings } from './state.tsx';
-import { calledBy, type Overview, summary, type Tone, title } from './words.ts';
+import { nameLookup, type Overview, summary, type Tone, title } from './words.ts';
 
 interface Props {
   readonly connector: Connector;
-  /** The token is not valid any more. */
+  /** Called when the daemon rejects the token. */
   readonly refused: (why: string) => void;
 }
 
-/** All of it, kept up to date. */
+/** Renders the overview and keeps it up to date. */
 export function App({ connector, refused }: Props): JSX.Element {
-  const [seen, setSeen] = useState<Seen>({ state: 'loading' });
-  const [said, say] = useState('');
-  const live = useMemo(() => new Live(connector, setSeen), [connector]);
+  const [load, setLoad] = useState<LoadState>({ state: 'loading' });
+  const [announcement, announce] = useState('');
+  const poller = useMemo(() => new OverviewPoller(connector, setLoad), [connector]);
   useEffect(() => {
-    live.start();
-    return () => live.stop();
-  }, [live]);
+    poller.start();
+    return () => poller.stop();
+  }, [poller]);
   useEffect(() => {
-    if (seen.state === 'refused') refused(seen.why);
-  }, [seen, refused]);
-  const overview = seen.state === 'live' || seen.state === 'lost' ? seen.overview : undefined;
+    if (load.state === 'refused') refused(load.why);
+  }, [load, refused]);
+  const overview = load.state === 'live' || load.state === 'lost' ? load.overview : undefined;
   useEffect(() => {
-    if (overview !== undefined) showInTab(overview, seen.state === 'lost');
-  }, [overview, seen.state]);
+    if (overview !== undefined) showInTab(overview, load.state === 'lost');
+  }, [overview, load.state]);
   return (
     <>
-      <Heading seen={seen} overview={overview} />
+      <Heading load={load} overview={overview} />
       <div class="out" role="status">
-        {said}
+        {announcement}
       </div>
       {overview !== undefined && (
         <Sections
           overview={overview}
           connector={connector}
-          say={say}
-          find={(text) => live.find(text)}
+          announce={announce}
+          find={(text) => poller.find(text)}
         />
       )}
     </>
@@ -58,7 +59,9 @@ const COLOURS: Readonly<Record<Tone, string>> = {
   bad: '%23d43d2f',
 };
 
-/** Who works in another tab sees in the name of this one whether it needs a look. */
+/**
+ * Shows the cluster's state in the tab title and favicon, so that it is visible from other tabs.
+ */
 function showInTab(overview: Overview, isLost: boolean): void {
   const { tone, text } = title(overview, isLost);
   document.title = text;
@@ -69,15 +72,15 @@ function showInTab(overview: Overview, isLost: boolean): void {
 }
 
 function Heading({
-  seen,
+  load,
   overview,
 }: {
-  readonly seen: Seen;
+  readonly load: LoadState;
   readonly overview: Overview | undefined;
 }): JSX.Element {
   const here = overview?.hosts.find(({ self }) => self);
   const state = overview && summary(overview);
-  const leader = overview?.leader && calledBy(overview.hosts)(overview.leader.peerId);
+  const leader = overview?.leader && nameLookup(overview.hosts)(overview.leader.peerId);
   return (
     <header>
       <h1>{overview?.cluster ?? 'bzzz'}</h1>
@@ -87,10 +90,10 @@ function Heading({
         </span>
       )}
       {state !== undefined && <span class={`state ${state.tone}`}>{state.text}</span>}
-      {seen.state === 'loading' && <span class="soft">asking the host…</span>}
-      {seen.state === 'lost' && (
+      {load.state === 'loading' && <span class="soft">asking the host…</span>}
+      {load.state === 'lost' && (
         <span class="state bad" role="alert">
-          no answer: {seen.why}. Trying again.
+          no answer: {load.why}. Trying again.
         </span>
       )}
     </header>
@@ -100,42 +103,42 @@ function Heading({
 function Sections({
   overview,
   connector,
-  say,
+  announce,
   find,
 }: {
   readonly overview: Overview;
   readonly connector: Connector;
-  readonly say: (text: string) => void;
+  readonly announce: (text: string) => void;
   readonly find: (text: string) => void;
 }): JSX.Element {
-  const [off, setOff] = useState<ReadonlySet<string>>(new Set());
-  const called = calledBy(overview.hosts);
+  const [offline, setOffline] = useState<ReadonlySet<string>>(new Set());
+  const nameOf = nameLookup(overview.hosts);
   const toggle = (peerId: string): void => {
-    const next = new Set(off);
+    const next = new Set(offline);
     if (!next.delete(peerId)) next.add(peerId);
-    setOff(next);
+    setOffline(next);
   };
   return (
     <main>
       <div class="wide">
-        <Questions
+        <PendingApprovals
           questions={overview.questions}
           now={overview.at}
-          called={called}
+          nameOf={nameOf}
           connector={connector}
-          say={say}
+          announce={announce}
         />
         <Warnings warnings={overview.warnings} />
       </div>
       <div>
-        <Keys keys={overview.keys} called={called} off={off} find={find} />
-        <Signatures overview={overview} called={called} />
+        <Keys keys={overview.keys} nameOf={nameOf} offline={offline} find={find} />
+        <Signatures overview={overview} nameOf={nameOf} />
       </div>
       <div>
-        <Hosts overview={overview} called={called} off={off} toggle={toggle} />
+        <Hosts overview={overview} nameOf={nameOf} offline={offline} toggle={toggle} />
       </div>
       <div class="wide">
-        <ThisHost overview={overview} called={called} />
+        <ThisHost overview={overview} nameOf={nameOf} />
       </div>
     </main>
   );

@@ -1,11 +1,10 @@
 /**
- * A command to type on the host, with a button that copies it.
+ * Web UI component that shows a shell command with a button to copy it.
  * @module
  */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 
-/** The command is copied as it stands. */
 export function Command({ text }: { readonly text: string }): JSX.Element {
   const [isCopied, setCopied] = useState(false);
   const copy = (): void => {
@@ -20,7 +19,7 @@ export function Command({ text }: { readonly text: string }): JSX.Element {
       <span class="out" role="status">
         {isCopied && 'copied'}
       </span>
-      {/* Plain HTTP from another host has no clipboard. */}
+      {/* The clipboard API is not available over plain HTTP from another host. */}
       {window.isSecureContext && (
         <button type="button" class="small" onClick={copy}>
           {isCopied ? 'Copied' : 'Copy'}

@@ -1,14 +1,14 @@
 /**
- * The decoded fields of a request that waits for approval.
+ * Web UI component that lists the decoded fields of a request awaiting approval.
  * @module
  */
 import type { JSX } from 'preact';
 import type { Routes } from '../client/types.ts';
 
-/** Rows as the daemon sends them: complete, and with invisible characters escaped. */
+/** The daemon sends every field in full, with invisible characters escaped. */
 export type DetailRows = Routes['GET /v1/sessions/{id}/review']['result']['details'];
 
-/** Shows every row in full. Nothing is folded away or scrolls by itself. */
+/** Shows every row in full, so that an approver cannot miss a collapsed or scrolled-out field. */
 export function Details({ rows }: { readonly rows: DetailRows }): JSX.Element {
   return (
     <dl class="fields">

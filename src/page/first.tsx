@@ -1,27 +1,27 @@
 /**
- * Lists that begin short, so that the rest of the page stays in sight.
+ * A Preact hook for a truncated list with a "Show more" button.
  * @module
  */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 
-interface First<T> {
+interface TruncatedList<T> {
   readonly shown: readonly T[];
-  readonly isWhole: boolean;
-  /** Shows the rest; null if there is none. */
+  readonly isComplete: boolean;
+  /** The button that expands or collapses the list, or null if the list is short enough. */
   readonly button: JSX.Element | null;
 }
 
-/** The first `count` of a list, until somebody asks for all of it. */
-export function useFirst<T>(all: readonly T[], count: number): First<T> {
-  const [isAsked, ask] = useState(false);
+/** Returns the first `count` items, or all of them once the user has expanded the list. */
+export function useTruncatedList<T>(all: readonly T[], count: number): TruncatedList<T> {
+  const [isExpanded, setExpanded] = useState(false);
   const rest = all.length - count;
-  const isWhole = isAsked || rest <= 0;
+  const isComplete = isExpanded || rest <= 0;
   const button =
     rest <= 0 ? null : (
-      <button type="button" class="small" onClick={() => ask(!isAsked)}>
-        {isAsked ? 'Show fewer' : `Show ${rest} more`}
+      <button type="button" class="small" onClick={() => setExpanded(!isExpanded)}>
+        {isExpanded ? 'Show fewer' : `Show ${rest} more`}
       </button>
     );
-  return { shown: isWhole ? all : all.slice(0, count), isWhole, button };
+  return { shown: isComplete ? all : all.slice(0, count), isComplete, button };
 }

@@ -1,15 +1,16 @@
 /**
- * The hosts, who leads them, and which keys need each of them.
+ * The Hosts section of the web UI. It shows each host's state, the leader, and the keys that depend
+ * on each host.
  * @module
  */
 import type { JSX } from 'preact';
-import { useFirst } from './first.tsx';
-import { ago, type Called, neededText, type Overview, span, type Tone } from './words.ts';
+import { useTruncatedList } from './first.tsx';
+import { ago, type NameLookup, neededText, type Overview, span, type Tone } from './words.ts';
 
 interface Props {
   readonly overview: Overview;
-  readonly called: Called;
-  readonly off: ReadonlySet<string>;
+  readonly nameOf: NameLookup;
+  readonly offline: ReadonlySet<string>;
   readonly toggle: (peerId: string) => void;
 }
 
@@ -21,7 +22,10 @@ const TONES: Readonly<Record<Host['state'], Tone>> = {
   away: 'bad',
 };
 
-/** Only what tells hosts apart: most are persistent, and run one version. */
+/**
+ * Returns short facts about a host. Omits the usual values: the persistent role and this host's
+ * version.
+ */
 function factsOf(host: Host, { hosts, leader, version, at }: Overview): readonly string[] {
   const { peerId, self, state, role, voter, address, rttMs, lastSeen } = host;
   const leads = leader !== null && leader.peerId === peerId;
@@ -38,12 +42,15 @@ function factsOf(host: Host, { hosts, leader, version, at }: Overview): readonly
   ].filter((fact) => fact !== '');
 }
 
-/** Each host can be imagined off. Those that are missing come first. */
-export function Hosts({ overview, called, off, toggle }: Props): JSX.Element {
+/**
+ * Lists unavailable hosts first. Each ready host has a button that simulates its outage in the Keys
+ * section.
+ */
+export function Hosts({ overview, nameOf, offline, toggle }: Props): JSX.Element {
   const { hosts, leader } = overview;
   const isReady = ({ state }: Host): boolean => state === 'ready';
   const sorted = [...hosts.filter((host) => !isReady(host)), ...hosts.filter(isReady)];
-  const { shown, button } = useFirst(sorted, 10);
+  const { shown, button } = useTruncatedList(sorted, 10);
   return (
     <section aria-labelledby="hosts">
       <h2 id="hosts">Hosts</h2>
@@ -56,7 +63,7 @@ export function Hosts({ overview, called, off, toggle }: Props): JSX.Element {
       <ul>
         {shown.map((host) => {
           const { peerId, state } = host;
-          const name = called(peerId);
+          const name = nameOf(peerId);
           return (
             <li key={peerId}>
               <div class="row">
@@ -66,11 +73,11 @@ export function Hosts({ overview, called, off, toggle }: Props): JSX.Element {
                     <button
                       type="button"
                       class="small"
-                      aria-pressed={off.has(peerId)}
+                      aria-pressed={offline.has(peerId)}
                       title={`See which keys can sign without ${name}`}
                       onClick={() => toggle(peerId)}
                     >
-                      {off.has(peerId) ? 'imagined off' : 'imagine it off'}
+                      {offline.has(peerId) ? 'imagined off' : 'imagine it off'}
                       <span class="out"> {name}</span>
                     </button>
                   )}

@@ -1,42 +1,42 @@
 /**
- * The keys, and whether each can sign.
+ * The Keys section of the web UI. It shows whether each key has enough holders online to sign.
  * @module
  */
 import type { JSX } from 'preact';
 import { counted } from '../base/counted.ts';
-import { useFirst } from './first.tsx';
+import { useTruncatedList } from './first.tsx';
 import {
-  type Called,
-  inOrder,
-  lackText,
-  listed,
-  missing,
+  availabilityLabel,
+  holderProblem,
+  joinNames,
+  missingHostsText,
+  type NameLookup,
   type Overview,
-  outlook,
-  ownText,
+  ownShareProblem,
+  sortByName,
 } from './words.ts';
 
 interface Props {
   readonly keys: Overview['keys'];
-  readonly called: Called;
-  /** Hosts that somebody imagines switched off. */
-  readonly off: ReadonlySet<string>;
+  readonly nameOf: NameLookup;
+  /** The hosts whose outage the user is simulating. */
+  readonly offline: ReadonlySet<string>;
   readonly find: (text: string) => void;
 }
 
-/** Few keys need no search. */
-const MANY = 8;
+/** The number of keys from which the search box is shown. */
+const SEARCH_FROM = 8;
 
-/** Those that need somebody come first. */
-export function Keys({ keys, called, off, find }: Props): JSX.Element {
+/** Lists the keys in the daemon's order, which puts those that need attention first. */
+export function Keys({ keys, nameOf, offline, find }: Props): JSX.Element {
   const { total, found, rows } = keys;
-  const names = [...off].map(called);
-  const { shown, isWhole, button } = useFirst(rows, 10);
+  const names = [...offline].map(nameOf);
+  const { shown, isComplete, button } = useTruncatedList(rows, 10);
   return (
     <section aria-labelledby="keys">
       <div class="head">
-        <h2 id="keys">{off.size === 0 ? 'Keys' : `Keys, if ${listed(names)} were off`}</h2>
-        {total >= MANY && (
+        <h2 id="keys">{offline.size === 0 ? 'Keys' : `Keys, if ${joinNames(names)} were off`}</h2>
+        {total >= SEARCH_FROM && (
           <input
             type="search"
             aria-label={`Find one of ${total} keys`}
@@ -53,8 +53,10 @@ export function Keys({ keys, called, off, find }: Props): JSX.Element {
       {total > 0 && rows.length === 0 && <p class="soft">No key is called that.</p>}
       <ul>
         {shown.map((key) => {
-          const { tone, text } = outlook(key, off);
-          const more = [ownText(key), missing(key, called)].filter((text) => text !== '');
+          const { tone, text } = availabilityLabel(key, offline);
+          const more = [ownShareProblem(key), missingHostsText(key, nameOf)].filter(
+            (text) => text !== '',
+          );
           return (
             <li key={key.keyId}>
               <div class="row">
@@ -63,14 +65,14 @@ export function Keys({ keys, called, off, find }: Props): JSX.Element {
               </div>
               <p class="soft">
                 {key.threshold === key.holders.length ? 'all of' : `any ${key.threshold} of`}{' '}
-                {inOrder(key.holders, called).map((holder, i) => {
-                  const lack = off.has(holder.peerId) ? ' (off)' : lackText(holder);
-                  const name = called(holder.peerId);
+                {sortByName(key.holders, nameOf).map((holder, i) => {
+                  const problem = offline.has(holder.peerId) ? ' (off)' : holderProblem(holder);
+                  const name = nameOf(holder.peerId);
                   return (
                     <>
                       {i > 0 && ', '}
-                      {lack === '' ? name : <span class="away">{name}</span>}
-                      {lack}
+                      {problem === '' ? name : <span class="away">{name}</span>}
+                      {problem}
                     </>
                   );
                 })}
@@ -81,7 +83,7 @@ export function Keys({ keys, called, off, find }: Props): JSX.Element {
         })}
       </ul>
       {button}
-      {found > rows.length && isWhole && (
+      {found > rows.length && isComplete && (
         <p class="soft">
           And {counted(found - rows.length, 'key')} with as many hosts to spare, or more. Find them
           by name.

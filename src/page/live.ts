@@ -1,77 +1,77 @@
 /**
- * Keeps the overview up to date: after each event of the node, four times a second at most, and
- * every ten seconds without one. A tab that nobody looks at closes its stream, because browsers
- * open six connections to a host and no more. It goes on asking, for its title and icon.
+ * Keeps the web UI's overview up to date. It refetches the overview 250 ms after the daemon reports
+ * an event (debounced), and polls every ten seconds otherwise. A hidden tab closes its event
+ * stream, because browsers allow only six connections per host, but keeps polling to update its
+ * title and icon.
  * @module
  */
 import type { Connector } from '../client/types.ts';
 import type { Overview } from './words.ts';
 
-export type Seen =
+export type LoadState =
   | { readonly state: 'loading' }
   | { readonly state: 'live'; readonly overview: Overview }
-  /** The last one, while nobody answers. */
+  /** The daemon is not responding. `overview` is the last one received. */
   | { readonly state: 'lost'; readonly overview: Overview | undefined; readonly why: string }
   | { readonly state: 'refused'; readonly why: string };
 
-const SOON_MS = 250;
-const IDLE_MS = 10_000;
-const AGAIN_MS = 2_000;
+const DEBOUNCE_MS = 250;
+const POLL_MS = 10_000;
+const RETRY_MS = 2_000;
 
 const codeOf = (thrown: unknown): unknown =>
   typeof thrown === 'object' && thrown !== null && 'code' in thrown ? thrown.code : undefined;
 
-/** Runs from `start` to `stop`. */
-export class Live {
+export class OverviewPoller {
   readonly #connector: Connector;
-  readonly #show: (seen: Seen) => void;
+  readonly #onChange: (load: LoadState) => void;
   #find = '';
   #last: Overview | undefined;
   #timer = 0;
-  #isAsking = false;
-  #isDue = false;
+  #isFetching = false;
+  #isStale = false;
   #stream: AbortController | undefined;
   #isStopped = false;
 
-  constructor(connector: Connector, show: (seen: Seen) => void) {
+  constructor(connector: Connector, onChange: (load: LoadState) => void) {
     this.#connector = connector;
-    this.#show = show;
+    this.#onChange = onChange;
   }
 
   start(): void {
-    document.addEventListener('visibilitychange', this.#look);
-    this.#look();
+    document.addEventListener('visibilitychange', this.#onVisibilityChange);
+    this.#onVisibilityChange();
   }
 
   stop(): void {
     this.#isStopped = true;
-    document.removeEventListener('visibilitychange', this.#look);
+    document.removeEventListener('visibilitychange', this.#onVisibilityChange);
     this.#stream?.abort();
     clearTimeout(this.#timer);
   }
 
-  /** Shows only keys whose name or id contains it. */
+  /** Filters the keys to those whose name or id contains `text`. */
   find(text: string): void {
     this.#find = text;
     this.refresh();
   }
 
-  /** Asks soon, once for all calls until then. */
-  refresh(ms = SOON_MS): void {
-    if (this.#isAsking) this.#isDue = true;
-    if (this.#isAsking || this.#isStopped) return;
+  /** Schedules a fetch in `ms`, replacing any that is already scheduled. */
+  refresh(ms = DEBOUNCE_MS): void {
+    if (this.#isFetching) this.#isStale = true;
+    if (this.#isFetching || this.#isStopped) return;
     clearTimeout(this.#timer);
-    this.#timer = window.setTimeout(() => void this.#ask(), ms);
+    this.#timer = window.setTimeout(() => void this.#fetch(), ms);
   }
 
-  readonly #look = (): void => {
+  readonly #onVisibilityChange = (): void => {
     this.#stream?.abort();
     this.#stream = undefined;
     if (!document.hidden) {
       this.#stream = new AbortController();
       void this.#follow(this.#stream.signal);
     }
-    this.refresh(document.hidden ? IDLE_MS : 0);
+    this.refresh(document.hidden ? POLL_MS : 0);
   };
 
   async #follow(signal: AbortSignal): Promise<void> {
@@ -79,28 +79,28 @@ export class Live {
       try {
         for await (const _event of this.#connector.events({ signal })) this.refresh();
       } catch {
-        // `#ask` finds out why nobody answers, and shows it.
+        // The next fetch detects the failure and displays it.
       }
-      await new Promise((done) => setTimeout(done, AGAIN_MS));
+      await new Promise((done) => setTimeout(done, RETRY_MS));
     }
   }
 
-  async #ask(): Promise<void> {
-    this.#isAsking = true;
-    this.#isDue = false;
-    let next = IDLE_MS;
+  async #fetch(): Promise<void> {
+    this.#isFetching = true;
+    this.#isStale = false;
+    let next = POLL_MS;
     try {
       const query = this.#find === '' ? {} : { query: { find: this.#find } };
       this.#last = await this.#connector.call('GET /v1/overview', query);
-      this.#show({ state: 'live', overview: this.#last });
+      this.#onChange({ state: 'live', overview: this.#last });
     } catch (thrown) {
       const why = thrown instanceof Error ? thrown.message : String(thrown);
-      if (codeOf(thrown) === 'NO_TOKEN') return this.#show({ state: 'refused', why });
-      this.#show({ state: 'lost', overview: this.#last, why });
-      next = AGAIN_MS;
+      if (codeOf(thrown) === 'NO_TOKEN') return this.#onChange({ state: 'refused', why });
+      this.#onChange({ state: 'lost', overview: this.#last, why });
+      next = RETRY_MS;
     } finally {
-      this.#isAsking = false;
+      this.#isFetching = false;
     }
-    this.refresh(this.#isDue ? SOON_MS : next);
+    this.refresh(this.#isStale ? DEBOUNCE_MS : next);
   }
 }

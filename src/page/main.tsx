@@ -1,5 +1,6 @@
 /**
- * Begins the page: with the token of this tab, or by asking for one.
+ * The entry point of the web UI. It connects with the token that is stored for this tab, or shows a
+ * login form.
  * @module
  */
 import { type JSX, render } from 'preact';
@@ -7,7 +8,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { connect } from '../client/browser/connect.ts';
 import type { Connector } from '../client/types.ts';
 import { App } from './app.tsx';
-import { forget, keep, tokenOfTab } from './session.ts';
+import { clearToken, loadToken, saveToken } from './session.ts';
 
 function Page(): JSX.Element | null {
   const [connector, setConnector] = useState<Connector | null>();
@@ -15,24 +16,24 @@ function Page(): JSX.Element | null {
   const use = (token: string | undefined): void =>
     setConnector(token === undefined ? null : connect({ tokens: [token], backend: 'real' }));
   useEffect(() => {
-    tokenOfTab().then(use, () => use(undefined));
+    loadToken().then(use, () => use(undefined));
   }, []);
   if (connector === undefined) return null;
-  if (connector === null) return <Entry enter={use} refusal={refusal} />;
+  if (connector === null) return <LoginForm onLogin={use} refusal={refusal} />;
   const refused = (why: string): void => {
-    forget();
+    clearToken();
     setRefusal(why);
     setConnector(null);
   };
   return <App connector={connector} refused={refused} />;
 }
 
-function Entry({
-  enter,
+function LoginForm({
+  onLogin,
   refusal,
 }: {
-  readonly enter: (token: string) => void;
-  /** Why the token before was not taken. */
+  readonly onLogin: (token: string) => void;
+  /** Why the previous token was rejected, or `''`. */
   readonly refusal: string;
 }): JSX.Element {
   const [fault, setFault] = useState(refusal);
@@ -40,7 +41,7 @@ function Entry({
     event.preventDefault();
     const form = new FormData(event.currentTarget as HTMLFormElement);
     try {
-      enter(keep(String(form.get('token'))));
+      onLogin(saveToken(String(form.get('token'))));
     } catch (thrown) {
       setFault(thrown instanceof Error ? thrown.message : String(thrown));
     }

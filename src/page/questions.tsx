@@ -1,5 +1,6 @@
 /**
- * What waits for this host's operator.
+ * The pending approvals in the web UI: signing requests and key changes that wait for a decision
+ * from this host's operator.
  * @module
  */
 import type { JSX } from 'preact';
@@ -9,52 +10,53 @@ import { escapeText } from '../base/escape.ts';
 import type { Connector } from '../client/types.ts';
 import { Command } from './command.tsx';
 import { type DetailRows, Details } from './details.tsx';
-import { ago, type Called, type Overview, span } from './words.ts';
+import { ago, type NameLookup, type Overview, span } from './words.ts';
 
-type Question = Overview['questions'][number];
+type Approval = Overview['questions'][number];
 
 interface Props {
-  readonly questions: readonly Question[];
-  readonly called: Called;
+  readonly questions: readonly Approval[];
+  readonly nameOf: NameLookup;
   readonly now: string;
   readonly connector: Connector;
-  /** Says something to people who hear the page. */
-  readonly say: (text: string) => void;
+  /** Announces a text to screen readers. */
+  readonly announce: (text: string) => void;
 }
 
-/** So long the answers stay in sight after the last one. */
-const STAY_MS = 5_000;
+/** How long decided requests stay visible after the last pending one is gone. */
+const LINGER_MS = 5_000;
 
 /**
- * Signatures are answered here, changes of keys on the host. New questions come below, and answered
- * ones stay while others wait, so that no button moves to where somebody is about to click.
+ * Signing requests can be approved here. Key changes must be approved on the host's command line.
+ * New requests are appended, and decided ones stay while others are pending, so that no button
+ * moves under the pointer.
  */
-export function Questions({ questions, ...props }: Props): JSX.Element | null {
-  const [shown, setShown] = useState<readonly Question[]>([]);
+export function PendingApprovals({ questions, ...props }: Props): JSX.Element | null {
+  const [shown, setShown] = useState<readonly Approval[]>([]);
   const waiting = questions.map(({ sessionId }) => sessionId);
   const newest = new Map(questions.map((question) => [question.sessionId, question]));
   const known = new Set(shown.map(({ sessionId }) => sessionId));
-  const news = questions.filter(({ sessionId }) => !known.has(sessionId)).reverse();
+  const added = questions.filter(({ sessionId }) => !known.has(sessionId)).reverse();
   useEffect(() => {
-    if (news.length > 0) {
-      setShown([...shown, ...news]);
-      props.say(
-        `${counted(news.length, 'question')} for you: ${news.map((one) => one.key).join()}`,
+    if (added.length > 0) {
+      setShown([...shown, ...added]);
+      props.announce(
+        `${counted(added.length, 'question')} for you: ${added.map((one) => one.key).join()}`,
       );
     }
     if (waiting.length > 0) return undefined;
-    const timer = setTimeout(() => setShown([]), STAY_MS);
+    const timer = setTimeout(() => setShown([]), LINGER_MS);
     return () => clearTimeout(timer);
   }, [waiting.join()]);
-  const all = [...shown, ...news];
+  const all = [...shown, ...added];
   if (all.length === 0) return null;
   return (
     <section aria-labelledby="questions" class="urgent">
       <h2 id="questions">Waiting for your word</h2>
       <ul>
-        {all.map((seen) => {
-          const { sessionId } = seen;
-          const question = newest.get(sessionId) ?? seen;
+        {all.map((listed) => {
+          const { sessionId } = listed;
+          const question = newest.get(sessionId) ?? listed;
           const isOver = !waiting.includes(sessionId);
           return <Row key={sessionId} question={question} isOver={isOver} {...props} />;
         })}
@@ -63,7 +65,7 @@ export function Questions({ questions, ...props }: Props): JSX.Element | null {
   );
 }
 
-/** What becomes of a yes. */
+/** Explains the effect of an approval. */
 function needsText(needs: number, isSignature: boolean): string {
   if (needs > 1) return `${needs} people still have to say yes; yours counts as one.`;
   return isSignature
@@ -77,20 +79,20 @@ const errorText = (thrown: unknown): string =>
 function Row({
   question,
   isOver,
-  called,
+  nameOf,
   now,
   connector,
-  say,
+  announce,
 }: Omit<Props, 'questions'> & {
-  readonly question: Question;
-  /** It was answered, here or elsewhere, or given up. */
+  readonly question: Approval;
+  /** True if the request is no longer pending: it was decided here or elsewhere, or it expired. */
   readonly isOver: boolean;
 }): JSX.Element {
   const { sessionId, key, purpose, asker, message, command, needs, since, until } = question;
   const [state, setState] = useState<{ readonly text: string; readonly isOver: boolean }>();
   const [details, setDetails] = useState<DetailRows | undefined>(question.details);
   const [failure, setFailure] = useState<string>();
-  const load = (): void => {
+  const loadDetails = (): void => {
     setFailure(undefined);
     connector.call('GET /v1/sessions/{id}/review', { path: { id: sessionId } }).then(
       (review) => setDetails(review.details),
@@ -98,34 +100,35 @@ function Row({
     );
   };
   useEffect(() => {
-    if (message !== null) load();
+    if (message !== null) loadDetails();
   }, [sessionId]);
-  const answer = async (word: 'approve' | 'deny'): Promise<void> => {
+  const answer = async (decision: 'approve' | 'deny'): Promise<void> => {
     setState({ text: 'sending…', isOver: true });
     const input = { path: { id: sessionId } };
     try {
-      if (word === 'approve') await connector.call('POST /v1/sessions/{id}/approve', input);
+      if (decision === 'approve') await connector.call('POST /v1/sessions/{id}/approve', input);
       else await connector.call('POST /v1/sessions/{id}/deny', { ...input, body: {} });
-      const text = word === 'approve' ? 'You said yes.' : 'You said no.';
+      const text = decision === 'approve' ? 'You said yes.' : 'You said no.';
       setState({ text, isOver: true });
-      say(`${text} ${key}`);
+      announce(`${text} ${key}`);
     } catch (thrown) {
       const text = errorText(thrown);
       setState({ text, isOver: false });
-      say(text);
+      announce(text);
     }
   };
-  // Who hears the page meets all buttons by their names alone.
-  const forWhom = (
+  // Gives each button a distinct accessible name, because screen readers list buttons without
+  // context.
+  const buttonContext = (
     <span class="out">
       {' '}
-      with {key} for {called(asker)}
+      with {key} for {nameOf(asker)}
     </span>
   );
   return (
     <li>
       <p>
-        <span class="name">{called(asker)}</span> asks{' '}
+        <span class="name">{nameOf(asker)}</span> asks{' '}
         {message === null ? (
           <>
             for {purpose} <span class="name">{key}</span>
@@ -145,7 +148,7 @@ function Row({
         </small>
       </p>
       {message?.text !== undefined && <p>{message.text}</p>}
-      {/* What no form fits is described by its size and hash already. */}
+      {/* The description of a raw message already includes its size and hash. */}
       {message !== null && message.form !== 'raw' && (
         <p class="soft">
           message of {message.size} bytes, SHA-256 <code>{message.hash}</code>
@@ -160,7 +163,7 @@ function Row({
       {failure !== undefined && !isOver && (
         <p>
           Cannot show the message: {failure}{' '}
-          <button type="button" class="small" onClick={load}>
+          <button type="button" class="small" onClick={loadDetails}>
             Retry
           </button>
         </p>
@@ -179,14 +182,14 @@ function Row({
             disabled={details === undefined || isOver || state?.isOver === true}
             onClick={() => void answer('approve')}
           >
-            Yes, sign{forWhom}
+            Yes, sign{buttonContext}
           </button>
           <button
             type="button"
             disabled={isOver || state?.isOver === true}
             onClick={() => void answer('deny')}
           >
-            No{forWhom}
+            No{buttonContext}
           </button>
         </div>
       )}

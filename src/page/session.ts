@@ -1,29 +1,33 @@
 /**
- * The token of this tab. `bzzz ui` opens the page with a code behind `#` that is good once; a page
- * that a host serves itself asks for a token. Either stays in this tab alone.
+ * Stores the web UI's API token in `sessionStorage`, so that it stays within one tab. `bzzz ui`
+ * opens the page with a one-time code in the URL fragment, which is exchanged for a token. When a
+ * daemon serves the page itself, the user enters a token.
  * @module
  */
 import { parseToken } from '../base/token-text.ts';
 
 const KEY = 'token';
 
-/** @returns undefined if the page has to ask for one. */
-export async function tokenOfTab(): Promise<string | undefined> {
+/** Returns the token for this tab, or undefined if the user has to enter one. */
+export async function loadToken(): Promise<string | undefined> {
   const code = location.hash.slice(1);
   if (code === '') return sessionStorage.getItem(KEY) ?? undefined;
-  // The history of the browser shall not have it.
+  // Remove the code from the browser history.
   history.replaceState(null, '', location.pathname);
   const answer = await fetch('/session', { method: 'POST', body: code });
   if (!answer.ok) return sessionStorage.getItem(KEY) ?? undefined;
-  return keep(await answer.text());
+  return saveToken(await answer.text());
 }
 
-/** @throws BAD_REQUEST for what is no token. */
-export function keep(token: string): string {
+/**
+ * Validates and stores a token.
+ * @throws BAD_REQUEST if it is malformed.
+ */
+export function saveToken(token: string): string {
   parseToken(token);
   sessionStorage.setItem(KEY, token.trim());
   return token.trim();
 }
 
-/** After a token that is not valid any more. */
-export const forget = (): void => sessionStorage.removeItem(KEY);
+/** Deletes the stored token. */
+export const clearToken = (): void => sessionStorage.removeItem(KEY);

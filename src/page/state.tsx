@@ -1,18 +1,18 @@
 /**
- * Warnings with what to type, the last signatures, and how this host does.
+ * Three sections of the web UI: warnings, recent signatures, and the health of this host.
  * @module
  */
 import type { JSX } from 'preact';
 import { Command } from './command.tsx';
-import { useFirst } from './first.tsx';
-import { ago, type Called, type Overview, span, type Tone } from './words.ts';
+import { useTruncatedList } from './first.tsx';
+import { ago, type NameLookup, type Overview, span, type Tone } from './words.ts';
 
 interface Props {
   readonly overview: Overview;
-  readonly called: Called;
+  readonly nameOf: NameLookup;
 }
 
-/** Each warning with the command that helps. */
+/** Lists each warning with the command that resolves it. */
 export function Warnings({ warnings }: Pick<Overview, 'warnings'>): JSX.Element | null {
   if (warnings.length === 0) return null;
   return (
@@ -32,10 +32,10 @@ export function Warnings({ warnings }: Pick<Overview, 'warnings'>): JSX.Element 
 
 const OUTCOMES = { ok: 'signed', refused: 'refused', failed: 'failed' } as const;
 
-/** Who asked, and for what. */
-export function Signatures({ overview, called }: Props): JSX.Element {
+/** Lists recent signing requests with their requester, purpose and outcome. */
+export function Signatures({ overview, nameOf }: Props): JSX.Element {
   const { signatures, at } = overview;
-  const { shown, button } = useFirst(signatures, 5);
+  const { shown, button } = useTruncatedList(signatures, 5);
   return (
     <section aria-labelledby="signatures">
       <h2 id="signatures">Last signatures</h2>
@@ -47,7 +47,7 @@ export function Signatures({ overview, called }: Props): JSX.Element {
             <li key={time + key}>
               <div class="row">
                 <span>
-                  <span class="name">{called(asker)}</span> asked to sign with{' '}
+                  <span class="name">{nameOf(asker)}</span> asked to sign with{' '}
                   <span class="name">{key}</span>
                   {purpose !== '' && <>, for “{purpose}”</>}
                 </span>
@@ -68,27 +68,30 @@ export function Signatures({ overview, called }: Props): JSX.Element {
 
 const TONES: Readonly<Record<string, Tone>> = { healthy: 'good', degraded: 'warn', failed: 'bad' };
 
-/** Latency and errors of one side; empty where nothing was asked there. */
-const side = (requests: number, ms: number, errors: number): string =>
+/** Formats the latency and error rate of one backend, or a dash if it has served no requests. */
+const backendStats = (requests: number, ms: number, errors: number): string =>
   requests === 0 ? '–' : `${ms.toFixed(1)} ms, ${(100 * errors).toFixed(1)} % failed`;
 
-/** Its parts are listed when one of them is not well, or somebody asks. */
-export function ThisHost({ overview, called }: Props): JSX.Element {
+/**
+ * Shows this host's uptime and health. The component table starts expanded if any component is
+ * unhealthy.
+ */
+export function ThisHost({ overview, nameOf }: Props): JSX.Element {
   const { components, changes, at, self, version, startedAt } = overview;
-  const ill = components.filter(({ health }) => health.status !== 'healthy');
+  const unhealthy = components.filter(({ health }) => health.status !== 'healthy');
   return (
     <section aria-labelledby="this-host">
       <h2 id="this-host">This host</h2>
       <p class="soft">
-        {called(self)} has run version {version} for {span(startedAt, at)}.
+        {nameOf(self)} has run version {version} for {span(startedAt, at)}.
       </p>
-      <details open={ill.length > 0}>
+      <details open={unhealthy.length > 0}>
         <summary>
-          {ill.length === 0 ? (
+          {unhealthy.length === 0 ? (
             <span class="state good">all {components.length} parts are healthy</span>
           ) : (
             <span class="state warn">
-              {ill.length} of {components.length} parts are not healthy
+              {unhealthy.length} of {components.length} parts are not healthy
             </span>
           )}
         </summary>
@@ -103,10 +106,10 @@ export function ThisHost({ overview, called }: Props): JSX.Element {
   );
 }
 
-/** This host and the network side by side. */
+/** A table of components, with the metrics of the local and network backends side by side. */
 function Components({ components }: Pick<Overview, 'components'>): JSX.Element {
   return (
-    // biome-ignore lint/a11y/noNoninteractiveTabindex: who has no mouse has to scroll it too
+    // biome-ignore lint/a11y/noNoninteractiveTabindex: keyboard users must be able to scroll the table
     <section class="scroll" aria-label="Table of parts" tabIndex={0}>
       <table>
         <thead>
@@ -127,10 +130,10 @@ function Components({ components }: Pick<Overview, 'components'>): JSX.Element {
                 {health.reason !== undefined && <p class="soft">{health.reason}</p>}
               </td>
               <td class="number">
-                {m && side(m.mock_requests, m.avg_latency_mock, m.error_rate_mock)}
+                {m && backendStats(m.mock_requests, m.avg_latency_mock, m.error_rate_mock)}
               </td>
               <td class="number">
-                {m && side(m.real_requests, m.avg_latency_real, m.error_rate_real)}
+                {m && backendStats(m.real_requests, m.avg_latency_real, m.error_rate_real)}
               </td>
               <td class="number">{m === null ? '' : `${m.fallback_events}×`}</td>
             </tr>

@@ -1,5 +1,6 @@
 /**
- * The answer of the daemon to `bzzz doctor`.
+ * Builds the daemon's response to `bzzz doctor`: it collects facts about the host and the node, and
+ * runs the diagnostic rules on them.
  * @module
  */
 import type { Logger } from '../base/ports.ts';
@@ -10,7 +11,7 @@ import type { DiagnosisDocument } from '../node/schemas/schemas.ts';
 import { diagnose } from './doctor/diagnose.ts';
 import { hostFacts } from './doctor/host-facts.ts';
 
-/** @param node tells of the node; absent while the host belongs to no cluster. */
+/** @param node collects the node's facts. Omit it while the host does not belong to a cluster. */
 export async function diagnosisOf(
   config: Config,
   log: Logger,

@@ -1,6 +1,7 @@
 /**
- * Figures of a node that are one number each, or one for each of a few things: name, meaning and
- * where the value comes from. metrics.ts has those with several labels.
+ * The table of simple Prometheus metrics: those with no label or one label. Each entry gives the
+ * name, the help text and a function that reads the value from the node. Metrics with several
+ * labels are in metrics.ts.
  * @module
  */
 import { readdirSync } from 'node:fs';
@@ -11,16 +12,15 @@ import type { Node } from '../node/node.ts';
 import type { VersionFigures } from '../ucxl/versions/versions.ts';
 import { differingSettings } from './settings-everywhere.ts';
 
-/** Samples by the value of the label. */
+/** A single value, or one value per label value. Undefined omits the metric. */
 type Samples = number | undefined | ReadonlyMap<string, number>;
 
 export interface Figure {
   readonly name: string;
   readonly type: 'gauge' | 'counter';
   readonly help: string;
-  /** Where there is one sample for each of several things. */
+  /** The label name, if the metric has one. */
   readonly label?: string;
-  /** @returns undefined where there is nothing to tell. */
   read(node: Node): Samples;
 }
 
@@ -75,7 +75,7 @@ const PROCESS_FIGURES: readonly Figure[] = [
   ),
 ];
 
-/** All names are a contract: dashboards and alert rules use them. */
+/** Metric names must not change, because dashboards and alert rules use them. */
 export const FIGURES: readonly Figure[] = [
   gauge('up', 'Always 1; the textfile script writes 0 if the daemon does not answer', () => 1),
   gauge('uptime_seconds', 'Since the start of the daemon', ({ deps, startedAt }) =>
@@ -217,7 +217,7 @@ export const FIGURES: readonly Figure[] = [
     'Records in the cache',
     ({ records }) => records.resolver.cached.entries,
   ),
-  // Versions at addresses
+  // Versioned content
   gauge(
     'versions',
     'Versions at all addresses',
@@ -333,7 +333,6 @@ export const FIGURES: readonly Figure[] = [
   ),
 ];
 
-/** One figure with its present value. */
 export interface FigureReading extends Pick<Figure, 'name' | 'type' | 'help' | 'label'> {
   readonly samples: Samples;
 }

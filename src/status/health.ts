@@ -1,6 +1,6 @@
 /**
- * The health of each part of a node, for `bzzz health`, `bzzz status` and the metrics. The names of
- * parts and states are part of the API.
+ * Computes the health of each component of a node, for `bzzz health`, `bzzz status` and the
+ * metrics. The names of components and states are part of the API.
  * @module
  */
 import { mainBackend } from '../base/switch.ts';
@@ -18,7 +18,10 @@ type Finding = Pick<HealthCheck, 'status' | 'reason'>;
 const HEALTHY: Finding = { status: 'healthy' };
 const degraded = (reason: string): Finding => ({ status: 'degraded', reason });
 
-/** The present health of every part; for the record store, the result of its last probe. */
+/**
+ * Returns the current health of every component. The record store reports the result of its last
+ * probe.
+ */
 export function healthOf(node: Node): readonly HealthStatus[] {
   const wallMs = node.deps.clock.wallMs();
   const of = (component: string, finding: Finding, errors: number): HealthStatus =>
@@ -46,7 +49,10 @@ function network({ network }: Node): Finding {
   return { status: 'failed', reason: 'no address to be reached at' };
 }
 
-/** As of the last search. A backend that finds nothing about missing members has failed. */
+/**
+ * Reports the result of the last search. Discovery has failed if its only backend cannot locate
+ * missing members.
+ */
 function discovery({ network }: Node, now: number): HealthStatus {
   const { choice, live, trouble } = network.discovery;
   const backend = mainBackend(choice.state);
@@ -70,12 +76,12 @@ function discovery({ network }: Node, now: number): HealthStatus {
   });
 }
 
-/** So many members in a row that did not answer make the channel degraded. */
+/** Gossip is degraded after this many consecutive members fail to acknowledge an announcement. */
 const DEAF = 2;
 
 /**
- * Announcements, as of the last answer to one of them. Members of earlier versions do not answer;
- * where there are no others, this host only sees whether they announce themselves.
+ * Judges gossip by the acknowledgements of this host's announcements. Older versions do not send
+ * acknowledgements, so it also checks that connected members keep announcing themselves.
  */
 function announceHealth(network: AnnounceView, now: number): HealthStatus {
   const { announcer, gossip, names } = network;
@@ -100,7 +106,7 @@ function announceHealth(network: AnnounceView, now: number): HealthStatus {
   });
 }
 
-/** The parts of the network that this needs. */
+/** The parts of the network that `announceHealth` reads. */
 interface AnnounceView {
   peers(): readonly Pick<PeerStatus, 'connected' | 'fresh'>[];
   readonly announcer: Pick<Announcer, 'counters'> & { readonly probe: Pick<GossipProbe, 'state'> };

@@ -1,5 +1,6 @@
 /**
- * What a running node tells of the members, and of who leads them.
+ * Builds the API responses that describe the cluster's members: the leader, the peers and the
+ * roster.
  * @module
  */
 import { toHex } from '../base/bytes.ts';
@@ -10,7 +11,10 @@ import { isReady } from '../net/peer-status.ts';
 import type { Node } from '../node/node.ts';
 import type { LeaderDocument, PeerDocument, RosterDocument } from '../node/schemas/schemas.ts';
 
-/** @throws NO_LEADER. */
+/**
+ * Describes the current leader.
+ * @throws NO_LEADER.
+ */
 export function leaderOf({ leadership, roster }: Node): LeaderDocument {
   const { election } = leadership;
   const { self, view } = roster;
@@ -37,7 +41,7 @@ const capabilitiesOf = (announcement: Announcement | undefined): readonly string
   return [...suites, ...protocols];
 };
 
-/** All other members. */
+/** Describes all members other than this host. */
 export function peersOf({ network, roster, leadership, deps }: Node): readonly PeerDocument[] {
   const { isEnabled } = leadership;
   const peers = network.peers();
@@ -49,7 +53,7 @@ export function peersOf({ network, roster, leadership, deps }: Node): readonly P
     const member = roster.view.members.get(peer.peerId);
     if (member === undefined) return [];
     const { announcement, connected, name } = peer;
-    // A voter's acknowledgements to the leader are newer than its announcement.
+    // A voter's acknowledgements to the leader are more recent than its announcement.
     const acked = isEnabled ? leadership.election.positionOf(peer.peerId) : undefined;
     const epoch = Math.max(acked?.epoch ?? -1, announcement?.rosterEpoch ?? -1);
     return {
@@ -72,7 +76,7 @@ export function peersOf({ network, roster, leadership, deps }: Node): readonly P
   });
 }
 
-/** All members, with what the roster says of them. */
+/** Describes all members as the roster records them. */
 export function rosterOf({ roster: { view }, network }: Node): RosterDocument {
   return {
     cluster: view.clusterName,

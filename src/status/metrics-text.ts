@@ -1,13 +1,12 @@
 /**
- * Writes metrics in the text format of Prometheus, version 0.0.4:
- * https://prometheus.io/docs/instrumenting/exposition_formats/. Pure.
+ * A writer for the Prometheus text exposition format, version 0.0.4
+ * (https://prometheus.io/docs/instrumenting/exposition_formats/).
  * @module
  */
 
-/** The names and values that tell the samples of one metric apart. */
 type Labels = Readonly<Record<string, string>>;
 
-/** One metric with its samples, in the order in which they came. */
+/** One metric family. Its samples are written in insertion order. */
 class Metric {
   readonly #head: string;
   readonly #name: string;
@@ -19,7 +18,7 @@ class Metric {
     this.#name = name;
   }
 
-  /** Adds to the sample with these labels, which begins at 0. */
+  /** Adds `value` to the sample with these labels. A new sample starts at 0. */
   add(value: number, labels: Labels = {}): void {
     const pairs = Object.entries(labels).map(([key, text]) => `${key}="${escaped(text)}"`);
     const place = pairs.length === 0 ? this.#name : `${this.#name}{${pairs.join(',')}}`;
@@ -38,7 +37,7 @@ const escaped = (text: string): string =>
 const numeral = (value: number): string =>
   Number.isFinite(value) || Number.isNaN(value) ? `${value}` : value > 0 ? '+Inf' : '-Inf';
 
-/** The metrics of one scrape. */
+/** Collects the metrics of one scrape. */
 export class MetricsText {
   readonly #metrics: Metric[] = [];
 

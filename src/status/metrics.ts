@@ -20,21 +20,21 @@ export interface MetricsInput {
   readonly backends: readonly BackendDocument[];
   readonly metrics: readonly BackendMetrics[];
   readonly health: readonly HealthStatus[];
-  /** Counts of the record store's events. */
+  /** Event counters of the record store. */
   readonly records: ReadonlyMap<string, number>;
   readonly sessions: PartyFigures;
-  /** Large content: the present state, and counts of events in its exchange. */
+  /** The state of the block store, and the event counters of block exchange. */
   readonly content: {
     readonly status: BlocksStatus;
     readonly events: ReadonlyMap<BlockCounterName, number>;
   };
-  /** Of all parts; see figures.ts. */
+  /** The current values of the metrics in the simple metrics table. */
   readonly figures: readonly FigureReading[];
 }
 
 const HEALTH_VALUE = { healthy: 1, degraded: 0.5, failed: 0 } as const;
 
-/** The text of one scrape. */
+/** Formats one scrape. */
 export function prometheusText(input: MetricsInput): string {
   const text = new MetricsText();
   text.gauge('bzzz_info', 'The program').add(1, { version: input.version });
@@ -141,7 +141,7 @@ function content({ status, events }: MetricsInput['content'], text: MetricsText)
   seen.add(status.dropped, { event: 'dropped' });
 }
 
-/** Collects the values of a scrape. */
+/** Reads the values for one scrape from the node. */
 export function metricsInput(node: Node): MetricsInput {
   const { party, backends, records, deps } = node;
   const { blocks } = records.content;

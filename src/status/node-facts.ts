@@ -1,6 +1,6 @@
 /**
- * Collects what a running node knows for `bzzz doctor`: it dials every member afresh, and has every
- * member dial this host.
+ * Collects facts about a running node for `bzzz doctor`. To test reachability in both directions,
+ * it dials every member and asks every connected member to dial back.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -16,7 +16,7 @@ import { otherWarnings } from './warnings.ts';
 
 const DIAL_MS = 3_000;
 
-/** Takes as long as a dial, and a dial by another host. */
+/** Can take as long as a dial timeout plus the dial-back request. */
 export async function nodeFacts(node: Node): Promise<NodeFacts> {
   const { network, roster, deps, joinRefusal, missingAddresses, fitness } = node;
   const [electionStop] = node.leadership.ended();
@@ -65,7 +65,7 @@ async function memberFacts(node: Node, peer: PeerStatus): Promise<MemberFacts> {
   };
 }
 
-/** Dials the addresses that peering would. */
+/** Dials the same addresses that the peering service would, and returns the best result. */
 async function dialMember({ network }: Node, peer: PeerId): Promise<DialResult | null> {
   const known = { ...network.discovery.addressBook.byTrust(peer), listed: [] };
   const own = new Set(network.addresses().map((addr) => addr.replace(/\/p2p\/.*/, '')));

@@ -1,5 +1,6 @@
 /**
- * Gives `overview/` what a running node knows.
+ * Gathers the state of a running node and passes it to `overviewOf`, which builds the cluster
+ * overview for `bzzz top` and the web UI.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -17,7 +18,7 @@ import { type OverviewInput, overviewOf } from './overview/overview.ts';
 import { RecentActs } from './overview/recent-acts.ts';
 import { warningsOf } from './warnings.ts';
 
-/** @param config the settings in force. */
+/** @param config returns the current settings. */
 export function overviewOn(node: Node, config: () => Config): NodeServices['overview'] {
   const { party, roster, network, backends, deps } = node;
   const acts = new RecentActs(
@@ -30,7 +31,7 @@ export function overviewOn(node: Node, config: () => Config): NodeServices['over
     const peers = network.peers();
     const silent = new Map(peers.map(({ peerId, silentMs }) => [peerId, silentMs]));
     const sessions = party.sessions.waiting();
-    // The questions themselves say as much.
+    // Omit the warning about pending approvals, because the overview lists them separately.
     const warnings = warningsOf(node, config(), 0);
     const working = peers
       .filter((peer) => isReady({ ...peer, clockErrorMs: 0 }))

@@ -1,5 +1,6 @@
 /**
- * Collects what the security score depends on from the parts of a node.
+ * Collects the inputs of the security score from a running node, such as expired keys, denied calls
+ * and missing backups.
  * @module
  */
 
@@ -13,12 +14,15 @@ import type { Node } from '../node/node.ts';
 import { isEarlier } from '../system/version.ts';
 
 const DAY_MS = 24 * 3_600_000;
-/** More of them cost nothing more; see the weights. */
+/** Counting stops here, because further events do not lower the score. */
 const COUNTED = 5;
-/** The fewest voters of which one may fail. */
+/** The smallest number of voters that tolerates one failure. */
 const VOTERS = 3;
 
-/** The node's posture now. @throws DISK_FAILED. */
+/**
+ * Returns the node's current security posture.
+ * @throws DISK_FAILED.
+ */
 export async function postureOf(node: Node, config: Config): Promise<Posture> {
   const { audit, party, roster, network, deps, backups } = node;
   const keys = party.keyAges();

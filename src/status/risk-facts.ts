@@ -1,5 +1,6 @@
 /**
- * Collects the input of `risks.ts` from a running node.
+ * Reads the state of hosts, keys and backups from a running node, as input for the risk report in
+ * risks.ts.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -10,10 +11,10 @@ import type { OnlineMembers } from '../node/key-availability.ts';
 import type { Node } from '../node/node.ts';
 import type { RiskFacts, RiskHost } from './risks.ts';
 
-/** Time that hosts get to connect and announce themselves after a start or an admission. */
+/** The grace period for a host to connect and announce itself after a start or an admission. */
 const SETTLE_MS = 10_000;
 
-/** The current facts. The node must be a member. */
+/** Returns the current facts. The node must be a member. */
 export function riskFacts(node: Node): RiskFacts {
   const { roster, network, party, backups, records } = node;
   const peers = network.peers();
@@ -52,7 +53,9 @@ export function riskFacts(node: Node): RiskFacts {
   };
 }
 
-/** Whether it is too early to judge a member. One whose connection was lost is judged at once. */
+/**
+ * Whether a member is still within its grace period. A member whose connection was lost gets none.
+ */
 function isSettling({ network, roster, deps }: Node, { peerId, connected }: PeerStatus): boolean {
   const { presence } = network;
   if (connected) return presence.connectedMs(peerId) < SETTLE_MS;

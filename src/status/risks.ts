@@ -18,16 +18,16 @@ import { majority } from '../roster/entry.ts';
 /** A member of the cluster, possibly this host. */
 export interface RiskHost {
   readonly peerId: string;
-  /** As commands accept it. */
+  /** The name in a form that commands accept. */
   readonly name: string;
   readonly isSelf: boolean;
   readonly isVoter: boolean;
   readonly isDown: boolean;
-  /** Set while it abstains from elections after a restore. */
+  /** Set while the host abstains from elections after a restore. */
   readonly restored: RestoreStage | undefined;
-  /** Whether its disk was rolled back while it was a voter, and it was not demoted since. */
+  /** Whether its disk was rolled back while it was a voter, and it has not been demoted since. */
   readonly hasOlderDisk: boolean;
-  /** What another host announces about its backup. */
+  /** The backup problem that another host announces, if any. */
   readonly backup: BackupGap | undefined;
 }
 
@@ -48,7 +48,7 @@ export function risksOf(facts: RiskFacts): readonly Risk[] {
   return all.filter(({ id }) => !facts.ignored.includes(id));
 }
 
-/** Names in one sentence; the rest is counted. */
+/** The number of names that a message lists. Any others are only counted. */
 const NAMED = 3;
 
 function someOf(all: readonly { readonly name: string }[] | readonly string[]): string {
@@ -56,7 +56,7 @@ function someOf(all: readonly { readonly name: string }[] | readonly string[]): 
   return names.join(', ') + (all.length > NAMED ? ` and ${all.length - NAMED} more` : '');
 }
 
-/** The command that turns a warning off, and keeps off those that already are. */
+/** Returns the command that adds `id` to the ignored warnings. */
 const ignoreCommand = ({ ignored }: RiskFacts, id: IgnorableWarning): string =>
   `\`bzzz config set node.ignore_warnings ${[...ignored, id].join(',')}\``;
 

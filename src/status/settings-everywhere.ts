@@ -1,5 +1,6 @@
 /**
- * Settings that should be the same on every host, by the announcements of connected members.
+ * Detects configuration drift. Some settings should be equal on all hosts, and this file compares
+ * them using the announcements of connected members.
  * @module
  */
 import {
@@ -14,7 +15,10 @@ import type { SettingsEverywhereDocument } from '../node/schemas/setting-schemas
 
 type Watched = Pick<Node, 'network'>;
 
-/** This host and all other members. Of one that is away nobody knows what its next start brings. */
+/**
+ * Returns the settings of every member. Those of an offline host are unknown, because they may
+ * change before it restarts.
+ */
 function hostsOf({ network }: Watched): readonly HostSettings[] {
   const { peerId, settings } = network.announcer.self();
   const others = network.peers().map(({ peerId: peer, fresh, announcement }) => ({
@@ -27,14 +31,14 @@ function hostsOf({ network }: Watched): readonly HostSettings[] {
 export const differingSettings = (node: Watched): readonly SettingComparison[] =>
   compareSettings(hostsOf(node)).filter(({ same }) => !same);
 
-/** For `bzzz config diff`. */
+/** Returns the response for `bzzz config diff`. */
 export function settingsEverywhere(node: Watched): SettingsEverywhereDocument {
   const hosts = hostsOf(node);
   const unknown = hosts.flatMap(({ peerId, settings }) => (settings === undefined ? peerId : []));
   return { settings: compareSettings(hosts), unknown };
 }
 
-/** For `bzzz status`. */
+/** Returns the warnings for `bzzz status`. */
 export function settingWarnings(node: Watched): readonly string[] {
   const names = node.network.names.list();
   return driftWarnings(differingSettings(node), (peer) => shortNameOf(names, peer));

@@ -1,6 +1,6 @@
 /**
- * The warnings of `bzzz status`, one sentence each, with the command that helps. They are about
- * conditions that an operator should know although no command failed.
+ * Builds the warnings that `bzzz status` prints: conditions that an operator should know about even
+ * though no command has failed. Each warning is one sentence that includes its remedy.
  * @module
  */
 
@@ -24,7 +24,7 @@ import { riskFacts } from './risk-facts.ts';
 import { risksOf } from './risks.ts';
 import { settingWarnings } from './settings-everywhere.ts';
 
-/** The warnings for which `bzzz doctor` has no finding of their own. */
+/** Returns the warnings that `bzzz doctor` has no dedicated rule for. */
 export function otherWarnings(node: Node, { keyRefresh, keyMaxAge }: Config): readonly string[] {
   const { leadership, roster, records, audit, party } = node;
   if (roster.standing !== 'member') return [];
@@ -47,8 +47,8 @@ export function otherWarnings(node: Node, { keyRefresh, keyMaxAge }: Config): re
 }
 
 /**
- * @param questions how many to warn of; by default all that wait for this host's operator.
- * @returns all present warnings about this node.
+ * Returns all current warnings about this node.
+ * @param pendingApprovals the number to report. By default, all that wait for this host's operator.
  */
 export function warningsOf(node: Node, config: Config, questions?: number): readonly string[] {
   const { leadership, party, roster } = node;
@@ -60,7 +60,7 @@ export function warningsOf(node: Node, config: Config, questions?: number): read
   out.push(...voterWarnings(roster.view.voters.length));
   if (leadership.isEnabled) {
     const { status, reason } = leadership.election.health();
-    // `node.unready` has the reason of a failure.
+    // The `failed` state is already reported by `node.unready`.
     if (status === 'degraded' && reason !== undefined) out.push(reason);
   }
   return [...out, ...otherWarnings(node, config)];
@@ -83,7 +83,7 @@ function recoveryWarnings({ roster, leadership }: Node): readonly string[] {
   return out;
 }
 
-/** Warns of components that do without the network, as is meant for trials. */
+/** Warns about components that use their local backend, which is meant only for testing. */
 export const localWarnings = (
   backends: readonly Pick<BackendDocument, 'component' | 'backend' | 'isolated' | 'previous'>[],
 ): readonly string[] =>
@@ -98,13 +98,13 @@ export const localWarnings = (
       return `${what}: \`bzzz ${back}\``;
     });
 
-/** Requests and changes of keys that wait for this host's operator. */
+/** Warns about signing requests and key changes that wait for this host's operator. */
 export const questionWarnings = (count: number): readonly string[] =>
   count === 0
     ? []
     : [`${counted(count, 'question waits', 'questions wait')} for you: bzzz session ls`];
 
-/** Warns when the record store is 80 % full, before anything is dropped or refused. */
+/** Warns when the record store is 80 % full, before records are evicted or rejected. */
 export function roomWarnings(
   room: Pick<RecordGuard['space'], 'fullness' | 'isNearlyFull'>,
 ): readonly string[] {
@@ -118,10 +118,13 @@ export function roomWarnings(
 
 const percent = (part: number): string => `${Math.floor(100 * part)} %`;
 const mebibytes = (bytes: number): string => `${Math.ceil(bytes / 1_048_576)} MiB`;
-/** Used part of the space for large content from which on there is a warning. */
+/** The usage, as a fraction of capacity, at which warnings start. */
 const NEARLY_FULL = 0.8;
 
-/** Warns before versions, or their small contents, are refused, and names who has most. */
+/**
+ * Warns when the space for versions or their inline contents is nearly full, and names the largest
+ * author.
+ */
 export function versionWarnings(
   room: VersionFigures['room'],
   nameOf: (peer: PeerId) => string,
@@ -142,7 +145,7 @@ export function versionWarnings(
   });
 }
 
-/** Warns about the room for large content on this host, and about this host's share on others. */
+/** Warns when this host's block store is nearly full, or when its quota on another host is. */
 export function contentWarnings(
   self: PeerId,
   {
@@ -179,10 +182,10 @@ export function contentWarnings(
   return out;
 }
 
-/** The remedy for warnings that count losses since the start. */
+/** The remedy for warnings that count losses since the daemon started. */
 const CLEAR = 'once that is fixed, restart the daemon to clear this warning';
 
-/** Warns before the audit log gives up lines, and when it lacks some. */
+/** Warns when the audit log is nearly full, cannot be written, or has lost rows. */
 export function auditWarnings({
   used,
   waiting,
@@ -205,7 +208,7 @@ export function auditWarnings({
   return out;
 }
 
-/** The log may be unable to report its own lost lines, so `bzzz status` does too. */
+/** Warns about lost log lines, which the log itself may be unable to report. */
 export function logWarnings({ lines, reason }: LogLosses): readonly string[] {
   if (lines === 0) return [];
   return [

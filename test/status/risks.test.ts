@@ -1,4 +1,4 @@
-/** The risks that `status`, `doctor` and the web UI report, and when they end. */
+/** Tests the risks that `status`, `doctor` and the web UI report, and when they clear. */
 import { describe, expect, it } from 'vitest';
 import type { KeyGlance } from '../../src/mpc/service/all-keys.ts';
 import { memoizedAvailability } from '../../src/node/key-availability.ts';
@@ -7,7 +7,7 @@ import { type RiskFacts, type RiskHost, risksOf } from '../../src/status/risks.t
 const NAMES = ['attic', 'cellar', 'shed'];
 
 interface Situation extends Partial<Pick<RiskFacts, 'backupAtMs' | 'notInBackup' | 'ignored'>> {
-  /** Changes to three healthy voters. This host is attic. */
+  /** Overrides for three healthy voters. This host is `attic`. */
   readonly hosts?: Readonly<Record<string, Partial<RiskHost>>>;
   readonly notReady?: readonly string[];
   readonly keys?: readonly KeyGlance[];
@@ -70,7 +70,7 @@ describe('holders', () => {
     ]);
   });
 
-  it('tells keys that cannot sign from those that have no spare', () => {
+  it('distinguishes keys that cannot sign from keys without a spare holder', () => {
     const keys = [key('ca'), key('pair', 2, ['attic', 'shed'])];
     expect(lines({ hosts: { shed: down }, keys }).slice(1)).toEqual([
       'key-cannot-sign | key pair cannot sign | bring shed back online',
@@ -128,14 +128,14 @@ describe('backups', () => {
     ]);
   });
 
-  it('names the other hosts that announce the same', () => {
+  it('names other hosts that announce a missing or outdated backup', () => {
     expect(lines({ hosts })).toEqual([
       expect.stringMatching(/^no-backup .* on cellar .* there$/),
       expect.stringMatching(/^backup .* on shed .* there$/),
     ]);
   });
 
-  it('can be turned off one by one', () => {
+  it('can be ignored individually', () => {
     expect(ids({ hosts, notInBackup, ignored: ['no-backup'] })).toEqual(['backup']);
     expect(ids({ hosts, notInBackup, ignored: ['no-backup', 'backup'] })).toEqual([]);
   });
@@ -145,7 +145,7 @@ describe('a restored voter', () => {
   const remedies = (hosts: NonNullable<Situation['hosts']>): readonly string[] =>
     risks({ hosts }).map(({ remedy }) => remedy);
 
-  it('causes one warning, with the steps that are left', () => {
+  it('causes one warning that lists the remaining steps', () => {
     expect(remedies({ shed: { restored: 'voter', hasOlderDisk: true } })).toEqual([
       'run `bzzz roster demote shed` on another voter, then restart the daemon on shed',
     ]);
@@ -158,7 +158,7 @@ describe('a restored voter', () => {
     ]);
   });
 
-  it('needs a recovery when the other voters are no majority', () => {
+  it('needs a recovery when the other voters are not a majority', () => {
     const restored = { restored: 'voter' } as const;
     const recover = expect.stringMatching(/`bzzz roster recover .* then restart/);
     expect(remedies({ cellar: restored, shed: restored })).toEqual([recover, recover]);

@@ -1,4 +1,4 @@
-/** The warnings of `bzzz status`. */
+/** Tests the warnings of `bzzz status`. */
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { LIMITS } from '../../src/base/limits.ts';
@@ -19,11 +19,11 @@ it.each([
   [0, []],
   [1, ['1 question waits for you: bzzz session ls']],
   [3, ['3 questions wait for you: bzzz session ls']],
-])('counts %i questions for the operator', (count, warnings) => {
+])('reports %i pending approvals', (count, warnings) => {
   expect(questionWarnings(count)).toEqual(warnings);
 });
 
-it('warns of local backends in production, with the way back', () => {
+it('warns about local backends in production, with the command to switch back', () => {
   const one = { component: 'sync', backend: 'hybrid', isolated: false, previous: [] } as const;
   expect(localWarnings([one])).toEqual([]);
   const local = { ...one, backend: 'mock' } as const;
@@ -58,7 +58,7 @@ it('warns when the record store is 80 % full, and names the host with the most r
 
 const [ada, bob] = ['ada', 'bob'] as PeerId[] as [PeerId, PeerId];
 
-it('warns when 80 % of the room for versions is taken, and names who wrote most', () => {
+it('warns when the space for versions is 80 % full, and names the largest author', () => {
   const nameOf = (peer: PeerId): string => `host ${peer}`;
   const warningsAt = (...used: (readonly [PeerId, number])[]): readonly string[] => {
     const contents = roomUse(new Map(used), 100 * 1_048_576);
@@ -77,7 +77,7 @@ it('warns when 80 % of the room for versions is taken, and names who wrote most'
 });
 const share = { bytes: 0.8 * LIMITS.blockShareBytes, contents: 7 };
 
-it('warns when 80 % of the room for large content is used, here or on another host', () => {
+it('warns when the space for large content is 80 % full, here or on another host', () => {
   const full = { part: 0.8, largest: { owner: bob, ...share } };
   const left = { root: 'a', at: 0, holders: [ada], storedBy: [] };
   const at = (part: number, taken: number, leftBytes = 0) =>
@@ -92,13 +92,13 @@ it('warns when 80 % of the room for large content is used, here or on another ho
   const [here, there] = at(0.8, 0.9);
   expect(here).toMatch(/here is 80 % full.*7 with 410 MiB, is by bob: `bzzz rm --list` on bob/);
   expect(there).toMatch(/90 % of its place on bob.*`bzzz rm PIN`/);
-  // If the hosts that stored most of it were removed, only this host can free the room.
+  // If the hosts that stored most of it were removed, only this host can free the space.
   expect(at(0.8, 0, share.bytes - 1)[0]).toContain('is by bob');
   const [left410] = at(0.8, 0, share.bytes);
   expect(left410).toMatch(/1 with 410 MiB, is by hosts that are no members.* --list` here names/);
 });
 
-it('suggests an archive before the audit log gives up lines, and counts what it lacks', () => {
+it('suggests archiving before the audit log drops rows, and counts lost rows', () => {
   const whole = { used: 0.79, waiting: 0, lost: 0, dropped: 0 };
   expect(auditWarnings(whole)).toEqual([]);
   const [full] = auditWarnings({ ...whole, used: 0.8 });

@@ -1,5 +1,7 @@
 /**
- * Causes that concern the cluster: identities, clocks, names, versions, voters, keys, backups. Pure.
+ * Diagnostic rules of `bzzz doctor` for cluster-wide problems: identities, clocks, names, versions,
+ * voters, keys and backups. Each rule is a pure function from facts to advice. A rule's `explains`
+ * lists the rules that it suppresses, because they would only report its consequences.
  * @module
  */
 import { clockOffsetText } from '../../base/duration-text.ts';
@@ -16,7 +18,9 @@ import type {
 import { one } from './start-rules.ts';
 
 const NONE: readonly Advice[] = [];
-/** Notes of the time are as late as the line and the load of both hosts make them. */
+/**
+ * The tolerated clock offset. Measurements are skewed by network latency and by load on both hosts.
+ */
 const CLOCK_MS = 30_000;
 
 const NEW_INVITATION = 'ask a voter for `bzzz invite`, then type `bzzz join STRING` here';
@@ -29,7 +33,9 @@ const ofNode =
 
 type Told = MemberFacts & { readonly aheadMs: number };
 
-/** Clocks that others contradict; `own` is how far this host's is ahead. */
+/**
+ * Finds clocks that disagree with the majority. `own` is how far this host's clock is ahead, in ms.
+ */
 function clocksOf({ members }: NodeFacts) {
   const told = members.filter((member): member is Told => member.aheadMs !== null);
   const common = majorityOffset([0, ...told.map(({ aheadMs }) => aheadMs)], CLOCK_MS);
@@ -39,7 +45,7 @@ function clocksOf({ members }: NodeFacts) {
   return { own, isDisputed: common === undefined, others: others.filter(({ ms }) => isWrong(ms)) };
 }
 
-/** Names that several hosts have, and how many. */
+/** Returns each name that several hosts share, with their number. */
 function sharedNames({ givenName, members }: NodeFacts): readonly (readonly [string, number])[] {
   const counts = new Map<string, number>();
   for (const name of [givenName, ...members.map((member) => member.givenName)]) {
@@ -48,7 +54,7 @@ function sharedNames({ givenName, members }: NodeFacts): readonly (readonly [str
   return [...counts].filter(([, count]) => count > 1);
 }
 
-/** Those that no network trouble can cause; the most important first. */
+/** Rules for problems that cannot be caused by the network, most important first. */
 export const IDENTITY_RULES: readonly Rule[] = [
   {
     id: 'identity-copied',
@@ -98,21 +104,24 @@ export const IDENTITY_RULES: readonly Rule[] = [
   },
 ];
 
-/** A warning ends with what helps, behind its last colon or semicolon. */
+/** Splits a status warning into problem and remedy at its last colon or semicolon. */
 function adviceIn(warning: string): Advice {
   const at = Math.max(warning.lastIndexOf('; '), warning.lastIndexOf(': '));
   if (at < 0) return { text: warning, remedy: '`bzzz status` says whether it is over' };
   return { text: warning.slice(0, at), remedy: warning.slice(at + 2) };
 }
 
-/** A rule that reports the risks with this id. For `member-away`, network-rules.ts finds the cause. */
+/**
+ * A rule that reports the risks with this id. `member-away` has its own rule, which also finds the
+ * cause.
+ */
 const risk = (id: Risk['id'], level: Rule['level']): Rule => ({
   id,
   level,
   find: ofNode(({ risks }) => risks.filter((found) => found.id === id)),
 });
 
-/** Consequences of other findings, and what can wait; the most important first. */
+/** Rules for less urgent problems and for consequences of other findings, most important first. */
 export const CLUSTER_RULES: readonly Rule[] = [
   risk('key-cannot-sign', 'error'),
   risk('key-no-spare', 'warning'),

@@ -1,5 +1,7 @@
 /**
- * Turns what is known about a host into findings, the most important one first. Pure.
+ * The rule engine of `bzzz doctor`. It runs every diagnostic rule on the collected facts, drops
+ * findings that another finding explains, and returns the rest in order of importance. It performs
+ * no I/O.
  * @module
  */
 
@@ -9,10 +11,10 @@ import { CLUSTER_RULES, IDENTITY_RULES } from './cluster-rules.ts';
 import { NETWORK_RULES } from './network-rules.ts';
 import { START_RULES, settingsAdvice } from './start-rules.ts';
 
-/** Without settings nothing else can be looked at. */
+/** The finding for unreadable settings, which prevents all other checks. */
 const SETTINGS = { id: 'settings', level: 'error' } as const;
 
-/** All causes that can be found, in the order in which they are told. */
+/** All rules, in the order in which their findings are reported. */
 export const RULES: readonly Rule[] = [
   { ...SETTINGS, find: () => [] },
   ...START_RULES,
@@ -21,7 +23,7 @@ export const RULES: readonly Rule[] = [
   ...CLUSTER_RULES,
 ];
 
-/** @returns the causes, without what follows from them. */
+/** Returns the root causes, without the findings that they explain. */
 export function diagnose(all: Facts): readonly Finding[] {
   const facts = withoutOwnLine(all);
   const found = RULES.map((rule) => ({ rule, advice: rule.find(facts) })).filter(
@@ -34,8 +36,9 @@ export function diagnose(all: Facts): readonly Finding[] {
 }
 
 /**
- * No packet is too large between two daemons of one host: there a dial that breaks off after the
- * greeting tells of load.
+ * Treats `narrow` dials (large packets are lost) to this machine's own addresses as successful.
+ * There is no MTU problem between two daemons on one machine, so such a dial only indicates high
+ * load.
  */
 function withoutOwnLine({ node, ...rest }: Facts): Facts {
   if (node === undefined) return rest;
@@ -54,7 +57,7 @@ function withoutOwnLine({ node, ...rest }: Facts): Facts {
   return { ...rest, node: { ...node, members } };
 }
 
-/** The one finding when the settings cannot be read. */
+/** Returns the only finding that is reported when the settings cannot be read. */
 export const badSettings = (error: ErrorShape): readonly Finding[] => {
   const isClosed = error.details?.noPermission !== undefined;
   return [{ ...SETTINGS, ...(isClosed ? { id: 'permissions' } : {}), ...settingsAdvice(error) }];

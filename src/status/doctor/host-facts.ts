@@ -1,7 +1,7 @@
 /**
- * Looks at this host: disk, interfaces, ports and the lists of peers. The daemon does it for
- * itself, and `bzzz doctor` where no daemon answers. Nothing is changed, and nothing hangs longer
- * than a dial.
+ * Collects facts about this machine for `bzzz doctor`: disk, network interfaces, ports and
+ * bootstrap peers. The daemon runs these checks, or the command does if no daemon responds. They
+ * are read-only, and each is limited by the dial timeout.
  * @module
  */
 import { constants } from 'node:fs';
@@ -28,21 +28,21 @@ import { freePortAfter, whoListens } from './listeners.ts';
 
 const DIAL_MS = 3_000;
 const MDNS_PORT = 5_353;
-/** In this time the kernel refuses a socket, if it does. */
+/** How long to wait for the kernel to report a bind error. */
 const BIND_MS = 200;
-/** Dialled entries of a list. */
+/** The maximum number of addresses to dial from each list. */
 const ENTRANCES = 16;
 
 export interface HostOptions {
   readonly config: Config;
-  /** Whether the daemon is that of the package's service. */
+  /** Whether the daemon is the systemd service of the Debian package. */
   readonly isService: boolean;
-  /** Whether the daemon runs; then it has the ports. */
+  /** Whether the daemon is running. If so, it holds the listen ports, and they are not checked. */
   readonly isRunning: boolean;
   readonly log: Logger;
 }
 
-/** Never throws: what cannot be found out is left out. */
+/** Never throws. Facts that cannot be determined are omitted. */
 export async function hostFacts({
   config,
   isService,
@@ -61,7 +61,9 @@ export async function hostFacts({
   return { isService, dataDir, disk, interfaces, mdns, listen, entrances };
 }
 
-/** A disk that hangs is reported by the node, which writes now and then. */
+/**
+ * If the disk hangs, this reports no problem. The node's periodic write probe detects that case.
+ */
 async function diskOf(dir: string): Promise<HostFacts['disk']> {
   const look = async (): Promise<HostFacts['disk']> => {
     const { bavail, bsize } = await statfs(dir);
@@ -72,7 +74,7 @@ async function diskOf(dir: string): Promise<HostFacts['disk']> {
   return Promise.race([look().catch(() => unknown), sleep(DIAL_MS, unknown, { ref: false })]);
 }
 
-/** Flags of an interface; see netdevice(7). */
+/** Interface flags; see netdevice(7). */
 const FLAGS = { up: 0x1, loopback: 0x8, multicast: 0x1000 } as const;
 const LINK_LOCAL = /^(?:fe[89ab]|169\.254\.)/i;
 
@@ -96,14 +98,17 @@ async function interfacesOf(): Promise<readonly InterfaceFacts[]> {
   return found.flatMap(({ isLoopback, ...one }) => (isLoopback ? [] : [one]));
 }
 
-/** Node lists interfaces with an address only. */
+/** Adds the interfaces that have no address, which Node does not list. */
 async function namesOf(known: readonly string[]): Promise<readonly string[]> {
   const text = await readFile('/proc/self/net/dev', 'utf8').catch(() => '');
   const names = [...text.matchAll(/^\s*([^\s:]+):/gm)].flatMap(([, name]) => name ?? []);
   return [...new Set([...names, ...known])];
 }
 
-/** Opens the sockets that mDNS uses, which others may share. @returns undefined if one works. */
+/**
+ * Tries to open the shared mDNS socket on each link. Returns an error message only if all attempts
+ * fail.
+ */
 async function mdnsTrouble(): Promise<string | undefined> {
   const links = linksOf(networkInterfaces());
   const errors: string[] = [];

@@ -1,6 +1,6 @@
 /**
- * Finds out which program listens on a TCP port. Linux tells it in files; elsewhere nothing is
- * known.
+ * Finds the program that listens on a TCP port by reading /proc. On systems other than Linux it
+ * finds nothing.
  * @module
  */
 import { readdir, readFile, readlink } from 'node:fs/promises';
@@ -11,13 +11,13 @@ const TABLES = ['/proc/self/net/tcp', '/proc/self/net/tcp6'];
 
 interface Listener {
   readonly port: number;
-  /** As in `0100007F`; only zeros for any address. */
+  /** The address in the kernel's hex format, such as `0100007F`. All zeros means any address. */
   readonly host: string;
-  /** What `/proc/PID/fd` calls the socket. */
+  /** The socket's inode, which also appears in the links under `/proc/PID/fd`. */
   readonly inode: string;
 }
 
-/** Reads a table of the kernel, such as `/proc/net/tcp`. Pure. */
+/** Parses the listening sockets from a kernel table such as `/proc/net/tcp`. */
 export function listenersIn(table: string): readonly Listener[] {
   return table.split('\n').flatMap((line) => {
     const [, local = '', , state, , , , , , inode = ''] = line.trim().split(/\s+/);
@@ -26,7 +26,7 @@ export function listenersIn(table: string): readonly Listener[] {
   });
 }
 
-/** An IPv4 address as the kernel's table has it, on a processor that stores low bytes first. */
+/** Formats an IPv4 address as in the kernel's table on a little-endian CPU. */
 const hexOf = (address: string): string =>
   address
     .split('.')
@@ -34,32 +34,32 @@ const hexOf = (address: string): string =>
     .map((part) => Number(part).toString(16).padStart(2, '0').toUpperCase())
     .join('');
 
-/** Whether a listener keeps others from a multiaddr. Pure. */
+/** Whether a listener would prevent binding to the multiaddr `address`. */
 export function isInTheWay({ port, host }: Listener, address: string): boolean {
   const [, kind, wanted = '', , number] = address.split('/');
   if (port !== Number(number)) return false;
   const isFour = host.length === 8;
-  // One on all IPv6 addresses mostly has those of IPv4 too.
+  // A listener on all IPv6 addresses usually also covers IPv4.
   if (/^0+$/.test(host)) return isFour ? kind === 'ip4' : true;
-  // Other IPv6 addresses are not compared: their texts have many forms.
+  // Specific IPv6 addresses are not compared, because they have many textual forms.
   if (kind === 'ip6') return !isFour && wanted === '::';
   return isFour && (wanted === '0.0.0.0' || host === hexOf(wanted));
 }
 
 /**
- * @param address multiaddr.
- * @returns `nginx (pid 123)`; empty for a program that this user may not look at; undefined if the
- * port is free.
+ * Identifies the program that listens on the multiaddr `address`.
+ * @returns a text such as `nginx (pid 123)`, `''` if this user may not inspect the program, or
+ * undefined if the port is free.
  */
 export async function whoListens(address: string): Promise<string | undefined> {
   const found = (await allListeners()).find((one) => isInTheWay(one, address));
   return found === undefined ? undefined : programOf(found.inode);
 }
 
-/** Ports that are tried for a free one. */
+/** The number of ports to try when looking for a free one. */
 const PORTS = 100;
 
-/** @returns the next port above that of `address` on which nobody listens there. */
+/** Returns the next free port above the one in `address`. */
 export async function freePortAfter(address: string): Promise<number | undefined> {
   const [, kind, host, , port] = address.split('/');
   const all = await allListeners();
@@ -75,8 +75,9 @@ async function allListeners(): Promise<readonly Listener[]> {
 }
 
 /**
- * The name of a program for people. The kernel calls every program of Node.js `MainThread`. Pure.
- * @param words the command line.
+ * Returns a recognisable name for a process. The kernel names every Node.js process `MainThread`,
+ * so for those it uses the script name.
+ * @param argv the command line.
  */
 export function programName(comm: string, words: readonly string[]): string {
   const script = words.slice(1).find((word) => !word.startsWith('-')) ?? '';
@@ -87,7 +88,7 @@ export function programName(comm: string, words: readonly string[]): string {
 async function programOf(inode: string): Promise<string> {
   const pids = (await readdir('/proc')).filter((name) => /^\d+$/.test(name));
   for (const pid of pids) {
-    // Only root sees what the programs of others have open, and any may end meanwhile.
+    // Only root can see other users' file descriptors, and a process may exit at any time.
     const files = await readdir(`/proc/${pid}/fd`).catch(() => []);
     for (const file of files) {
       const target = await readlink(`/proc/${pid}/fd/${file}`).catch(() => '');

@@ -1,5 +1,7 @@
 /**
- * Causes for which hosts do not find or reach each other. Pure.
+ * Diagnostic rules of `bzzz doctor` for hosts that cannot discover or reach each other. Each rule
+ * is a pure function from facts to advice. A rule's `explains` lists the rules that it suppresses,
+ * because they would only report its consequences.
  * @module
  */
 
@@ -19,27 +21,29 @@ import { one } from './start-rules.ts';
 
 const NONE: readonly Advice[] = [];
 
-/** Findings about single members, and about way and network. */
+/** Groups of rule ids, for use in `explains`. */
 const WAYS = ['closed-port', 'one-way', 'detour', 'small-packets'] as const;
 const AWAY = ['cut-off', 'no-majority', 'member-away', 'not-admitted', ...WAYS] as const;
 const DISCOVERY = ['no-multicast', 'mdns-port', 'bootstrap-name', 'bootstrap-silent'] as const;
 
 const listOf = (names: readonly string[]): string => names.join(', ');
 
-/** Members that this host cannot speak to. */
+/** Returns the members that this host is not connected to. */
 const awayOf = (node: NodeFacts): readonly MemberFacts[] =>
   node.standing === 'member' ? node.members.filter((member) => !member.isConnected) : [];
 
-/** Whether nobody is there at the addresses of a member, which may have others by now. */
+/** Whether nothing responds at a member's known addresses. It may have moved to a new one. */
 const isLost = ({ there }: MemberFacts): boolean =>
   there === null || ['silent', 'no-route', 'no-name'].includes(there.reach);
 
-/** Whether this node looks for others: it is not admitted yet, or misses a member. */
+/**
+ * Whether this node depends on discovery: it has not been admitted yet, or cannot locate a member.
+ */
 const isSeeking = ({ node }: Facts): boolean =>
   node !== undefined &&
   (awayOf(node).some(isLost) || (node.standing === 'stranger' && node.refusal === undefined));
 
-/** Whether anybody answers whom this node looks for. */
+/** Whether any bootstrap peer or disconnected member responds to a dial. */
 const isAnswered = ({ host, node }: Facts): boolean =>
   host.entrances.some(({ reach }) => reach === 'open') ||
   (node !== undefined && awayOf(node).some(({ there }) => there?.reach === 'open'));
@@ -81,7 +85,7 @@ const badEntrances = (
 ): readonly BootstrapPeerFacts[] =>
   host.entrances.filter(({ from, reach }) => from === 'settings' && reaches.includes(reach));
 
-/** How many voters there are, this host included, and which of them are away. */
+/** Returns the number of voters, including this host, and the voters that are disconnected. */
 function votersOf(node: NodeFacts) {
   const others = node.members.filter(({ isVoter }) => isVoter);
   const away = others.filter(({ isConnected }) => !isConnected);
@@ -96,7 +100,9 @@ const lacksMajority = (node: NodeFacts): boolean => {
 const isBlind = (dialled: DialResult | null): dialled is DialResult =>
   dialled !== null && dialled.reach !== 'open' && dialled.reach !== 'narrow';
 
-/** Members that dial this host in vain, if all do that can tell. */
+/**
+ * Returns the members that tried to dial this host back if all of them failed, and otherwise none.
+ */
 function shutOut({ members }: NodeFacts): readonly MemberFacts[] {
   const asked = members.filter(({ back }) => back !== null);
   return asked.every(({ back }) => isBlind(back)) ? asked : [];
@@ -107,7 +113,7 @@ const ofNode =
   (facts) =>
     facts.node === undefined ? NONE : find(facts.node, facts);
 
-/** The most important first. */
+/** Most important first. */
 export const NETWORK_RULES: readonly Rule[] = [
   {
     id: 'no-network',

@@ -1,5 +1,7 @@
 /**
- * Causes for which no daemon answers, or a node cannot do its part on its own host. Pure.
+ * Diagnostic rules of `bzzz doctor` for a daemon that does not start or respond, and for problems
+ * on its own machine. Each rule is a pure function from facts to advice. A rule's `explains` lists
+ * the rules that it suppresses, because they would only report its consequences.
  * @module
  */
 import type { ErrorShape } from '../../base/errors.ts';
@@ -18,15 +20,17 @@ const MIB = 1_048_576;
 export const one = (text: string, remedy: string): readonly Advice[] => [{ text, remedy }];
 const NONE: readonly Advice[] = [];
 
-/** What starts the daemon of this host. */
+/** Returns the command that starts this host's daemon. */
 const startOf = ({ isService }: HostFacts): string =>
   isService ? '`sudo systemctl start bzzz`' : '`bzzz daemon`';
 
-/** Whether a daemon should run and does not, as far as this user can tell. */
+/**
+ * Whether the host belongs to a cluster but its daemon is not running, as far as this user can see.
+ */
 const isDown = (daemon: DaemonFacts | undefined): daemon is DaemonFacts =>
   daemon !== undefined && ['none', 'stale'].includes(daemon.is) && daemon.hasNode;
 
-/** The error of a start: as it would be now, else that of the last one. */
+/** Returns the error that would prevent a start now, or else the error of the last failed start. */
 const failureOf = (daemon: DaemonFacts | undefined): ErrorShape | undefined =>
   isDown(daemon) ? (daemon.obstacle ?? daemon.lastFailure) : undefined;
 
@@ -38,7 +42,7 @@ const told = ({ message, why, try: hint }: ErrorShape): Advice => ({
   remedy: hint ?? 'see the log of the daemon',
 });
 
-/** A rule about the error of a start. */
+/** Creates a rule that reports a startup error if `matches` accepts it. */
 const startError = (id: string, fits: (error: ErrorShape) => boolean): Rule => ({
   id,
   level: 'error',
@@ -51,7 +55,7 @@ const startError = (id: string, fits: (error: ErrorShape) => boolean): Rule => (
 
 const NOT_RUNNING = ['start-failed', 'daemon-killed', 'daemon-down'] as const;
 
-/** The most important first. */
+/** Most important first. */
 export const START_RULES: readonly Rule[] = [
   {
     id: 'no-access',
@@ -194,5 +198,5 @@ const otherPort = ({ address, freePort }: ListenFacts): string => {
   return freePort === undefined ? '' : `: BZZZ_LISTEN=/${kind}/${host}/tcp/${freePort}`;
 };
 
-/** The finding about settings that cannot be read, without which nothing else can be looked at. */
+/** Returns the advice for settings that cannot be read. */
 export const settingsAdvice = (facts: ErrorShape): Advice => told(facts);

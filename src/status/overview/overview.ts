@@ -1,6 +1,6 @@
 /**
- * Collects what people want to see at a glance: whether keys can sign, what waits for a word, who
- * is there, and what to do about warnings. Pure.
+ * Builds the cluster overview that `bzzz top` and the web UI show: which keys can sign, pending
+ * approvals, the state of each host, and warnings with their remedies. It performs no I/O.
  * @module
  */
 
@@ -24,17 +24,22 @@ export interface OverviewInput {
   readonly self: string;
   readonly version: string;
   readonly wallMs: number;
-  /** Since the start of the daemon. */
   readonly uptimeMs: number;
   readonly unready: readonly string[];
-  /** Members that take part in signatures. One with a wrong clock does, though it is not ready. */
+  /**
+   * Members that take part in signing. This includes hosts that are unready only because of their
+   * clock.
+   */
   readonly working: ReadonlySet<string>;
   readonly roster: RosterDocument;
   readonly peers: readonly PeerDocument[];
-  /** Time since a member was heard last, in ms; null for one that was not heard in this run. */
+  /**
+   * Returns the ms since a member was last heard from, or null if it has not been since the daemon
+   * started.
+   */
   readonly silentMs: (peerId: string) => number | null;
   readonly leader: LeaderDocument | undefined;
-  /** Those in use; nobody looks here for others. */
+  /** The keys that are in use. The overview omits all others. */
   readonly keys: readonly KeyGlance[];
   /** Ids of the keys that have reached `sessions.key_max_age` on this host. */
   readonly overdue?: ReadonlySet<string>;
@@ -43,14 +48,16 @@ export interface OverviewInput {
   readonly acts: readonly AuditRow[];
   readonly health: readonly HealthStatus[];
   readonly metrics: readonly BackendMetrics[];
-  /** Only keys whose name or id contains it. */
+  /** If set, only keys whose name or id contains this text are listed. */
   readonly find?: string | undefined;
 }
 
-/** Keys in one answer: the ones that need somebody come first. */
+/** The maximum number of keys in a response. Those that need attention come first. */
 const KEYS = 50;
 
-/** What a host that died has announced stays true for a while, so the connection counts. */
+/**
+ * Counts only connected hosts, because the announcement of a crashed host stays valid for a while.
+ */
 function presentIn({ peers, self, working }: OverviewInput): OnlineMembers {
   const others = peers.filter(({ connected }) => connected).map(({ peerId }) => peerId);
   return new Map([self, ...others].map((id) => [id, working.has(id) ? 'signs' : 'not ready']));
@@ -58,7 +65,10 @@ function presentIn({ peers, self, working }: OverviewInput): OnlineMembers {
 
 const iso = (ms: number): string => new Date(ms).toISOString();
 
-/** The whole document. @param weigh the same for each call, so that it can keep what it found. */
+/**
+ * Builds the overview.
+ * @param availability pass the same function on every call, because it caches its result.
+ */
 export function overviewOf(input: OverviewInput, weigh = memoizedAvailability()): OverviewDocument {
   const { self, version, wallMs, unready, roster, leader, find = '' } = input;
   const isReady = unready.length === 0;
@@ -130,13 +140,13 @@ function hostsOf(
   });
 }
 
-/** The first that does not lead through another host. */
+/** Returns the host part of the first address that is not relayed. */
 function addressIn(addrs: readonly string[]): string | null {
   const direct = addrs.find((addr) => !addr.includes('/p2p-circuit'));
   return /^\/(?:ip[46]|dns[46]?)\/([^/]+)/.exec(direct ?? '')?.[1] ?? null;
 }
 
-/** What waits for this host's operator. */
+/** Describes a session that waits for this host's operator, or returns undefined for any other. */
 function questionOf(
   session: SessionDocument,
   { members }: RosterDocument,
@@ -173,10 +183,13 @@ function questionOf(
   };
 }
 
-/** Also one for the owner, which begins with another word. */
+/** Matches a `bzzz` command in backticks, optionally with a prefix such as `sudo`. */
 const COMMAND = /`((?:[a-z]+ )?bzzz [^`]+)`/;
 
-/** A command at the end is not said twice: the page has it as something to copy. */
+/**
+ * Extracts the command from a warning. If the warning ends with it, the command is removed from the
+ * text, because the UI shows it separately.
+ */
 function splitWarning(warning: string): OverviewDocument['warnings'][number] {
   const [whole, inTicks] = COMMAND.exec(warning) ?? [];
   const [tail, atEnd] = whole === undefined ? (/: (bzzz .+)$/.exec(warning) ?? []) : [];

@@ -1,6 +1,7 @@
 /**
- * The newest signatures and changes of backends, from the audit log. The log may have a million
- * lines, so it is searched once, and after that only its new lines are read.
+ * An incremental cache of the most recent audit events of selected kinds, for the cluster overview.
+ * The audit log may have a million rows, so it is searched only once. Later calls read just the new
+ * rows.
  * @module
  */
 import type { AuditPage, AuditQuery } from '../../audit/documents.ts';
@@ -8,18 +9,17 @@ import type { AuditRow } from '../../audit/row.ts';
 
 type Actions = readonly string[];
 
-/** What a page shows. Both end a search that finds nothing. */
+/** The rows kept per action, and how far back the first search goes. Both bound that search. */
 const KEPT = 20;
 const SEARCHED_MS = 7 * 24 * 3_600_000;
 const PAGE = 1_000;
 
-/** Rows of some actions, the newest first. */
 export class RecentActs {
   readonly #page: (query: AuditQuery) => Promise<AuditPage>;
   readonly #actions: Actions;
   readonly #wallMs: () => number;
   #rows: readonly AuditRow[] = [];
-  /** Number of the last line that was read; undefined before the first search. */
+  /** The sequence number of the last row read, or undefined before the first search. */
   #last: number | undefined;
   #reading: Promise<void> | undefined;
 
@@ -33,9 +33,12 @@ export class RecentActs {
     this.#actions = actions;
   }
 
-  /** @throws DISK_FAILED. */
+  /**
+   * Returns the cached rows after reading any new ones, newest first.
+   * @throws DISK_FAILED.
+   */
   async newest(): Promise<readonly AuditRow[]> {
-    // Several pages may be open at a time.
+    // Concurrent callers share one read.
     this.#reading ??= this.#read().finally(() => {
       this.#reading = undefined;
     });

@@ -1,4 +1,7 @@
-/** Causes are told, the most important one first, and not what follows from them. */
+/**
+ * Tests the diagnostic rules: root causes are reported in order of importance, and their
+ * consequences are suppressed.
+ */
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -25,7 +28,7 @@ const atRisk = (id: Risk['id']): readonly [Facts, string] => [
   id,
 ];
 
-/** What is wrong, and the findings, all of them. */
+/** Each case is a set of facts, followed by the ids of all expected findings. */
 const CASES: readonly (readonly [Facts, ...string[]])[] = [
   [stopped({ is: 'closed', group: 'bzzz' }), 'no-access'],
   [stopped({ other: '/data/control.sock' }), 'other-socket'],
@@ -72,25 +75,25 @@ const CASES: readonly (readonly [Facts, ...string[]])[] = [
 ];
 
 describe('a diagnosis', () => {
-  it('has no finding on a host that is well, and warns of one voter as `status` does', () => {
+  it('has no findings on a healthy host, and warns about a single voter', () => {
     expect(diagnose(running())).toEqual([]);
     expect(diagnose(running({ members: [] })).map(({ id }) => id)).toEqual(['voters']);
   });
 
-  it('never tells of lost packets between daemons of one host', () => {
+  it('does not report lost packets between daemons on one machine', () => {
     for (const address of ['127.0.0.1:4751', '[::1]:4751', '10.0.0.1:4751']) {
       const near = member(2, { there: at('narrow', address), back: at('narrow', address) });
       expect(diagnose(running({ members: [near, member(3)] }))).toEqual([]);
     }
   });
 
-  it('names a free port only', () => {
+  it('suggests another port only if one is free', () => {
     const remedyOf = (one: object) => diagnose(stopped({}, { listen: [{ ...taken, ...one }] }))[0];
     expect(remedyOf({ freePort: 4_753 })?.remedy).toContain('/tcp/4753');
     expect(remedyOf({})?.remedy).not.toContain('BZZZ_LISTEN');
   });
 
-  it.each(CASES.map(([facts, ...ids]) => ({ facts, ids })))('names $ids', ({ facts, ids }) => {
+  it.each(CASES.map(([facts, ...ids]) => ({ facts, ids })))('reports $ids', ({ facts, ids }) => {
     const found = diagnose(facts);
     expect(found.map(({ id }) => id)).toEqual(ids);
     for (const { text, remedy } of found) {
@@ -104,24 +107,24 @@ describe('a diagnosis', () => {
     expect(cases).toEqual(RULES.slice(1).map(({ id }) => id));
   });
 
-  it('explains only what another rule finds', () => {
+  it('refers only to existing rules in `explains`', () => {
     const ids = RULES.map(({ id }) => id);
     expect(
       RULES.flatMap(({ explains = [] }) => explains.filter((id) => !ids.includes(id))),
     ).toEqual([]);
   });
 
-  it('does not say whose clock is wrong where two disagree', () => {
+  it('does not blame either clock when there is no majority', () => {
     const [found] = diagnose(running({ members: [member(2, { aheadMs: 60_000 })] }));
     expect(found?.id).toBe('clock');
     expect(found?.text).toContain('no majority');
   });
 
-  it('leaves a bootstrap node alone that nobody needs', () => {
+  it('ignores an unreachable bootstrap peer while it is not needed', () => {
     expect(diagnose(running({}, listed('silent')))).toEqual([]);
   });
 
-  it('hands on what is wrong with the settings', () => {
+  it('reports a settings error with its hint', () => {
     const [found] = badSettings({ code: 'BAD_CONFIG', message: 'node.listn', try: 'correct it' });
     expect(found).toEqual({
       id: 'settings',
@@ -133,7 +136,7 @@ describe('a diagnosis', () => {
 });
 
 describe('docs/doctor.md', () => {
-  it('has all findings in their order, with their levels', () => {
+  it('lists all findings in order, with their levels', () => {
     const page = readFileSync(
       join(resolve(import.meta.dirname, '../../..'), 'docs/doctor.md'),
       'utf8',

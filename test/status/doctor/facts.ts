@@ -1,4 +1,7 @@
-/** Facts about a member that is well, and what is wrong with it. */
+/**
+ * Builders for diagnostic facts. They describe a healthy member, and accept overrides that
+ * introduce a problem.
+ */
 import type {
   DaemonFacts,
   Facts,

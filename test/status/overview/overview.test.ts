@@ -1,3 +1,4 @@
+/** Tests the cluster overview and its cache of recent audit events. */
 import { describe, expect, it } from 'vitest';
 import type { AuditPage, AuditQuery } from '../../../src/audit/documents.ts';
 import type { AuditRow } from '../../../src/audit/row.ts';
@@ -52,10 +53,10 @@ const look = (more: Partial<OverviewInput> = {}) =>
     ...more,
   });
 
-describe('the overview of a cluster', () => {
+describe('the cluster overview', () => {
   const keys = [key('release', 2, HOSTS), key('coins', 3, HOSTS), key('old', 2, HOSTS)];
 
-  it('shows first the keys that need somebody, and how many hosts may still go', () => {
+  it('lists keys that need attention first, with their number of spare holders', () => {
     const { rows } = look({ keys }).keys;
     expect(rows.map(({ name, spare }) => [name, spare])).toEqual([
       ['coins', 0],
@@ -76,21 +77,21 @@ describe('the overview of a cluster', () => {
     ]);
   });
 
-  it('does not count a host that has gone since it was last heard', () => {
+  it('does not count a disconnected host whose announcement is still valid', () => {
     const peers = [peer('cellar', { connected: false }), peer('shed')];
     const seen = look({ keys: [key('release', 3, HOSTS)], peers });
     expect(seen.keys).toMatchObject({ cannot: 1, rows: [{ spare: -1 }] });
     expect(seen.hosts.map(({ state }) => state)).toEqual(['ready', 'away', 'ready']);
   });
 
-  it('counts hosts that sign though they are not ready, as with a wrong clock', () => {
+  it('counts unready hosts that still sign, such as those with a wrong clock', () => {
     const peers = [peer('cellar', { ready: false }), peer('shed')];
     const seen = look({ keys: [key('release', 3, HOSTS)], peers, unready: ['its clock is wrong'] });
     expect(seen.keys.rows).toMatchObject([{ spare: 0 }]);
     expect(seen.hosts.map(({ state }) => state)).toEqual(['not ready', 'not ready', 'ready']);
   });
 
-  it('does not count a share of this host that cannot be used', () => {
+  it("does not count this host's share if it is unusable", () => {
     const some = [key('a', 2, HOSTS, 'lost'), key('b', 2, HOSTS), key('c', 2, HOSTS, 'stopped')];
     expect(look({ keys: some }).keys.rows).toMatchObject([
       { name: 'a', spare: 0, own: 'lost' },
@@ -104,13 +105,13 @@ describe('the overview of a cluster', () => {
     expect(rows.filter(({ overdue }) => overdue).map(({ name }) => name)).toEqual(['old']);
   });
 
-  it('finds keys among thousands by a part of their names', () => {
+  it('finds keys among thousands by a substring of their name', () => {
     const many = Array.from({ length: 4_000 }, (_, i) => key(`key-${i}`, 2, HOSTS));
     const found = look({ keys: many, find: 'KEY-39' }).keys;
     expect([found.total, found.found, found.rows.length]).toEqual([4_000, 111, 50]);
   });
 
-  it('puts questions into words, with what only the host may answer as a command', () => {
+  it('describes pending approvals, with a command for those that need the command line', () => {
     const times = { createdAt: 'a', expiresAt: 'b', initiator: 'cellar' };
     const sessions = [
       {
@@ -151,7 +152,7 @@ describe('the overview of a cluster', () => {
     ]);
   });
 
-  it('names the hosts that asked for signatures, and where the others are', () => {
+  it('shows the requesters of signatures and the addresses of hosts', () => {
     const row = { action: 'key.signed', time: 'a', key: 'release', outcome: 'ok' };
     const acts = ['self', 'shed'].map((actor) => ({ ...row, actor })) as unknown as AuditRow[];
     const relayed = '/ip4/10.0.0.9/tcp/1/p2p/x/p2p-circuit';
@@ -162,7 +163,7 @@ describe('the overview of a cluster', () => {
     expect(seen.startedAt).toBe('2025-12-31T23:59:00.000Z');
   });
 
-  it('takes the command out of each warning', () => {
+  it('extracts the command from each warning', () => {
     const warnings = [
       'full: `bzzz rm --list` names it',
       'one waits for you: bzzz session ls',
@@ -176,8 +177,8 @@ describe('the overview of a cluster', () => {
   });
 });
 
-describe('recent acts', () => {
-  it('are searched once, then only new lines are read', async () => {
+describe('recent audit events', () => {
+  it('are searched once, after which only new rows are read', async () => {
     const log: AuditRow[] = [];
     const asked: AuditQuery[] = [];
     const add = (action: string) =>
