@@ -12,7 +12,7 @@ import { Journal } from '../src/dht/storage/journal.ts';
 import { Answers } from '../src/mpc/protocols/sign/answers.ts';
 import { openResult } from '../src/mpc/protocols/sign/machine/result.ts';
 import { Outbox } from '../src/mpc/protocols/sign/outbox.ts';
-import { roomWarnings } from '../src/status/warnings.ts';
+import { recordStoreWarnings } from '../src/status/warnings.ts';
 import { openStore, type Store } from '../src/storage/store.ts';
 import { systemClock, systemRandom } from '../src/system/system.ts';
 import { decodeCandidates } from '../src/ucxl/records.ts';
@@ -106,7 +106,7 @@ try {
       const found = await guard.load(plantedKey({ kinds, rules }, some(i)).key);
       if (found === undefined) throw new Error(`result ${some(i)} is not there`);
     });
-    const status = await measure(RUNS, async () => roomWarnings(guard.space));
+    const status = await measure(RUNS, async () => recordStoreWarnings(guard.space));
     report('room', {
       signatures,
       stored: await guard.records(),

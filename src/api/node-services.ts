@@ -25,9 +25,9 @@ import { healthOf } from '../status/health.ts';
 import { leaderOf, peersOf, rosterOf } from '../status/member-documents.ts';
 import { metricsInput, prometheusText } from '../status/metrics.ts';
 import { nodeFacts } from '../status/node-facts.ts';
-import { overviewOn } from '../status/overview-answer.ts';
+import { overviewProvider } from '../status/overview-answer.ts';
 import { postureOf } from '../status/posture.ts';
-import { settingsEverywhere } from '../status/settings-everywhere.ts';
+import { clusterSettings } from '../status/settings-everywhere.ts';
 import { logWarnings, warningsOf } from '../status/warnings.ts';
 import type { LogLosses } from '../system/log/lines.ts';
 import { series } from '../ucxl/address.ts';
@@ -68,7 +68,7 @@ export function nodeServices(
       await records.backends.probe();
       return healthOf(node);
     },
-    overview: overviewOn(node, () => effective().config),
+    overview: overviewProvider(node, () => effective().config),
     diagnose: () => diagnosisOf(effective().config, deps.log, () => nodeFacts(node)),
     unready: () => node.unready(),
     peers: () => peersOf(node),
@@ -135,7 +135,7 @@ export function nodeServices(
     keepBackup: (createdAt) => node.backups.confirm(Date.parse(createdAt)),
     config: () => describeConfig(effective()),
     changeSetting: (change) => settings.set(change),
-    settingsEverywhere: () => settingsEverywhere(node),
+    settingsEverywhere: () => clusterSettings(node),
     backends: node.backends,
     audit: {
       page: (query) => node.audit.reader.page(query),

@@ -18,15 +18,15 @@ export async function diagnosisOf(
   node?: () => Promise<NodeFacts>,
 ): Promise<DiagnosisDocument> {
   const isService = config.dataDir === SYSTEM.dataDir;
-  const [host, known] = await Promise.all([
+  const [host, nodeFacts] = await Promise.all([
     hostFacts({ config, isService, isRunning: true, log }),
     node?.(),
   ]);
-  const findings = diagnose({ host, ...(known === undefined ? {} : { node: known }) });
-  return { findings, ways: (known?.members ?? []).map(wayOf) };
+  const findings = diagnose({ host, ...(nodeFacts === undefined ? {} : { node: nodeFacts }) });
+  return { findings, ways: (nodeFacts?.members ?? []).map(reachabilityOf) };
 }
 
-const wayOf = (member: MemberFacts): DiagnosisDocument['ways'][number] => ({
+const reachabilityOf = (member: MemberFacts): DiagnosisDocument['ways'][number] => ({
   peerId: member.peerId,
   name: member.name,
   connected: member.isConnected,

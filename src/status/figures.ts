@@ -15,7 +15,7 @@ import { differingSettings } from './settings-everywhere.ts';
 /** A single value, or one value per label value. Undefined omits the metric. */
 type Samples = number | undefined | ReadonlyMap<string, number>;
 
-export interface Figure {
+export interface MetricDefinition {
   readonly name: string;
   readonly type: 'gauge' | 'counter';
   readonly help: string;
@@ -24,18 +24,28 @@ export interface Figure {
   read(node: Node): Samples;
 }
 
-const gauge = (name: string, help: string, read: Figure['read'], label?: string): Figure => ({
+const gauge = (
+  name: string,
+  help: string,
+  read: MetricDefinition['read'],
+  label?: string,
+): MetricDefinition => ({
   type: 'gauge',
   name: `bzzz_${name}`,
   help,
   read,
   ...(label === undefined ? {} : { label }),
 });
-const counter = (name: string, help: string, read: Figure['read'], label?: string): Figure => ({
+const counter = (
+  name: string,
+  help: string,
+  read: MetricDefinition['read'],
+  label?: string,
+): MetricDefinition => ({
   ...gauge(name, help, read, label),
   type: 'counter',
 });
-const ofProcess = (name: string, help: string, read: () => number): Figure => ({
+const processGauge = (name: string, help: string, read: () => number): MetricDefinition => ({
   type: 'gauge',
   name,
   help,
@@ -45,7 +55,7 @@ const ofProcess = (name: string, help: string, read: () => number): Figure => ({
 const counts = (all: object): Samples => new Map(Object.entries(all));
 const seconds = (ms: number | undefined): number | undefined => ms && ms / 1_000;
 
-const ofRoom = (
+const usageByKind = (
   { room }: VersionFigures,
   read: (use: VersionFigures['room']['records']) => number,
 ): Samples => new Map(Object.entries(room).map(([kind, use]) => [kind, read(use)]));
@@ -54,8 +64,8 @@ const ofRoom = (
  * The standard process metrics of Prometheus. Each is also exported with the prefix `bzzz_`, because
  * node_exporter uses the standard names for itself and rejects them in a text file.
  */
-const PROCESS_FIGURES: readonly Figure[] = [
-  ofProcess('process_resident_memory_bytes', 'Resident memory', () => process.memoryUsage.rss()),
+const PROCESS_METRICS: readonly MetricDefinition[] = [
+  processGauge('process_resident_memory_bytes', 'Resident memory', () => process.memoryUsage.rss()),
   {
     type: 'counter',
     name: 'process_cpu_seconds_total',
@@ -65,10 +75,10 @@ const PROCESS_FIGURES: readonly Figure[] = [
       return (user + system) / 1e6;
     },
   },
-  ofProcess('process_start_time_seconds', 'When the daemon started', () =>
+  processGauge('process_start_time_seconds', 'When the daemon started', () =>
     Math.round(performance.timeOrigin / 1_000),
   ),
-  ofProcess(
+  processGauge(
     'process_open_fds',
     'Open files and sockets',
     () => readdirSync('/proc/self/fd').length,
@@ -76,7 +86,7 @@ const PROCESS_FIGURES: readonly Figure[] = [
 ];
 
 /** Metric names must not change, because dashboards and alert rules use them. */
-export const FIGURES: readonly Figure[] = [
+export const METRICS: readonly MetricDefinition[] = [
   gauge('up', 'Always 1; the textfile script writes 0 if the daemon does not answer', () => 1),
   gauge('uptime_seconds', 'Since the start of the daemon', ({ deps, startedAt }) =>
     seconds(Math.round(deps.clock.now() - startedAt)),
@@ -173,8 +183,8 @@ export const FIGURES: readonly Figure[] = [
   gauge('roster_voters', 'Members that vote', ({ roster }) => roster.view.voters.length),
   gauge('voters_connected', 'Voters with an open stream, and this node if it votes', (node) => {
     const { roster, network } = node;
-    const there = new Set([roster.self, ...network.direct.connected()]);
-    return roster.view.voters.filter((voter) => there.has(voter)).length;
+    const connected = new Set([roster.self, ...network.direct.connected()]);
+    return roster.view.voters.filter((voter) => connected.has(voter)).length;
   }),
   gauge('leader', 'Whether this node leads', ({ leadership }) =>
     leadership.isEnabled && leadership.election.isLeader ? 1 : 0,
@@ -236,13 +246,13 @@ export const FIGURES: readonly Figure[] = [
   gauge(
     'version_bytes',
     'Room that versions take: their records, and their contents of up to 32 KiB',
-    ({ records }) => ofRoom(records.versions.figures, ({ bytes }) => bytes),
+    ({ records }) => usageByKind(records.versions.figures, ({ bytes }) => bytes),
     'kind',
   ),
   gauge(
     'version_room_used_ratio',
     'Used part of that room, or of the half that one member may take, 0 to 1',
-    ({ records }) => ofRoom(records.versions.figures, ({ part }) => part),
+    ({ records }) => usageByKind(records.versions.figures, ({ part }) => part),
     'kind',
   ),
   counter(
@@ -269,9 +279,9 @@ export const FIGURES: readonly Figure[] = [
     'key_shares',
     'Keys by the state of this node’s share',
     ({ party }) => {
-      const standings = party.keyAges().map(({ standing }) => standing);
+      const statuses = party.keyAges().map(({ standing }) => standing);
       return new Map(
-        [...new Set(standings)].map((one) => [one, standings.filter((s) => s === one).length]),
+        [...new Set(statuses)].map((one) => [one, statuses.filter((s) => s === one).length]),
       );
     },
     'state',
@@ -320,22 +330,22 @@ export const FIGURES: readonly Figure[] = [
   counter('event_loop_busy_seconds_total', 'Time in which the event loop was not idle', () =>
     seconds(performance.eventLoopUtilization().active),
   ),
-  ...PROCESS_FIGURES.flatMap((figure) => [figure, { ...figure, name: `bzzz_${figure.name}` }]),
-  ofProcess(
+  ...PROCESS_METRICS.flatMap((metric) => [metric, { ...metric, name: `bzzz_${metric.name}` }]),
+  processGauge(
     'nodejs_heap_size_used_bytes',
     'Memory of live and dead objects',
     () => process.memoryUsage().heapUsed,
   ),
-  ofProcess(
+  processGauge(
     'nodejs_external_memory_bytes',
     'Memory of buffers and native objects',
     () => process.memoryUsage().external,
   ),
 ];
 
-export interface FigureReading extends Pick<Figure, 'name' | 'type' | 'help' | 'label'> {
+export interface MetricReading extends Pick<MetricDefinition, 'name' | 'type' | 'help' | 'label'> {
   readonly samples: Samples;
 }
 
-export const readFigures = (node: Node): readonly FigureReading[] =>
-  FIGURES.map(({ read, ...figure }) => ({ ...figure, samples: read(node) }));
+export const readMetrics = (node: Node): readonly MetricReading[] =>
+  METRICS.map(({ read, ...metric }) => ({ ...metric, samples: read(node) }));

@@ -77,7 +77,7 @@ function discovery({ network }: Node, now: number): HealthStatus {
 }
 
 /** Gossip is degraded after this many consecutive members fail to acknowledge an announcement. */
-const DEAF = 2;
+const MAX_UNACKNOWLEDGED = 2;
 
 /**
  * Judges gossip by the acknowledgements of this host's announcements. Older versions do not send
@@ -91,7 +91,7 @@ function announceHealth(network: AnnounceView, now: number): HealthStatus {
   const since = answeredAt === undefined ? '' : ` since ${new Date(answeredAt).toISOString()}`;
   const named = [...new Set(silent)].map((peer) => shortNameOf(names.list(), peer)).join(', ');
   const finding =
-    silent.length >= DEAF
+    silent.length >= MAX_UNACKNOWLEDGED
       ? degraded(`this host's announcements are not heard${since}: ${named} did not answer`)
       : quiet > 0
         ? degraded(`${quiet} of ${connected.length} connected members do not announce themselves`)

@@ -20,21 +20,21 @@ class Metric {
 
   /** Adds `value` to the sample with these labels. A new sample starts at 0. */
   add(value: number, labels: Labels = {}): void {
-    const pairs = Object.entries(labels).map(([key, text]) => `${key}="${escaped(text)}"`);
-    const place = pairs.length === 0 ? this.#name : `${this.#name}{${pairs.join(',')}}`;
-    this.#samples.set(place, (this.#samples.get(place) ?? 0) + value);
+    const pairs = Object.entries(labels).map(([key, text]) => `${key}="${escapeLabel(text)}"`);
+    const series = pairs.length === 0 ? this.#name : `${this.#name}{${pairs.join(',')}}`;
+    this.#samples.set(series, (this.#samples.get(series) ?? 0) + value);
   }
 
   toString(): string {
-    const lines = [...this.#samples].map(([place, value]) => `${place} ${numeral(value)}\n`);
+    const lines = [...this.#samples].map(([series, value]) => `${series} ${formatNumber(value)}\n`);
     return `${this.#head}${lines.join('')}`;
   }
 }
 
-const escaped = (text: string): string =>
+const escapeLabel = (text: string): string =>
   text.replaceAll('\\', '\\\\').replaceAll('\n', '\\n').replaceAll('"', '\\"');
 
-const numeral = (value: number): string =>
+const formatNumber = (value: number): string =>
   Number.isFinite(value) || Number.isNaN(value) ? `${value}` : value > 0 ? '+Inf' : '-Inf';
 
 /** Collects the metrics of one scrape. */

@@ -10,7 +10,7 @@ import type { HealthStatus } from '../dht/health.ts';
 import type { PartyFigures } from '../mpc/service/party.ts';
 import type { Node } from '../node/node.ts';
 import type { BackendDocument } from '../node/schemas/schemas.ts';
-import { type FigureReading, readFigures } from './figures.ts';
+import { type MetricReading, readMetrics } from './figures.ts';
 import { healthOf } from './health.ts';
 import { MetricsText } from './metrics-text.ts';
 
@@ -29,7 +29,7 @@ export interface MetricsInput {
     readonly events: ReadonlyMap<BlockCounterName, number>;
   };
   /** The current values of the metrics in the simple metrics table. */
-  readonly figures: readonly FigureReading[];
+  readonly simple: readonly MetricReading[];
 }
 
 const HEALTH_VALUE = { healthy: 1, degraded: 0.5, failed: 0 } as const;
@@ -38,25 +38,25 @@ const HEALTH_VALUE = { healthy: 1, degraded: 0.5, failed: 0 } as const;
 export function prometheusText(input: MetricsInput): string {
   const text = new MetricsText();
   text.gauge('bzzz_info', 'The program').add(1, { version: input.version });
-  arms(input.metrics, text);
-  choices(input.backends, text);
+  backendRequests(input.metrics, text);
+  backendSelections(input.backends, text);
   health(input.health, text);
   const records = text.counter('bzzz_record_events_total', 'Events of the record store');
   for (const [event, n] of input.records) records.add(n, { event });
   sessions(input.sessions, text);
   content(input.content, text);
-  for (const figure of input.figures) writeFigure(figure, text);
+  for (const reading of input.simple) writeSimple(reading, text);
   return `${text}`;
 }
 
-function writeFigure({ type, name, help, label, samples }: FigureReading, text: MetricsText): void {
+function writeSimple({ type, name, help, label, samples }: MetricReading, text: MetricsText): void {
   if (samples === undefined) return;
   const metric = text[type](name, help);
   if (typeof samples === 'number') metric.add(samples);
   else for (const [of, value] of samples) metric.add(value, { [label ?? 'of']: of });
 }
 
-function arms(metrics: readonly BackendMetrics[], text: MetricsText): void {
+function backendRequests(metrics: readonly BackendMetrics[], text: MetricsText): void {
   const mockRequests = text.counter('bzzz_mock_requests_total', 'Requests answered locally');
   const realRequests = text.counter('bzzz_real_requests_total', 'Requests to the network');
   const fallbacks = text.counter('bzzz_fallback_events_total', 'Times hybrid gave up the network');
@@ -78,7 +78,7 @@ function arms(metrics: readonly BackendMetrics[], text: MetricsText): void {
   }
 }
 
-function choices(backends: readonly BackendDocument[], text: MetricsText): void {
+function backendSelections(backends: readonly BackendDocument[], text: MetricsText): void {
   const chosen = text.gauge('bzzz_backend', '1 for the chosen backend');
   const percent = text.gauge('bzzz_rollout_percent', 'Share that uses it');
   const isolated = text.gauge('bzzz_isolated', 'Served locally, whatever is chosen');
@@ -102,22 +102,20 @@ function health(list: readonly HealthStatus[], text: MetricsText): void {
   }
 }
 
-function sessions(figures: PartyFigures, text: MetricsText): void {
-  text.gauge('bzzz_sessions_running', 'Sessions that have not ended').add(figures.running);
-  text
-    .gauge('bzzz_sign_requests_waiting', 'Requests that wait for their turn')
-    .add(figures.waiting);
+function sessions(stats: PartyFigures, text: MetricsText): void {
+  text.gauge('bzzz_sessions_running', 'Sessions that have not ended').add(stats.running);
+  text.gauge('bzzz_sign_requests_waiting', 'Requests that wait for their turn').add(stats.waiting);
   const full = 'Requests that found too many waiting';
-  text.counter('bzzz_sign_requests_dropped_total', full).add(figures.dropped);
+  text.counter('bzzz_sign_requests_dropped_total', full).add(stats.dropped);
   const ended = text.counter('bzzz_sessions_total', 'Sessions by their end');
-  const lasted = text.counter('bzzz_session_seconds_total', 'How long they took');
-  for (const { kind, name: state, count, ms } of figures.ended) {
+  const durations = text.counter('bzzz_session_seconds_total', 'How long they took');
+  for (const { kind, name: state, count, ms } of stats.ended) {
     ended.add(count, { kind, state });
-    lasted.add(ms / 1_000, { kind, state });
+    durations.add(ms / 1_000, { kind, state });
   }
   const phases = text.counter('bzzz_session_phases_total', 'Phases that sessions went through');
   const spent = text.counter('bzzz_session_phase_seconds_total', 'Time in them');
-  for (const { kind, name: phase, count, ms } of figures.phases) {
+  for (const { kind, name: phase, count, ms } of stats.phases) {
     phases.add(count, { kind, phase });
     spent.add(ms / 1_000, { kind, phase });
   }
@@ -153,6 +151,6 @@ export function metricsInput(node: Node): MetricsInput {
     records: records.counters.snapshot(),
     sessions: party.figures(),
     content: { status: blocks.status(), events: blocks.counters.snapshot() },
-    figures: readFigures(node),
+    simple: readMetrics(node),
   };
 }

@@ -15,18 +15,18 @@ import type { NodeServices } from '../node/schemas/services.ts';
 import { healthOf } from './health.ts';
 import { leaderOf, peersOf, rosterOf } from './member-documents.ts';
 import { type OverviewInput, overviewOf } from './overview/overview.ts';
-import { RecentActs } from './overview/recent-acts.ts';
+import { RecentAuditEvents } from './overview/recent-acts.ts';
 import { warningsOf } from './warnings.ts';
 
 /** @param config returns the current settings. */
-export function overviewOn(node: Node, config: () => Config): NodeServices['overview'] {
+export function overviewProvider(node: Node, config: () => Config): NodeServices['overview'] {
   const { party, roster, network, backends, deps } = node;
-  const acts = new RecentActs(
+  const events = new RecentAuditEvents(
     (query) => node.audit.reader.page(query),
     () => deps.clock.wallMs(),
     ['key.signed', 'backend.switched'],
   );
-  const weigh = memoizedAvailability();
+  const availability = memoizedAvailability();
   return async (find) => {
     const peers = network.peers();
     const silent = new Map(peers.map(({ peerId, silentMs }) => [peerId, silentMs]));
@@ -55,11 +55,11 @@ export function overviewOn(node: Node, config: () => Config): NodeServices['over
       keys: party.glances(),
       sessions,
       warnings,
-      acts: await acts.newest(),
+      auditEvents: await events.newest(),
       health: healthOf(node),
       metrics: backends.metrics(),
     };
-    return overviewOf(input, weigh);
+    return overviewOf(input, availability);
   };
 }
 

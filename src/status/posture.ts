@@ -15,9 +15,9 @@ import { isEarlier } from '../system/version.ts';
 
 const DAY_MS = 24 * 3_600_000;
 /** Counting stops here, because further events do not lower the score. */
-const COUNTED = 5;
+const MAX_COUNTED = 5;
 /** The smallest number of voters that tolerates one failure. */
-const VOTERS = 3;
+const MIN_VOTERS = 3;
 
 /**
  * Returns the node's current security posture.
@@ -32,13 +32,13 @@ export async function postureOf(node: Node, config: Config): Promise<Posture> {
   const others = network.peers();
   const since = new Date(deps.clock.wallMs() - DAY_MS).toISOString();
   const count = async (query: AuditQuery): Promise<number> =>
-    (await audit.reader.page({ ...query, since, limit: COUNTED })).rows.length;
+    (await audit.reader.page({ ...query, since, limit: MAX_COUNTED })).rows.length;
   const [denied, falseSignatures] = await Promise.all([
     deniedCalls(audit.reader, since),
     count({ action: 'key.verify', outcome: 'failed' }),
   ]);
   const { lost, dropped } = audit.log.state;
-  const isOffender = (peer: (typeof others)[number]['peerId']): boolean =>
+  const hasViolations = (peer: (typeof others)[number]['peerId']): boolean =>
     Object.values(deps.recorder.violations.of(peer)).some((n) => n > 0);
   return {
     expiredKeys: validities.filter((validity) => validity === 'expired').length,
@@ -48,14 +48,14 @@ export async function postureOf(node: Node, config: Config): Promise<Posture> {
     ).length,
     deniedCalls: denied,
     falseSignatures,
-    offenders: others.filter(({ peerId }) => isOffender(peerId)).length,
+    offenders: others.filter(({ peerId }) => hasViolations(peerId)).length,
     keyFile: config.keyPassphraseFile === undefined && keys.some(({ stored }) => stored) ? 1 : 0,
     keysWithoutBackup: keysWithoutBackup(keys, backups.last).length,
     oldMembers: others.filter(
       ({ announcement }) =>
         announcement !== undefined && isEarlier(announcement.version, deps.version),
     ).length,
-    missingVoters: Math.max(0, VOTERS - roster.view.voters.length),
+    missingVoters: Math.max(0, MIN_VOTERS - roster.view.voters.length),
     lostActs: lost + dropped,
   };
 }

@@ -49,11 +49,11 @@ export function risksOf(facts: RiskFacts): readonly Risk[] {
 }
 
 /** The number of names that a message lists. Any others are only counted. */
-const NAMED = 3;
+const MAX_NAMES = 3;
 
-function someOf(all: readonly { readonly name: string }[] | readonly string[]): string {
-  const names = all.slice(0, NAMED).map((one) => (typeof one === 'string' ? one : one.name));
-  return names.join(', ') + (all.length > NAMED ? ` and ${all.length - NAMED} more` : '');
+function listNames(all: readonly { readonly name: string }[] | readonly string[]): string {
+  const names = all.slice(0, MAX_NAMES).map((one) => (typeof one === 'string' ? one : one.name));
+  return names.join(', ') + (all.length > MAX_NAMES ? ` and ${all.length - MAX_NAMES} more` : '');
 }
 
 /** Returns the command that adds `id` to the ignored warnings. */
@@ -67,7 +67,7 @@ function downHosts({ hosts }: RiskFacts): readonly Risk[] {
   return [
     {
       id: 'member-away',
-      text: `${someOf(down)} ${verb} down or unreachable`,
+      text: `${listNames(down)} ${verb} down or unreachable`,
       remedy: `start ${daemon}, or find the cause with \`bzzz doctor\``,
     },
   ];
@@ -97,10 +97,10 @@ function restoredHosts({ hosts }: RiskFacts): readonly Risk[] {
 }
 
 /** Such as `key ca has` or `5 keys (a, b, c and 2 more) have`. */
-const keysThat = (keys: readonly KeyAvailability[], singular: string, plural: string): string =>
+const keysPhrase = (keys: readonly KeyAvailability[], singular: string, plural: string): string =>
   keys.length === 1
-    ? `key ${someOf(keys)} ${singular}`
-    : `${keys.length} keys (${someOf(keys)}) ${plural}`;
+    ? `key ${listNames(keys)} ${singular}`
+    : `${keys.length} keys (${listNames(keys)}) ${plural}`;
 
 function keyRisks(facts: RiskFacts): readonly Risk[] {
   const members = new Set(facts.hosts.map(({ peerId }) => peerId));
@@ -118,16 +118,16 @@ function keyRisks(facts: RiskFacts): readonly Risk[] {
   const needAll = keys.filter((key) => key.spare === 0 && key.holders.length === key.threshold);
   const out: Risk[] = [];
   if (blocked.length > 0) {
-    const text = keysThat(blocked, 'cannot sign', 'cannot sign');
+    const text = keysPhrase(blocked, 'cannot sign', 'cannot sign');
     out.push({ id: 'key-cannot-sign', text, remedy: restoreHolders(blocked, facts) });
   }
   if (reduced.length > 0) {
-    const text = `${keysThat(reduced, 'has', 'have')} no spare holder`;
+    const text = `${keysPhrase(reduced, 'has', 'have')} no spare holder`;
     out.push({ id: 'key-no-spare', text, remedy: restoreHolders(reduced, facts) });
   }
   const [first] = needAll;
   if (first !== undefined) {
-    const who = keysThat(needAll, 'needs all of its', 'need all of their');
+    const who = keysPhrase(needAll, 'needs all of its', 'need all of their');
     out.push({
       id: 'key-needs-all',
       text: `${who} holders to sign, so there is no spare`,
@@ -150,8 +150,8 @@ function restoreHolders(keys: readonly KeyAvailability[], { hosts }: RiskFacts):
   const members = new Set(hosts.map(({ peerId }) => peerId));
   const [away, unready] = [hostsThatAre('away'), hostsThatAre('not ready')];
   const steps: string[] = [];
-  if (away.length > 0) steps.push(`bring ${someOf(away)} back online`);
-  if (unready.length > 0) steps.push(`run \`bzzz doctor\` on ${someOf(unready)} (not ready)`);
+  if (away.length > 0) steps.push(`bring ${listNames(away)} back online`);
+  if (unready.length > 0) steps.push(`run \`bzzz doctor\` on ${listNames(unready)} (not ready)`);
   if (hostsThatAre('no share').length > 0) steps.push('repair the share on this host');
   if (holders.some(({ peerId }) => !members.has(peerId))) {
     steps.push('reshare to replace the holders that were removed');
@@ -171,17 +171,21 @@ function backups(facts: RiskFacts): readonly Risk[] {
     });
   } else if (notInBackup.length > 0 && backupAtMs !== undefined) {
     const made = new Date(backupAtMs).toISOString();
-    const text = `the last backup, of ${made}, is older than the shares of ${someOf(notInBackup)}`;
+    const text = `the last backup, of ${made}, is older than the shares of ${listNames(notInBackup)}`;
     out.push({ id: 'backup', text, remedy: command });
   }
   const remedy = `run ${command} there`;
   const missing = hosts.filter(({ backup }) => backup === 'missing');
   if (missing.length > 0) {
-    out.push({ id: 'no-backup', text: `the shares on ${someOf(missing)} have no backup`, remedy });
+    out.push({
+      id: 'no-backup',
+      text: `the shares on ${listNames(missing)} have no backup`,
+      remedy,
+    });
   }
   const outdated = hosts.filter(({ backup }) => backup === 'outdated');
   if (outdated.length > 0) {
-    const text = `backups are older than the shares on ${someOf(outdated)}`;
+    const text = `backups are older than the shares on ${listNames(outdated)}`;
     out.push({ id: 'backup', text, remedy });
   }
   return out;

@@ -13,13 +13,13 @@ import { shortNameOf } from '../net/members/reference.ts';
 import type { Node } from '../node/node.ts';
 import type { SettingsEverywhereDocument } from '../node/schemas/setting-schemas.ts';
 
-type Watched = Pick<Node, 'network'>;
+type NodeView = Pick<Node, 'network'>;
 
 /**
  * Returns the settings of every member. Those of an offline host are unknown, because they may
  * change before it restarts.
  */
-function hostsOf({ network }: Watched): readonly HostSettings[] {
+function hostsOf({ network }: NodeView): readonly HostSettings[] {
   const { peerId, settings } = network.announcer.self();
   const others = network.peers().map(({ peerId: peer, fresh, announcement }) => ({
     peerId: peer,
@@ -28,18 +28,18 @@ function hostsOf({ network }: Watched): readonly HostSettings[] {
   return [{ peerId, settings }, ...others];
 }
 
-export const differingSettings = (node: Watched): readonly SettingComparison[] =>
+export const differingSettings = (node: NodeView): readonly SettingComparison[] =>
   compareSettings(hostsOf(node)).filter(({ same }) => !same);
 
 /** Returns the response for `bzzz config diff`. */
-export function settingsEverywhere(node: Watched): SettingsEverywhereDocument {
+export function clusterSettings(node: NodeView): SettingsEverywhereDocument {
   const hosts = hostsOf(node);
   const unknown = hosts.flatMap(({ peerId, settings }) => (settings === undefined ? peerId : []));
   return { settings: compareSettings(hosts), unknown };
 }
 
 /** Returns the warnings for `bzzz status`. */
-export function settingWarnings(node: Watched): readonly string[] {
+export function settingWarnings(node: NodeView): readonly string[] {
   const names = node.network.names.list();
   return driftWarnings(differingSettings(node), (peer) => shortNameOf(names, peer));
 }

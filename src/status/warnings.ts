@@ -38,7 +38,7 @@ export function otherWarnings(node: Node, { keyRefresh, keyMaxAge }: Config): re
     ...keyReminders(party.keyAges(), keyRefresh, nameOf(roster.self)),
     ...maxAgeWarnings(party.keyAges(), keyMaxAge, keyRefresh),
     ...party.historyWarnings(),
-    ...roomWarnings(records.space),
+    ...recordStoreWarnings(records.space),
     ...versionWarnings(records.versions.figures.room, nameOf),
     ...contentWarnings(roster.self, records.content.blocks),
     ...auditWarnings(audit.log.state),
@@ -50,12 +50,16 @@ export function otherWarnings(node: Node, { keyRefresh, keyMaxAge }: Config): re
  * Returns all current warnings about this node.
  * @param pendingApprovals the number to report. By default, all that wait for this host's operator.
  */
-export function warningsOf(node: Node, config: Config, questions?: number): readonly string[] {
+export function warningsOf(
+  node: Node,
+  config: Config,
+  pendingApprovals?: number,
+): readonly string[] {
   const { leadership, party, roster } = node;
   const out = [...node.unready()];
   if (roster.standing !== 'member') return out;
   out.push(...risksOf(riskFacts(node)).map(({ text, remedy }) => `${text}: ${remedy}`));
-  out.push(...questionWarnings(questions ?? party.questions));
+  out.push(...approvalWarnings(pendingApprovals ?? party.questions));
   out.push(...networkWarnings(node.network));
   out.push(...voterWarnings(roster.view.voters.length));
   if (leadership.isEnabled) {
@@ -99,13 +103,13 @@ export const localWarnings = (
     });
 
 /** Warns about signing requests and key changes that wait for this host's operator. */
-export const questionWarnings = (count: number): readonly string[] =>
+export const approvalWarnings = (count: number): readonly string[] =>
   count === 0
     ? []
     : [`${counted(count, 'question waits', 'questions wait')} for you: bzzz session ls`];
 
 /** Warns when the record store is 80 % full, before records are evicted or rejected. */
-export function roomWarnings(
+export function recordStoreWarnings(
   room: Pick<RecordGuard['space'], 'fullness' | 'isNearlyFull'>,
 ): readonly string[] {
   if (!room.isNearlyFull) return [];

@@ -3,11 +3,11 @@ import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import {
+  approvalWarnings,
   auditWarnings,
   contentWarnings,
   localWarnings,
-  questionWarnings,
-  roomWarnings,
+  recordStoreWarnings,
   versionWarnings,
 } from '../../src/status/warnings.ts';
 import { roomUse } from '../../src/ucxl/versions/room.ts';
@@ -20,7 +20,7 @@ it.each([
   [1, ['1 question waits for you: bzzz session ls']],
   [3, ['3 questions wait for you: bzzz session ls']],
 ])('reports %i pending approvals', (count, warnings) => {
-  expect(questionWarnings(count)).toEqual(warnings);
+  expect(approvalWarnings(count)).toEqual(warnings);
 });
 
 it('warns about local backends in production, with the command to switch back', () => {
@@ -46,11 +46,11 @@ it('warns when the record store is 80 % full, and names the host with the most r
   const kinds = recordRules(ada.peerId);
   const { guard } = guardOver(disk.store, kinds, testClock(), { maxRecords: 10 });
   for (let i = 0; i < 8; i++) {
-    expect(roomWarnings(guard.space)).toEqual([]);
+    expect(recordStoreWarnings(guard.space)).toEqual([]);
     const { key, value } = resultOf(kinds, ada, `${i}`);
     await guard.store(key, value);
   }
-  const [warning] = roomWarnings(guard.space);
+  const [warning] = recordStoreWarnings(guard.space);
   expect(warning).toContain('80 % full');
   expect(warning).toContain(`8, are by ${ada.peerId}`);
   await disk.remove();

@@ -15,7 +15,7 @@ import type {
   Risk,
   Rule,
 } from '../../net/diagnostics/types.ts';
-import { one } from './start-rules.ts';
+import { advise } from './start-rules.ts';
 
 const NONE: readonly Advice[] = [];
 /**
@@ -26,21 +26,21 @@ const CLOCK_MS = 30_000;
 const NEW_INVITATION = 'ask a voter for `bzzz invite`, then type `bzzz join STRING` here';
 const SET_CLOCK = '`timedatectl` shows whether the clock is kept right; switch that on, by NTP';
 
-const ofNode =
+const nodeRule =
   (find: (node: NodeFacts) => readonly Advice[]): Rule['find'] =>
   ({ node }: Facts) =>
     node === undefined ? NONE : find(node);
 
-type Told = MemberFacts & { readonly aheadMs: number };
+type WithClockOffset = MemberFacts & { readonly aheadMs: number };
 
 /**
  * Finds clocks that disagree with the majority. `own` is how far this host's clock is ahead, in ms.
  */
 function clocksOf({ members }: NodeFacts) {
-  const told = members.filter((member): member is Told => member.aheadMs !== null);
-  const common = majorityOffset([0, ...told.map(({ aheadMs }) => aheadMs)], CLOCK_MS);
+  const measured = members.filter((member): member is WithClockOffset => member.aheadMs !== null);
+  const common = majorityOffset([0, ...measured.map(({ aheadMs }) => aheadMs)], CLOCK_MS);
   const isWrong = (ms: number): boolean => Math.abs(ms) > CLOCK_MS;
-  const others = told.map(({ name, aheadMs }) => ({ name, ms: aheadMs - (common ?? 0) }));
+  const others = measured.map(({ name, aheadMs }) => ({ name, ms: aheadMs - (common ?? 0) }));
   const own = isWrong(common ?? 0) ? -(common ?? 0) : 0;
   return { own, isDisputed: common === undefined, others: others.filter(({ ms }) => isWrong(ms)) };
 }
@@ -60,43 +60,45 @@ export const IDENTITY_RULES: readonly Rule[] = [
     id: 'identity-copied',
     level: 'error',
     explains: ['not-admitted', 'no-majority', 'member-away', 'closed-port', 'one-way', 'detour'],
-    find: ofNode(({ copies, peerId, members }) => {
+    find: nodeRule(({ copies, peerId, members }) => {
       const isOwn = copies.includes(peerId);
       const named = copies.map((id) => members.find((m) => m.peerId === id)?.name ?? id);
       if (copies.length === 0) return NONE;
       const who = isOwn ? 'this host' : named.join(', ');
       const text = `two running daemons have the identity of ${who}, as after a copied disk`;
-      return one(text, 'stop one of both, move its data directory away, and have it join anew');
+      return advise(text, 'stop one of both, move its data directory away, and have it join anew');
     }),
   },
   {
     id: 'removed',
     level: 'error',
-    find: ofNode(({ standing }) =>
-      standing === 'removed' ? one('this host was removed from the roster', NEW_INVITATION) : NONE,
+    find: nodeRule(({ standing }) =>
+      standing === 'removed'
+        ? advise('this host was removed from the roster', NEW_INVITATION)
+        : NONE,
     ),
   },
   {
     id: 'invitation',
     level: 'error',
     explains: ['removed'],
-    find: ofNode(({ refusal }) =>
-      refusal === undefined ? NONE : one(`not admitted: ${refusal.message}`, NEW_INVITATION),
+    find: nodeRule(({ refusal }) =>
+      refusal === undefined ? NONE : advise(`not admitted: ${refusal.message}`, NEW_INVITATION),
     ),
   },
   {
     id: 'clock',
     level: 'error',
     explains: ['clock-elsewhere'],
-    find: ofNode((node) => {
+    find: nodeRule((node) => {
       const { own, isDisputed, others } = clocksOf(node);
       const [other] = others;
       if (isDisputed && other !== undefined) {
         const text = `the clock of ${other.name} is ${clockOffsetText(other.ms)} that of this host`;
-        return one(`${text}, and no majority says which is right`, SET_CLOCK);
+        return advise(`${text}, and no majority says which is right`, SET_CLOCK);
       }
       if (own === 0) return NONE;
-      return one(
+      return advise(
         `the clock of this host is ${clockOffsetText(own)} those of most members`,
         SET_CLOCK,
       );
@@ -105,7 +107,7 @@ export const IDENTITY_RULES: readonly Rule[] = [
 ];
 
 /** Splits a status warning into problem and remedy at its last colon or semicolon. */
-function adviceIn(warning: string): Advice {
+function parseWarning(warning: string): Advice {
   const at = Math.max(warning.lastIndexOf('; '), warning.lastIndexOf(': '));
   if (at < 0) return { text: warning, remedy: '`bzzz status` says whether it is over' };
   return { text: warning.slice(0, at), remedy: warning.slice(at + 2) };
@@ -118,7 +120,7 @@ function adviceIn(warning: string): Advice {
 const risk = (id: Risk['id'], level: Rule['level']): Rule => ({
   id,
   level,
-  find: ofNode(({ risks }) => risks.filter((found) => found.id === id)),
+  find: nodeRule(({ risks }) => risks.filter((found) => found.id === id)),
 });
 
 /** Rules for less urgent problems and for consequences of other findings, most important first. */
@@ -129,16 +131,19 @@ export const CLUSTER_RULES: readonly Rule[] = [
   {
     id: 'slow-disk',
     level: 'warning',
-    find: ofNode(({ slowDisk }) =>
+    find: nodeRule(({ slowDisk }) =>
       slowDisk === undefined
         ? NONE
-        : one(slowDisk, '`top` shows what waits for it; put the data directory on a quicker one'),
+        : advise(
+            slowDisk,
+            '`top` shows what waits for it; put the data directory on a quicker one',
+          ),
     ),
   },
   {
     id: 'clock-elsewhere',
     level: 'warning',
-    find: ofNode((node) =>
+    find: nodeRule((node) =>
       clocksOf(node).others.map(({ name, ms }) => ({
         text: `the clock of ${name} is ${clockOffsetText(ms)} those of most members`,
         remedy: `on ${name}: ${SET_CLOCK}`,
@@ -148,7 +153,7 @@ export const CLUSTER_RULES: readonly Rule[] = [
   {
     id: 'equal-names',
     level: 'warning',
-    find: ofNode((node) =>
+    find: nodeRule((node) =>
       sharedNames(node).map(([name, count]) => ({
         text: `${count} hosts are called ${name}, so commands refuse that name`,
         remedy: 'give each a BZZZ_NODE_NAME of its own, and restart its daemon',
@@ -158,18 +163,18 @@ export const CLUSTER_RULES: readonly Rule[] = [
   {
     id: 'versions',
     level: 'warning',
-    find: ofNode((node) => {
+    find: nodeRule((node) => {
       const others = node.members.filter(({ version }) => ![null, node.version].includes(version));
       if (others.length === 0) return NONE;
       const each = others.map(({ name, version }) => `${name} ${version}`);
       const text = `this host runs bzzz ${node.version}, and others do not: ${each.join(', ')}`;
-      return one(text, 'install the newest version on all; `bzzz version` shows that of a host');
+      return advise(text, 'install the newest version on all; `bzzz version` shows that of a host');
     }),
   },
   {
     id: 'voters',
     level: 'warning',
-    find: ofNode(({ standing, members, isVoter }) => {
+    find: nodeRule(({ standing, members, isVoter }) => {
       const voters = members.filter((member) => member.isVoter).length + (isVoter ? 1 : 0);
       if (standing !== 'member') return NONE;
       return voterWarnings(voters).map((warning) => {
@@ -184,6 +189,6 @@ export const CLUSTER_RULES: readonly Rule[] = [
   {
     id: 'status',
     level: 'warning',
-    find: ofNode(({ warnings = [] }) => warnings.map(adviceIn)),
+    find: nodeRule(({ warnings = [] }) => warnings.map(parseWarning)),
   },
 ];

@@ -25,7 +25,7 @@ export const RULES: readonly Rule[] = [
 
 /** Returns the root causes, without the findings that they explain. */
 export function diagnose(all: Facts): readonly Finding[] {
-  const facts = withoutOwnLine(all);
+  const facts = ignoreLocalMtuFaults(all);
   const found = RULES.map((rule) => ({ rule, advice: rule.find(facts) })).filter(
     ({ advice }) => advice.length > 0,
   );
@@ -40,7 +40,7 @@ export function diagnose(all: Facts): readonly Finding[] {
  * There is no MTU problem between two daemons on one machine, so such a dial only indicates high
  * load.
  */
-function withoutOwnLine({ node, ...rest }: Facts): Facts {
+function ignoreLocalMtuFaults({ node, ...rest }: Facts): Facts {
   if (node === undefined) return rest;
   const own = rest.host.interfaces.flatMap(({ addresses }) => addresses);
   const seen = (dialled: DialResult | null): DialResult | null => {
@@ -49,10 +49,10 @@ function withoutOwnLine({ node, ...rest }: Facts): Facts {
     const isOwn = /^127\.|^::1$|^localhost$/.test(host) || own.includes(host);
     return isOwn ? { ...dialled, reach: 'open' } : dialled;
   };
-  const members = node.members.map((one) => ({
-    ...one,
-    there: seen(one.there),
-    back: seen(one.back),
+  const members = node.members.map((member) => ({
+    ...member,
+    there: seen(member.there),
+    back: seen(member.back),
   }));
   return { ...rest, node: { ...node, members } };
 }

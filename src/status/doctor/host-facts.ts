@@ -24,14 +24,14 @@ import { LinkSocket, linksOf } from '../../net/mdns/links.ts';
 import { loadInvitation } from '../../storage/cluster.ts';
 import { dataDirPaths } from '../../storage/datadir.ts';
 import { hasAddress } from '../../system/own-address.ts';
-import { freePortAfter, whoListens } from './listeners.ts';
+import { findListener, freePortAfter } from './listeners.ts';
 
 const DIAL_MS = 3_000;
 const MDNS_PORT = 5_353;
 /** How long to wait for the kernel to report a bind error. */
 const BIND_MS = 200;
 /** The maximum number of addresses to dial from each list. */
-const ENTRANCES = 16;
+const MAX_DIALLED = 16;
 
 export interface HostOptions {
   readonly config: Config;
@@ -53,9 +53,9 @@ export async function hostFacts({
   const [disk, interfaces, trouble, listen, entrances] = await Promise.all([
     diskOf(dataDir),
     interfacesOf(),
-    mdnsEnabled ? mdnsTrouble() : undefined,
+    mdnsEnabled ? mdnsError() : undefined,
     isRunning ? [] : Promise.all(config.listen.map(listenFacts)),
-    entranceFacts(config, log),
+    bootstrapPeerFacts(config, log),
   ]);
   const mdns = { isEnabled: mdnsEnabled, ...(trouble === undefined ? {} : { trouble }) };
   return { isService, dataDir, disk, interfaces, mdns, listen, entrances };
@@ -95,7 +95,7 @@ async function interfacesOf(): Promise<readonly InterfaceFacts[]> {
       };
     }),
   );
-  return found.flatMap(({ isLoopback, ...one }) => (isLoopback ? [] : [one]));
+  return found.flatMap(({ isLoopback, ...facts }) => (isLoopback ? [] : [facts]));
 }
 
 /** Adds the interfaces that have no address, which Node does not list. */
@@ -109,7 +109,7 @@ async function namesOf(known: readonly string[]): Promise<readonly string[]> {
  * Tries to open the shared mDNS socket on each link. Returns an error message only if all attempts
  * fail.
  */
-async function mdnsTrouble(): Promise<string | undefined> {
+async function mdnsError(): Promise<string | undefined> {
   const links = linksOf(networkInterfaces());
   const errors: string[] = [];
   const sockets = links.map(
@@ -126,13 +126,13 @@ async function mdnsTrouble(): Promise<string | undefined> {
 
 async function listenFacts(address: string): Promise<ListenFacts> {
   const isMissing = !(await hasAddress(address));
-  const takenBy = await whoListens(address);
+  const takenBy = await findListener(address);
   if (takenBy === undefined) return { address, isMissing };
   const freePort = await freePortAfter(address);
   return { address, isMissing, takenBy, ...(freePort === undefined ? {} : { freePort }) };
 }
 
-async function entranceFacts(
+async function bootstrapPeerFacts(
   { bootstrapNodes, bootstrapFile, dataDir }: Config,
   log: Logger,
 ): Promise<readonly BootstrapPeerFacts[]> {
@@ -144,8 +144,8 @@ async function entranceFacts(
     from: BootstrapPeerFacts['from'],
   ): Promise<BootstrapPeerFacts> => ({ ...(await dial(addr, DIAL_MS)), from });
   return Promise.all([
-    ...entrances.slice(0, ENTRANCES).map((one) => dialled(one, 'settings')),
-    ...invited.slice(0, ENTRANCES).map((one) => dialled(one, 'invitation')),
+    ...entrances.slice(0, MAX_DIALLED).map((peer) => dialled(peer, 'settings')),
+    ...invited.slice(0, MAX_DIALLED).map((peer) => dialled(peer, 'invitation')),
   ]);
 }
 

@@ -35,7 +35,7 @@ const hexOf = (address: string): string =>
     .join('');
 
 /** Whether a listener would prevent binding to the multiaddr `address`. */
-export function isInTheWay({ port, host }: Listener, address: string): boolean {
+export function conflictsWith({ port, host }: Listener, address: string): boolean {
   const [, kind, wanted = '', , number] = address.split('/');
   if (port !== Number(number)) return false;
   const isFour = host.length === 8;
@@ -51,8 +51,8 @@ export function isInTheWay({ port, host }: Listener, address: string): boolean {
  * @returns a text such as `nginx (pid 123)`, `''` if this user may not inspect the program, or
  * undefined if the port is free.
  */
-export async function whoListens(address: string): Promise<string | undefined> {
-  const found = (await allListeners()).find((one) => isInTheWay(one, address));
+export async function findListener(address: string): Promise<string | undefined> {
+  const found = (await allListeners()).find((listener) => conflictsWith(listener, address));
   return found === undefined ? undefined : programOf(found.inode);
 }
 
@@ -65,7 +65,9 @@ export async function freePortAfter(address: string): Promise<number | undefined
   const all = await allListeners();
   const next = Array.from({ length: PORTS }, (_, i) => Number(port) + 1 + i);
   return next.find(
-    (one) => one < 65_536 && !all.some((other) => isInTheWay(other, `/${kind}/${host}/tcp/${one}`)),
+    (candidate) =>
+      candidate < 65_536 &&
+      !all.some((other) => conflictsWith(other, `/${kind}/${host}/tcp/${candidate}`)),
   );
 }
 
@@ -79,9 +81,9 @@ async function allListeners(): Promise<readonly Listener[]> {
  * so for those it uses the script name.
  * @param argv the command line.
  */
-export function programName(comm: string, words: readonly string[]): string {
-  const script = words.slice(1).find((word) => !word.startsWith('-')) ?? '';
-  if (script.endsWith('/bin/start.mjs') && words.includes('daemon')) return 'another bzzz daemon';
+export function programName(comm: string, argv: readonly string[]): string {
+  const script = argv.slice(1).find((word) => !word.startsWith('-')) ?? '';
+  if (script.endsWith('/bin/start.mjs') && argv.includes('daemon')) return 'another bzzz daemon';
   return ['MainThread', 'node'].includes(comm) ? basename(script) || 'node' : comm;
 }
 
@@ -94,8 +96,8 @@ async function programOf(inode: string): Promise<string> {
       const target = await readlink(`/proc/${pid}/fd/${file}`).catch(() => '');
       if (target !== `socket:[${inode}]`) continue;
       const name = await readFile(`/proc/${pid}/comm`, 'utf8').catch(() => 'a program');
-      const words = await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '');
-      return `${programName(name.trim(), words.split('\0'))} (pid ${pid})`;
+      const argv = await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '');
+      return `${programName(name.trim(), argv.split('\0'))} (pid ${pid})`;
     }
   }
   return '';

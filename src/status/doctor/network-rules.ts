@@ -17,36 +17,37 @@ import type {
   Rule,
 } from '../../net/diagnostics/types.ts';
 import { majority } from '../../roster/entry.ts';
-import { one } from './start-rules.ts';
+import { advise } from './start-rules.ts';
 
 const NONE: readonly Advice[] = [];
 
 /** Groups of rule ids, for use in `explains`. */
-const WAYS = ['closed-port', 'one-way', 'detour', 'small-packets'] as const;
-const AWAY = ['cut-off', 'no-majority', 'member-away', 'not-admitted', ...WAYS] as const;
+const REACHABILITY = ['closed-port', 'one-way', 'detour', 'small-packets'] as const;
+const AWAY = ['cut-off', 'no-majority', 'member-away', 'not-admitted', ...REACHABILITY] as const;
 const DISCOVERY = ['no-multicast', 'mdns-port', 'bootstrap-name', 'bootstrap-silent'] as const;
 
 const listOf = (names: readonly string[]): string => names.join(', ');
 
 /** Returns the members that this host is not connected to. */
-const awayOf = (node: NodeFacts): readonly MemberFacts[] =>
+const disconnectedMembers = (node: NodeFacts): readonly MemberFacts[] =>
   node.standing === 'member' ? node.members.filter((member) => !member.isConnected) : [];
 
 /** Whether nothing responds at a member's known addresses. It may have moved to a new one. */
-const isLost = ({ there }: MemberFacts): boolean =>
+const isUnlocated = ({ there }: MemberFacts): boolean =>
   there === null || ['silent', 'no-route', 'no-name'].includes(there.reach);
 
 /**
  * Whether this node depends on discovery: it has not been admitted yet, or cannot locate a member.
  */
-const isSeeking = ({ node }: Facts): boolean =>
+const needsDiscovery = ({ node }: Facts): boolean =>
   node !== undefined &&
-  (awayOf(node).some(isLost) || (node.standing === 'stranger' && node.refusal === undefined));
+  (disconnectedMembers(node).some(isUnlocated) ||
+    (node.standing === 'stranger' && node.refusal === undefined));
 
 /** Whether any bootstrap peer or disconnected member responds to a dial. */
-const isAnswered = ({ host, node }: Facts): boolean =>
+const anyPeerResponds = ({ host, node }: Facts): boolean =>
   host.entrances.some(({ reach }) => reach === 'open') ||
-  (node !== undefined && awayOf(node).some(({ there }) => there?.reach === 'open'));
+  (node !== undefined && disconnectedMembers(node).some(({ there }) => there?.reach === 'open'));
 
 const REASONS: Readonly<Record<Reach, (address: string) => string>> = {
   open: (at) => `${at} answers`,
@@ -79,7 +80,7 @@ const helpFor = (dialled: DialResult | null): string => HELP[dialled?.reach ?? '
 const hasAddress = ({ interfaces }: HostFacts): boolean =>
   interfaces.some(({ isUp, addresses }) => isUp && addresses.length > 0);
 
-const badEntrances = (
+const failedBootstrapPeers = (
   { host }: Facts,
   ...reaches: readonly Reach[]
 ): readonly BootstrapPeerFacts[] =>
@@ -97,18 +98,18 @@ const lacksMajority = (node: NodeFacts): boolean => {
   return node.standing === 'member' && count > 0 && count - away.length < majority(count);
 };
 
-const isBlind = (dialled: DialResult | null): dialled is DialResult =>
+const dialFailed = (dialled: DialResult | null): dialled is DialResult =>
   dialled !== null && dialled.reach !== 'open' && dialled.reach !== 'narrow';
 
 /**
  * Returns the members that tried to dial this host back if all of them failed, and otherwise none.
  */
-function shutOut({ members }: NodeFacts): readonly MemberFacts[] {
+function failedDialBacks({ members }: NodeFacts): readonly MemberFacts[] {
   const asked = members.filter(({ back }) => back !== null);
-  return asked.every(({ back }) => isBlind(back)) ? asked : [];
+  return asked.every(({ back }) => dialFailed(back)) ? asked : [];
 }
 
-const ofNode =
+const nodeRule =
   (find: (node: NodeFacts, facts: Facts) => readonly Advice[]): Rule['find'] =>
   (facts) =>
     facts.node === undefined ? NONE : find(facts.node, facts);
@@ -120,8 +121,8 @@ export const NETWORK_RULES: readonly Rule[] = [
     level: 'error',
     explains: [...DISCOVERY, ...AWAY, 'other-network'],
     find: (facts) =>
-      isSeeking(facts) && !hasAddress(facts.host)
-        ? one(
+      needsDiscovery(facts) && !hasAddress(facts.host)
+        ? advise(
             'this host has no network: no interface is connected and has an address',
             '`ip addr` shows the interfaces; look at the cable, and at the network settings',
           )
@@ -132,10 +133,10 @@ export const NETWORK_RULES: readonly Rule[] = [
     level: 'error',
     explains: ['bootstrap-silent', 'not-admitted'],
     find(facts) {
-      const bad = badEntrances(facts, 'no-name').map(({ address }) => address);
-      if (!isSeeking(facts) || bad.length === 0) return NONE;
+      const bad = failedBootstrapPeers(facts, 'no-name').map(({ address }) => address);
+      if (!needsDiscovery(facts) || bad.length === 0) return NONE;
       const text = `the name of the bootstrap node ${listOf(bad)} has no address`;
-      return one(text, 'correct BZZZ_DHT_BOOTSTRAP_NODES, or name the address in place of it');
+      return advise(text, 'correct BZZZ_DHT_BOOTSTRAP_NODES, or name the address in place of it');
     },
   },
   {
@@ -144,12 +145,13 @@ export const NETWORK_RULES: readonly Rule[] = [
     explains: ['bootstrap-silent', ...AWAY],
     find(facts) {
       const { host, node } = facts;
-      const away = node === undefined ? [] : awayOf(node).flatMap(({ there }) => there ?? []);
+      const away =
+        node === undefined ? [] : disconnectedMembers(node).flatMap(({ there }) => there ?? []);
       const all = [...host.entrances, ...away];
       const isFar = all.length > 0 && all.every(({ reach }) => reach === 'no-route');
-      if (!isSeeking(facts) || !isFar) return NONE;
+      if (!needsDiscovery(facts) || !isFar) return NONE;
       const text = `no route leads to ${listOf(all.map(({ address }) => address))}`;
-      return one(text, HELP['no-route']);
+      return advise(text, HELP['no-route']);
     },
   },
   {
@@ -157,12 +159,12 @@ export const NETWORK_RULES: readonly Rule[] = [
     level: 'error',
     explains: ['not-admitted'],
     find(facts) {
-      const bad = badEntrances(facts, 'silent', 'refused', 'foreign', 'mute', 'no-route');
+      const bad = failedBootstrapPeers(facts, 'silent', 'refused', 'foreign', 'mute', 'no-route');
       const [first] = bad;
-      if (!isSeeking(facts) || isAnswered(facts) || first === undefined) return NONE;
+      if (!needsDiscovery(facts) || anyPeerResponds(facts) || first === undefined) return NONE;
       const text = `no bootstrap node answers: ${listOf(bad.map(({ address }) => address))}`;
       const remedy = 'correct BZZZ_DHT_BOOTSTRAP_NODES: `bzzz status` there shows the address';
-      return one(text, remedy);
+      return advise(text, remedy);
     },
   },
   {
@@ -171,9 +173,9 @@ export const NETWORK_RULES: readonly Rule[] = [
     explains: ['no-multicast', ...AWAY],
     find(facts) {
       const { trouble } = facts.host.mdns;
-      if (!isSeeking(facts) || isAnswered(facts) || trouble === undefined) return NONE;
+      if (!needsDiscovery(facts) || anyPeerResponds(facts) || trouble === undefined) return NONE;
       const text = `mDNS, by which hosts find each other, does not work here: ${trouble}`;
-      return one(text, '`ss -lunp sport = :5353` names the program that has its port; end that');
+      return advise(text, '`ss -lunp sport = :5353` names the program that has its port; end that');
     },
   },
   {
@@ -184,81 +186,82 @@ export const NETWORK_RULES: readonly Rule[] = [
       const { interfaces, mdns } = facts.host;
       const used = interfaces.filter(({ isUp, addresses }) => isUp && addresses.length > 0);
       const passes = used.some(({ hasMulticast }) => hasMulticast);
-      if (!isSeeking(facts) || isAnswered(facts) || !mdns.isEnabled || passes) return NONE;
+      if (!needsDiscovery(facts) || anyPeerResponds(facts) || !mdns.isEnabled || passes)
+        return NONE;
       const names = listOf(used.map(({ name }) => name));
       const text = `no interface passes multicast (${names}), so mDNS finds nobody`;
-      return one(text, 'name a host that all reach in BZZZ_DHT_BOOTSTRAP_NODES, as host:4750');
+      return advise(text, 'name a host that all reach in BZZZ_DHT_BOOTSTRAP_NODES, as host:4750');
     },
   },
   {
     id: 'small-packets',
     level: 'error',
     explains: ['no-majority', 'member-away', 'one-way'],
-    find: ofNode(({ members }) => {
+    find: nodeRule(({ members }) => {
       const bad = members.filter(({ there, back }) =>
         [there?.reach, back?.reach].includes('narrow'),
       );
       if (bad.length === 0) return NONE;
       const text = `large packets are lost on the way to ${listOf(bad.map(({ name }) => name))}`;
-      return one(text, `${HELP.narrow}; \`ip link\` shows it`);
+      return advise(text, `${HELP.narrow}; \`ip link\` shows it`);
     }),
   },
   {
     id: 'cut-off',
     level: 'error',
     explains: ['no-majority', 'member-away'],
-    find: ofNode((node) => {
-      const away = awayOf(node);
+    find: nodeRule((node) => {
+      const away = disconnectedMembers(node);
       const isAlone = away.length > 1 && away.length === node.members.length;
-      if (!isAlone || !away.every(isLost)) return NONE;
+      if (!isAlone || !away.every(isUnlocated)) return NONE;
       const text = `none of the ${away.length} other members answers`;
-      return one(text, 'look at the cable and the switch of this host, then at the other hosts');
+      return advise(text, 'look at the cable and the switch of this host, then at the other hosts');
     }),
   },
   {
     id: 'no-majority',
     level: 'error',
     explains: ['member-away'],
-    find: ofNode((node) => {
+    find: nodeRule((node) => {
       if (!lacksMajority(node)) return NONE;
       const { count, away } = votersOf(node);
       const each = away.map(({ name, there }) => `${name} (${reasonOf(there)})`);
       const text = `${away.length} of ${count} voters are away, so nobody can join or leave`;
       const remedy = 'start their daemons; `bzzz roster` lists the voters';
-      return one(`${text}: ${listOf(each)}`, remedy);
+      return advise(`${text}: ${listOf(each)}`, remedy);
     }),
   },
   {
     id: 'not-admitted',
     level: 'error',
-    explains: WAYS,
+    explains: REACHABILITY,
     find(facts) {
       const { host, node } = facts;
       if (node?.standing !== 'stranger' || node.refusal !== undefined) return NONE;
       const known = host.entrances.map((entrance) => reasonOf(entrance));
       const text = `no member has admitted this host yet: ${listOf(known)}`;
       const remedy = 'start the host that gave the invitation, and run `bzzz doctor` there';
-      return one(known.length === 0 ? 'no member has admitted this host yet' : text, remedy);
+      return advise(known.length === 0 ? 'no member has admitted this host yet' : text, remedy);
     },
   },
   {
     id: 'closed-port',
     level: 'warning',
     explains: ['detour'],
-    find: ofNode((node) => {
-      const out = shutOut(node);
+    find: nodeRule((node) => {
+      const out = failedDialBacks(node);
       const at = out[0]?.back?.address;
       if (at === undefined) return NONE;
       const who = listOf(out.map(({ name }) => name));
       const text = `no member can dial this host: ${who} got no answer on ${at}`;
-      return one(text, `let ${at.split(':').at(-1)}/tcp pass the firewall of this host`);
+      return advise(text, `let ${at.split(':').at(-1)}/tcp pass the firewall of this host`);
     }),
   },
   {
     id: 'member-away',
     level: 'warning',
-    find: ofNode((node) =>
-      awayOf(node).map(({ name, there }) => ({
+    find: nodeRule((node) =>
+      disconnectedMembers(node).map(({ name, there }) => ({
         text: `${name} is away: ${reasonOf(there)}`,
         remedy: helpFor(there),
       })),
@@ -268,26 +271,26 @@ export const NETWORK_RULES: readonly Rule[] = [
     id: 'detour',
     level: 'warning',
     explains: ['one-way'],
-    find: ofNode(({ members }) => {
+    find: nodeRule(({ members }) => {
       const far = members.filter(({ isDetour }) => isDetour).map(({ name }) => name);
       if (far.length === 0) return NONE;
       const text = `this host reaches ${listOf(far)} only by way of other hosts`;
-      return one(text, 'let 4750/tcp pass the firewall of one of both');
+      return advise(text, 'let 4750/tcp pass the firewall of one of both');
     }),
   },
   {
     id: 'one-way',
     level: 'warning',
-    find: ofNode((node) => {
-      const isClosed = shutOut(node).length > 0;
+    find: nodeRule((node) => {
+      const isClosed = failedDialBacks(node).length > 0;
       const linked = node.members.filter(({ isConnected }) => isConnected);
       return linked.flatMap(({ name, there, back }) => {
-        const isThither = isBlind(there);
-        if (!isThither && (isClosed || !isBlind(back))) return [];
-        const text = isThither
+        const outboundFailed = dialFailed(there);
+        if (!outboundFailed && (isClosed || !dialFailed(back))) return [];
+        const text = outboundFailed
           ? `${name} can dial this host, but not this host ${name}: ${reasonOf(there)}`
           : `this host can dial ${name}, but not ${name} this host: ${reasonOf(back)}`;
-        const where = isThither ? name : 'this host';
+        const where = outboundFailed ? name : 'this host';
         return { text, remedy: `let 4750/tcp pass the firewall of ${where}` };
       });
     }),

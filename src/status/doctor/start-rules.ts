@@ -17,11 +17,11 @@ import { ROOM_BYTES } from '../../storage/reopen-after-failure.ts';
 
 const MIB = 1_048_576;
 
-export const one = (text: string, remedy: string): readonly Advice[] => [{ text, remedy }];
+export const advise = (text: string, remedy: string): readonly Advice[] => [{ text, remedy }];
 const NONE: readonly Advice[] = [];
 
 /** Returns the command that starts this host's daemon. */
-const startOf = ({ isService }: HostFacts): string =>
+const startCommand = ({ isService }: HostFacts): string =>
   isService ? '`sudo systemctl start bzzz`' : '`bzzz daemon`';
 
 /**
@@ -37,19 +37,19 @@ const failureOf = (daemon: DaemonFacts | undefined): ErrorShape | undefined =>
 const isPassphrase = ({ code, message }: ErrorShape): boolean =>
   code === 'WRONG_PASSPHRASE' || code === 'KEYSTORE_LOCKED' || message.includes('passphrase');
 
-const told = ({ message, why, try: hint }: ErrorShape): Advice => ({
+const adviceFrom = ({ message, why, try: hint }: ErrorShape): Advice => ({
   text: why === undefined ? message : `${message}: ${why}`,
   remedy: hint ?? 'see the log of the daemon',
 });
 
 /** Creates a rule that reports a startup error if `matches` accepts it. */
-const startError = (id: string, fits: (error: ErrorShape) => boolean): Rule => ({
+const startError = (id: string, matches: (error: ErrorShape) => boolean): Rule => ({
   id,
   level: 'error',
   explains: NOT_RUNNING.filter((other) => other !== id),
   find({ daemon }) {
     const error = failureOf(daemon);
-    return error !== undefined && fits(error) ? [told(error)] : NONE;
+    return error !== undefined && matches(error) ? [adviceFrom(error)] : NONE;
   },
 });
 
@@ -64,10 +64,10 @@ export const START_RULES: readonly Rule[] = [
       if (daemon?.is !== 'closed') return NONE;
       const { socket, group } = daemon;
       if (group === undefined) {
-        return one(`you may not open ${socket}`, 'use bzzz as the user who runs the daemon');
+        return advise(`you may not open ${socket}`, 'use bzzz as the user who runs the daemon');
       }
       const text = `you may not open ${socket}, which is for the group ${group}`;
-      return one(text, `\`sudo adduser $USER ${group}\`, then log in again`);
+      return advise(text, `\`sudo adduser $USER ${group}\`, then log in again`);
     },
   },
   {
@@ -77,7 +77,7 @@ export const START_RULES: readonly Rule[] = [
     find({ daemon }) {
       if (daemon?.other === undefined) return NONE;
       const text = `no daemon listens on ${daemon.socket}; one does on ${daemon.other}`;
-      return one(text, 'leave out --socket and BZZZ_CONTROL_SOCKET, or name that one');
+      return advise(text, 'leave out --socket and BZZZ_CONTROL_SOCKET, or name that one');
     },
   },
   {
@@ -87,7 +87,7 @@ export const START_RULES: readonly Rule[] = [
     find({ host: { disk, dataDir } }) {
       if (!disk.isReadOnly) return NONE;
       const text = `the disk of ${dataDir} is read-only`;
-      return one(text, '`dmesg` says whether it failed; mount it for writing');
+      return advise(text, '`dmesg` says whether it failed; mount it for writing');
     },
   },
   {
@@ -99,7 +99,7 @@ export const START_RULES: readonly Rule[] = [
       const free = Math.floor(disk.freeBytes / MIB);
       const needed = ROOM_BYTES / MIB;
       const text = `the disk of ${dataDir} is full: ${free} MiB are free, ${needed} are needed`;
-      return one(text, `make room; \`df -h ${shellQuote(dataDir)}\` shows how much there is`);
+      return advise(text, `make room; \`df -h ${shellQuote(dataDir)}\` shows how much there is`);
     },
   },
   startError('passphrase', isPassphrase),
@@ -113,7 +113,7 @@ export const START_RULES: readonly Rule[] = [
       const missing = [...gone, ...(node?.missingAddresses ?? [])];
       if (missing.length === 0) return NONE;
       const text = `this host does not have the address ${missing.join(', ')}`;
-      return one(text, '`ip addr` shows those that it has; correct BZZZ_LISTEN');
+      return advise(text, '`ip addr` shows those that it has; correct BZZZ_LISTEN');
     },
   },
   {
@@ -126,7 +126,7 @@ export const START_RULES: readonly Rule[] = [
       const port = taken.address.split('/')[4] ?? '';
       const by = taken.takenBy === '' ? 'another program' : taken.takenBy;
       const remedy = `end that program, or give bzzz another port${otherPort(taken)}`;
-      return one(`port ${port} is taken by ${by}`, remedy);
+      return advise(`port ${port} is taken by ${by}`, remedy);
     },
   },
   startError('start-failed', () => true),
@@ -137,23 +137,23 @@ export const START_RULES: readonly Rule[] = [
     find({ daemon, host }) {
       if (!isDown(daemon) || daemon.is !== 'stale') return NONE;
       const text = `the daemon was killed, or crashed: it left ${daemon.socket} behind`;
-      return one(text, `start it: ${startOf(host)}; its log says what happened`);
+      return advise(text, `start it: ${startCommand(host)}; its log says what happened`);
     },
   },
   {
     id: 'daemon-down',
     level: 'error',
     find: ({ daemon, host }) =>
-      isDown(daemon) ? one('the daemon does not run', `start it: ${startOf(host)}`) : NONE,
+      isDown(daemon) ? advise('the daemon does not run', `start it: ${startCommand(host)}`) : NONE,
   },
   {
     id: 'daemon-silent',
     level: 'error',
     find({ daemon }) {
       if (daemon?.is !== 'mute') return NONE;
-      if (daemon.busy !== undefined) return [told(daemon.busy)];
+      if (daemon.busy !== undefined) return [adviceFrom(daemon.busy)];
       const text = `the daemon is running but busy: it takes too long to answer on ${daemon.socket}`;
-      return one(text, '`top` shows whether it waits for processor or disk; then ask again');
+      return advise(text, '`top` shows whether it waits for processor or disk; then ask again');
     },
   },
   {
@@ -161,7 +161,7 @@ export const START_RULES: readonly Rule[] = [
     level: 'warning',
     find: ({ daemon }) =>
       daemon?.is === 'old'
-        ? one('the daemon is of an older version than this command', 'restart the daemon')
+        ? advise('the daemon is of an older version than this command', 'restart the daemon')
         : NONE,
   },
   {
@@ -171,7 +171,7 @@ export const START_RULES: readonly Rule[] = [
       const isNowhere = daemon === undefined || ['none', 'stale'].includes(daemon.is);
       if (!isNowhere || node !== undefined || daemon?.hasNode === true) return NONE;
       const remedy = '`bzzz init --cluster NAME` begins one, `bzzz join STRING` joins one';
-      return one('this host belongs to no cluster yet', remedy);
+      return advise('this host belongs to no cluster yet', remedy);
     },
   },
   {
@@ -180,7 +180,7 @@ export const START_RULES: readonly Rule[] = [
     find: ({ node }) =>
       node?.disk === undefined
         ? NONE
-        : one(node.disk, '`dmesg` says what happened to the disk; the daemon goes on by itself'),
+        : advise(node.disk, '`dmesg` says what happened to the disk; the daemon goes on by itself'),
   },
   {
     id: 'election-stopped',
@@ -188,7 +188,7 @@ export const START_RULES: readonly Rule[] = [
     find({ node }) {
       if (node?.electionStop === undefined) return NONE;
       const [text = ''] = node.electionStop.split('; restart');
-      return one(text, 'restart the daemon when the data directory can be written to');
+      return advise(text, 'restart the daemon when the data directory can be written to');
     },
   },
 ];
@@ -199,4 +199,4 @@ const otherPort = ({ address, freePort }: ListenFacts): string => {
 };
 
 /** Returns the advice for settings that cannot be read. */
-export const settingsAdvice = (facts: ErrorShape): Advice => told(facts);
+export const settingsAdvice = (facts: ErrorShape): Advice => adviceFrom(facts);

@@ -45,7 +45,7 @@ export interface OverviewInput {
   readonly overdue?: ReadonlySet<string>;
   readonly sessions: readonly SessionDocument[];
   readonly warnings: readonly string[];
-  readonly acts: readonly AuditRow[];
+  readonly auditEvents: readonly AuditRow[];
   readonly health: readonly HealthStatus[];
   readonly metrics: readonly BackendMetrics[];
   /** If set, only keys whose name or id contains this text are listed. */
@@ -69,10 +69,10 @@ const iso = (ms: number): string => new Date(ms).toISOString();
  * Builds the overview.
  * @param availability pass the same function on every call, because it caches its result.
  */
-export function overviewOf(input: OverviewInput, weigh = memoizedAvailability()): OverviewDocument {
+export function overviewOf(input: OverviewInput, availability = memoizedAvailability()): OverviewDocument {
   const { self, version, wallMs, unready, roster, leader, find = '' } = input;
   const isReady = unready.length === 0;
-  const { keys, neededFor } = weigh(input.keys, self, presentIn(input));
+  const { keys, neededFor } = availability(input.keys, self, presentIn(input));
   const wanted = find.toLowerCase();
   const found = keys.filter(
     ({ name, keyId }) => name.toLowerCase().includes(wanted) || keyId.startsWith(wanted),
@@ -92,18 +92,18 @@ export function overviewOf(input: OverviewInput, weigh = memoizedAvailability())
         .slice(0, KEYS)
         .map((row) => (input.overdue?.has(row.keyId) ? { ...row, overdue: true } : row)),
     },
-    questions: input.sessions.flatMap((session) => questionOf(session, roster) ?? []),
+    questions: input.sessions.flatMap((session) => pendingApprovalOf(session, roster) ?? []),
     hosts: hostsOf(input, neededFor),
     leader: leader === undefined ? null : pick(leader),
     warnings: input.warnings.map(splitWarning),
-    signatures: input.acts
+    signatures: input.auditEvents
       .filter(({ action }) => action === 'key.signed')
       .map((row) => signatureOf(row, self)),
     components: input.health.map((health) => ({
       health,
       metrics: input.metrics.find(({ component }) => component === health.component) ?? null,
     })),
-    changes: input.acts.filter(({ action }) => action === 'backend.switched').map(changeOf),
+    changes: input.auditEvents.filter(({ action }) => action === 'backend.switched').map(changeOf),
   };
 }
 
@@ -122,7 +122,7 @@ function hostsOf(
     const isSelf = peerId === self;
     const peer = byId.get(peerId);
     const isReady = isSelf ? unready.length === 0 : peer?.ready === true;
-    const isThere = isSelf || peer?.connected === true;
+    const isConnected = isSelf || peer?.connected === true;
     const silent = isSelf ? 0 : silentMs(peerId);
     return {
       peerId,
@@ -130,7 +130,7 @@ function hostsOf(
       self: isSelf,
       role,
       voter,
-      state: isReady && isThere ? 'ready' : isThere ? 'not ready' : 'away',
+      state: isReady && isConnected ? 'ready' : isConnected ? 'not ready' : 'away',
       address: isSelf ? null : addressIn(peer?.addrs ?? []),
       version: isSelf ? version : (peer?.version ?? null),
       rttMs: isSelf ? null : (peer?.rttMs ?? null),
@@ -147,7 +147,7 @@ function addressIn(addrs: readonly string[]): string | null {
 }
 
 /** Describes a session that waits for this host's operator, or returns undefined for any other. */
-function questionOf(
+function pendingApprovalOf(
   session: SessionDocument,
   { members }: RosterDocument,
 ): OverviewDocument['questions'][number] | undefined {
@@ -169,9 +169,9 @@ function questionOf(
   if (change?.state !== 'open' || change.answer !== 'waiting') return undefined;
   const purpose =
     change.after === null ? 'the end, for good, of the key' : 'new holders or rules of the key';
-  const called = (peerId: string): string => quoteIfOdd(shortNameOf(members, peerId));
+  const nameOf = (peerId: string): string => quoteIfOdd(shortNameOf(members, peerId));
   return {
-    details: changeDetails(change, called),
+    details: changeDetails(change, nameOf),
     sessionId,
     key: change.key,
     purpose,
@@ -191,31 +191,31 @@ const COMMAND = /`((?:[a-z]+ )?bzzz [^`]+)`/;
  * text, because the UI shows it separately.
  */
 function splitWarning(warning: string): OverviewDocument['warnings'][number] {
-  const [whole, inTicks] = COMMAND.exec(warning) ?? [];
-  const [tail, atEnd] = whole === undefined ? (/: (bzzz .+)$/.exec(warning) ?? []) : [];
+  const [match, inTicks] = COMMAND.exec(warning) ?? [];
+  const [tail, atEnd] = match === undefined ? (/: (bzzz .+)$/.exec(warning) ?? []) : [];
   const command = inTicks ?? atEnd ?? null;
-  const said = tail ?? `: ${whole}`;
-  const text = warning.endsWith(said) ? warning.slice(0, -said.length) : warning;
+  const suffix = tail ?? `: ${match}`;
+  const text = warning.endsWith(suffix) ? warning.slice(0, -suffix.length) : warning;
   return { text, command };
 }
 
-const wordsOr = <T>(value: unknown, none: T): string | T =>
+const stringOr = <T>(value: unknown, none: T): string | T =>
   typeof value === 'string' ? value : none;
-const words = (value: unknown): string => wordsOr(value, '');
+const asString = (value: unknown): string => stringOr(value, '');
 
 const signatureOf = (row: AuditRow, self: string): OverviewDocument['signatures'][number] => ({
   time: row.time,
   key: row.key ?? '',
   outcome: row.outcome,
   asker: row.actor === 'self' ? self : row.actor,
-  purpose: words(row.details?.purpose),
-  what: wordsOr(row.details?.what, null),
-  reason: wordsOr(row.details?.message, null),
+  purpose: asString(row.details?.purpose),
+  what: stringOr(row.details?.what, null),
+  reason: stringOr(row.details?.message, null),
 });
 
 const changeOf = (row: AuditRow): OverviewDocument['changes'][number] => ({
   time: row.time,
-  component: words(row.details?.component),
-  from: words(row.details?.from),
-  to: words(row.details?.to),
+  component: asString(row.details?.component),
+  from: asString(row.details?.from),
+  to: asString(row.details?.to),
 });

@@ -10,11 +10,11 @@ import type { AuditRow } from '../../audit/row.ts';
 type Actions = readonly string[];
 
 /** The rows kept per action, and how far back the first search goes. Both bound that search. */
-const KEPT = 20;
-const SEARCHED_MS = 7 * 24 * 3_600_000;
+const ROWS_PER_ACTION = 20;
+const LOOKBACK_MS = 7 * 24 * 3_600_000;
 const PAGE = 1_000;
 
-export class RecentActs {
+export class RecentAuditEvents {
   readonly #page: (query: AuditQuery) => Promise<AuditPage>;
   readonly #actions: Actions;
   readonly #wallMs: () => number;
@@ -48,28 +48,28 @@ export class RecentActs {
 
   async #read(): Promise<void> {
     if (this.#last === undefined) {
-      const since = new Date(this.#wallMs() - SEARCHED_MS).toISOString();
+      const since = new Date(this.#wallMs() - LOOKBACK_MS).toISOString();
       const pages = await Promise.all(
-        this.#actions.map((action) => this.#page({ action, since, limit: KEPT })),
+        this.#actions.map((action) => this.#page({ action, since, limit: ROWS_PER_ACTION })),
       );
-      this.#take(pages.flatMap(({ rows }) => rows));
+      this.#merge(pages.flatMap(({ rows }) => rows));
       this.#last = Math.min(...pages.map(({ next }) => next));
       return;
     }
     for (;;) {
       const { rows, next } = await this.#page({ after: this.#last, limit: PAGE });
-      this.#take(rows.filter(({ action }) => this.#actions.includes(action)));
+      this.#merge(rows.filter(({ action }) => this.#actions.includes(action)));
       this.#last = next;
       if (rows.length < PAGE) return;
     }
   }
 
-  #take(rows: readonly AuditRow[]): void {
+  #merge(rows: readonly AuditRow[]): void {
     const known = new Set(this.#rows.map(({ seq }) => seq));
     const all = [...this.#rows, ...rows.filter(({ seq }) => !known.has(seq))];
     all.sort((a, b) => b.seq - a.seq);
     this.#rows = this.#actions.flatMap((action) =>
-      all.filter((row) => row.action === action).slice(0, KEPT),
+      all.filter((row) => row.action === action).slice(0, ROWS_PER_ACTION),
     );
   }
 }

@@ -3,10 +3,10 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { afterEach, expect, it } from 'vitest';
 import { bestOf, dial, hostPortOf } from '../../../src/net/diagnostics/dial.ts';
 import {
-  isInTheWay,
+  conflictsWith,
+  findListener,
   listenersIn,
   programName,
-  whoListens,
 } from '../../../src/status/doctor/listeners.ts';
 import { freePort } from '../../support/free-port.ts';
 
@@ -67,9 +67,9 @@ it('takes the best of several addresses', () => {
 
 it.runIf(process.platform === 'linux')('names the program that has a port', async () => {
   const address = await listening(() => {});
-  expect(await whoListens(address)).toContain(`(pid ${process.pid})`);
-  expect(await whoListens(address.replace('127.0.0.1', '0.0.0.0'))).toBeDefined();
-  expect(await whoListens(address.replace('127.0.0.1', '127.0.0.2'))).toBeUndefined();
+  expect(await findListener(address)).toContain(`(pid ${process.pid})`);
+  expect(await findListener(address.replace('127.0.0.1', '0.0.0.0'))).toBeDefined();
+  expect(await findListener(address.replace('127.0.0.1', '127.0.0.2'))).toBeUndefined();
 });
 
 it('names a program of Node.js by its script, and a daemon of bzzz as that', () => {
@@ -84,6 +84,6 @@ it('knows which listener keeps others from an address', () => {
   const [any] = listenersIn(`  sl  local_address\n${row}\n`);
   expect(any).toMatchObject({ port: 4_750, inode: '4711' });
   if (any === undefined) return;
-  expect(isInTheWay(any, '/ip4/10.0.0.1/tcp/4750')).toBe(true);
-  expect(isInTheWay(any, '/ip6/::/tcp/4751')).toBe(false);
+  expect(conflictsWith(any, '/ip4/10.0.0.1/tcp/4750')).toBe(true);
+  expect(conflictsWith(any, '/ip6/::/tcp/4751')).toBe(false);
 });

@@ -62,7 +62,7 @@ describe('the Prometheus text', () => {
     const figure = { type: 'gauge', name: 'bzzz_x', help: 'X' } as const;
     const text = prometheusText({
       ...INPUT,
-      figures: [
+      simple: [
         { ...figure, samples: 3 },
         { ...figure, name: 'bzzz_y', label: 'peer', samples: new Map([['a"b', 0.5]]) },
         { ...figure, name: 'bzzz_z', samples: undefined },

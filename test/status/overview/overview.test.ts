@@ -6,7 +6,7 @@ import type { SessionDocument } from '../../../src/mpc/api/documents.ts';
 import type { KeyGlance } from '../../../src/mpc/service/all-keys.ts';
 import type { PeerDocument, RosterDocument } from '../../../src/node/schemas/schemas.ts';
 import { type OverviewInput, overviewOf } from '../../../src/status/overview/overview.ts';
-import { RecentActs } from '../../../src/status/overview/recent-acts.ts';
+import { RecentAuditEvents } from '../../../src/status/overview/recent-acts.ts';
 
 const HOSTS = ['attic', 'cellar', 'shed'];
 const key = (
@@ -47,7 +47,7 @@ const look = (more: Partial<OverviewInput> = {}) =>
     keys: [],
     sessions: [],
     warnings: [],
-    acts: [],
+    auditEvents: [],
     health: [],
     metrics: [],
     ...more,
@@ -157,7 +157,7 @@ describe('the cluster overview', () => {
     const acts = ['self', 'shed'].map((actor) => ({ ...row, actor })) as unknown as AuditRow[];
     const relayed = '/ip4/10.0.0.9/tcp/1/p2p/x/p2p-circuit';
     const peers = [peer('cellar', { addrs: [relayed, '/ip4/10.0.0.2/tcp/1'] }), peer('shed')];
-    const seen = look({ acts, peers });
+    const seen = look({ auditEvents: acts, peers });
     expect(seen.signatures.map(({ asker }) => asker)).toEqual(['attic', 'shed']);
     expect(seen.hosts.map(({ address }) => address)).toEqual([null, '10.0.0.2', null]);
     expect(seen.startedAt).toBe('2025-12-31T23:59:00.000Z');
@@ -191,7 +191,7 @@ describe('recent audit events', () => {
       return { rows: rows.slice(-(query.limit ?? 50)), next: log.length };
     };
     for (let i = 0; i < 100; i++) add(i % 2 === 0 ? 'key.signed' : 'key.sign');
-    const acts = new RecentActs(page, () => 0, ['key.signed', 'backend.switched']);
+    const acts = new RecentAuditEvents(page, () => 0, ['key.signed', 'backend.switched']);
     expect((await acts.newest()).map(({ seq }) => seq)).toEqual(
       Array.from({ length: 20 }, (_, i) => 99 - 2 * i),
     );

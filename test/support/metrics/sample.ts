@@ -1,5 +1,5 @@
 /** The values of one scrape, made up: for tests, and for docs/metrics.md. */
-import { FIGURES } from '../../../src/status/figures.ts';
+import { METRICS } from '../../../src/status/figures.ts';
 import type { MetricsInput } from '../../../src/status/metrics.ts';
 
 /** With a sample of each metric. */
@@ -60,7 +60,7 @@ export const SAMPLE: MetricsInput = {
     waiting: 3,
     dropped: 4,
   },
-  figures: FIGURES.map(({ read: _read, ...figure }) => ({
+  simple: METRICS.map(({ read: _read, ...figure }) => ({
     ...figure,
     samples: figure.label === undefined ? 1 : new Map([['x', 1]]),
   })),
