@@ -19,7 +19,7 @@ import type { SocketPlace } from '../node/control-socket/socket.ts';
 import { Node } from '../node/node.ts';
 import type { NodeServices } from '../node/schemas/services.ts';
 import { waitForAddresses } from '../node/setup/late-addresses.ts';
-import { diagnosisOf } from '../status/doctor-answer.ts';
+import { diagnosisOf } from '../status/doctor-response.ts';
 import type { NodeFiles } from '../storage/cluster.ts';
 import { prepareDataDir } from '../storage/datadir.ts';
 import { forgetFailure, noteFailure } from '../storage/last-failure.ts';

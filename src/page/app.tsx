@@ -6,12 +6,12 @@
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { Connector } from '../client/types.ts';
+import { PendingApprovals } from './approvals.tsx';
 import { Hosts } from './hosts.tsx';
 import { Keys } from './keys.tsx';
-import { type LoadState, OverviewPoller } from './live.ts';
-import { PendingApprovals } from './questions.tsx';
+import { nameLookup, type Overview, summary, type Tone, title } from './labels.ts';
+import { type LoadState, OverviewPoller } from './overview-poller.ts';
 import { Signatures, ThisHost, Warnings } from './state.tsx';
-import { nameLookup, type Overview, summary, type Tone, title } from './words.ts';
 
 interface Props {
   readonly connector: Connector;

@@ -4,7 +4,6 @@
  */
 import type { JSX } from 'preact';
 import { counted } from '../base/counted.ts';
-import { useTruncatedList } from './first.tsx';
 import {
   availabilityLabel,
   holderProblem,
@@ -14,7 +13,8 @@ import {
   type Overview,
   ownShareProblem,
   sortByName,
-} from './words.ts';
+} from './labels.ts';
+import { useTruncatedList } from './truncated-list.tsx';
 
 interface Props {
   readonly keys: Overview['keys'];

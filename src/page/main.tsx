@@ -8,7 +8,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { connect } from '../client/browser/connect.ts';
 import type { Connector } from '../client/types.ts';
 import { App } from './app.tsx';
-import { clearToken, loadToken, saveToken } from './session.ts';
+import { clearToken, loadToken, saveToken } from './token.ts';
 
 function Page(): JSX.Element | null {
   const [connector, setConnector] = useState<Connector | null>();

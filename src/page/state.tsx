@@ -4,8 +4,8 @@
  */
 import type { JSX } from 'preact';
 import { Command } from './command.tsx';
-import { useTruncatedList } from './first.tsx';
-import { ago, type NameLookup, type Overview, span, type Tone } from './words.ts';
+import { ago, type NameLookup, type Overview, span, type Tone } from './labels.ts';
+import { useTruncatedList } from './truncated-list.tsx';
 
 interface Props {
   readonly overview: Overview;

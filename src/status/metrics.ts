@@ -10,8 +10,8 @@ import type { HealthStatus } from '../dht/health.ts';
 import type { PartyFigures } from '../mpc/service/party.ts';
 import type { Node } from '../node/node.ts';
 import type { BackendDocument } from '../node/schemas/schemas.ts';
-import { type MetricReading, readMetrics } from './figures.ts';
 import { healthOf } from './health.ts';
+import { type MetricReading, readMetrics } from './metric-definitions.ts';
 import { MetricsText } from './metrics-text.ts';
 
 /** The values of one scrape. */

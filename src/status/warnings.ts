@@ -22,7 +22,7 @@ import type { LogLosses } from '../system/log/lines.ts';
 import type { VersionFigures } from '../ucxl/versions/versions.ts';
 import { riskFacts } from './risk-facts.ts';
 import { risksOf } from './risks.ts';
-import { settingWarnings } from './settings-everywhere.ts';
+import { settingWarnings } from './settings-drift.ts';
 
 /** Returns the warnings that `bzzz doctor` has no dedicated rule for. */
 export function otherWarnings(node: Node, { keyRefresh, keyMaxAge }: Config): readonly string[] {

@@ -69,7 +69,10 @@ const iso = (ms: number): string => new Date(ms).toISOString();
  * Builds the overview.
  * @param availability pass the same function on every call, because it caches its result.
  */
-export function overviewOf(input: OverviewInput, availability = memoizedAvailability()): OverviewDocument {
+export function overviewOf(
+  input: OverviewInput,
+  availability = memoizedAvailability(),
+): OverviewDocument {
   const { self, version, wallMs, unready, roster, leader, find = '' } = input;
   const isReady = unready.length === 0;
   const { keys, neededFor } = availability(input.keys, self, presentIn(input));

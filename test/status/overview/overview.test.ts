@@ -6,7 +6,7 @@ import type { SessionDocument } from '../../../src/mpc/api/documents.ts';
 import type { KeyGlance } from '../../../src/mpc/service/all-keys.ts';
 import type { PeerDocument, RosterDocument } from '../../../src/node/schemas/schemas.ts';
 import { type OverviewInput, overviewOf } from '../../../src/status/overview/overview.ts';
-import { RecentAuditEvents } from '../../../src/status/overview/recent-acts.ts';
+import { RecentAuditEvents } from '../../../src/status/overview/recent-events.ts';
 
 const HOSTS = ['attic', 'cellar', 'shed'];
 const key = (

@@ -1,5 +1,5 @@
 /** The values of one scrape, made up: for tests, and for docs/metrics.md. */
-import { METRICS } from '../../../src/status/figures.ts';
+import { METRICS } from '../../../src/status/metric-definitions.ts';
 import type { MetricsInput } from '../../../src/status/metrics.ts';
 
 /** With a sample of each metric. */

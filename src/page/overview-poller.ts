@@ -6,7 +6,7 @@
  * @module
  */
 import type { Connector } from '../client/types.ts';
-import type { Overview } from './words.ts';
+import type { Overview } from './labels.ts';
 
 export type LoadState =
   | { readonly state: 'loading' }

@@ -8,7 +8,7 @@ import {
   missingHostsText,
   neededText,
   summary,
-} from '../../src/page/words.ts';
+} from '../../src/page/labels.ts';
 
 const key: KeyRow = {
   name: 'release',

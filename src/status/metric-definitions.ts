@@ -10,7 +10,7 @@ import { isOverdue } from '../mpc/policy/max-age.ts';
 import { shortNameOf } from '../net/members/reference.ts';
 import type { Node } from '../node/node.ts';
 import type { VersionFigures } from '../ucxl/versions/versions.ts';
-import { differingSettings } from './settings-everywhere.ts';
+import { differingSettings } from './settings-drift.ts';
 
 /** A single value, or one value per label value. Undefined omits the metric. */
 type Samples = number | undefined | ReadonlyMap<string, number>;

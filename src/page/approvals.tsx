@@ -10,7 +10,7 @@ import { escapeText } from '../base/escape.ts';
 import type { Connector } from '../client/types.ts';
 import { Command } from './command.tsx';
 import { type DetailRows, Details } from './details.tsx';
-import { ago, type NameLookup, type Overview, span } from './words.ts';
+import { ago, type NameLookup, type Overview, span } from './labels.ts';
 
 type Approval = Overview['questions'][number];
 

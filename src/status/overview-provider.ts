@@ -13,9 +13,9 @@ import type { Node } from '../node/node.ts';
 import type { LeaderDocument } from '../node/schemas/schemas.ts';
 import type { NodeServices } from '../node/schemas/services.ts';
 import { healthOf } from './health.ts';
-import { leaderOf, peersOf, rosterOf } from './member-documents.ts';
+import { leaderOf, peersOf, rosterOf } from './member-views.ts';
 import { type OverviewInput, overviewOf } from './overview/overview.ts';
-import { RecentAuditEvents } from './overview/recent-acts.ts';
+import { RecentAuditEvents } from './overview/recent-events.ts';
 import { warningsOf } from './warnings.ts';
 
 /** @param config returns the current settings. */
