@@ -9,7 +9,8 @@ type Data = Readonly<Record<string, unknown>>;
 
 /** What is known of a session. Never the message, and no share. */
 export interface SessionFacts {
-  readonly kind: 'keygen' | 'sign' | 'reshare' | 'repair';
+  /** The audit action for this kind of session, such as `key.signed`. */
+  readonly action: string;
   readonly requester: string;
   /** Name of the key, if it is known here. */
   readonly key?: string | undefined;
@@ -152,13 +153,6 @@ export function actOfEvent(
   };
 }
 
-const SESSION_ACTIONS: Readonly<Record<SessionFacts['kind'], string>> = {
-  sign: 'key.signed',
-  keygen: 'session.keygen',
-  reshare: 'session.reshare',
-  repair: 'session.repair',
-};
-
 /** The end of a session on this host. What others report about theirs names an author. */
 function sessionAct(
   outcome: Outcome,
@@ -169,10 +163,10 @@ function sessionAct(
   if (sessionId === undefined || data.author !== undefined) return undefined;
   const known = facts(sessionId);
   if (known === undefined) return undefined;
-  const { kind, requester, key, ...more } = known;
+  const { action, requester, key, ...more } = known;
   return {
     actor: requester,
-    action: SESSION_ACTIONS[kind],
+    action,
     ...(key === undefined ? {} : { key }),
     outcome,
     details: {

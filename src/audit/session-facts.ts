@@ -8,7 +8,9 @@ import { toHex } from '../base/bytes.ts';
 import { toBzzzError } from '../base/errors.ts';
 import type { SessionDocument } from '../mpc/api/documents.ts';
 import type { Keyring } from '../mpc/keys/keyring.ts';
+import { keyNameOf, proposalType } from '../mpc/proposal.ts';
 import type { SessionStore } from '../mpc/sessions/store.ts';
+import type { Proposal } from '../mpc/types.ts';
 import type { SessionFacts } from './event-acts.ts';
 import type { KeyDirectory } from './key-references.ts';
 
@@ -27,14 +29,16 @@ export const sessionFacts =
     const known = sessions.get(sessionId as SessionId);
     if (known === undefined) return undefined;
     const { proposal } = known.signed;
-    const { kind, proposer } = proposal;
+    const { proposer, keyId = known.view.keyId } = proposal;
+    const { purpose, messageHash }: Proposal & { purpose?: string; messageHash?: Uint8Array } =
+      proposal;
     return {
-      kind,
+      action: proposalType(proposal).auditAction,
       requester: proposer === self ? 'self' : proposer,
-      key: kind === 'keygen' ? proposal.name : keyring.byId(proposal.keyId)?.key.name,
-      keyId: kind === 'keygen' ? known.view.keyId : proposal.keyId,
-      purpose: 'purpose' in proposal && proposal.purpose !== '' ? proposal.purpose : undefined,
-      messageHash: kind === 'sign' ? toHex(proposal.messageHash) : undefined,
+      key: keyNameOf(known.signed, keyring),
+      keyId,
+      purpose: purpose === '' ? undefined : purpose,
+      messageHash: messageHash && toHex(messageHash),
       meta: known.meta,
     };
   };

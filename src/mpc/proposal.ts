@@ -15,7 +15,7 @@ import { taggedHash, toHex } from '../base/bytes.ts';
 import { decode, encode, field } from '../base/codec.ts';
 import type { OpenedEnvelope } from '../base/envelope.ts';
 import { openEnvelope } from '../base/envelope.ts';
-import { BzzzError } from '../base/errors.ts';
+import { assert, BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Signer } from '../base/ports.ts';
 import {
@@ -34,9 +34,9 @@ import { ELEMENT_BYTES } from './suite-sizes.ts';
 import type {
   DkgProposal,
   KeygenProposal,
+  KeyInfo,
   Party,
   Proposal,
-  RepairProposal,
   ReshareProposal,
   SignedProposal,
   SignProposal,
@@ -74,7 +74,8 @@ const purpose = singleLine('purpose', LIMITS.purposeBytes);
 /** Schema for `meta`, the requester's free-text note on a session. */
 export const metaSchema = singleLine('meta', LIMITS.metaBytes);
 
-const base = {
+/** The fields that every proposal schema starts with. */
+export const proposalFields = {
   v: z.literal(1),
   clusterId: field.hash<ClusterId>(),
   proposer: field.peerId,
@@ -100,7 +101,7 @@ function checkReshare(
 }
 
 const keygen = {
-  ...base,
+  ...proposalFields,
   kind: z.literal('keygen'),
   suite: z.enum(SUITES),
   name: z.string().regex(KEY_NAME, 'not a key name'),
@@ -146,7 +147,7 @@ const keygenSchema2 = z
 
 const signSchema = z
   .strictObject({
-    ...base,
+    ...proposalFields,
     kind: z.literal('sign'),
     keyId: field.hash<KeyId>(),
     keyEpoch: field.uint,
@@ -164,7 +165,7 @@ const peers = z.array(field.peerId).max(LIMITS.parties).refine(sortedUnique, 'pe
 
 const reshareSchema = z
   .strictObject({
-    ...base,
+    ...proposalFields,
     kind: z.literal('reshare'),
     keyId: field.hash<KeyId>(),
     keyEpoch: field.uint,
@@ -182,7 +183,7 @@ const reshareSchema = z
 
 const repairSchema = z
   .strictObject({
-    ...base,
+    ...proposalFields,
     kind: z.literal('repair'),
     keyId: field.hash<KeyId>(),
     keyEpoch: field.uint,
@@ -195,12 +196,57 @@ const repairSchema = z
   .refine((p) => p.helpers.every((at, i) => i === 0 || (p.helpers[i - 1] ?? 0) < at), 'order')
   .refine((p) => !p.helpers.includes(p.lost), 'the one who lost its share cannot help');
 
-const proposalSchema: z.ZodType<Proposal> = z.discriminatedUnion('kind', [
-  z.discriminatedUnion('v', [keygenSchema, keygenSchema2]),
-  signSchema,
-  reshareSchema,
-  repairSchema,
-]);
+/** What the session store and the audit log need to know about one kind of proposal. */
+export interface ProposalType {
+  /** Must have the literal field `kind`. */
+  readonly schema: z.ZodType<Proposal> & z.core.$ZodTypeDiscriminable;
+  /** The action of the audit row that records the end of such a session. */
+  readonly auditAction: string;
+  /**
+   * True if a session serves one client request, as signing does. Such sessions are frequent and
+   * involve only some holders, so they are not archived in the DHT and a holder may learn of their
+   * end from reports alone.
+   */
+  readonly perRequest?: true;
+}
+
+const BUILT_IN = {
+  keygen: {
+    schema: z.discriminatedUnion('v', [keygenSchema, keygenSchema2]),
+    auditAction: 'session.keygen',
+  },
+  sign: { schema: signSchema, auditAction: 'key.signed', perRequest: true },
+  reshare: { schema: reshareSchema, auditAction: 'session.reshare' },
+  repair: { schema: repairSchema, auditAction: 'session.repair' },
+} as const satisfies Record<string, ProposalType>;
+
+export type ProposalKind = keyof typeof BUILT_IN;
+export const PROPOSAL_KINDS = Object.keys(BUILT_IN) as readonly ProposalKind[];
+
+const types = new Map<string, ProposalType>(Object.entries(BUILT_IN));
+let proposalSchema = unionOfTypes();
+
+function unionOfTypes(): z.ZodType<Proposal> {
+  const [first, ...rest] = [...types.values()].map(({ schema }) => schema);
+  assert(first !== undefined, 'there are kinds of proposal');
+  return z.discriminatedUnion('kind', [first, ...rest]);
+}
+
+/** Makes this process accept another kind of proposal. For protocols that are defined in tests. */
+export function registerProposalType(kind: string, type: ProposalType): void {
+  types.set(kind, type);
+  proposalSchema = unionOfTypes();
+}
+
+export function proposalType({ kind }: Proposal): ProposalType {
+  const type = types.get(kind);
+  assert(type !== undefined, 'a proposal has passed its schema');
+  return type;
+}
+
+/** See {@link ProposalType.perRequest}. */
+export const isPerRequest = ({ proposal }: SignedProposal): boolean =>
+  proposalType(proposal).perRequest === true;
 
 /** The session id is the tagged SHA-256 of the signed payload, in hex. */
 const sessionIdOf = (payload: Uint8Array): SessionId =>
@@ -258,9 +304,6 @@ export const isSigning = (signed: SignedProposal): signed is SignedProposal<Sign
 export const isReshare = (signed: SignedProposal): signed is SignedProposal<ReshareProposal> =>
   signed.proposal.kind === 'reshare';
 
-export const isRepair = (signed: SignedProposal): signed is SignedProposal<RepairProposal> =>
-  signed.proposal.kind === 'repair';
-
 /** True if the session runs the DKG, which deals new shares and ends with a key certificate. */
 export const isDkg = (signed: SignedProposal): signed is SignedProposal<DkgProposal> =>
   isKeygen(signed) || isReshare(signed);
@@ -284,3 +327,13 @@ export const dkgParticipants = (proposal: DkgProposal): readonly Party[] => [
       role: 'persistent' as const,
     })),
 ];
+
+/** The name of the key that a session creates or uses. Undefined if the key is unknown here. */
+export function keyNameOf(
+  signed: SignedProposal,
+  keys: { byId(keyId: KeyId): { readonly key: KeyInfo } | undefined },
+): string | undefined {
+  if (isKeygen(signed)) return signed.proposal.name;
+  const { keyId } = signed.proposal;
+  return keyId && keys.byId(keyId)?.key.name;
+}

@@ -68,11 +68,10 @@ export const NAME_TAKEN_HINT = 'choose another name; `bzzz key ls` lists those i
  * Hints for a party's CONFLICT response, keyed by proposal kind. Responses from peers carry no
  * hints of their own.
  */
-const CONFLICT_HINTS: Readonly<Record<Proposal['kind'], (key: string) => string>> = {
+const CONFLICT_HINTS: Readonly<Record<string, (key: string) => string>> = {
   keygen: () => NAME_TAKEN_HINT,
   reshare: () => 'another change of the key is under way: `bzzz session ls` there shows it',
   repair: (key) => `to make old copies of its shares worthless: \`bzzz key refresh ${key}\``,
-  sign: () => 'ask again',
 };
 
 /**
@@ -84,7 +83,7 @@ export function proposalHint(
   kind: Proposal['kind'],
   key = 'NAME',
 ): { readonly hint?: string } {
-  if (code === 'CONFLICT') return { hint: CONFLICT_HINTS[kind](key) };
+  if (code === 'CONFLICT') return { hint: CONFLICT_HINTS[kind]?.(key) ?? 'ask again' };
   if (code !== 'NOT_FOUND') return refusalHint(details.rule, key);
   const repair = `a lost share: \`bzzz key repair ${key} PEER\``;
   return { hint: `\`bzzz key ls\` on that host shows what it has; ${repair}` };

@@ -156,7 +156,13 @@ export interface RepairProposal extends ProposalBase {
  */
 export type DkgProposal = KeygenProposal | ReshareProposal;
 
-export type Proposal = KeygenProposal | SignProposal | ReshareProposal | RepairProposal;
+/** A proposal of any kind. `proposal.ts` lists the kinds and has their type guards. */
+export interface Proposal extends ProposalBase {
+  readonly kind: string;
+  readonly suite: SuiteName;
+  /** The existing key that the session uses or changes. */
+  readonly keyId?: KeyId;
+}
 
 /** A verified proposal with its session id and the envelope that the proposer signed. */
 export interface SignedProposal<P extends Proposal = Proposal> {

@@ -19,7 +19,7 @@ const BOB = '12D3KooWLr1gYejUTeriAsSu6roR2aQ423G3Q4fFTqzqSwTsMz9n' as PeerId;
 const root = resolve(import.meta.dirname, '../..');
 
 const SIGNING: SessionFacts = {
-  kind: 'sign',
+  action: 'key.signed',
   requester: BOB,
   key: 'release',
   purpose: 'any',

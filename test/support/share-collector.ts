@@ -7,7 +7,7 @@ import type { ClusterId, PeerId, SessionId } from '../../src/base/brands.ts';
 import { toHex } from '../../src/base/bytes.ts';
 import { openEnvelope } from '../../src/base/envelope.ts';
 import { isBadMessage } from '../../src/base/errors.ts';
-import { openProposal } from '../../src/mpc/proposal.ts';
+import { isSigning, openProposal } from '../../src/mpc/proposal.ts';
 import {
   type MessageOf,
   openAny,
@@ -74,7 +74,7 @@ export class ShareCollector {
       const read = attempt(() => wire.readPropose(body));
       if (read === undefined) return;
       const sealed = attempt(() => openProposal(read.proposal, this.#clusterId));
-      if (sealed?.proposal.kind === 'sign') {
+      if (sealed !== undefined && isSigning(sealed)) {
         this.#proposals.set(sealed.sid, sealed.proposal);
         if (read.message !== null) this.#messages.set(sealed.sid, read.message);
       }

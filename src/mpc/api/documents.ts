@@ -8,6 +8,7 @@ import { count, hex, peerId, time, type ViewOf } from '../../base/api-schemas.ts
 import { ROLES } from '../../roster/types.ts';
 import { FORMS } from '../formats/types.ts';
 import { VALIDITIES } from '../keys/key-age.ts';
+import { PROPOSAL_KINDS } from '../proposal.ts';
 import { POLICIES, SUITES } from '../types.ts';
 
 const party = z.strictObject({ peerId, index: z.int().min(1), role: z.enum(ROLES) });
@@ -241,7 +242,7 @@ export type ReviewDocument = ViewOf<typeof review>;
 
 export const session = z.strictObject({
   sessionId: hex,
-  kind: z.enum(['keygen', 'sign', 'reshare', 'repair']),
+  kind: z.enum(PROPOSAL_KINDS),
   state: z.string(),
   /** A `reshare` that gives the same holders new shares. */
   refresh: z.literal(true).optional(),

@@ -8,6 +8,7 @@ import type { PeerId } from '../../base/brands.ts';
 import type { ErrorShape } from '../../base/errors.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Cancel } from '../../base/ports.ts';
+import { keyNameOf } from '../proposal.ts';
 import { proposalHint } from '../request-errors.ts';
 import type { Live } from './live.ts';
 import { bodyFor } from './plan.ts';
@@ -71,7 +72,7 @@ async function propose(
   if (failed === undefined || session.ended) return;
   const { proposal } = session.sealed;
   const { keyring } = services.deps;
-  const name = 'name' in proposal ? proposal.name : keyring.byId(proposal.keyId)?.key.name;
+  const name = keyNameOf(session.sealed, keyring);
   const reason: ErrorShape = new BzzzError(failed.code, `${peer} refused: ${failed.message}`, {
     ...proposalHint(failed, proposal.kind, name),
     details: { ...failed.details, party: peer },

@@ -11,7 +11,7 @@ import { pause } from '../../base/pause.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { series } from '../../ucxl/address.ts';
 import { eventsAddress, proposalAddress } from '../../ucxl/protocol-addresses.ts';
-import { isSigning, openProposal } from '../proposal.ts';
+import { isPerRequest, openProposal } from '../proposal.ts';
 import type { Chain, EventKind, OpenedEvent } from '../sessions/events.ts';
 import { encodeEvents, openEvents } from '../sessions/events-kind.ts';
 import { foldSession } from '../sessions/fold.ts';
@@ -125,7 +125,13 @@ export class SessionTraces {
         new Map(chain.map((opened) => [opened.event.seq, [opened]])),
       ]),
     );
-    const facts = { self: signer.peerId, proposer, parties, needed, isSigning: isSigning(sealed) };
+    const facts = {
+      self: signer.peerId,
+      proposer,
+      parties,
+      needed,
+      perRequest: isPerRequest(sealed),
+    };
     const view = foldSession({ ...facts, participating: false, evidence: false }, chains);
     const receivedAtMs = view.events[0]?.event.timeMs ?? clock.wallMs();
     return { signed: sealed, parties, receivedAtMs, participating: false, view };
@@ -170,7 +176,7 @@ export class SessionTraces {
 
   #soon(sid: SessionId): void {
     const known = this.#deps.sessions.get(sid);
-    if (known === undefined || isSigning(known.signed)) return;
+    if (known === undefined || isPerRequest(known.signed)) return;
     const { peerId } = this.#deps.signer;
     // Whoever only watched has nothing of its own to say.
     if (!authorsOf(known.signed.proposal.proposer, known.parties).includes(peerId)) return;

@@ -15,6 +15,7 @@ import type { KeyEntry } from '../keys/keyring.ts';
 import type { ShareStanding } from '../keys/share-book.ts';
 import type { StopReason } from '../keys/stopped-keys.ts';
 import { ruleText } from '../policy/formats/rule-text.ts';
+import type { ProposalKind } from '../proposal.ts';
 import type { PendingKey } from '../protocols/dkg/kind.ts';
 import type { SessionDescription } from '../runtime/kind.ts';
 import type { KnownSession } from '../sessions/store.ts';
@@ -142,7 +143,7 @@ export function sessionDocument(
     description;
   return {
     sessionId: sealed.sid,
-    kind: proposal.kind,
+    kind: proposal.kind as ProposalKind,
     state: view.state,
     ...(refresh && { refresh }),
     ...(view.reported ? { reported: true } : {}),

@@ -39,12 +39,14 @@ import { exportKey, type KeyExportFormat, keyPackageOf } from '../keys/key-expor
 import { keyToJson } from '../keys/key-package.ts';
 import type { KeyEntry } from '../keys/keyring.ts';
 import { wipe } from '../keys/sharefile.ts';
+import type { ProtocolContext } from '../protocols/context.ts';
 import { createKey } from '../protocols/dkg/create-key.ts';
 import { importKey } from '../protocols/dkg/import-key.ts';
 import { joinGathering } from '../protocols/dkg/join-gathering.ts';
 import { changeKey, dealTerms } from '../protocols/dkg/reshare-key.ts';
 import type { SignCall } from '../protocols/sign/sign-large.ts';
 import { ownShare } from '../runtime/admit.ts';
+import type { SessionKind } from '../runtime/kind.ts';
 import type { PartyDeps, PartyOptions } from '../runtime/ports.ts';
 import { SessionRegistry } from '../runtime/registry.ts';
 import type { SessionFigures } from '../runtime/session-meter.ts';
@@ -76,7 +78,12 @@ export class Party {
   readonly #allKeys: AllKeys;
   #started = false;
 
-  constructor(options: PartyOptions, deps: PartyServiceDeps) {
+  /** @param extraKinds constructs protocols that are not built in. Tests use it. */
+  constructor(
+    options: PartyOptions,
+    deps: PartyServiceDeps,
+    extraKinds: (context: ProtocolContext) => readonly SessionKind[] = () => [],
+  ) {
     this.#options = options;
     this.#deps = deps;
     const services = new KeyServices(options, deps, (...terms) =>
@@ -87,7 +94,8 @@ export class Party {
     this.#services = services;
     this.#registry = registry;
     this.kinds = createKinds(context, deps);
-    for (const kind of Object.values(this.kinds)) registry.addKind(kind);
+    for (const kind of [...Object.values(this.kinds), ...extraKinds(context)])
+      registry.addKind(kind);
     this.#sessions = new SessionBook(context, this.kinds.sign.approvals);
     this.#allKeys = new AllKeys(services);
   }

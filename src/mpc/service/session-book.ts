@@ -7,7 +7,7 @@ import type { ChangeId, SessionId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { ReviewDocument, SessionDocument } from '../api/documents.ts';
 import type { ChangeSession } from '../changes/document.ts';
-import { isSigning } from '../proposal.ts';
+import { isPerRequest } from '../proposal.ts';
 import type { ProtocolContext } from '../protocols/context.ts';
 import type { Approvals, MessageContent } from '../protocols/sign/approvals.ts';
 import { requestDetails } from '../review/message.ts';
@@ -68,7 +68,7 @@ export class SessionBook {
     const isNew = WHOLE_ID.test(id) && sessions.get(id as SessionId) === undefined;
     const left = isNew ? await traces.read(id as SessionId) : undefined;
     const known = left ?? sessions.find(id);
-    if (isSigning(known.signed)) return this.#document(known);
+    if (isPerRequest(known.signed)) return this.#document(known);
     const { endedAtMs = Number.POSITIVE_INFINITY } = known.view;
     if (left === undefined && clock.wallMs() - endedAtMs > NEWS_MS) await traces.complete(known);
     const now = left ?? sessions.get(known.signed.sid) ?? known;

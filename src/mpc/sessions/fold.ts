@@ -86,7 +86,7 @@ export interface SessionFacts {
   readonly proposer: PeerId;
   readonly parties: readonly PeerId[];
   /** True for a signing session, which may skip some holders or not send them the message. */
-  readonly isSigning: boolean;
+  readonly perRequest: boolean;
   /** Number of parties that must join: all of them for a key, the threshold for a signature. */
   readonly needed: number;
   /** True if this node participates. Other nodes' events then cannot end the session here. */
@@ -199,10 +199,10 @@ function forkedEnd(chain: Chain | undefined): SessionEvent | undefined {
  * an honest node's chain.
  */
 function reportedCompletion(
-  { self, proposer, parties, needed, participating, isSigning }: SessionFacts,
+  { self, proposer, parties, needed, participating, perRequest }: SessionFacts,
   chains: ReadonlyMap<PeerId, Chain>,
 ): SessionEvent | undefined {
-  const expectsEvidence = participating || (parties.includes(self) && !isSigning);
+  const expectsEvidence = participating || (parties.includes(self) && !perRequest);
   if (self === proposer || expectsEvidence) return undefined;
   const completedBy = (peer: PeerId): readonly OpenedEvent[] =>
     [...(chains.get(peer)?.values() ?? [])]

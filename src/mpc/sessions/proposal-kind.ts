@@ -10,7 +10,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { series } from '../../ucxl/address.ts';
 import type { TraceKind } from '../../ucxl/kinds.ts';
 import { parseProtocolAddress } from '../../ucxl/protocol-addresses.ts';
-import { openProposal } from '../proposal.ts';
+import { openProposal, proposalType } from '../proposal.ts';
 
 const PROPOSAL_TYPE = 'application/vnd.bzzz.proposal+cbor';
 
@@ -35,7 +35,7 @@ export function proposalKind(clusterId: ClusterId, cluster: string): TraceKind {
           `${series(address)} is not the address of session ${sid}`,
         );
       }
-      if (proposal.kind === 'sign') {
+      if (proposalType(proposal).perRequest) {
         throw new BzzzError(
           'BAD_MESSAGE',
           `session ${sid} is a signature, which leaves no request`,

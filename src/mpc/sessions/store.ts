@@ -24,7 +24,7 @@ import { BzzzError, errorText } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, KeyValue, KeyValueOp, Logger, Signer } from '../../base/ports.ts';
-import { isKeygen, isSigning, metaSchema, openProposal } from '../proposal.ts';
+import { isKeygen, isPerRequest, isSigning, metaSchema, openProposal } from '../proposal.ts';
 import type { SignedProposal } from '../types.ts';
 import { ApprovalStore } from './approvals.ts';
 import type { Chain, EventData, EventKind, OpenedEvent } from './events.ts';
@@ -396,7 +396,7 @@ export class SessionStore {
       self: this.#deps.signer.peerId,
       proposer: signed.proposal.proposer,
       parties: record.parties,
-      isSigning: isSigning(signed),
+      perRequest: isPerRequest(signed),
       needed: record.needed,
       participating: record.taking,
       evidence: record.evidence,

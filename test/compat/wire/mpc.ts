@@ -37,10 +37,12 @@ import { wire } from '../../../src/mpc/runtime/wire.ts';
 import { openEvent, signEvent } from '../../../src/mpc/sessions/events.ts';
 import { openMeta, signMeta } from '../../../src/mpc/sessions/meta.ts';
 import type {
+  DkgProposal,
   KeyConfig,
   KeygenProposal,
-  Proposal,
+  RepairProposal,
   ReshareProposal,
+  SignProposal,
 } from '../../../src/mpc/types.ts';
 import { ada, ben } from '../../roster/support.ts';
 import { amendCertificate, extendCertificate } from '../../support/certificates.ts';
@@ -317,7 +319,7 @@ export const topics: Record<string, Samples> = {
   },
 };
 
-const proposal = (value: Proposal) =>
+const proposal = (value: DkgProposal | SignProposal | RepairProposal) =>
   sample(
     value,
     () => signProposal(value, ada).envelope,

@@ -7,7 +7,9 @@ import { Keystore } from '../../../src/mpc/keys/keystore.ts';
 import { StoppedKeys } from '../../../src/mpc/keys/stopped-keys.ts';
 import type { PolicyJudge } from '../../../src/mpc/policy/policy-program.ts';
 import { type AnnouncedParty, createPool } from '../../../src/mpc/pool.ts';
+import type { ProtocolContext } from '../../../src/mpc/protocols/context.ts';
 import { Outbox } from '../../../src/mpc/protocols/sign/outbox.ts';
+import type { SessionKind } from '../../../src/mpc/runtime/kind.ts';
 import type { PartyOptions, RecordsPort } from '../../../src/mpc/runtime/ports.ts';
 import type { PartyServiceDeps } from '../../../src/mpc/service/kinds.ts';
 import { Party } from '../../../src/mpc/service/party.ts';
@@ -135,6 +137,8 @@ export interface ClusterOptions {
   readonly spoolBytes?: number;
   /** Other suites than the real ones. */
   readonly suites?: Suites;
+  /** Constructs additional protocols for each node. */
+  readonly kinds?: (context: ProtocolContext) => readonly SessionKind[];
   /** Wraps a node's store; for disks that fail. */
   readonly kv?: (name: string, inner: KeyValue) => KeyValue;
 }
@@ -291,7 +295,7 @@ export class TestCluster {
     };
     node.deps = this.#setup.doctor?.(name, deps) ?? deps;
     const options = { sessionTimeoutMs: 20_000, ...this.#setup.options, boot: node.boot };
-    node.party = new Party(options, node.deps);
+    node.party = new Party(options, node.deps, this.#setup.kinds);
     node.up = true;
     await node.party.start();
     for (const peer of direct.connected()) node.party.peerConnected(peer);

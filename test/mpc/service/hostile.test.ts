@@ -8,7 +8,12 @@ import { signJoinToken } from '../../../src/mpc/join-token.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
 import { requestIdOf } from '../../../src/mpc/request-id.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
-import type { KeyInfo, Proposal, SignedProposal, SignProposal } from '../../../src/mpc/types.ts';
+import type {
+  KeygenProposal,
+  KeyInfo,
+  SignedProposal,
+  SignProposal,
+} from '../../../src/mpc/types.ts';
 import { testRandom } from '../../support/world.ts';
 import { clusterId, forever, TestCluster, until } from './cluster.ts';
 
@@ -68,7 +73,7 @@ const tokenFor = (sealed: SignedProposal, peerId: PeerId, signer = evil) => {
   return signJoinToken(clusterId, sealed.sid, [{ peerId, index }], 10_000, { signer, random });
 };
 const propose = async (
-  proposal: Proposal,
+  proposal: KeygenProposal | SignProposal,
   parts: Partial<Parameters<typeof wire.propose>[0]> = {},
   signer = evil,
 ) => {

@@ -38,7 +38,7 @@ beforeAll(async () => {
     self: peers[1]!,
     proposer: peers[0]!,
     parties: peers,
-    isSigning: false,
+    perRequest: false,
     needed: 2,
     participating: false,
     evidence: false,
@@ -174,8 +174,8 @@ describe('the state of a session', () => {
 
   it('becomes completed by reports for a holder that was not asked to sign', () => {
     const reported = chainOf(signers[0]!, 'joined', 'started', 'completed');
-    expect(stateOf(reported, { isSigning: true })).toBe('completed');
-    expect(stateOf(reported, { isSigning: true, participating: true })).toBe('running');
+    expect(stateOf(reported, { perRequest: true })).toBe('completed');
+    expect(stateOf(reported, { perRequest: true, participating: true })).toBe('running');
   });
 
   it('ends by the events of the node itself if it takes part, or else of the proposer', () => {

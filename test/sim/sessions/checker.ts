@@ -9,6 +9,7 @@ import { verifyCertificate } from '../../../src/mpc/certificate/certificate.ts';
 import { keyAtLink } from '../../../src/mpc/certificate/link.ts';
 import { sameHolders } from '../../../src/mpc/key-config.ts';
 import { claimedEpoch } from '../../../src/mpc/keys/sharefile.ts';
+import { isReshare } from '../../../src/mpc/proposal.ts';
 import { openMessage, unpack } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
@@ -100,7 +101,7 @@ export class Checker {
     // A repair has refusals of its own; they promise nothing.
     const sealed = process.deps?.sessions.get(sid)?.signed;
     if (sealed?.proposal.kind === 'repair') return;
-    if (sealed?.proposal.kind === 'reshare') {
+    if (sealed !== undefined && isReshare(sealed)) {
       const { keyId, keyEpoch, parties } = sealed.proposal;
       this.#changes.set(sid, { keyId, epoch: keyEpoch + 1, parties });
       const key = process.deps?.keyring.byId(keyId)?.key;

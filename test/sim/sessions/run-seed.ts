@@ -1,6 +1,7 @@
 /** One seed: a key in peace, then faults, then peace again, and what must have come of it. */
 import type { PeerId, SessionId } from '../../../src/base/brands.ts';
 import type { SessionDocument } from '../../../src/mpc/api/documents.ts';
+import { isReshare } from '../../../src/mpc/proposal.ts';
 import type { PartyDeps } from '../../../src/mpc/runtime/ports.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import { Disk } from '../disk.ts';
@@ -317,8 +318,9 @@ function ended(world: World, there: readonly Host[]): void {
 
 /** Whether another session made the epoch that this session was for. */
 function isRival(sid: SessionId, deps: PartyDeps | undefined): boolean {
-  const proposal = deps?.sessions.get(sid)?.signed.proposal;
-  if (proposal?.kind !== 'reshare') return false;
+  const signed = deps?.sessions.get(sid)?.signed;
+  if (signed === undefined || !isReshare(signed)) return false;
+  const { proposal } = signed;
   const key = deps?.keyring.byId(proposal.keyId)?.key;
   return key?.epoch === proposal.keyEpoch + 1 && key.sid !== sid;
 }

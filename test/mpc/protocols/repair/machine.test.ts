@@ -20,7 +20,7 @@ import type {
   RepairState,
 } from '../../../../src/mpc/protocols/repair/machine/types.ts';
 import { suiteOf } from '../../../../src/mpc/suites/index.ts';
-import type { KeyInfo, KeyShare, SessionInput } from '../../../../src/mpc/types.ts';
+import type { KeyInfo, KeyShare, RepairProposal, SessionInput } from '../../../../src/mpc/types.ts';
 import { testRandom, testSigner } from '../../../support/world.ts';
 
 const clusterId = toHex(sha256(utf8Bytes('a cluster'))) as ClusterId;
@@ -81,7 +81,7 @@ function session(
 ) {
   const { key, shares } = dealKey();
   const [proposer] = signers as [(typeof signers)[0]];
-  const sealed = signProposal(
+  const sealed = signProposal<RepairProposal>(
     {
       v: 1,
       kind: 'repair',
@@ -308,9 +308,9 @@ describe('a repair', () => {
     second.member(3).twist = () => undefined;
     second.run();
     const other = { ...second.sealed.proposal, nonce: new Uint8Array(16).fill(9) };
-    expect(signProposal(other, signers[0]!).sid).not.toBe(first.sealed.sid);
+    expect(signProposal<RepairProposal>(other, signers[0]!).sid).not.toBe(first.sealed.sid);
     const third = session();
-    const sealed = signProposal(other, signers[0]!);
+    const sealed = signProposal<RepairProposal>(other, signers[0]!);
     const receiver = third.member(4);
     let state = createRepair({ sealed, key: third.key }, receiver.deps);
     for (const envelope of taken) {
