@@ -1,11 +1,10 @@
 /**
- * Runs the election machine for the election service. A change of the roster comes before all other
- * inputs.
+ * Runs the election state machine: queues its inputs, performs its effects and manages its timer. A
+ * roster change takes priority over all other inputs.
  *
- * When a timer fires, messages of other nodes may still wait in the sockets because this process
- * was busy. A tick is therefore delayed by one turn of the event loop, or more if the timer was
- * late, and is handled after all messages that have arrived by then. Otherwise a busy node would
- * take a live leader for lost.
+ * If this process was busy, heartbeats may still be waiting in the sockets when the timer fires.
+ * The tick is therefore deferred by one event loop iteration, or more if the timer was late, and
+ * handled after all messages received by then. Otherwise a busy node would suspect a live leader.
  * @module
  */
 import { MachineRunner, type RunnerDeps } from '../base/machine-runner.ts';
@@ -21,37 +20,38 @@ import type {
   RosterFacts,
 } from './machine/types.ts';
 
-/** Waiting messages, at most; further ones are dropped and counted. */
+/** Maximum number of queued messages. Further ones are dropped and counted. */
 const MESSAGES = 1_024;
-/** Waiting inputs of all kinds, so that this node's own requests have room beside messages. */
+/**
+ * Maximum number of queued inputs. It is larger so that messages cannot crowd out local requests.
+ */
 const INPUTS = 2 * MESSAGES;
 /** If a timer fires later than this, the event loop was blocked. */
 const LATE_MS = 20;
-/** Turns of the event loop to wait after a late timer. */
+/** Number of event loop iterations to wait after a late timer. */
 const LATE_TURNS = 3;
 
 export interface ActorDeps
   extends Pick<RunnerDeps<ElectionState, ElectionInput, ElectionEffect>, 'perform' | 'onCrash'> {
   readonly clock: Clock;
-  /** Resolves after one turn of the event loop, in which waiting messages are delivered. */
+  /** Resolves after one event loop iteration, during which pending messages are delivered. */
   readonly nextTurn: () => Promise<void>;
   /** Returns the same object until the roster changes. */
   readonly facts: () => RosterFacts;
   readonly context: (roster: RosterFacts) => ElectionContext;
 }
 
-/** The election machine with its timer. */
 export class ElectionActor extends MachineRunner<ElectionState, ElectionInput, ElectionEffect> {
   readonly #deps: ActorDeps;
   readonly #first: ElectionStep;
   #facts: RosterFacts;
   #timer: Cancel | undefined;
   #timerAt = 0;
-  /** Set between a timer and its tick. */
+  /** True from the moment the timer fires until its tick is queued. */
   #waking = false;
   #tickDue = false;
 
-  /** Computes the initial state. {@link start} carries out its effects. */
+  /** Computes the initial state. {@link start} performs its effects. */
   constructor(hard: HardState, deps: ActorDeps) {
     const { context, facts, perform, onCrash } = deps;
     const first = beginElection(hard, context(facts()));
@@ -63,17 +63,17 @@ export class ElectionActor extends MachineRunner<ElectionState, ElectionInput, E
     this.#facts = facts();
   }
 
-  /** Starts the machine. To be called once. */
+  /** Starts the machine. Call it once. */
   start(): void {
     this.begin(this.#first);
   }
 
-  /** Handles an input, at once if none is being handled. @returns false if it was dropped. */
+  /** Handles an input, synchronously if the machine is idle. Returns false if the queue is full. */
   override feed(input: ElectionInput): boolean {
     return super.feed(input, input.type === 'message' ? MESSAGES : INPUTS);
   }
 
-  /** To be called when the roster may have changed. */
+  /** Call this whenever the roster may have changed. */
   poke(): void {
     this.drain();
   }
@@ -88,7 +88,10 @@ export class ElectionActor extends MachineRunner<ElectionState, ElectionInput, E
     return this.#change() ?? super.next() ?? this.#tick();
   }
 
-  /** Sets the timer. An earlier one is kept: heartbeats move the time on, and it re-arms itself. */
+  /**
+   * Arms the timer. A timer that is due earlier is left in place and re-arms itself when it fires,
+   * which avoids resetting it on every heartbeat.
+   */
   protected override paused(): void {
     const at = wakeAt(this.state);
     if (this.#waking || this.#tickDue || at === Number.POSITIVE_INFINITY) return;

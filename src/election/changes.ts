@@ -1,6 +1,6 @@
 /**
- * Checks around a change of the roster: whether it would leave the cluster without a majority, and
- * whether it has already been made.
+ * Two checks on a roster change: whether it would leave the cluster without a quorum, and whether
+ * it has already been applied.
  * @module
  */
 import type { Epoch, PeerId } from '../base/brands.ts';
@@ -9,10 +9,9 @@ import type { Chain } from '../roster/chain.ts';
 import { type Change, majority } from '../roster/entry.ts';
 
 /**
- * Refuses to take away a voter if the remaining connected voters are not a majority, because the
- * roster could not be changed any more.
- * @param missing voters that are not connected.
- * @returns the refusal; undefined if the change is allowed.
+ * Returns an error if removing or demoting a voter would leave no connected majority. The roster
+ * could not be changed again after that.
+ * @param missing the voters that are not connected.
  */
 export function refusalWithoutMajority(
   voters: readonly PeerId[],
@@ -31,7 +30,7 @@ export function refusalWithoutMajority(
   });
 }
 
-/** @returns the epoch of the entry that made this change; undefined if it is not in effect. */
+/** Returns the epoch of the entry that applied this change, or undefined if it is not in effect. */
 export function epochOfChange({ view, links }: Chain, change: Change): Epoch | undefined {
   if (change.kind === 'recover') return undefined;
   const member = view.members.get(change.peer);

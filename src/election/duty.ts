@@ -1,29 +1,29 @@
 /**
- * Runs a task of the leader, such as handing out jobs: starts it when this node becomes the leader,
- * and stops it afterwards. Two runs must never overlap. `stepDuty` is the pure state machine,
- * `DutyRunner` runs it.
+ * Supervises a leader task, such as job scheduling. The task starts when this node is elected and
+ * is aborted when it stops leading. Two runs never overlap. `stepTask` is the pure state machine,
+ * and `LeaderTaskRunner` drives it.
  *
- * | state    | input                        | next     | effects                        |
- * | -------- | ---------------------------- | -------- | ------------------------------ |
- * | idle     | promote                      | running  | run                            |
- * | running  | progress                     | running  | -                              |
- * | running  | demote                       | stopping | abort                          |
- * | running  | promote, of a later term     | stopping | abort; that term runs next     |
- * | running  | ended                        | pausing  | report: ended by itself        |
- * | running  | tick, no progress in time    | running  | report, once                   |
- * | stopping | promote                      | stopping | -; that term runs next         |
- * | stopping | demote of the next term      | stopping | -; nothing runs next           |
- * | stopping | ended                        | idle, running | run the next term, if any |
- * | stopping | tick, not ended in time      | stopping | report, once                   |
- * | pausing  | tick, after the pause        | running  | run                            |
- * | pausing  | demote                       | idle     | -                              |
- * | pausing  | promote, of a later term     | running  | run                            |
+ * | state    | input                        | next state    | effects                       |
+ * | -------- | ---------------------------- | ------------- | ----------------------------- |
+ * | idle     | promote                      | running       | run                           |
+ * | running  | progress                     | running       |                               |
+ * | running  | demote                       | stopping      | abort                         |
+ * | running  | promote, with a later term   | stopping      | abort, and queue that term    |
+ * | running  | ended                        | pausing       | report the unexpected end     |
+ * | running  | tick, progress overdue       | running       | report once                   |
+ * | stopping | promote                      | stopping      | queue that term               |
+ * | stopping | demote, of the queued term   | stopping      | drop the queued term          |
+ * | stopping | ended                        | idle, running | run the queued term, if any   |
+ * | stopping | tick, end overdue            | stopping      | report once                   |
+ * | pausing  | tick, after the pause        | running       | run                           |
+ * | pausing  | demote                       | idle          |                               |
+ * | pausing  | promote, with a later term   | running       | run                           |
  *
- * The runner is also a watchdog. A run reports progress before each step, together with the time
- * for which it is going to sleep or wait for a response. It counts as stalled only when the next
- * report is `stallMs` later than that. Time in which the whole process was suspended is not counted.
+ * The runner is also a watchdog. Before each step, a task reports progress and declares how long it
+ * will sleep or wait. It counts as stalled if its next report is more than `stallMs` overdue. Time
+ * during which the whole process was suspended does not count.
  *
- * A promotion that arrives late, after one or a demotion of the same or a higher term, is ignored.
+ * A promotion is ignored if a promotion or demotion of the same or a higher term came before it.
  * @module
  */
 import { type Millis, millis, type Term } from '../base/brands.ts';
@@ -31,15 +31,15 @@ import { type BzzzError, toBzzzError } from '../base/errors.ts';
 import { pause } from '../base/pause.ts';
 import type { Cancel, Clock, Logger } from '../base/ports.ts';
 
-/** All times are in ms. */
+/** The watchdog's time limits, in ms. */
 export interface DutyBounds {
-  /** Longest time from the start of a run to its first report of progress. */
+  /** Maximum time from the start of a run to its first progress report. */
   readonly startMs: number;
-  /** Longest time between two reports of progress, on top of the wait that the first declared. */
+  /** Maximum time between two progress reports, in addition to the declared wait. */
   readonly stallMs: number;
-  /** Longest time from the abort to the end of a run. */
+  /** Maximum time from the abort to the end of a run. */
   readonly stopMs: number;
-  /** Pause before a run that ended by itself is started again. */
+  /** Delay before restarting a run that ended unexpectedly. */
   readonly pauseMs: number;
 }
 
@@ -61,7 +61,7 @@ export type DutyState = Seen &
     | {
         readonly at: 'running';
         readonly term: Term;
-        /** The last report of progress plus the wait that it declared; at first, the start. */
+        /** Time of the last progress report plus its declared wait. Initially the start time. */
         readonly progressAt: Millis;
         readonly started: boolean;
         readonly stalled: boolean;
@@ -98,7 +98,10 @@ export interface DutyStep {
 
 export const DUTY_IDLE: DutyState = { at: 'idle', floor: 0 as Term };
 
-/** One step of the table above. @param now monotonic time. */
+/**
+ * Applies one input according to the table above.
+ * @param now monotonic time.
+ */
 export function stepDuty(
   bounds: DutyBounds,
   state: DutyState,
@@ -132,7 +135,7 @@ const run = (floor: Term, term: Term, now: Millis): DutyStep => ({
 
 type Running = Extract<DutyState, { at: 'running' }>;
 
-/** A run that waits for a response cannot stop before its timeout, so `stopMs` counts from then. */
+/** A run cannot stop during a declared wait, so `stopMs` counts from the end of that wait. */
 const abort = (floor: Term, running: Running, next: Term | null, now: Millis): DutyStep => ({
   state: {
     at: 'stopping',
@@ -191,7 +194,7 @@ function tick(bounds: DutyBounds, state: DutyState, now: Millis): DutyStep {
   return stay(state);
 }
 
-/** The fault of a duty in this state; undefined if there is none. */
+/** Returns the task's current fault, if any. */
 export function dutyFault(state: DutyState): DutyFault | undefined {
   if (state.at === 'pausing') return 'ended by itself';
   if (state.at === 'stopping' && state.late) return 'late stop';
@@ -199,15 +202,15 @@ export function dutyFault(state: DutyState): DutyFault | undefined {
   return undefined;
 }
 
-// -- running a duty
+// -- the runner
 
 /**
- * Tells the watchdog that a run is alive.
- * @param waitMs the longest time that the next step waits on purpose: a sleep, or a timeout.
+ * Tells the watchdog that the task is alive.
+ * @param waitMs how long the next step may deliberately wait: a sleep or a request timeout.
  */
 export type Progress = (waitMs?: number) => void;
 
-/** Sleeps inside a duty. Unlike a plain `pause`, this never counts as a stall. */
+/** Sleeps inside a leader task, and declares the wait so that it does not count as a stall. */
 export function rest(
   clock: Clock,
   ms: number,
@@ -222,8 +225,8 @@ export function rest(
 export interface Duty {
   readonly name: string;
   /**
-   * Runs until `signal` aborts, and must then end soon.
-   * @param progress must be called regularly, or the run is reported as stalled.
+   * Runs until `signal` aborts, and must then return promptly.
+   * @param progress must be called regularly, or the task is reported as stalled.
    */
   run(term: Term, signal: AbortSignal, progress: Progress): Promise<void>;
 }
@@ -236,14 +239,14 @@ export interface DutyDeps {
 export interface DutyHealth {
   readonly name: string;
   readonly status: 'healthy' | 'degraded';
-  /** The term of the run; null if there is none. */
+  /** The term of the current run, or null if the task is idle. */
   readonly term: Term | null;
-  /** Faults since the start of the process. */
+  /** Number of faults since the process started. */
   readonly errors: number;
   readonly reason?: string;
 }
 
-/** See the head of this file. */
+/** Runs one leader task under the state machine above. */
 export class DutyRunner {
   readonly #bounds: DutyBounds;
   readonly #deps: DutyDeps;
@@ -251,7 +254,7 @@ export class DutyRunner {
   #state: DutyState = DUTY_IDLE;
   #controller = new AbortController();
   #cancel: Cancel | undefined;
-  /** The clock's last reading, and the time that the state machine was given for it. */
+  /** The last clock reading, and the corresponding value of `#now()`. */
   #readAt = 0;
   #time = 0;
   #errors = 0;
@@ -264,12 +267,12 @@ export class DutyRunner {
     this.#bounds = bounds;
   }
 
-  /** This node is the leader of `term`. The run begins as soon as an earlier one has ended. */
+  /** Starts a run for `term` as soon as any earlier run has ended. */
   promote(term: Term): void {
     this.#feed({ type: 'promote', term });
   }
 
-  /** The leadership of `term` has ended. Resolves when no run of it or an earlier one is left. */
+  /** Ends the leadership of `term`. Resolves once no run of that or an earlier term remains. */
   async demote(term: Term): Promise<void> {
     this.#feed({ type: 'demote', term });
     while (this.#state.at !== 'idle' && this.#state.term <= term) {
@@ -293,15 +296,14 @@ export class DutyRunner {
     return `${this.#duty.name}: ${fault}${failure === undefined ? '' : `: ${failure.message}`}`;
   }
 
-  /** The shortest of the bounds. */
   get #shortestMs(): number {
     const { startMs, stallMs, stopMs, pauseMs } = this.#bounds;
     return Math.min(startMs, stallMs, stopMs, pauseMs);
   }
 
   /**
-   * Monotonic time without suspensions. Ticks come four times per shortest bound, so a longer gap
-   * means that the process did not run, and the duty had no chance to report.
+   * Returns monotonic time, excluding suspensions. The timer ticks four times per shortest limit,
+   * so a longer gap means that the process was not running and the task could not report.
    */
   #now(): Millis {
     const now = this.#deps.clock.now();
@@ -325,7 +327,7 @@ export class DutyRunner {
   #run(term: Term): void {
     const controller = new AbortController();
     this.#controller = controller;
-    // Started in a later turn, after the state was set. It may have been aborted by then.
+    // Start in a microtask, after the state is updated. The run may be aborted before then.
     const over = Promise.resolve().then(async () => {
       if (controller.signal.aborted) return;
       await this.#duty.run(term, controller.signal, (waitMs = 0) => {
@@ -359,7 +361,7 @@ export class DutyRunner {
     );
   }
 
-  /** Checks the time limits regularly, unless the duty is idle. */
+  /** Keeps the watchdog's timer running unless the task is idle. */
   #watch(): void {
     if (this.#state.at === 'idle') {
       this.#cancel?.();

@@ -1,6 +1,6 @@
 /**
- * Stores proofs that a voter voted for two candidates in one term: two signed votes. That happens
- * if its disk loses writes, or if two hosts run with the same identity.
+ * Stores evidence of equivocation: two signed votes by one voter for different candidates in the
+ * same term. This happens if the voter's disk loses writes or if two hosts share an identity.
  * @module
  */
 
@@ -12,7 +12,7 @@ import { CHECK_DISK } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { KeyValue, Logger } from '../base/ports.ts';
 
-/** Two signed votes (machine/vote.ts) that contradict each other. */
+/** Two conflicting signed votes by one voter. */
 export interface Evidence {
   readonly voter: PeerId;
   readonly votes: readonly [Uint8Array, Uint8Array];
@@ -35,7 +35,7 @@ export class EvidenceBook {
     this.#known = known;
   }
 
-  /** Reads the stored proofs. Damaged ones are skipped and logged. */
+  /** Loads the stored evidence. Corrupted records are logged and skipped. */
   static async open(store: KeyValue, logger: Logger): Promise<EvidenceBook> {
     const known = new Map<PeerId, Evidence>();
     for await (const [key, bytes] of store.entries()) {
@@ -57,7 +57,7 @@ export class EvidenceBook {
     return [...this.#known.values()];
   }
 
-  /** @returns false if there already is a proof against this voter. */
+  /** Stores the evidence. Returns false if this voter already has a record or the store is full. */
   add(evidence: Evidence): boolean {
     const { voter, votes } = evidence;
     if (this.#known.has(voter) || this.#known.size >= PROOFS_KEPT) return false;

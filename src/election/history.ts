@@ -1,6 +1,7 @@
 /**
- * The leaders of past terms as this node saw them, for `bzzz leader` and for the experience in a
- * voter's score. Writes are not synced: a crash may lose the newest record, which does no harm.
+ * The history of leaders as this node observed it. `bzzz leader` shows it, and voter scores use it
+ * to measure experience. Writes are not synced, so a crash may lose the latest record, which is
+ * harmless.
  * @module
  */
 
@@ -13,14 +14,14 @@ import { LIMITS } from '../base/limits.ts';
 import type { Clock, KeyValue, Logger } from '../base/ports.ts';
 import type { Leadership, Trigger } from './machine/types.ts';
 
-/** The leadership of one term. Times are wall clocks in ms. */
+/** One term's leadership. Times are wall-clock ms. */
 export interface TermRecord extends Leadership {
   readonly since: number;
-  /** null while it lasts. */
+  /** null while the leadership lasts. */
   readonly until: number | null;
-  /** Why this node had lost the leader before. Other voters may have seen another reason. */
+  /** Why this node lost the previous leader. Other voters may have observed a different reason. */
   readonly trigger: Trigger;
-  /** Why the election was held, as another host says that won it; absent until it has. */
+  /** The reason for the election according to its winner. Set only once another host reports it. */
   readonly told?: Trigger;
 }
 
@@ -37,7 +38,7 @@ const TRIGGERS = [
   'transfer',
 ] as const satisfies readonly Trigger[];
 
-/** A reason from another host; undefined if only a later version knows it. */
+/** Parses a trigger sent by another host. Returns undefined for values from a newer version. */
 export const knownTrigger = (text: string | undefined): Trigger | undefined =>
   TRIGGERS.find((trigger) => trigger === text);
 
@@ -49,22 +50,22 @@ const schema = z.strictObject({
   trigger: z.enum(TRIGGERS),
 });
 
-/** With ten digits, keys sort like terms. */
+/** Pads to ten digits so that keys sort by term. */
 const keyOf = ({ term }: Pick<TermRecord, 'term'>): string => String(term).padStart(10, '0');
 
 export interface HistoryDeps {
-  /** A namespace that nothing else uses. */
+  /** A dedicated namespace for the records. */
   readonly store: KeyValue;
   /**
-   * Another one, for what leaders told. Earlier versions, which may run here again, would refuse
-   * records with a further field.
+   * A separate namespace for reported triggers. After a downgrade, older versions would reject
+   * records with an extra field.
    */
   readonly told: KeyValue;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Sorted oldest first, in memory and on disk. */
+/** Records are kept oldest first, in memory and on disk. */
 export class TermHistory {
   readonly #deps: HistoryDeps;
   #records: TermRecord[];
@@ -75,7 +76,7 @@ export class TermHistory {
     this.#deps = deps;
   }
 
-  /** Reads the stored records. Damaged ones are skipped and logged. */
+  /** Loads the stored records. Corrupted ones are logged and skipped. */
   static async open(deps: HistoryDeps): Promise<TermHistory> {
     const records: TermRecord[] = [];
     const told = new Map<string, Trigger>();
@@ -86,7 +87,7 @@ export class TermHistory {
     for await (const [key, bytes] of deps.store.entries()) {
       try {
         const record = decode('term', schema, bytes, RECORD_BYTES);
-        // Earlier versions accepted terms that are too high for any election.
+        // Older versions accepted impossibly high terms.
         if (record.term >= LIMITS.term) continue;
         const reason = told.get(keyOf(record));
         records.push(reason === undefined ? record : { ...record, told: reason });
@@ -100,7 +101,7 @@ export class TermHistory {
     }
     records.sort((a, b) => a.term - b.term);
     const history = new TermHistory(records.slice(-RECORDS_KEPT), deps);
-    // If the process was killed, the last record has no end.
+    // If the process was killed, the last record is still open.
     history.end();
     return history;
   }
@@ -110,7 +111,9 @@ export class TermHistory {
     return this.#records.toReversed();
   }
 
-  /** Records a new leader. If it is still that of the last record, the record continues. */
+  /**
+   * Records a new leader. If leader and term match the last record, reopens that record instead.
+   */
   begin({ leader, term }: Leadership, trigger: Trigger): void {
     const now = this.#deps.clock.wallMs();
     const last = this.#records.at(-1);
@@ -122,7 +125,7 @@ export class TermHistory {
     this.#put({ term, leader, since: now, until: null, trigger });
   }
 
-  /** Notes why the election of a leader was held, as that leader says. */
+  /** Records the reason that a leader reported for its own election. */
   explain({ leader, term }: Leadership, told: Trigger): void {
     const at = this.#records.findIndex((one) => one.term === term && one.leader === leader);
     const record = this.#records[at];
@@ -131,14 +134,14 @@ export class TermHistory {
     this.#write(() => this.#deps.told.put(keyOf(record), utf8Bytes(told)));
   }
 
-  /** Records that there is no leader. */
+  /** Closes the last record, because there is no leader any more. */
   end(): void {
     const last = this.#records.at(-1);
     if (last?.until !== null || last === undefined) return;
     this.#put({ ...last, until: Math.max(last.since, this.#deps.clock.wallMs()) });
   }
 
-  /** Resolves when all records were written. */
+  /** Resolves once all pending writes have finished. */
   async flush(): Promise<void> {
     await this.#tail;
   }

@@ -1,6 +1,7 @@
 /**
- * Requests of this node to the leader, which may be this node itself: changes of the roster,
- * transfers and step-downs. Used by the election service; serve-requests.ts is the other side.
+ * The client side of requests to the leader: roster changes, leadership transfers and step-downs. A
+ * request goes to the local election machine if this node leads, and over the network otherwise.
+ * serve-requests.ts is the server side.
  * @module
  */
 import type { Epoch, PeerId, Term } from '../base/brands.ts';
@@ -24,19 +25,19 @@ export interface RequestsDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly watch: LeaderWatch;
-  /** Requests to this node's own machine, for when it is the leader. */
+  /** Requests to the local machine, used while this node is the leader. */
   readonly requests: OpenRequests;
   readonly exchange: (peer: PeerId) => Promise<void>;
-  /** Time-out for a change of the roster, in ms. */
+  /** Timeout for a roster change, in ms. */
   readonly changeTimeoutMs: number;
   /** How long to wait for a leader, in ms. */
   readonly leaderWaitMs: number;
 }
 
-/** Pause before a leader is asked again that is not ready or was just replaced. */
+/** Delay before retrying a leader that is not ready or was just replaced. */
 const PAUSE_MS = 25;
 
-/** The methods of ElectionService document the errors. */
+/** The errors are documented on the corresponding methods of `ElectionService`. */
 export class LeaderRequests {
   readonly #deps: RequestsDeps;
 
@@ -44,13 +45,13 @@ export class LeaderRequests {
     this.#deps = deps;
   }
 
-  /** A transfer waits three times: for a leader, for its answer, and for the next leader. */
+  /** A transfer waits three times: for a leader, for its response, and for the new leader. */
   get longestMs(): number {
     const { changeTimeoutMs, leaderWaitMs } = this.#deps;
     return Math.max(changeTimeoutMs + LIMITS.directRequestMs, 3 * leaderWaitMs);
   }
 
-  /** The other voters to which this node has no stream. */
+  /** Returns the other voters that are not connected. */
   missing(): readonly PeerId[] {
     const { self, roster, direct } = this.#deps;
     const connected = new Set(direct.connected());
@@ -67,19 +68,19 @@ export class LeaderRequests {
         withinMs: changeTimeoutMs,
         attempt: (leader, leftMs) => this.#attempt(leader, change, invitationId, leftMs),
         findResult: async (leader) => {
-          // The leader may have refused because of entries that this node does not have yet.
+          // The refusal may be due to entries that this node does not have yet.
           if (leader !== undefined) await this.#catchUp(leader.leader);
           return epochOfChange(roster.chain, change);
         },
       },
       { ...this.#deps, missing: () => this.missing() },
     );
-    // A host that left the cluster does not get the entry.
+    // A host that has left the cluster never receives the entry.
     if (!leaves) await this.#arrival(epoch, deadline);
     return epoch;
   }
 
-  /** Proposes a change as the leader, unless the cluster would be without a majority after it. */
+  /** Proposes a change as the leader, unless it would leave the cluster without a quorum. */
   async proposeHere(
     change: Change,
     invitationId: Uint8Array | undefined,
@@ -93,7 +94,10 @@ export class LeaderRequests {
     return requests.ask({ type: 'propose', change, ...id, time }, deadline - clock.now());
   }
 
-  /** Waits a moment for voters that may be connecting. @throws REFUSED_BY_POLICY. */
+  /**
+   * Waits briefly for voters that may still be connecting.
+   * @throws REFUSED_BY_POLICY.
+   */
   async #keepMajority(change: Change, waitMs: number): Promise<void> {
     const { self, roster, watch, clock } = this.#deps;
     const end = clock.now() + waitMs;
@@ -147,7 +151,7 @@ export class LeaderRequests {
   }
 
   /**
-   * Tries to transfer leadership until another node leads, there is no other voter, or time is up.
+   * Retries a transfer until another node leads, no other voter is left, or the timeout expires.
    */
   async handOver(timeoutMs: number): Promise<void> {
     const { self, clock, roster, watch, requests, logger } = this.#deps;
@@ -192,7 +196,10 @@ export class LeaderRequests {
     return epoch;
   }
 
-  /** Waits until the roster of this node has `epoch`. @throws TIMEOUT. */
+  /**
+   * Waits until the local roster has reached `epoch`.
+   * @throws TIMEOUT.
+   */
   async #arrival(epoch: Epoch, deadline: number): Promise<void> {
     const { roster, clock, watch } = this.#deps;
     if (roster.view.epoch >= epoch) return;
@@ -228,7 +235,7 @@ export class LeaderRequests {
     }
   }
 
-  /** Runs `work` with the leader, and again with the next one if it does not lead any more. */
+  /** Runs `work` against the current leader, and retries it after NOT_LEADER. */
   async #withLeader(work: (leader: Leadership) => Promise<void>): Promise<Leadership> {
     const { watch, clock, leaderWaitMs } = this.#deps;
     const deadline = clock.now() + leaderWaitMs;

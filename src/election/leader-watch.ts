@@ -1,6 +1,6 @@
 /**
- * The current leader as far as this node knows, with listeners and waits for a change. The reporter
- * sets it, other parts of the election read it.
+ * An observable value holding the leader that this node currently knows. The election reporter sets
+ * it. Other code subscribes to changes or waits for a condition.
  * @module
  */
 import type { BzzzError } from '../base/errors.ts';
@@ -19,7 +19,7 @@ export class LeaderWatch {
   #current: Leadership | undefined;
   #ended: BzzzError | undefined;
 
-  /** @param failed called with the exception of a listener. */
+  /** @param onListenerError called when a listener throws. */
   constructor(clock: Clock, failed: (error: unknown) => void) {
     this.#clock = clock;
     this.#failed = failed;
@@ -29,12 +29,14 @@ export class LeaderWatch {
     return this.#current;
   }
 
-  /** Why the election has ended on this node; undefined while it runs. */
+  /**
+   * The reason why this node stopped taking part in elections, or undefined while it is running.
+   */
   get ended(): BzzzError | undefined {
     return this.#ended;
   }
 
-  /** Ends all waits and removes all listeners. */
+  /** Resolves all waits with false and removes all listeners. */
   end(reason: BzzzError): void {
     this.#ended ??= reason;
     this.#current = undefined;
@@ -58,12 +60,12 @@ export class LeaderWatch {
     return () => void this.#listeners.delete(listener);
   }
 
-  /** Resolves with true as soon as `holds` is true; with false after `ms`, or when this ends. */
+  /** Resolves to true as soon as `predicate` holds, or to false after `ms` or {@link end}. */
   until(holds: Holds, ms: number): Promise<boolean> {
     return this.wait(holds, ms).held;
   }
 
-  /** As {@link until}, with a `cancel`. After that, `held` never resolves. */
+  /** Like {@link until}, but cancellable. After `cancel`, the promise never settles. */
   wait(holds: Holds, ms: number): { readonly held: Promise<boolean>; cancel(): void } {
     const already = holds(this.#current);
     if (already || this.#ended !== undefined) {

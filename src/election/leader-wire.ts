@@ -1,6 +1,6 @@
 /**
- * Messages of requests to the leader, over the direct streams. The answer to a change contains the
- * roster entries that the requester lacks, so that it need not wait for them.
+ * Wire format of requests to the leader. The response to a roster change includes the entries that
+ * the requester lacks, which saves a separate roster sync.
  * @module
  */
 import { z } from 'zod';
@@ -9,7 +9,6 @@ import { decode, encode, field, wireObject } from '../base/codec.ts';
 import { LIMITS } from '../base/limits.ts';
 import { type Change, changeSchema } from '../roster/entry.ts';
 
-/** Topics of the requests. */
 export const LEADER_TOPICS = {
   propose: 'election/propose',
   transfer: 'election/transfer',
@@ -17,10 +16,10 @@ export const LEADER_TOPICS = {
   certificate: 'election/certificate',
 } as const;
 
-/** Longest time after which the leader answers a request, in ms. */
+/** The longest wait that a requester may ask for, in ms. */
 export const LONGEST_WAIT_MS = 60_000;
 
-/** Longer than any reason of this version. */
+/** Leaves room for trigger names that later versions may add. */
 const TRIGGER_CHARACTERS = 32;
 
 const proposeSchema = wireObject({
@@ -46,7 +45,9 @@ const certificateSchema = wireObject({
 
 export interface CertificateAnswer {
   readonly certificate: Uint8Array | null;
-  /** Why the election was held. Only for hosts with the tag `wire/2`, and by the leader itself. */
+  /**
+   * The reason for the election. Only the leader sends it, and only to hosts with the tag `wire/2`.
+   */
   readonly trigger?: string;
 }
 
@@ -54,7 +55,7 @@ export interface ProposeRequest {
   readonly change: Change;
   readonly invitationId: Uint8Array | null;
   readonly have: Epoch;
-  /** How long the requester waits for the answer. */
+  /** How long the requester will wait for the response. */
   readonly waitMs: number;
 }
 
@@ -85,10 +86,7 @@ export const leaderWire = {
   propose: codec<ProposeRequest>('change request', proposeSchema, LIMITS.rosterEntryBytes),
   proposed: codec<ProposeAnswer>('change answer', proposedSchema, LIMITS.rosterFrameBytes),
   transfer: codec<TransferRequest>('transfer request', transferSchema, 256),
-  /**
-   * In a request for a certificate, its term. In the answer to a transfer or step-down, the term
-   * that ended.
-   */
+  /** The term of a requested certificate, or the term that a transfer or step-down ended. */
   term: codec<{ readonly term: Term }>('term', termSchema, 64),
   certificate: codec<CertificateAnswer>(
     'certificate answer',

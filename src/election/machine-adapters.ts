@@ -1,6 +1,6 @@
 /**
- * Gives the election machine its view of the roster and its signatures. The machine itself imports
- * neither, so that the simulator can replace both.
+ * Adapts the real roster and real signatures to the interfaces of the election machine. The machine
+ * imports neither, so the simulator can substitute fakes.
  * @module
  */
 import type { ClusterId } from '../base/brands.ts';
@@ -12,8 +12,8 @@ import type { RosterFacts, Seals } from './machine/types.ts';
 import { openVote, sealVote } from './machine/vote.ts';
 
 /**
- * @returns a function that reads the current roster. It returns the same object until the roster
- * changes, by which the caller notices a change.
+ * Returns a memoized reader of the current roster. It returns the same object until the roster
+ * changes, so callers detect a change by identity.
  */
 export function rosterFacts(chain: () => Chain): () => RosterFacts {
   let seen: Chain | undefined;

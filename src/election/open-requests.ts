@@ -1,6 +1,6 @@
 /**
- * Requests to the election machine of this node that are not answered yet. The machine answers each
- * with exactly one `done` or `refused` effect, which resolves or rejects its promise here.
+ * Turns requests to the local election machine into promises. The machine completes each request
+ * with exactly one `done` or `refused` effect, which settles the promise with the same id.
  * @module
  */
 import type { Epoch } from '../base/brands.ts';
@@ -9,7 +9,7 @@ import type { Clock } from '../base/ports.ts';
 import type { ElectionInput } from './machine/types.ts';
 
 type MachineRequest = Extract<ElectionInput, { type: 'propose' | 'transfer' | 'step-down' }>;
-/** An input for the machine without its id, which this file adds. */
+/** A request without its id, which `PendingRequests` assigns. */
 export type RequestWithoutId<T = MachineRequest> = T extends MachineRequest ? Omit<T, 'id'> : never;
 
 interface Open {
@@ -17,7 +17,6 @@ interface Open {
   readonly reject: (error: BzzzError) => void;
 }
 
-/** See the head of this file. */
 export class OpenRequests {
   readonly #clock: Clock;
   readonly #feed: (input: ElectionInput) => boolean;
@@ -34,8 +33,9 @@ export class OpenRequests {
   }
 
   /**
-   * @throws the refusal of the machine; BUSY: too many inputs are waiting; TIMEOUT after `waitMs`:
-   * the request may still succeed.
+   * Submits a request and resolves to the roster epoch at which it completed.
+   * @throws the machine's refusal; BUSY if the input queue is full; TIMEOUT after `waitMs`, in
+   * which case the request may still succeed.
    */
   async ask(wanted: RequestWithoutId, waitMs: number): Promise<Epoch> {
     const id = String(this.#nextId++);
@@ -68,7 +68,7 @@ export class OpenRequests {
     open?.reject(error);
   }
 
-  /** Rejects all open requests. */
+  /** Rejects all pending requests. */
   end(error: BzzzError): void {
     for (const id of [...this.#open.keys()]) this.refused(id, error);
   }

@@ -1,9 +1,8 @@
 /**
- * Sends messages for the election machine: votes and heartbeats as notes, certified entries as
- * acknowledged messages. Also starts roster exchanges.
- *
- * Notes are written to the open stream or lost. A late heartbeat is useless, and a queue of them
- * after a reconnect would do harm.
+ * Performs the network effects of the election machine. Votes and heartbeats are sent as notes:
+ * best-effort messages that are dropped if the peer is not connected. They are never queued,
+ * because stale heartbeats after a reconnect would do harm. Certified roster entries are sent as
+ * acknowledged messages.
  * @module
  */
 import type { PeerId, Term } from '../base/brands.ts';
@@ -16,15 +15,15 @@ import { ELECTION_TOPIC, encodeMessage } from './wire.ts';
 export interface OutgoingDeps {
   readonly direct: Pick<Direct, 'note' | 'send' | 'connected'>;
   readonly chain: () => Chain;
-  /** Runs the roster exchange with a peer. */
+  /** Syncs the roster with a peer. */
   readonly exchange: (peer: PeerId) => Promise<void>;
   readonly logger: Logger;
 }
 
-/** Methods return at once and never throw. The machine repeats whatever gets lost. */
+/** No method blocks or throws. The machine resends anything that is lost. */
 export class Outgoing {
   readonly #deps: OutgoingDeps;
-  /** Running offers and exchanges, which are not started twice. */
+  /** Keys of the entry transfers and roster syncs in flight, to avoid starting duplicates. */
   readonly #busy = new Set<string>();
   #last: { readonly message: Message; readonly bytes: Uint8Array } | undefined;
 
@@ -38,9 +37,7 @@ export class Outgoing {
     this.#deps.direct.note(to, ELECTION_TOPIC, this.#last.bytes);
   }
 
-  /**
-   * Sends the certified entries from `epoch` on. An unconnected peer gets them when it connects.
-   */
+  /** Sends the certified entries from `epoch` on. A disconnected peer syncs when it reconnects. */
   offer(to: PeerId, epoch: number, term: Term): void {
     const { direct, chain } = this.#deps;
     if (!direct.connected().includes(to)) return;

@@ -1,7 +1,7 @@
 /**
- * Tells the rest of the node about results of the election machine: the current leader and its
- * certificate, events, the log and the history of terms. It also starts and stops the duties of the
- * leader.
+ * Publishes the outcomes of the election machine to the rest of the node. It updates the current
+ * leader and the term history, writes logs and events, fetches the leader's certificate, and calls
+ * the hooks that start and stop leader tasks.
  * @module
  */
 
@@ -22,14 +22,14 @@ import {
 } from './record/certificate.ts';
 import { fetchCertificate } from './term-proofs.ts';
 
-/** The election that this node won. `votes` are signed. */
+/** An election that this node won, with the signed votes. */
 export interface Election {
   readonly term: Term;
   readonly epoch: Epoch;
   readonly votes: readonly Uint8Array[];
 }
 
-/** Work that only the leader does. Neither method may throw or block. */
+/** Callbacks for the start and end of this node's leadership. They must not throw or block. */
 export interface LeaderDuty {
   start(term: Term, election: Election): void;
   stop(term: Term): void;
@@ -50,7 +50,7 @@ export interface ReporterDeps {
   readonly emit: Emit;
   /** Called with the votes in another leader's certificate. */
   readonly onVotes: (votes: readonly Uint8Array[]) => void;
-  /** The most likely cause of a failed election. */
+  /** Returns the most likely cause of a failed election. */
   readonly failureCause: () => string;
 }
 
@@ -62,15 +62,15 @@ interface Proof {
 
 type Effect<T extends ElectionEffect['type']> = Extract<ElectionEffect, { type: T }>;
 
-/** A new leader may not have its certificate ready, or this node the roster to verify it. */
+/** The fetch is retried because the leader's certificate or the local roster may not be ready. */
 const LEARN_TRIES = 10;
 const LEARN_PAUSE_MS = 500;
-/** Equal refusals of one peer, and failed elections, are reported once in this time. */
+/** Failed elections, and rejections per peer and message type, are reported once per interval. */
 const REPEAT_MS = 10_000;
-/** Number of refusals remembered for that. */
+/** Maximum number of rejections tracked for that rate limit. */
 const MAX_REPORTED = 1_024;
 
-/** The methods `elected` to `messageRefused` handle the machine's effects. */
+/** The methods from `elected` to `messageRefused` each handle one effect of the machine. */
 export class ElectionReporter {
   readonly #deps: ReporterDeps;
   readonly #duties = new Set<LeaderDuty>();
@@ -88,33 +88,33 @@ export class ElectionReporter {
     this.#lostAt = deps.clock.now();
   }
 
-  /** The election that this node won; undefined while it is not the leader. */
+  /** The election that this node won, or undefined if it is not the leader. */
   get election(): Election | undefined {
     return this.#election;
   }
 
-  /** Candidacies of this node in a row after which there was no leader. */
+  /** Number of consecutive campaigns by this node that produced no leader. */
   get failedElections(): number {
     return this.#failedElections;
   }
 
-  /** Time without a leader in ms; 0 while there is one. */
+  /** Time since the leader was lost in ms, or 0 while there is one. */
   get lostMs(): number {
     return this.#deps.watch.current === undefined ? this.#deps.clock.now() - this.#lostAt : 0;
   }
 
-  /** The leader's certificate with its voters; undefined until this node has it. */
+  /** Returns the leader certificate of `term` and its voters, if this node has it. */
   proofOf(term: Term): Proof | undefined {
     return this.#proof?.term === term ? this.#proof : undefined;
   }
 
-  /** Adds a duty. It starts at once if this node is the leader. */
+  /** Registers the hooks, and calls `start` immediately if this node is already the leader. */
   addDuty(duty: LeaderDuty): void {
     this.#duties.add(duty);
     if (this.#election !== undefined) this.#start(duty, this.#election);
   }
 
-  /** Stops all duties and reports nothing more. */
+  /** Stops all leader tasks and any certificate fetch. */
   stop(): void {
     this.#endElection();
     this.#stopped = true;
@@ -155,7 +155,7 @@ export class ElectionReporter {
       if (leadership.leader !== self) this.#learn(leadership, LEARN_TRIES);
     }
     watch.set(leadership ?? undefined);
-    // Started last, because a duty may ask who the leader is.
+    // Leader tasks start last, because they may ask who the leader is.
     const election = leadership?.leader === self ? this.#election : undefined;
     if (election !== undefined) for (const duty of this.#duties) this.#start(duty, election);
   }
@@ -169,7 +169,7 @@ export class ElectionReporter {
     this.#deps.emit('election.equivocation', { voter, votes: votes.map(toHex) });
   }
 
-  /** A candidacy of this node ended without a leader. Logged at most once per `REPEAT_MS`. */
+  /** Counts a failed campaign. Logs at most once per `REPORT_INTERVAL_MS`. */
   failed(): void {
     const { clock, logger, failureCause } = this.#deps;
     this.#failedElections++;
@@ -180,7 +180,7 @@ export class ElectionReporter {
   }
 
   messageRefused({ from, what, reason }: Effect<'ignored'>): void {
-    // The reason contains terms and epochs that change with each message, so it is not compared.
+    // The key omits the reason, which contains terms and epochs that vary between messages.
     const now = this.#deps.clock.now();
     const at = this.#reported.get(`${from} ${what}`);
     if (at !== undefined && now - at < REPEAT_MS) return;
@@ -218,7 +218,7 @@ export class ElectionReporter {
       const bytes = certifyElection(chain(), { term, epoch, leader: self, votes });
       return { term, bytes, voters: verifyLeaderCertificate(bytes, chain()).voters };
     } catch (thrown) {
-      // The leader works without it. The votes were verified before, so this is a bug.
+      // The votes were already verified, so this is a bug. The leader can work without the proof.
       logger.error(
         { term, error: toBzzzError(thrown).toShape(), hint: REPORT_IT },
         'this host leads, but cannot prove it to others',
@@ -227,7 +227,7 @@ export class ElectionReporter {
     }
   }
 
-  /** Fetches the leader's certificate, with which any node can prove who leads. */
+  /** Fetches the leader's certificate, with which this node can prove to others who leads. */
   #learn(leadership: Leadership, tries: number): void {
     const { clock, logger } = this.#deps;
     if (this.#stopped || this.proofOf(leadership.term) !== undefined) return;

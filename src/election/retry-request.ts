@@ -1,17 +1,17 @@
 /**
- * Sends a change of the roster to the leader, and again to the next leader if leadership changes,
- * until the change is made, refused or timed out.
+ * The retry loop for roster changes. It sends a change to the leader and follows leader changes
+ * until the change is applied, is refused or times out.
  *
- * | the attempt ended with                         | next                                      |
+ * | outcome of an attempt                          | next action                               |
  * | ---------------------------------------------- | ----------------------------------------- |
- * | done                                           | done                                      |
- * | no leader                                      | wait for a leader                         |
- * | there is a new leader                          | ask the new leader                        |
- * | NOT_LEADER, BUSY                               | ask the leader again, after a pause       |
- * | LEADERSHIP_LOST, TIMEOUT, PEER_UNREACHABLE,    | the same; the change may have been made   |
- * | DRAINING                                       |                                           |
- * | a refusal, but the change may have been made   | done if the roster has it, else refused   |
- * | another refusal                                | refused                                   |
+ * | success                                        | return the epoch                          |
+ * | there is no leader                             | wait for one                              |
+ * | the leader changed                             | retry with the new leader                 |
+ * | NOT_LEADER, BUSY                               | retry after a short delay                 |
+ * | LEADERSHIP_LOST, TIMEOUT, PEER_UNREACHABLE,    | retry, and remember that the change may   |
+ * | INTERRUPTED, DRAINING                          | already have been applied                 |
+ * | a refusal after such an ambiguous error        | succeed if the roster has the change      |
+ * | any other refusal                              | throw it                                  |
  * @module
  */
 import type { Epoch, PeerId } from '../base/brands.ts';
@@ -20,9 +20,9 @@ import type { Clock } from '../base/ports.ts';
 import type { LeaderWatch } from './leader-watch.ts';
 import type { Leadership } from './machine/types.ts';
 
-/** Errors after which the change is certain not to have been made. */
+/** Retryable errors after which the change has definitely not been applied. */
 const NOT_DONE: ReadonlySet<ErrorCode> = new Set(['NOT_LEADER', 'BUSY', 'NO_LEADER']);
-/** Errors after which the change may have been made, or may still be made. */
+/** Retryable errors after which the change may have been applied, or may still be. */
 const MAY_BE_DONE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'LEADERSHIP_LOST',
   'TIMEOUT',
@@ -30,29 +30,32 @@ const MAY_BE_DONE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'INTERRUPTED',
   'DRAINING',
 ]);
-/** Pause before the next attempt, in which this node may learn of a new leader. */
+/** Delay between attempts, during which this node may learn of a new leader. */
 const PAUSE_MS = 25;
 
 export interface RetryDeps {
   readonly clock: Clock;
   readonly watch: LeaderWatch;
-  /** The other voters to which this node has no stream. */
+  /** Returns the other voters that are not connected. */
   readonly missing: () => readonly PeerId[];
 }
 
 export interface RetriedRequest {
-  /** Time-out for all attempts together, in ms. */
+  /** Timeout for all attempts together, in ms. */
   readonly withinMs: number;
   /** Sends the request to a leader. `leftMs` is the remaining time. */
   readonly attempt: (leader: Leadership, leftMs: number) => Promise<Epoch>;
-  /** The epoch in which the change was made, if it was. Called only after an uncertain error. */
+  /**
+   * Returns the epoch at which the change was applied, if any. Called only after an ambiguous
+   * error.
+   */
   readonly findResult: (leader: Leadership | undefined) => Promise<Epoch | undefined>;
 }
 
 /**
- * Retries as in the table.
- * @throws the refusal; the reason if the election ended on this node; NO_LEADER with the missing
- * voters; TIMEOUT: the change may have been made.
+ * Retries according to the table above.
+ * @throws the leader's refusal; the reason why the election service stopped; NO_LEADER; or TIMEOUT,
+ * in which case the change may have been applied.
  */
 export async function retryUntilDone(goal: RetriedRequest, deps: RetryDeps): Promise<Epoch> {
   const { clock, watch } = deps;
@@ -92,7 +95,7 @@ export async function retryUntilDone(goal: RetriedRequest, deps: RetryDeps): Pro
 const isOther = (a: Leadership, b: Leadership): boolean =>
   a.term !== b.term || a.leader !== b.leader;
 
-/** Ends the attempt when there is another leader, because a dead one never answers. */
+/** Abandons the attempt when another leader is elected, because a dead leader never responds. */
 async function untilReplaced(
   attempt: Promise<Epoch>,
   leader: Leadership,
@@ -111,7 +114,7 @@ async function untilReplaced(
   }
 }
 
-/** @param missing voters to which this node has no stream. */
+/** @param missing the voters that are not connected. */
 export function noLeader(missing: readonly PeerId[], cause?: BzzzError): BzzzError {
   return new BzzzError('NO_LEADER', 'no leader: no majority of the voters is connected', {
     why:

@@ -1,6 +1,7 @@
 /**
- * Answers requests of other members to the leader: changes of the roster, transfers, step-downs and
- * its certificate. Only voters may ask, except for a member that leaves, and for certificates.
+ * The server side of requests to the leader: roster changes, leadership transfers, step-downs and
+ * certificate fetches. Any member may fetch a certificate or remove itself. All other requests must
+ * come from a voter.
  * @module
  */
 import type { Epoch, PeerId, Term } from '../base/brands.ts';
@@ -30,7 +31,7 @@ export interface ServeDeps {
   readonly stepDown: () => Promise<void>;
 }
 
-/** Registers the message handlers. They refuse while `leader` is not this node. */
+/** Registers the handlers. All but the certificate handler throw NOT_LEADER on a follower. */
 export function serveLeaderRequests(deps: ServeDeps): void {
   const { direct, certificate } = deps;
   const asVoter =
@@ -60,7 +61,7 @@ export function serveLeaderRequests(deps: ServeDeps): void {
   });
 }
 
-/** Why this node's election was held; empty if it did not win it, or `asker` cannot read it. */
+/** Returns the trigger of an election that this node won, if `requester` supports that field. */
 function reasonOf(
   { history, roster, tags }: ServeDeps,
   term: Term,

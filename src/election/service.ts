@@ -1,8 +1,8 @@
 /**
- * The election on this node. It runs the election machine (machine/machine.ts) with disk and
- * network, and offers the node what depends on a leader: who leads, changes of the roster,
- * transfers and duties of the leader. Signing and reading must work without a leader; only changes
- * of the roster and jobs need one.
+ * The election service connects the pure election machine (machine/machine.ts) to disk, network and
+ * clock. It tells the rest of the node who the leader is, submits roster changes and leadership
+ * transfers, and starts and stops leader tasks. Only roster changes and background jobs need a
+ * leader. Signing and reads must work without one.
  * @module
  */
 import type { Epoch, PeerId, Term } from '../base/brands.ts';
@@ -48,28 +48,30 @@ export interface ElectionDeps {
   readonly direct: Direct;
   readonly signer: Signer;
   readonly tags: Pick<TagSupport, 'supports'>;
-  /** A namespace that nothing else uses. */
+  /** A namespace dedicated to the election. */
   readonly store: KeyValue;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** Resolves after one turn of the event loop; see actor.ts. */
+  /** Resolves after one event loop iteration. actor.ts explains why ticks wait for it. */
   readonly nextTurn: () => Promise<void>;
   readonly timing: Timing;
-  /** The voters in the order in which they should become candidates. Advisory. */
+  /**
+   * Returns the voters in the order in which they should campaign. Safety does not depend on it.
+   */
   readonly ranking: () => readonly PeerId[];
-  /** See {@link ElectionContext}. */
+  /** Returns the measured round-trip time to a majority of the voters, or 0 if unknown. */
   readonly roundTripMs: () => number;
-  /** Last measured round trip to a voter in ms; null while unknown. */
+  /** Returns the last measured round-trip time to a voter in ms, or null if unknown. */
   readonly rttOf: (voter: PeerId) => number | null;
-  /** Compares rosters with a connected peer and extends the shorter one. */
+  /** Syncs the roster with a connected peer, in whichever direction is needed. */
   readonly exchange: (peer: PeerId) => Promise<void>;
   /**
-   * `leader.elected`, `leader.changed`, `leader.lost`, `leader.deposed`, `election.refused`,
-   * `election.equivocation`.
+   * Receives the events `leader.elected`, `leader.changed`, `leader.lost`, `leader.deposed`,
+   * `election.refused` and `election.equivocation`.
    */
   readonly emit: Emit;
-  /** Time-out for a change of the roster in ms, including changes of the leader. @default 10 s */
+  /** Timeout for a roster change in ms, including any failover. @default 10 s */
   readonly changeTimeoutMs?: number;
 }
 
@@ -77,23 +79,22 @@ export interface ElectionDeps {
 export interface KnownLeader {
   readonly peerId: PeerId;
   readonly term: Term;
-  /** Wall clock in ms when this node learnt of it. */
+  /** When this node learned of the leader, in wall-clock ms. */
   readonly sinceMs: number;
-  /** The voters that elected it; empty until this node has its certificate. */
+  /** The voters that elected it. Empty until this node has fetched the certificate. */
   readonly votes: readonly PeerId[];
-  /** Verified; see record/certificate.ts. */
+  /** The verified leader certificate (record/certificate.ts). */
   readonly certificate?: Uint8Array;
 }
 
-/** Effects that only concern this node, as opposed to its disk and the network. */
+/** The effects that only notify local code and need neither disk nor network. */
 type Report = Exclude<
   ElectionEffect,
   { type: 'persist' | 'append' | 'send' | 'offer' | 'exchange' | 'prove' }
 >;
 
-/** Default time for a change of the roster. */
 const CHANGE_TIMEOUT_MS = 10_000;
-/** Election time-outs to wait for a new leader after the old one is gone. */
+/** Number of election timeouts to wait for a new leader. */
 const SUCCESSION_TIMEOUTS = 5;
 
 interface Parts {
@@ -103,7 +104,7 @@ interface Parts {
   readonly evidence: EvidenceBook;
 }
 
-/** Must be created before the network starts, because it registers message handlers. */
+/** Create the service before the network starts, because it registers message handlers. */
 export class ElectionService {
   readonly name = 'election';
   readonly #deps: ElectionDeps;
@@ -118,7 +119,7 @@ export class ElectionService {
   #endings: Cancel[] = [];
   #phase: 'made' | 'running' | 'stopped' = 'made';
   #crash: string | undefined;
-  /** The machine's term on disk. */
+  /** The term in the machine's persisted hard state. */
   #machineTerm: Term;
 
   private constructor(parts: Parts, deps: ElectionDeps) {
@@ -168,8 +169,8 @@ export class ElectionService {
   }
 
   /**
-   * Reads the stored state and registers handlers. The election begins with {@link start}.
-   * @throws DISK_FAILED: the state is damaged, and without it this node could vote twice.
+   * Loads the persisted state and registers handlers. Call {@link start} to join elections.
+   * @throws DISK_FAILED if the state is corrupted, since this node could then vote twice;
    * SCHEMA_TOO_NEW.
    */
   static async open(deps: ElectionDeps): Promise<ElectionService> {
@@ -209,7 +210,7 @@ export class ElectionService {
     for (const peer of direct.connected()) this.#actor.feed({ type: 'link', peer, live: true });
   }
 
-  /** Resolves after the last write. Waiting callers get DRAINING. */
+  /** Resolves after the last write has finished. Pending requests fail with DRAINING. */
   async stop(): Promise<void> {
     if (this.#phase === 'stopped') return;
     this.#phase = 'stopped';
@@ -221,9 +222,9 @@ export class ElectionService {
     await this.#parts.history.flush();
   }
 
-  // -- who leads
+  // -- status
 
-  /** The highest term that this node has seen, as stored on disk. */
+  /** The highest term that this node has seen and persisted. */
   get term(): Term {
     return this.#parts.fence.term;
   }
@@ -252,12 +253,14 @@ export class ElectionService {
     return this.#parts.history.records;
   }
 
-  /** Proofs of voters that voted for two candidates in one term. */
+  /** Returns the evidence against voters that voted for two candidates in one term. */
   evidence(): readonly Evidence[] {
     return this.#parts.evidence.all;
   }
 
-  /** On the leader, the term and epoch of a member; undefined on other nodes, or if not known. */
+  /**
+   * Returns a member's term and roster epoch. Only the leader knows them, from heartbeat replies.
+   */
   positionOf(peer: PeerId): { readonly term: Term; readonly epoch: Epoch } | undefined {
     const { state } = this.#actor;
     if (state.role !== 'leader') return undefined;
@@ -265,12 +268,14 @@ export class ElectionService {
     return ack === undefined ? undefined : { term: state.hard.term, epoch: ack.epoch };
   }
 
-  /** The listener gets undefined if there is no leader. @returns a function that ends it. */
+  /** Subscribes to leader changes. The listener receives undefined when there is no leader. */
   onLeader(listener: (leadership: Leadership | undefined) => void): Cancel {
     return this.#leaderWatch.onChange(listener);
   }
 
-  /** Adds a duty that runs while this node is the leader. Starts at once if it is now. */
+  /**
+   * Registers leadership hooks, and calls `start` immediately if this node is already the leader.
+   */
   onDuty(duty: LeaderDuty): void {
     this.#reporter.addDuty(duty);
   }
@@ -287,14 +292,16 @@ export class ElectionService {
     });
   }
 
-  /** Warnings for `bzzz status` that apply even with a leader, one sentence each. */
+  /**
+   * Returns one-sentence warnings for `bzzz status`. They can apply even while there is a leader.
+   */
   warnings(): readonly string[] {
     const { voters } = this.#deps.roster.view;
     const unproven = this.#termProofs.unproven().filter((peer) => voters.includes(peer));
     return unproven.map(unprovenTermWarning);
   }
 
-  /** Longest time that a change of the roster or a transfer waits before it times out, in ms. */
+  /** The longest time that a roster change or a transfer can take before it times out, in ms. */
   get longestRequestMs(): number {
     return this.#requests.longestMs;
   }
@@ -307,24 +314,22 @@ export class ElectionService {
     return { voters, missing, rttOf, timeoutMs, unproven: this.#termProofs.unproven() };
   }
 
-  // -- requests of this node
+  // -- requests
 
   /**
-   * Has the leader certify a change of the roster; see retry-request.ts. Resolves when this node
-   * has the new entry.
-   * @throws NOT_A_VOTER: only voters may change the roster, except for a member that leaves.
-   * NO_LEADER, TIMEOUT: the change may still be made. Refusals as in roster/membership.ts.
+   * Asks the leader to certify a roster change, and resolves once this node has the new entry.
+   * @throws NOT_A_VOTER unless this node is a voter or is removing itself; NO_LEADER or TIMEOUT,
+   * after which the change may still be applied; the errors of roster/membership.ts.
    */
   propose(change: Change, invitationId?: Uint8Array): Promise<Epoch> {
     return this.#requests.propose(change, invitationId);
   }
 
   /**
-   * Transfers leadership to `to`, or to the best other voter.
-   * @returns the new leader.
-   * @throws NOT_A_VOTER, NO_LEADER, TIMEOUT; CONFLICT: too early in the term, or another transfer
-   * is running; PEER_UNREACHABLE: no suitable voter is connected; REFUSED_BY_POLICY: the only
-   * voter.
+   * Transfers leadership to `to`, or to the best-ranked other voter, and returns the new leader.
+   * @throws NOT_A_VOTER, NO_LEADER or TIMEOUT; CONFLICT if the term is too young or a transfer is
+   * in progress; PEER_UNREACHABLE if no suitable voter is connected; REFUSED_BY_POLICY if there is
+   * only one voter.
    */
   async transfer(
     to?: PeerId,
@@ -334,26 +339,29 @@ export class ElectionService {
     return { peerId: leader, term };
   }
 
-  /** Ends the leadership without a successor. @returns its term. @throws as {@link transfer}. */
+  /**
+   * Makes the leader step down and returns its term.
+   * @throws the same errors as {@link transfer}.
+   */
   stepDown(): Promise<{ readonly term: Term }> {
     return this.#requests.stepDown();
   }
 
-  /** Makes this node a candidate now. It can only win if the others have no leader. */
+  /** Starts a campaign now. It can succeed only if the other voters have no leader. */
   campaign(trigger: Trigger): void {
     this.#actor.feed({ type: 'campaign', trigger });
   }
 
-  /** Transfers leadership if possible, before this node stops or leaves. Never throws. */
+  /** Tries to transfer leadership before this node stops or leaves the cluster. Never throws. */
   handOver(timeoutMs: number): Promise<void> {
     return this.#requests.handOver(timeoutMs);
   }
 
   /**
-   * To be called for every message of a leader on other topics. Resolves if the leader `from` of
-   * `term` may still give orders. Also passes a higher term to the machine, so that this node does
-   * not refuse leaders of the machine's own, lower term.
-   * @throws STALE_TERM: a newer leader was seen. NOT_LEADER: no leader is known in that term.
+   * Checks the fencing token of a leader's message on another topic. Call it for every such
+   * message, and act on the message only if it resolves. A higher term is also passed to the
+   * machine, so that machine and fence agree on the current term.
+   * @throws STALE_TERM if a newer term was seen; NOT_LEADER if the term is implausibly high;
    * DISK_FAILED.
    */
   async fence(from: PeerId, term: Term): Promise<void> {
@@ -426,8 +434,8 @@ export class ElectionService {
   }
 
   /**
-   * Reports an effect to the rest of the node after the following effects were sent. Listeners,
-   * logs and certificates would otherwise delay messages to other voters.
+   * Defers a notification to a microtask, so that listeners, logging and certificate checks do not
+   * delay the messages that follow it.
    */
   #reportLater(effect: Report): void {
     queueMicrotask(() => {
@@ -486,7 +494,9 @@ export class ElectionService {
     }
   }
 
-  /** After a failure, this node takes no part in elections: it must not vote without its disk. */
+  /**
+   * Withdraws this node from elections after a failure, because it must not vote without its disk.
+   */
   #crashed(error: unknown): void {
     this.#crash = toBzzzError(error).message;
     this.#log(error, 'the election stopped on this host');

@@ -1,6 +1,6 @@
 /**
- * Describes the state of the election for `bzzz status`, `bzzz health` and the log: what is wrong,
- * the most likely cause, and what helps.
+ * Describes the election's health for `bzzz status`, `bzzz health` and the log, with the most
+ * likely cause of a problem and its remedy.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -17,24 +17,24 @@ export interface HealthFacts {
   /** Time without a leader in ms. */
   readonly lostMs: number;
   readonly voters: readonly PeerId[];
-  /** The other voters to which this node has no stream. */
+  /** The other voters that are not connected. */
   readonly missing: readonly PeerId[];
-  /** Why the election stopped on this node, if it did. */
+  /** The error that stopped the election on this node, if any. */
   readonly crash: string | undefined;
-  /** Candidacies of this node in a row after which there was no leader. */
+  /** Number of consecutive campaigns by this node that produced no leader. */
   readonly failedElections: number;
   /** See {@link failureCause}. */
   readonly failureCause: string;
 }
 
-/** Fewer failed elections in a row are normal, because votes may be split. */
+/** Fewer consecutive failures than this are normal, because votes may be split. */
 const REPORTED_FAILURES = 3;
 
-/** Healthy while there is a leader. */
+/** The election is healthy while there is a leader. */
 export function electionHealth(facts: HealthFacts): ElectionHealth {
   const { leadership, lostMs, voters, missing, crash, failedElections } = facts;
   if (crash !== undefined) {
-    // Without its disk it may have forgotten a vote; only a start reads back what is there.
+    // A vote may not have reached the disk. Only a restart reloads the true state.
     return { status: 'failed', reason: `stopped: ${crash}; restart the daemon` };
   }
   if (leadership !== undefined) return { status: 'healthy' };
@@ -49,18 +49,18 @@ export function electionHealth(facts: HealthFacts): ElectionHealth {
   return { status: 'degraded', reason: silence + (quorum || failed) };
 }
 
-/** Possible reasons for failed elections. */
+/** The observations from which the cause of failed elections is inferred. */
 export interface FailureFacts {
   readonly voters: readonly PeerId[];
   readonly missing: readonly PeerId[];
-  /** Last measured round trip in ms; null while unknown. */
+  /** Returns the last measured round-trip time in ms, or null if unknown. */
   readonly rttOf: (voter: PeerId) => number | null;
   readonly timeoutMs: number;
-  /** Voters in a term without proof of an election. */
+  /** Voters that are in a much higher term and have no leader certificate for it. */
   readonly unproven: readonly PeerId[];
 }
 
-/** The most likely cause of a failed election, and what helps. */
+/** Returns the most likely cause of a failed election, with a remedy if there is one. */
 export function failureCause({
   voters,
   missing,
@@ -82,13 +82,13 @@ export function failureCause({
   return away === '' ? 'votes came late or were split' : away;
 }
 
-/** For a voter that follows no leader, because its term is too high. */
+/** Returns the warning for a voter that follows no leader because its term is too high. */
 export function unprovenTermWarning(voter: PeerId): string {
   const what = `${voter} is in a term that no election reached, as after damage to its disk`;
   return `${what}: run \`bzzz roster demote ${voter}\``;
 }
 
-/** Warnings about the number of voters. */
+/** Returns warnings about a voter count that tolerates failures poorly. */
 export function voterWarnings(voters: number): readonly string[] {
   if (voters === 1) {
     return [

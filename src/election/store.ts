@@ -1,7 +1,7 @@
 /**
- * The durable state of the election machine: its term, its vote and the entry that it signed last.
- * A voter must never forget them (E2, E3, E8), so they are one row that is replaced as a whole and
- * synced.
+ * Persists the election machine's hard state: its term, its vote and the roster entry that it
+ * accepted last. A voter must never forget these (E2, E3, E8), so they form one record that is
+ * replaced atomically and synced to disk.
  * @module
  */
 import { z } from 'zod';
@@ -16,7 +16,10 @@ import type { HardState } from './machine/types.ts';
 import { acceptedSchema } from './wire.ts';
 
 const KEY = 'hard';
-/** A separate row, because earlier versions, which may run here again, refuse it in {@link KEY}. */
+/**
+ * Stored under its own key, because after a downgrade older versions would reject it in
+ * {@link KEY}.
+ */
 const AHEAD = 'ahead';
 const VERSION = 1;
 
@@ -29,12 +32,12 @@ const schema = z.strictObject({
 });
 const aheadSchema = z.strictObject({ v: z.literal(VERSION), epoch: field.epoch });
 
-/** The state of a node that never took part in an election. */
+/** The state of a node that has never taken part in an election. */
 export const INITIAL_HARD_STATE: HardState = { term: 0 as Term, votedFor: null, accepted: null };
 
 /**
- * Reads the stored state; {@link INITIAL_HARD_STATE} if there is none.
- * @throws DISK_FAILED: damaged; without the state this node could vote twice. SCHEMA_TOO_NEW.
+ * Loads the persisted state, or returns {@link INITIAL_HARD_STATE} if there is none.
+ * @throws DISK_FAILED if it is corrupted, since this node could then vote twice; SCHEMA_TOO_NEW.
  */
 export async function loadHardState(store: KeyValue): Promise<HardState> {
   const bytes = await store.get(KEY);
@@ -60,26 +63,23 @@ export async function loadHardState(store: KeyValue): Promise<HardState> {
   }
 }
 
-/** Terms of real elections that this host knows of, apart from its stored state. */
+/** Terms of real elections that this host knows from sources other than its hard state. */
 export interface KnownTerms {
   readonly rosterTerm: Term;
-  /** Terms in which this host saw a leader; a few hundred at most. */
+  /** Terms in which this host saw a leader. There are a few hundred at most. */
   readonly led: readonly Term[];
   /** Whether this host is a voter. */
   readonly votes: boolean;
 }
 
-/**
- * More terms than elections can fail in a row. In these, a voter may have voted without a leader.
- */
+/** An upper bound on consecutive failed elections, in each of which a voter may have voted. */
 export const TERM_MARGIN = 32_768;
 
 /**
- * Replaces a term that is too high for any election. Earlier versions accepted such terms from any
- * member, and then no node could become a candidate in a higher one. A voter continues after all
- * terms in which it can have voted. Another member continues in the last term in which it had a
- * leader, or it would refuse that leader. If the roster has entries of such a term, the whole
- * cluster is there, and the term is kept.
+ * Repairs an impossibly high term. Older versions accepted such a term from any member, after which
+ * no node could campaign. A voter skips past all terms in which it may have voted. A non-voter
+ * returns to the last term in which it saw a leader, so that it accepts that leader. If the roster
+ * itself has reached such a term, the whole cluster is in it and the term is kept.
  */
 export function withoutImpossibleTerm(
   hard: HardState,
@@ -92,7 +92,10 @@ export function withoutImpossibleTerm(
   return { ...hard, term: term as Term, votedFor: null };
 }
 
-/** Resolves when the state is on disk. @throws DISK_FAILED. */
+/**
+ * Resolves once the state is durable.
+ * @throws DISK_FAILED.
+ */
 export async function saveHardState(store: KeyValue, hard: HardState): Promise<void> {
   const { term, votedFor, accepted, ahead } = hard;
   if (ahead !== undefined) {

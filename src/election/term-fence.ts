@@ -1,7 +1,7 @@
 /**
- * Refuses orders of old leaders on topics other than the election's, such as jobs (E5). Each such
- * message carries the leader's term. This file stores the highest term seen, from the election
- * machine or from such a message, and refuses lower ones, also after a restart.
+ * Uses the term as a fencing token for leader messages outside the election topic, such as job
+ * assignments (E5). The fence persists the highest term seen in such a message or by the election
+ * machine, and rejects lower terms even after a restart.
  * @module
  */
 import { z } from 'zod';
@@ -16,7 +16,7 @@ const KEY = 'fence';
 const STORED_BYTES = 64;
 const schema = z.strictObject({ v: z.literal(1), term: field.term });
 
-/** Writes run one at a time, so that the highest of several concurrent terms is kept. */
+/** Writes are serialized, so that the highest of several concurrent terms wins. */
 export class TermFence {
   readonly #store: KeyValue;
   #term: Term;
@@ -27,7 +27,10 @@ export class TermFence {
     this.#term = term;
   }
 
-  /** @param own the stored term of the election machine. @throws DISK_FAILED. */
+  /**
+   * @param own the election machine's persisted term.
+   * @throws DISK_FAILED.
+   */
   static async open(store: KeyValue, own: Term): Promise<TermFence> {
     const bytes = await store.get(KEY);
     if (bytes === undefined) return new TermFence(store, own);
@@ -43,30 +46,30 @@ export class TermFence {
     }
   }
 
-  /** Messages of lower terms are refused, also after a restart. */
+  /** The lowest term that is still accepted. */
   get term(): Term {
     return this.#term;
   }
 
-  /** The machine has stored `term` itself. */
+  /** Raises the fence without a write, because the machine has already persisted `term`. */
   reached(term: Term): void {
     if (term > this.#term) this.#term = term;
   }
 
-  /** The machine returned from a term without a leader, so this lower term is accepted again. */
+  /** Lowers the fence after the machine has returned from a leaderless term to `term`. */
   async back(term: Term): Promise<void> {
     await this.#store.put(KEY, encode({ v: 1, term }), { sync: true });
     this.#term = term;
   }
 
   /**
-   * Resolves if no higher term was seen. From then on lower ones are refused.
-   * @throws STALE_TERM; NOT_LEADER: much too high without proof of an election; DISK_FAILED.
+   * Resolves if `term` is not stale, and rejects lower terms from then on.
+   * @throws STALE_TERM; NOT_LEADER if the term is far ahead and unproven; DISK_FAILED.
    */
   async pass(term: Term): Promise<void> {
     if (term === this.#term) return;
     const run = this.#tail.then(() => this.#raise(term));
-    // A failure is reported to its caller, and must not stop the next call.
+    // The caller gets the error. It must not fail the next call as well.
     this.#tail = run.catch(() => undefined);
     await run;
   }
@@ -80,7 +83,7 @@ export class TermFence {
       });
     }
     await this.#store.put(KEY, encode({ v: 1, term }), { sync: true });
-    // The machine may have reached and stored a higher term in the meantime.
+    // The machine may have persisted a higher term during the write.
     this.#assertFresh(term);
     this.#term = term;
   }

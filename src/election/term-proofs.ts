@@ -1,6 +1,6 @@
 /**
- * Fetches leader certificates from other hosts. A voter that names a much higher term is asked for
- * the certificate of the leader elected in it; without one, the term is ignored (machine/terms.ts).
+ * Fetches leader certificates from peers. When a voter sends a much higher term, this node asks it
+ * for the certificate of that term's leader. Without one, the term is ignored (machine/terms.ts).
  * @module
  */
 import type { PeerId, Term } from '../base/brands.ts';
@@ -18,8 +18,8 @@ export interface CertificateSource {
 const ANSWER_MS = 2_000;
 
 /**
- * Requests the certificate of `term` from `peer` and verifies it against the roster of this node.
- * @throws NOT_LEADER: it has none. BAD_MESSAGE: it is not valid. Errors of the stream.
+ * Requests the certificate of `term` from `peer` and verifies it against the local roster.
+ * @throws NOT_LEADER if the peer has none; BAD_MESSAGE if it is invalid; transport errors.
  */
 export async function fetchCertificate(
   { direct, chain }: CertificateSource,
@@ -48,11 +48,9 @@ export interface TermProofsDeps extends CertificateSource {
   readonly proven: (term: Term) => void;
 }
 
-/** Pause before a voter without a certificate is asked again. */
+/** Minimum interval between requests to the same voter. */
 const RETRY_MS = 1_000;
-/**
- * After this time without proof, a voter is reported. Shorter delays are normal after a restart.
- */
+/** A voter is reported after this long without proof. Shorter delays are normal after a restart. */
 const UNPROVEN_MS = 10_000;
 
 interface Claim {
@@ -61,7 +59,6 @@ interface Claim {
   readonly at: number;
 }
 
-/** Asks each voter at most once per `RETRY_MS`. */
 export class TermProofs {
   readonly #deps: TermProofsDeps;
   readonly #claims = new Map<PeerId, Claim>();
@@ -70,7 +67,7 @@ export class TermProofs {
     this.#deps = deps;
   }
 
-  /** Voters that keep naming a term without proof that a leader was elected in it. */
+  /** Returns the voters that keep sending a term for which they have no certificate. */
   unproven(): readonly PeerId[] {
     const now = this.#deps.clock.now();
     return [...this.#claims]

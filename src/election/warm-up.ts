@@ -1,8 +1,8 @@
 /**
- * Runs failovers in memory shortly after the start of a node, so that the first real one is fast.
- * An election may happen once in weeks, and half of its time would be spent on first use: compiling
- * schemas and functions. Simulates three voters with temporary identities, but real signatures,
- * messages and rosters. It must not touch the disk, the network or the state of the cluster.
+ * JIT warm-up for the election code. Elections may be weeks apart, and a cold one spends half of
+ * its time compiling schemas and functions. Shortly after startup, the node therefore simulates
+ * failovers among three in-memory voters with throwaway keys but real signatures, messages and
+ * rosters. The simulation never touches the disk, the network or the cluster's state.
  * @module
  */
 import { generateKeyPair } from '@libp2p/crypto/keys';
@@ -36,12 +36,11 @@ import { decodeMessage, encodeMessage } from './wire.ts';
 
 export interface WarmUpDeps {
   readonly random: Random;
-  /** Awaited between two inputs, so that the event loop is not blocked. */
+  /** Awaited between inputs, so that the event loop is not blocked. */
   readonly nextTurn: () => Promise<void>;
   readonly isOver: () => boolean;
 }
 
-/** One of the three voters. */
 class SimulatedVoter {
   readonly id: PeerId;
   chain: Chain;
@@ -77,7 +76,7 @@ class SimulatedVoter {
     return wakeAt(this.state);
   }
 
-  /** Restarts with the roster of `newest`. */
+  /** Simulates a restart, and copies the roster from `newest`. */
   restart(newest: SimulatedVoter, now: Millis): void {
     this.chain = newest.chain;
     this.state = beginElection(this.state.hard, this.context(now)).state;
@@ -91,12 +90,12 @@ const TIMING: ElectionContext['timing'] = {
   retryMs: 20,
   minTermMs: 1_000,
 };
-/** Limit for one failover, which normally takes about 40 inputs. */
+/** Maximum number of inputs per phase. A failover normally takes about 40. */
 const MOST_INPUTS = 400;
 
 /**
- * Runs `times` failovers, each with two changes of the roster.
- * @throws INTERNAL: no leader was elected within the limit.
+ * Simulates `times` failovers, each followed by two roster changes.
+ * @throws INTERNAL if the simulation does not finish within the input limit.
  */
 export async function warmUp(times: number, deps: WarmUpDeps): Promise<void> {
   const simulation = await Simulation.open(deps);
@@ -127,7 +126,7 @@ class Simulation {
     );
   }
 
-  /** The leader disconnects. The next one demotes and promotes it, then it returns. */
+  /** Disconnects the leader, lets its successor demote and promote it, and reconnects it. */
   async runFailover(): Promise<void> {
     const leader = this.#leader();
     const others = this.#players.filter((player) => player !== leader);
@@ -231,7 +230,7 @@ function prove(
   verifyLeaderCertificate(certifyElection(chain, { term, epoch, leader: id, votes }), chain);
 }
 
-/** A roster in which all signers are voters. */
+/** Builds a roster in which all signers are voters. */
 function threeVoters(signers: readonly Signer[], random: Random): Chain {
   const [founder, ...others] = signers;
   if (founder === undefined) throw new BzzzError('INTERNAL', 'a rehearsal without players');

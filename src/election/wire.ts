@@ -1,5 +1,6 @@
 /**
- * Encoding of the election's messages. They are sent as notes or as direct messages of one topic.
+ * Wire format of the election machine's messages: DAG-CBOR, validated with zod. All of them share
+ * one topic. The wire name `standing` means the sender's roster position.
  * @module
  */
 import { z } from 'zod';
@@ -8,10 +9,9 @@ import { LIMITS } from '../base/limits.ts';
 import { bodySchema } from '../roster/entry.ts';
 import type { Message } from './machine/types.ts';
 
-/** Topic of notes and direct messages that contain a {@link Message}. */
 export const ELECTION_TOPIC = 'election';
 
-/** Limit for a signature; it takes about 200 bytes. */
+/** Size limit for a signature, which normally takes about 200 bytes. */
 const SIGNATURE_BYTES = 512;
 
 const { term, epoch } = field;
@@ -19,7 +19,7 @@ const standing = { rosterTerm: term, epoch };
 const refusal = z.enum(['behind', 'led', 'term', 'ineligible']).nullable();
 const hash = field.bytes(32);
 
-/** The schema of `Accepted` in machine/types.ts; also stored on disk. */
+/** The schema of `Accepted`. It is also used for the hard state on disk. */
 export const acceptedSchema = z.strictObject({ ballot: term, body: bodySchema });
 
 const schema = z.discriminatedUnion('type', [
@@ -52,7 +52,7 @@ const schema = z.discriminatedUnion('type', [
   wireObject({ type: z.literal('stand'), term }),
 ]);
 
-/** The result fits into {@link LIMITS.noteBytes}, since roster entries are limited as well. */
+/** The result fits within {@link LIMITS.noteBytes}, because roster entries are bounded too. */
 export const encodeMessage = (message: Message): Uint8Array => encode(message);
 
 /** @throws BAD_MESSAGE. */

@@ -1,16 +1,17 @@
 /**
- * How a node becomes the leader. It first asks for pre-votes, which change no term, so that a node
- * that cannot win disturbs nobody. With a majority of them it asks for votes in the next term.
+ * The candidate's side of Raft leader election, with pre-vote (Ongaro 2014, §9.6). A pre-vote
+ * changes no term, so a node that cannot win does not disrupt the cluster. Once a majority grants
+ * its pre-vote, the node requests real votes in the next term.
  *
- * | role          | input                          | next          | effects                      |
+ * | role          | input                          | next role     | effects                      |
  * | ------------- | ------------------------------ | ------------- | ---------------------------- |
- * | follower      | time-out, as the only voter    | leader        | persist, elected             |
- * | follower      | time-out                       | pre-candidate | pre-vote to all              |
- * | pre-candidate | granted by a majority          | candidate     | persist, vote to all         |
- * | pre-candidate | refused, voter's roster newer  | same          | exchange, try again soon     |
- * | pre-candidate | refused otherwise              | same          | try again, with more delay   |
- * | candidate     | votes of a majority            | leader        | elected, heartbeats          |
- * | candidate     | time-out: a split vote         | pre-candidate | pre-vote to all              |
+ * | follower      | timeout, as the only voter     | leader        | persist, elected             |
+ * | follower      | timeout                        | pre-candidate | request pre-votes            |
+ * | pre-candidate | granted by a majority          | candidate     | persist, request votes       |
+ * | pre-candidate | refused, voter's roster newer  | unchanged     | sync the roster, retry soon  |
+ * | pre-candidate | refused for another reason     | unchanged     | retry with back-off          |
+ * | candidate     | votes from a majority          | leader        | elected, send heartbeats     |
+ * | candidate     | timeout (split vote)           | pre-candidate | request pre-votes            |
  * | any           | a higher term                  | follower      | persist                      |
  * @module
  */
@@ -76,12 +77,12 @@ export function startPreVote(turn: Turn, trigger: Trigger, attempts: number): vo
   if (attempts >= ATTEMPTS_BEFORE_EXCHANGE) exchangeWithOthers(turn, attempts);
 }
 
-/** After this many failed attempts, the roster here may be too old to name the current voters. */
+/** After this many failed attempts, suspect that the local roster lists outdated voters. */
 const ATTEMPTS_BEFORE_EXCHANGE = 3;
-/** Members with which the roster is compared per attempt. */
+/** Number of members to sync the roster with per attempt. */
 const EXCHANGES_AT_ONCE = 4;
 
-/** Compares the roster with other members, a few per attempt, because any may have a newer one. */
+/** Syncs the roster with a few members per attempt, round-robin, since any may have a newer one. */
 function exchangeWithOthers(turn: Turn, attempts: number): void {
   const { roster, self } = turn.context;
   const others = [...roster.members.keys()].filter((peer) => peer !== self);
@@ -92,7 +93,7 @@ function exchangeWithOthers(turn: Turn, attempts: number): void {
     turn.effects.push({ type: 'exchange', with: peer });
 }
 
-/** Counts pre-votes. After a refusal this node tries again soon. */
+/** Counts a granted pre-vote, or schedules an early retry after a refusal. */
 export function onPreVoteReply(turn: Turn, from: PeerId, reply: Reply<'pre-vote-reply'>): void {
   const { state } = turn;
   if (reply.refusal !== null && reply.term > state.hard.term) {
@@ -129,7 +130,7 @@ export function startElection(
   turn.state = { ...turn.state, seenVotes: new Map() };
   persist(turn, { ...turn.state.hard, term, votedFor: self });
   const vote = seals.sealVote({ term, epoch: roster.epoch, candidate: self });
-  // If the vote is split, the first in rank tries again first.
+  // After a split vote, the highest-ranked voter retries first.
   const wait = answerTime(turn) + rankDelay(turn);
   const elect: Candidate = {
     ...asFollower(turn, timeIn(turn, wait)),
@@ -147,7 +148,9 @@ export function startElection(
   leadIfElected(turn, elect);
 }
 
-/** Checks and counts a vote, and takes over the entry that the voter has already accepted. */
+/**
+ * Verifies and counts a vote. Also records the entry that the voter has accepted (Paxos phase 1b).
+ */
 export function onVoteReply(turn: Turn, from: PeerId, reply: Reply<'vote-reply'>): void {
   const { state } = turn;
   if (reply.term > state.hard.term) {
@@ -180,8 +183,8 @@ export function onVoteReply(turn: Turn, from: PeerId, reply: Reply<'vote-reply'>
 }
 
 /**
- * Gets the newer roster of a voter that refused. It may show that one of the two is not a voter any
- * more; without it, this node would keep asking.
+ * Fetches the roster of a voter that refused, if it is newer. It may show that this node or that
+ * peer is no longer a voter. Without it, this node would retry forever.
  */
 function catchUp(turn: Turn, from: PeerId, elector: RosterPosition): void {
   if (isBehind(ownPosition(turn), elector)) turn.effects.push({ type: 'exchange', with: from });
@@ -205,7 +208,7 @@ export function recordVotes(turn: Turn, votes: readonly Uint8Array[]): void {
       turn.state = { ...turn.state, seenVotes };
       continue;
     }
-    // With different epochs this is allowed: see `isInLeaderlessTerm` in terms.ts.
+    // Two votes in one term are legal if their epochs differ: see `isInLeaderlessTerm`.
     const { candidate, epoch } = seals.openVote(known);
     if (candidate === vote.candidate || epoch !== vote.epoch) continue;
     turn.effects.push({ type: 'evidence', voter: vote.voter, votes: [known, sealed] });
@@ -216,7 +219,7 @@ function leadIfElected(turn: Turn, elect: Candidate): void {
   if (isMajority(turn, elect.votes.size)) becomeLeader(turn, elect);
 }
 
-/** Why a vote is not valid for this candidacy; undefined if it is. */
+/** Returns the reason why a vote is invalid for this candidacy, or undefined if it is valid. */
 function voteError(
   { context }: Turn,
   state: Candidate,
@@ -238,7 +241,7 @@ function voteError(
   return undefined;
 }
 
-/** An accepted entry, if this node could propose it: it must follow the roster here. Else null. */
+/** Returns the accepted entry if it directly extends the local roster, and null otherwise. */
 function usableProposal(
   { roster }: ElectionContext,
   accepted: Accepted | null,
@@ -249,7 +252,7 @@ function usableProposal(
   return equalBytes(accepted.body.prev, roster.head) ? accepted : null;
 }
 
-/** Tries again soon, with a longer pause each time, because a voter may still have a leader. */
+/** Schedules a retry with exponential back-off, because a voter may still be following a leader. */
 function retrySoon(turn: Turn, attempts: number): void {
   const { retryMs, timeoutMs } = turn.context.timing;
   const pause = Math.min(retryMs * 2 ** attempts, timeoutMs / 2);

@@ -1,16 +1,17 @@
 /**
- * The leader: it sends heartbeats, updates members with an old roster, and steps down or transfers
- * its leadership. A leader that does not hear from a majority must step down (E4).
+ * The leader role. The leader sends heartbeats, sends missing roster entries to members that lag
+ * behind, and handles step-down and leadership transfer (Ongaro 2014, §3.10). It steps down when it
+ * stops hearing from a majority (check-quorum, E4).
  *
- * | leader                                             | next     | effects                   |
- * | -------------------------------------------------- | -------- | ------------------------- |
- * | heartbeat interval                                 | leader   | beat, open proposals again|
- * | reply of a member with an older roster             | leader   | offer                     |
- * | no reply of a majority for one time-out            | follower | deposed (E4)              |
- * | a higher term                                      | follower | persist, deposed          |
- * | transfer                                           | leader   | stand, to the successor   |
- * | no successor elected in time                       | leader   | refused                   |
- * | step-down, or not a voter any more                 | follower | deposed                   |
+ * | input                                    | next role | effects                             |
+ * | ---------------------------------------- | --------- | ----------------------------------- |
+ * | heartbeat interval elapsed               | leader    | heartbeats, resend pending proposal |
+ * | reply from a member with an older roster | leader    | send the missing entries            |
+ * | no majority replied within the timeout   | follower  | deposed (E4)                        |
+ * | a higher term                            | follower  | persist, deposed                    |
+ * | transfer request                         | leader    | send `stand` (Raft's TimeoutNow)    |
+ * | the successor was not elected in time    | leader    | refuse the transfer request         |
+ * | step-down request, or no longer a voter  | follower  | deposed                             |
  * @module
  */
 import type { Millis, PeerId, Term } from '../../base/brands.ts';
@@ -37,14 +38,14 @@ import type { Ack, Candidate, ElectionInput, Leader, Message } from './types.ts'
 type Reply<T extends Message['type']> = Extract<Message, { type: T }>;
 type Input<T extends ElectionInput['type']> = Extract<ElectionInput, { type: T }>;
 
-/** Number of heartbeat rounds whose sending time is remembered. */
+/** Number of recent heartbeat rounds whose send time is kept. */
 const REMEMBERED_ROUNDS = 64;
-/** Members that are not voters get a heartbeat only every fifth round. */
+/** Non-voters receive only every fifth heartbeat. */
 const NON_VOTER_ROUNDS = 5;
-/** Missing entries are sent again to a member after this many rounds. */
+/** Number of heartbeat rounds before missing entries are resent to a member. */
 const OFFER_ROUNDS = 5;
 
-/** Becomes the leader, after a majority has voted. */
+/** Turns a candidate that has a majority of the votes into the leader. */
 export function becomeLeader(turn: Turn, elect: Candidate): void {
   const { now, self } = turn.context;
   const { term } = elect.hard;
@@ -74,7 +75,7 @@ export function becomeLeader(turn: Turn, elect: Candidate): void {
   proposeNext(turn);
 }
 
-/** Sends a round of heartbeats, and repeats an open proposal. */
+/** Sends a round of heartbeats and resends the pending proposal, if any. */
 export function sendHeartbeats(turn: Turn): void {
   const { state, context } = turn;
   if (state.role !== 'leader') return;
@@ -92,7 +93,7 @@ export function sendHeartbeats(turn: Turn): void {
   repeatProposal(turn, next);
 }
 
-/** Records that a member is connected, and the epoch of its roster. */
+/** Records a member's acknowledgement and roster epoch, and sends it any entries that it lacks. */
 export function onBeatReply(turn: Turn, from: PeerId, reply: Reply<'beat-reply'>): void {
   const { state, context } = turn;
   if (reply.term > state.hard.term) {
@@ -118,7 +119,7 @@ export function onBeatReply(turn: Turn, from: PeerId, reply: Reply<'beat-reply'>
 export const offer = (turn: Turn, to: PeerId, epoch: number, term: Term): void =>
   void turn.effects.push({ type: 'offer', to, epoch, term });
 
-/** Checks the majority first, then a transfer that timed out, then the heartbeat. */
+/** Checks the quorum, then expires an overdue transfer, then sends heartbeats if they are due. */
 export function onLeaderTick(turn: Turn, state: Leader): void {
   const { now, timing } = turn.context;
   if (now - heardMajorityAt(turn, state) > timing.timeoutMs) {
@@ -133,18 +134,22 @@ export function onLeaderTick(turn: Turn, state: Leader): void {
   if (now >= state.nextBeat) sendHeartbeats(turn);
 }
 
-/** When the newest heartbeat that a majority acknowledged was sent; this node counts as well. */
+/**
+ * Returns the send time of the latest heartbeat that a majority, including this node, acknowledged.
+ */
 function heardMajorityAt({ context }: Turn, state: Leader): Millis {
   const { roster, self, now } = context;
   const times = roster.voters
     .map((voter) => (voter === self ? now : (state.acks.get(voter)?.sentAt ?? state.electedAt)))
     .sort((a, b) => b - a);
-  // Sorted newest first, so a majority has acknowledged this time and all after it in the list.
+  // The times are sorted newest first, so a majority has reached this one and all that follow.
   const reached = times.slice(majority(times.length) - 1);
   return Math.max(state.electedAt, ...reached) as Millis;
 }
 
-/** New voters count as heard now, since they could not answer earlier heartbeats. */
+/**
+ * Treats newly promoted voters as just heard from, since they could not answer earlier heartbeats.
+ */
 export function welcomeVoters(turn: Turn, state: Leader): Leader {
   const { roster, self, now } = turn.context;
   const acks = new Map(state.acks);
@@ -155,7 +160,7 @@ export function welcomeVoters(turn: Turn, state: Leader): Leader {
   return { ...state, acks };
 }
 
-/** Asks another voter to take over, unless it could not win. */
+/** Starts a leadership transfer. Refuses the request if the target could not win the election. */
 export function onTransfer(turn: Turn, input: Input<'transfer'>): void {
   const { state, context } = turn;
   const { id, force } = input;
@@ -177,7 +182,7 @@ export function onTransfer(turn: Turn, input: Input<'transfer'>): void {
   send(turn, to, { type: 'stand', term: state.hard.term });
 }
 
-/** Gives up leadership without a successor. */
+/** Steps down without choosing a successor. */
 export function onStepDown(turn: Turn, id: string): void {
   const { state, context } = turn;
   if (state.role !== 'leader') {
@@ -194,12 +199,12 @@ export function onStepDown(turn: Turn, id: string): void {
   turn.effects.push({ type: 'done', id, epoch: context.roster.epoch });
 }
 
-/** Delays this node's candidacy until all others had time for theirs. */
+/** Delays this node's next campaign until all other voters have had a chance to win. */
 export function standLast(turn: Turn): void {
   turn.state = { ...turn.state, candidacyAt: timeIn(turn, 2 * turn.context.timing.timeoutMs) };
 }
 
-/** Tells a newly connected member at once who leads. */
+/** Sends a heartbeat to a newly connected member, so that it learns the leader immediately. */
 export function sendHeartbeatTo(turn: Turn, peer: PeerId): void {
   const { state } = turn;
   if (state.role !== 'leader') return;
@@ -209,7 +214,7 @@ export function sendHeartbeatTo(turn: Turn, peer: PeerId): void {
 
 const notLeading = (): BzzzError => new BzzzError('NOT_LEADER', 'this host does not lead');
 
-/** Why this leader cannot give up its leadership now. */
+/** Returns the error that prevents a transfer or step-down right now, if any. */
 function transferObstacle(turn: Turn, state: Leader): BzzzError | undefined {
   if (isOnlyVoter(turn)) {
     return new BzzzError('REFUSED_BY_POLICY', 'this host is the only voter', {
@@ -236,7 +241,7 @@ function tooEarly({ context }: Turn, state: Leader, force: boolean): BzzzError |
 const bestSuccessor = (turn: Turn, state: Leader): PeerId | undefined =>
   turn.context.ranking.find((peer) => isReady(turn, state, peer));
 
-/** Whether a voter can take over: connected, and with the newest roster. */
+/** A voter can take over if it has recently acknowledged a heartbeat and has the latest roster. */
 function isReady({ context }: Turn, state: Leader, peer: PeerId): boolean {
   const { roster, self, now, timing } = context;
   const ack = state.acks.get(peer);

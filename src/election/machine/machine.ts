@@ -1,18 +1,21 @@
 /**
- * The election machine: a pure function from (state, input) to (state, effects). `actor.ts` runs it
- * on a node, `test/sim` runs whole clusters of it. This file dispatches inputs and handles what all
- * roles share. The roles have files of their own, each with a table: candidate.ts, voter.ts,
- * leader.ts, and roster-entries.ts for the certification of roster entries.
+ * The election state machine: a pure function from (state, input) to (state, effects). It
+ * implements Raft leader election and certifies entries of the roster, the cluster's membership
+ * log. This file dispatches inputs and holds the logic that all roles share. The roles are in
+ * candidate.ts, voter.ts and leader.ts, and certification is in roster-entries.ts.
  *
- * | message of a leader | lower term     | this term           | higher term                  |
- * | ------------------- | -------------- | ------------------- | ---------------------------- |
- * | beat                | reply own term | follow, reply       | persist, follow, reply       |
- * | propose             | reply own term | follow, sign or not | persist, follow, sign or not |
- * | entry               | ignored        | append              | persist, append              |
- * | stand               | ignored        | become a candidate  | ignored                      |
+ * A leader's messages are handled according to their term:
  *
- * A term has only one leader (E1). Messages of a second one are ignored, and so are those of a
- * member that is not a voter by the roster here. terms.ts decides which terms are accepted at all.
+ * | message            | lower term          | current term       | higher term                |
+ * | ------------------ | ------------------- | ------------------ | -------------------------- |
+ * | beat (heartbeat)   | reply with own term | follow, reply      | persist, follow, reply     |
+ * | propose            | reply with own term | follow, maybe sign | persist, follow, maybe sign|
+ * | entry              | ignore              | append             | persist, append            |
+ * | stand (TimeoutNow) | ignore              | start an election  | ignore                     |
+ *
+ * A term has at most one leader (E1), so messages from a second one are ignored. So are messages
+ * from a member that the local roster does not list as a voter. Before any of this, terms.ts
+ * filters out implausible terms.
  * @module
  */
 import type { Millis, PeerId } from '../../base/brands.ts';
@@ -74,9 +77,9 @@ import type {
 import { onPreVote, onVote } from './voter.ts';
 
 /**
- * The state after a start. A voter behaves as if it had just heard a leader, so a restart does not
- * cause an election. The only voter of a cluster becomes a candidate at the first tick.
- * @param hard the stored state; `INITIAL_HARD_STATE` for a new node.
+ * Returns the state after a process start. A voter acts as if it had just heard from a leader, so
+ * that a restart does not trigger an election. A sole voter campaigns at the first tick.
+ * @param hard the persisted state, or `INITIAL_HARD_STATE` for a new node.
  */
 export function beginElection(hard: HardState, context: ElectionContext): ElectionStep {
   const state: ElectionState = {
@@ -94,11 +97,11 @@ export function beginElection(hard: HardState, context: ElectionContext): Electi
   return { state: turn.state, effects: turn.effects };
 }
 
-/** When the caller has to send the next `tick`. */
+/** Returns the time at which the caller must feed the next `tick`. */
 export const wakeAt = (state: ElectionState): Millis =>
   state.role === 'leader' ? state.nextBeat : state.candidacyAt;
 
-/** One step. Never throws because of a message from another node. */
+/** Applies one input. No message from another node can make it throw. */
 export function stepElection(
   state: ElectionState,
   input: ElectionInput,
@@ -182,7 +185,7 @@ function onMessage(turn: Turn, from: PeerId, said: Message): void {
 type Act = Extract<Message, { type: 'beat' | 'propose' | 'entry' | 'stand' }>;
 type Of<T extends Message['type']> = Extract<Message, { type: T }>;
 
-/** Handles messages that only leaders send. Their term is checked first. */
+/** Handles the messages that only a leader sends, starting with a check of their term. */
 function onAct(turn: Turn, from: PeerId, act: Act): void {
   if (isStale(act.term, turn.state.hard)) {
     ignore(turn, from, act.type, `term ${act.term} after ${turn.state.hard.term}`);
@@ -212,7 +215,7 @@ function mayLead(turn: Turn, from: PeerId, act: Of<'beat' | 'propose'>): boolean
   const { state } = turn;
   if (!isVoter(turn, from)) {
     ignore(turn, from, act.type, 'it is no voter by the roster here');
-    // One of the two may have an old roster. After the exchange, the next heartbeat is accepted.
+    // Either side's roster may be outdated. After a sync, the next heartbeat can be accepted.
     if (act.type === 'beat') exchangeIfDifferent(turn, from, act);
     return false;
   }
@@ -237,7 +240,7 @@ function onBeat(turn: Turn, from: PeerId, act: Of<'beat'>): void {
   send(turn, from, { type: 'beat-reply', term, round, ...ownPosition(turn) });
 }
 
-/** Replies with the own term, so that an old leader learns that there is a newer one. */
+/** Replies with this node's term, so that a stale leader learns that it was replaced. */
 function replyOwnTerm(turn: Turn, from: PeerId, act: Act): void {
   const { term } = turn.state.hard;
   if (act.type === 'beat') {
@@ -249,11 +252,11 @@ function replyOwnTerm(turn: Turn, from: PeerId, act: Act): void {
   }
 }
 
-/** The leader transfers its leadership to this node. */
+/** Handles Raft's TimeoutNow: the leader is transferring leadership to this node. */
 function onStand(turn: Turn, from: PeerId, act: Of<'stand'>): void {
   const { state } = turn;
   const leads = state.leader?.leader === from && state.leader.term === act.term;
-  // One that was just taken from the voters ends no term any more; they elect by themselves.
+  // A leader that was just demoted may not end a term. The voters elect a successor themselves.
   const theirs = leads && isVoter(turn, from);
   if (!theirs || !isVoter(turn)) {
     ignore(turn, from, act.type, theirs ? 'this host is no voter' : 'it does not lead');
@@ -297,7 +300,7 @@ function onTick(turn: Turn): void {
 const silence = ({ state }: Turn): 'start' | 'timeout' =>
   state.leader === null ? 'start' : 'timeout';
 
-/** A closed connection is the fastest way to notice that the leader is gone. */
+/** Handles a connection change. A closed connection reveals a dead leader sooner than a timeout. */
 function onLink(turn: Turn, peer: PeerId, live: boolean): void {
   const { state } = turn;
   if (live) {
@@ -310,7 +313,7 @@ function onLink(turn: Turn, peer: PeerId, live: boolean): void {
   }
 }
 
-/** With another voter connected, an election may succeed, so earlier failures are forgotten. */
+/** Resets the back-off when a voter connects, because an election may now succeed. */
 function retryWithVoter(turn: Turn): void {
   if (turn.state.failures === 0) return;
   turn.state = { ...turn.state, failures: 0 };
@@ -320,8 +323,8 @@ function retryWithVoter(turn: Turn): void {
 
 function onRoster(turn: Turn): void {
   const { term } = turn.context.roster;
-  // E1: two epochs later, a majority need not overlap with the one that elected this term's leader.
-  // So a node must not become a candidate in a term lower than that of its roster.
+  // E1: majorities that are two epochs apart need not overlap, so they could elect two leaders in
+  // one term. A node must therefore never campaign in a term below that of its roster.
   if (term > turn.state.hard.term) adoptTerm(turn, term, 'quorum');
   const { state } = turn;
   if (state.role === 'leader') {
@@ -329,10 +332,10 @@ function onRoster(turn: Turn): void {
     return;
   }
   const { leader } = state;
-  // A roster from before this leader's election cannot tell whether it is a voter.
+  // A roster that predates the leader's election may not list it as a voter yet.
   const newer = leader !== null && term >= leader.term;
   if (newer && !isVoter(turn, leader.leader)) loseLeader(turn, 'quorum');
-  // A candidacy under the old roster is void. Without a leader, this node soon tries again.
+  // A roster change cancels any candidacy. A voter without a leader campaigns again soon.
   const soon = turn.state.lost !== null && isVoter(turn);
   const standAt = soon ? timeIn(turn, rankDelay(turn)) : nextCandidacy(turn);
   turn.state = asFollower(turn, standAt);
@@ -358,8 +361,8 @@ function onAppendFailed(
   if (state.role !== 'leader' || state.gathering?.certified !== true) return;
   const { id } = state.gathering;
   if (id !== undefined) refuse(turn, id, error);
-  // A leader that cannot store entries steps down, because another voter's disk may work. The only
-  // voter waits as well before it tries again.
+  // A leader that cannot store entries steps down, so that a voter with a working disk can take
+  // over. A sole voter also waits before it campaigns again.
   depose(turn, { ...state, gathering: null }, 'manual');
   standLast(turn);
 }

@@ -1,22 +1,24 @@
 /**
- * Certifies roster entries, one epoch at a time. The leader collects the signatures of a majority.
- * It first has to finish an entry that an earlier leader may have certified, then it proposes
- * requested changes. Two entries of one epoch must never both be certified (E8).
+ * Certifies roster entries with single-decree Paxos, one instance per epoch (roster version). The
+ * leader is the proposer, its term is the ballot, and the voters are the acceptors. An entry is
+ * certified when a majority has signed it under one ballot. A new leader first re-proposes any
+ * entry that its predecessor may have certified, so two entries for one epoch are never both
+ * certified (E8).
  *
- * | leader                                     | does                                          |
- * | ------------------------------------------ | --------------------------------------------- |
- * | a majority has the epoch, no open proposal | proposes the inherited entry or the next change |
- * | signature of a voter                       | keeps it                                      |
- * | signatures of a majority                   | appends the entry                             |
- * | the roster has the new epoch               | done; sends it to all; next change            |
+ * | the leader, when                             | action                                      |
+ * | -------------------------------------------- | ------------------------------------------- |
+ * | a majority has its epoch, nothing is pending | propose the inherited entry or next request |
+ * | a voter's signature arrives                  | record it                                   |
+ * | a majority has signed                        | append the entry                            |
+ * | its roster has reached the new epoch         | report `done`, send the entry to all        |
  *
- * | voter, for a proposal                      | answers                                       |
- * | ------------------------------------------ | --------------------------------------------- |
- * | a lower term                               | its own term, without a signature             |
- * | not the next epoch of its roster           | its epoch, without a signature                |
- * | it signed another entry for epoch and term | no signature                                  |
- * | the rules of membership refuse the change  | no signature                                  |
- * | otherwise                                  | its signature, after it is on disk            |
+ * | a voter, when the proposal                   | reply                                       |
+ * | -------------------------------------------- | ------------------------------------------- |
+ * | has a lower term                             | its own term, no signature                  |
+ * | is not for its roster's next epoch           | its own epoch, no signature                 |
+ * | differs from one it signed in this ballot    | no signature                                |
+ * | breaks the membership rules                  | no signature                                |
+ * | passes all checks                            | a signature, after persisting the entry     |
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -39,7 +41,7 @@ import type { ElectionInput, EntryRound, Leader, Message, PendingChange } from '
 
 type Of<T extends Message['type']> = Extract<Message, { type: T }>;
 
-// -- the leader
+// -- leader (proposer)
 
 /** Queues a requested change. */
 export function onChangeRequest(
@@ -65,7 +67,7 @@ export function onChangeRequest(
 }
 
 /**
- * Forgets a request whose caller no longer waits. An entry that was signed may still be certified.
+ * Drops a request whose caller has stopped waiting. If already proposed, it may still be certified.
  */
 export function onAbandon(turn: Turn, id: string): void {
   const { state } = turn;
@@ -76,14 +78,14 @@ export function onAbandon(turn: Turn, id: string): void {
   turn.state = { ...state, gathering: open, pendingChanges };
 }
 
-/** Proposes the entry of the next epoch, if there is one and the rules allow it. */
+/** Proposes the entry for the next epoch, if one is waiting and it is safe to do so. */
 export function proposeNext(turn: Turn): void {
   const { context } = turn;
   for (;;) {
     const { state } = turn;
     if (state.role !== 'leader') return;
     const { term, accepted } = state.hard;
-    // The open proposal has to be reported first, even if the roster already has that epoch.
+    // The pending proposal must be reported first, even if the roster has reached its epoch.
     if (state.gathering !== null) return;
     // During a transfer, a new entry could leave the successor with an old roster (Ongaro 2014,
     // §3.10).
@@ -105,7 +107,7 @@ export function proposeNext(turn: Turn): void {
   }
 }
 
-/** Handles a voter's answer to the open proposal. */
+/** Handles a voter's reply to the pending proposal (Paxos phase 2b). */
 export function onSignature(turn: Turn, from: PeerId, reply: Of<'propose-reply'>): void {
   const { state, context } = turn;
   if (state.role !== 'leader' || reply.term !== state.hard.term) return;
@@ -127,7 +129,7 @@ export function onSignature(turn: Turn, from: PeerId, reply: Of<'propose-reply'>
   completeRound(turn, state, { ...gathering, signatures });
 }
 
-/** Ends the open proposal if the roster has reached its epoch. */
+/** Completes the pending proposal if the roster has reached its epoch. */
 export function finishRound(turn: Turn, state: Leader): Leader {
   const { gathering } = state;
   if (gathering === null || gathering.body.epoch > turn.context.roster.epoch) return state;
@@ -139,7 +141,8 @@ function report(turn: Turn, gathering: EntryRound): void {
   const { epoch, head } = turn.context.roster;
   if (gathering.id === undefined) return;
   const { id, body, hash, certified } = gathering;
-  // Compare with the head if it has this epoch. Before the head, the certified entry was appended.
+  // If the head has this epoch, compare hashes. If the roster is further on, the entry was ours
+  // only if we certified it.
   const same = body.epoch === epoch ? equalBytes(head, hash) : certified;
   if (same) {
     turn.effects.push({ type: 'done', id, epoch: body.epoch });
@@ -149,7 +152,7 @@ function report(turn: Turn, gathering: EntryRound): void {
   refuse(turn, id, new BzzzError('LEADERSHIP_LOST', message));
 }
 
-/** Sends the open proposal again, with each heartbeat, to voters that have not signed. */
+/** Resends the pending proposal to the voters that have not signed. Called with each heartbeat. */
 export function repeatProposal(turn: Turn, state: Leader): void {
   const { roster, self } = turn.context;
   const { gathering } = state;
@@ -161,7 +164,7 @@ export function repeatProposal(turn: Turn, state: Leader): void {
   }
 }
 
-/** Whether a majority of the voters has the leader's epoch, in its term. */
+/** Whether a majority of the voters has acknowledged the leader's epoch in the current term. */
 function isEpochSettled({ context }: Turn, state: Leader): boolean {
   const { roster, self } = context;
   const there = roster.voters.filter(
@@ -187,7 +190,7 @@ function startRound(turn: Turn, state: Leader, id: string | undefined, body: Ent
   completeRound(turn, next, gathering);
 }
 
-/** Stores the collected signatures, and appends the entry if they are a majority. */
+/** Records the collected signatures, and appends the entry once a majority has signed. */
 function completeRound(turn: Turn, state: Leader, round: EntryRound): void {
   const { body, signatures } = round;
   const certified = isMajority(turn, signatures.size);
@@ -199,7 +202,7 @@ function completeRound(turn: Turn, state: Leader, round: EntryRound): void {
 }
 
 /**
- * @returns undefined if the rules of membership refuse the change; then its caller gets the error.
+ * Builds the entry for a request. If the membership rules forbid it, refuses the request instead.
  */
 function buildBody(turn: Turn, state: Leader, wish: PendingChange): EntryBody | undefined {
   const { roster } = turn.context;
@@ -216,9 +219,9 @@ function buildBody(turn: Turn, state: Leader, wish: PendingChange): EntryBody | 
   return { ...body, ...(invitationId === undefined ? {} : { invitationId }), time };
 }
 
-// -- the voter
+// -- voter (acceptor)
 
-/** Signs a proposal or not. The caller has checked that `from` leads in this node's term. */
+/** Signs a valid proposal and replies. The caller has checked that `from` is the current leader. */
 export function onPropose(turn: Turn, from: PeerId, ask: Of<'propose'>): void {
   const { seals } = turn.context;
   const { body, term } = ask;

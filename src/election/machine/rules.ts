@@ -1,28 +1,26 @@
 /**
- * The rules on which the safety of the election rests, each in one function. Breaking any of them
- * breaks an invariant of docs/invariants.md; test/sim/mutants.test.ts proves that.
+ * The safety rules of the election, one small function each. Breaking any of them violates an
+ * invariant in docs/invariants.md, as the mutation tests in test/sim/mutants.test.ts show.
  * @module
  */
 import type { Epoch, Term } from '../../base/brands.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Accepted, HardState, RosterFacts, RosterPosition } from './types.ts';
 
-/** A leader's message of a term below the highest one seen is refused (E5). */
+/** Whether a term is below the highest one seen. Messages of such a term are rejected (E5). */
 export const isStale = (term: Term, hard: HardState): boolean => term < hard.term;
 
 /**
- * Whether a term is only slightly higher than the known one, as after a few elections that this
- * node missed. It would take 2^43 messages to use up all terms in such steps.
+ * Whether a term is at most slightly above the known one, as after a few missed elections. An
+ * attacker would need 2^43 messages to exhaust the terms in steps of this size.
  */
 export const isNear = (term: Term, known: Term): boolean => term <= known + LIMITS.termStep;
 
-/**
- * Whether a term is too high for any election. False if this node or its roster is there itself.
- */
+/** Whether a term is too high for real elections to reach, unless `known` is that high as well. */
 export const isUnreached = (term: Term, known: Term): boolean =>
   term >= LIMITS.term && known < LIMITS.term;
 
-/** Whether a voter can have signed this entry when it votes in `term`. */
+/** Whether a correct voter could have accepted this entry before voting in `term`. */
 export const isSignable = ({ ballot, body }: Accepted, term: Term): boolean =>
   body.term <= ballot && ballot <= term;
 
@@ -30,19 +28,20 @@ export const isSignable = ({ ballot, body }: Accepted, term: Term): boolean =>
 export const knownTerm = (hard: HardState, roster: Pick<RosterFacts, 'term'>): Term =>
   Math.max(hard.term, roster.term) as Term;
 
-/** A candidate with an older roster than the voter could certify a second entry for an epoch. */
+/**
+ * Raft's election restriction: a candidate whose roster is older than the voter's must not win,
+ * because it could certify a second entry for an epoch.
+ */
 export const isBehind = (candidate: RosterPosition, elector: RosterPosition): boolean =>
   candidate.rosterTerm < elector.rosterTerm ||
   (candidate.rosterTerm === elector.rosterTerm && candidate.epoch < elector.epoch);
 
-/**
- * Whether this node already signed an entry for this epoch and ballot, so it signs no other (E8).
- */
+/** Whether this node has accepted an entry for `epoch` at this ballot or a higher one (E8). */
 export const isTaken = (accepted: Accepted | null, ballot: Term, epoch: number): boolean =>
   accepted !== null && accepted.body.epoch === epoch && accepted.ballot >= ballot;
 
 /**
- * Of two entries accepted for `epoch`, the one with the higher ballot, which Paxos has to choose.
+ * Returns the entry for `epoch` with the higher ballot, which Paxos requires the leader to propose.
  */
 export function higherBallot(
   a: Accepted | null,
@@ -56,8 +55,8 @@ export function higherBallot(
 }
 
 /**
- * The term of a candidacy: higher than this node's term and the roster's. The roster's can be the
- * higher one, for example after a recovery.
+ * Returns the term for a new candidacy, which is above both this node's term and the roster's. The
+ * roster's term can be the higher one, for example after a recovery.
  */
 export const nextTerm = (hard: HardState, roster: Pick<RosterFacts, 'term'>): Term =>
   (knownTerm(hard, roster) + 1) as Term;

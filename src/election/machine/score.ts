@@ -1,18 +1,18 @@
 /**
- * Scores how suitable each voter is as a leader. Voters become candidates in the order of their
- * scores, which avoids split votes, and a leader transfers its leadership to a clearly better
- * voter. The score never decides a vote. So nodes may compute different scores, and a node that
- * exaggerates gains at most an earlier candidacy. Pure.
+ * Pure functions that score how suitable each voter is as leader. Voters campaign in order of
+ * score, which avoids split votes, and a leader transfers leadership to a clearly better voter.
+ * Scores never affect how a node votes. Nodes may therefore disagree about them, and a node that
+ * lies about itself only gets to campaign earlier.
  *
- * | part         | weight | source                                            | 1 means          |
- * | ------------ | ------ | ------------------------------------------------- | ---------------- |
- * | uptime       | 0.3    | measured here: time connected without a gap       | 1 h and more     |
- * | capabilities | 0.2    | reported by the peer: suites and protocols        | all known ones   |
- * | resources    | 0.2    | reported by the peer: free memory, processor load | idle             |
- * | network      | 0.15   | measured here: median round trip                  | 0 ms; 20 ms: 0.5 |
- * | experience   | 0.15   | observed here: terms led well                     | 5 and more       |
+ * | component    | weight | source                                     | scores 1 at           |
+ * | ------------ | ------ | ------------------------------------------ | --------------------- |
+ * | uptime       | 0.3    | measured: time continuously connected      | 1 h or more           |
+ * | capabilities | 0.2    | self-reported: suites and protocols        | all known ones        |
+ * | resources    | 0.2    | self-reported: free memory, CPU load       | idle                  |
+ * | network      | 0.15   | measured: median round-trip time           | 0 ms (0.5 at 20 ms)   |
+ * | experience   | 0.15   | observed: terms led without timing out     | 5 or more             |
  *
- * The two parts that a peer reports count {@link SELF_REPORTED_CAP} at most, together.
+ * The two self-reported components together contribute at most {@link SELF_REPORTED_CAP}.
  * @module
  */
 import type { Millis, PeerId, Term } from '../../base/brands.ts';
@@ -27,35 +27,38 @@ export interface Capabilities {
 
 /** Resources that a node reports. */
 export interface Resources {
-  /** Free part of the memory, 0 to 1. */
+  /** Fraction of memory that is free, from 0 to 1. */
   readonly freeMemory: number;
   readonly cpus: number;
   /** Load average of the last minute. */
   readonly load1: number;
 }
 
-/** What this node knows about one voter, which may be itself. */
+/** This node's observations of one voter, which may be the node itself. */
 export interface Observation {
-  /** Time that it has been connected without a gap; for this node, time since its start. */
+  /** How long the voter has been continuously connected. For this node, its uptime. */
   readonly connectedMs: number;
   /** null if not reported. */
   readonly capabilities: Capabilities | null;
   readonly resources: Resources | null;
-  /** Median round trip; for this node, to the others. null if not measured, which counts 0.5. */
+  /** Median round-trip time (for this node, to its peers). null if unmeasured, which scores 0.5. */
   readonly rttMs: number | null;
-  /** Terms that it led and did not end by a time-out, from this node's history. */
+  /** Number of terms in the local history that the voter led and that did not end in a timeout. */
   readonly termsLed: number;
 }
 
-/** Upper limit for the part of a score that the peer itself reports. */
+/** Upper limit on the self-reported share of a score. */
 export const SELF_REPORTED_CAP = 0.3;
 
-/** Values that give a part of the score its highest value, or half of it. */
+/** The values at which a component reaches its full score, or half of it. */
 const FULL_SCORE_UPTIME_MS = 3_600_000;
 const HALF_SCORE_RTT_MS = 20;
 const FULL_SCORE_TERMS = 5;
 
-/** The parts of a score, each in [0, 1]. @param known suites and protocols of this version. */
+/**
+ * Returns the score components, each in [0, 1].
+ * @param known what this version supports.
+ */
 export function partsOf(seen: Observation, known: Capabilities): Weights {
   return {
     uptime: unit(seen.connectedMs / FULL_SCORE_UPTIME_MS),
@@ -69,7 +72,7 @@ export function partsOf(seen: Observation, known: Capabilities): Weights {
   };
 }
 
-/** The score of a voter, in [0, 1] for weights that add up to 1. */
+/** Returns a voter's score, which is in [0, 1] if the weights sum to 1. */
 export function scoreOf(
   seen: Observation,
   known: Capabilities,
@@ -89,9 +92,9 @@ const STEPS = 20;
 const stepOf = (score: number): number => Math.round(score * STEPS);
 
 /**
- * The voters in the order in which they should become candidates. Voters with equal scores are
- * ordered by a hash that contains the term: alike on all nodes, but differently in each term.
- * @param scores from {@link scoreOf}; a voter without one counts 0.
+ * Returns the voters in the order in which they should campaign. Ties are broken by a hash of the
+ * term and the peer id, so the order is the same on all nodes but varies between terms.
+ * @param scores from {@link scoreOf}. A missing score counts as 0.
  */
 export function rank(
   voters: readonly PeerId[],
@@ -107,12 +110,12 @@ export function rank(
 const lotOf = (term: Term, peer: PeerId): Uint8Array =>
   taggedHash('bzzz/rank/1', utf8Bytes(String(term)), utf8Bytes(peer));
 
-/** A leader transfers its leadership only to a voter whose score is higher by more than this. */
+/** A leader transfers leadership only to a voter whose score exceeds its own by more than this. */
 const CLEARLY_BETTER = 0.2;
 /** Allows for rounding errors in sums of decimal fractions. */
 const TOLERANCE = 1e-9;
 
-/** Voters that are clearly better than the leader, with the time since when. Empty at first. */
+/** The voters that clearly outscore the leader, each with the time since which it has done so. */
 export type TransferWatch = ReadonlyMap<PeerId, Millis>;
 
 export interface TransferInput {
@@ -123,20 +126,20 @@ export interface TransferInput {
   readonly term: Term;
   /** Monotonic clock. */
   readonly now: Millis;
-  /** How long another voter must have been better. */
+  /** How long a voter must outscore the leader before a transfer. */
   readonly minTermMs: number;
 }
 
 export interface TransferAdvice {
-  /** To be passed to the next call. */
+  /** Pass this to the next call. */
   readonly watch: TransferWatch;
   /** The voter that should become the leader, if any. */
   readonly target: PeerId | undefined;
 }
 
 /**
- * Decides whether a leader should transfer its leadership voluntarily: only to a voter whose score
- * was higher by more than 0.2 in every call during the last `minTermMs`.
+ * Decides whether the leader should transfer leadership voluntarily. The target must have outscored
+ * it by more than 0.2 in every call during the last `minTermMs`.
  */
 export function transferTarget(before: TransferWatch, input: TransferInput): TransferAdvice {
   const { self, scores, term, now, minTermMs } = input;

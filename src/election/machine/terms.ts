@@ -1,34 +1,30 @@
 /**
- * Decides which terms of other nodes this node accepts; each message passes this file first. A
- * higher term ends a leadership and spreads from node to node. So a false, very high term must
- * never be accepted, or the terms would be used up and no election could succeed again.
+ * Filters the terms of incoming messages before the election machine sees them. In Raft, a higher
+ * term deposes the leader and spreads to all nodes. A forged or corrupted term near the maximum
+ * would therefore exhaust the terms and prevent all future elections.
  *
- * | the higher term comes from            | the machine gets                                      |
- * | ------------------------------------- | ----------------------------------------------------- |
- * | a peer that is not a member           | nothing                                               |
- * | any peer, too high for any election   | nothing                                               |
- * | a member that is not a voter here     | the message, with this node's own term                |
- * | a voter, slightly higher              | the message                                           |
- * | a voter, much higher                  | nothing, until the votes of a majority prove that a   |
- * |                                       | leader was elected in that term                       |
- * | the same, while elections here fail   | the message, for the lower half of all terms          |
+ * | source of the higher term               | handling                                         |
+ * | --------------------------------------- | ------------------------------------------------ |
+ * | a non-member                            | ignored                                          |
+ * | any peer, impossibly high               | ignored                                          |
+ * | a member that is not a voter            | accepted, with the term replaced by our own      |
+ * | a voter, slightly higher                | accepted                                         |
+ * | a voter, much higher                    | ignored until a leader certificate proves it     |
+ * | the same, while our elections fail      | accepted if in the lower half of the term range  |
  *
- * So if one voter lies, or its damaged disk returns a wrong term, the majority ignores it and
- * elects a leader without it. If that is impossible, the others accept its term: a node that was
- * away while many elections failed has no proof for the current term.
+ * If one voter lies or reads a corrupted term from disk, the majority thus elects a leader without
+ * it. If they cannot, they accept its term, because a term reached through many failed elections
+ * has no certificate. Pre-votes are not rewritten, since they carry a term that nobody has adopted.
  *
- * Pre-votes pass unchanged. They name the next term, which no node has adopted yet.
+ * The limits are `termStep`, `unprovenTerm` and `term` in LIMITS. term-fence.ts applies them to
+ * leader messages on other topics, and store.ts to the term loaded at startup. Apart from that,
+ * only a non-voter may lower its term: see {@link isInLeaderlessTerm}.
  *
- * The limits are `termStep`, `unprovenTerm` and `term` in LIMITS. Two other files use them:
- * term-fence.ts for a leader's messages on other topics, and store.ts, which at the start leaves a
- * term that is too high for any election. Only a host that is not a voter leaves other terms, see
- * {@link isInLeaderlessTerm}.
- *
- * | an operator reads                             | when                                       |
+ * | what operators see                            | when                                       |
  * | --------------------------------------------- | ------------------------------------------ |
- * | `bzzz events`: `election.refused`; log, debug | a message was refused, and why             |
- * | `bzzz status`: the voter, and what to do      | a voter gives no proof for ten seconds     |
- * | log, warn: "the stored term was made up"      | this host left a term that is too high     |
+ * | the event `election.refused`, a debug log     | a message was rejected                     |
+ * | a warning in `bzzz status`                    | a voter gave no proof for ten seconds      |
+ * | a warning in the log at startup               | this node discarded an impossible term     |
  * @module
  */
 import type { PeerId, Term } from '../../base/brands.ts';
@@ -46,7 +42,7 @@ import {
 } from './turn.ts';
 import type { Message } from './types.ts';
 
-/** @returns the message as the machine may handle it; undefined if it must be ignored. */
+/** Returns the message with its term adjusted as above, or undefined if it must be ignored. */
 export function admitMessage(turn: Turn, from: PeerId, message: Message): Message | undefined {
   const term = effectiveTerm(turn, from, message.type, message.term);
   if (term === undefined) {
@@ -59,7 +55,7 @@ export function admitMessage(turn: Turn, from: PeerId, message: Message): Messag
   return term === message.term ? message : { ...message, term };
 }
 
-/** There is proof that a leader was elected in `term`. */
+/** Adopts `term` after a certificate has proved that a leader was elected in it. */
 export function onProven(turn: Turn, term: Term): void {
   const { hard } = turn.state;
   if (term > hard.term) adoptTerm(turn, term, 'split-brain');
@@ -67,11 +63,11 @@ export function onProven(turn: Turn, term: Term): void {
 }
 
 /**
- * Whether this node, which is not a voter, is in a term without a leader, because of a damaged disk
- * or a lying peer. Then it may return to a lower term that has a leader. Later it may even vote
- * again in a term in which it voted before: the two votes are for different rosters, of which only
- * one can elect a leader. For that, it must have every roster for which it voted. A voter never
- * returns to a lower term; it has to be demoted first.
+ * Whether this node is a non-voter that is stuck in a term without a leader, because of disk
+ * corruption or a lying peer. Such a node may go back to a lower term that has a leader. It may
+ * later vote twice in one term, which is safe because the votes are for different rosters, of which
+ * only one can elect a leader. This requires that it has every roster for which it voted. A voter
+ * never lowers its term and must be demoted first.
  */
 export function isInLeaderlessTerm(turn: Turn): boolean {
   const { leader, leaderHeardAt, hard } = turn.state;
@@ -80,7 +76,7 @@ export function isInLeaderlessTerm(turn: Turn): boolean {
   return silent && !isVoter(turn) && (hard.ahead ?? 0) <= roster.epoch;
 }
 
-/** For a leader's message on another topic. Its term is treated like that of a heartbeat. */
+/** Treats the term of a leader's message on another topic like the term of a heartbeat. */
 export function admitTerm(turn: Turn, from: PeerId, named: Term): void {
   const term = effectiveTerm(turn, from, 'beat', named);
   if (term !== undefined && term > turn.state.hard.term) adoptTerm(turn, term, 'split-brain');
@@ -111,6 +107,6 @@ function effectiveTerm(
   return undefined;
 }
 
-/** Elections may fail because a voter that is needed is in another term. */
+/** Whether elections keep failing, perhaps because a voter needed for the quorum is in `term`. */
 const isStuck = ({ state }: Turn, term: Term): boolean =>
   state.failures >= DOUBT_AFTER_FAILURES && term <= LIMITS.unprovenTerm;

@@ -1,6 +1,7 @@
 /**
- * The working state of one step of the election machine, with the helpers that all roles use. From
- * outside, a step is a pure function; inside, its parts change this object one after the other.
+ * The mutable context of one step of the election machine, and helpers that all roles use. Handlers
+ * replace `state` and append to `effects`. The context lives for a single step, so the step is a
+ * pure function to its caller.
  * @module
  */
 import type { Millis, PeerId, Term } from '../../base/brands.ts';
@@ -25,7 +26,7 @@ export interface Turn {
   state: ElectionState;
 }
 
-/** `candidacyAt` of a node that never becomes a candidate. */
+/** The `campaignAt` of a node that will not campaign. */
 export const NEVER = Number.POSITIVE_INFINITY as Millis;
 
 export const send = (turn: Turn, to: PeerId, message: Message): void =>
@@ -38,7 +39,7 @@ export function sendVoters(turn: Turn, message: Message): void {
   }
 }
 
-/** Stores the hard state. Effects after this one are carried out only when it is on disk. */
+/** Persists the hard state. The caller runs later effects only after the write is durable. */
 export function persist(turn: Turn, known: HardState): void {
   const { ahead = 0, ...settled } = known;
   const hard = ahead > turn.context.roster.epoch ? known : settled;
@@ -67,7 +68,7 @@ export const isOnlyVoter = ({ context: { roster, self } }: Turn): boolean =>
 export const isMajority = ({ context }: Turn, count: number): boolean =>
   count >= majority(context.roster.voters.length);
 
-/** Rank of this node among the voters without the lost leader; 0 for the first. */
+/** Returns this node's zero-based rank among the voters, not counting the known leader. */
 export function rankOf({ context, state }: Turn): number {
   const gone = state.leader?.leader;
   const left = context.ranking.filter(
@@ -79,12 +80,10 @@ export function rankOf({ context, state }: Turn): number {
 
 export const timeIn = ({ context }: Turn, ms: number): Millis => (context.now + ms) as Millis;
 
-/**
- * Number of time-outs after which a non-voter gives up a leader, which sends it fewer heartbeats.
- */
+/** Non-voters get fewer heartbeats, so they wait this many election timeouts for the leader. */
 export const NON_VOTER_TIMEOUTS = 3;
 
-/** When this node becomes a candidate (a voter) or gives up its leader, if it hears nothing. */
+/** Returns the election deadline, at which a voter campaigns and a non-voter forgets its leader. */
 export function nextCandidacy(turn: Turn): Millis {
   const { timeoutMs } = turn.context.timing;
   if (isOnlyVoter(turn)) return turn.context.now;
@@ -92,18 +91,18 @@ export function nextCandidacy(turn: Turn): Millis {
   return turn.state.leader === null ? NEVER : timeIn(turn, NON_VOTER_TIMEOUTS * timeoutMs);
 }
 
-/** Delay of this node's candidacy after that of the first in rank, in ms. */
+/** Returns the delay in ms that staggers campaigns by rank, with jitter. */
 export function rankDelay(turn: Turn): number {
   const { staggerMs } = turn.context.timing;
   return staggerMs * (rankOf(turn) + turn.context.chance() / 2);
 }
 
-/** The time-out for answers doubles with each failure in a row, at most this many times. */
+/** The reply timeout doubles with each consecutive failed election, at most this many times. */
 const MAX_DOUBLINGS = 3;
 
 /**
- * Time to wait for the answers to a vote request, in ms: at least twice the measured round trip. It
- * doubles after each failure, so that elections succeed on slow networks, too.
+ * Returns how long to wait for replies to a vote request, in ms. It is at least twice the measured
+ * round-trip time and doubles after each failure, so that elections succeed on slow networks.
  */
 export function answerTime({ context, state }: Turn): number {
   const { timing, roundTripMs } = context;
@@ -112,17 +111,16 @@ export function answerTime({ context, state }: Turn): number {
 }
 
 /**
- * After this many failed elections in a row, this node no longer yields to other candidates
- * (voter.ts), and accepts higher terms without proof (terms.ts).
+ * After this many consecutive failed elections, a node stops yielding to other candidates and
+ * accepts higher terms without proof.
  */
 export const DOUBT_AFTER_FAILURES = 2;
 
-/** Counts an election without a result. */
 export function countFailure(turn: Turn): void {
   turn.state = { ...turn.state, failures: turn.state.failures + 1 };
 }
 
-/** Sets the known leader, and reports a change. */
+/** Sets the known leader, and emits a `leader` effect if it changed. */
 export function setLeader(turn: Turn, leadership: Leadership | null, trigger: Trigger): void {
   const known = turn.state.leader;
   if (known?.leader === leadership?.leader && known?.term === leadership?.term) return;
@@ -130,21 +128,19 @@ export function setLeader(turn: Turn, leadership: Leadership | null, trigger: Tr
   turn.effects.push({ type: 'leader', leadership, trigger });
 }
 
-/** The current state as that of a follower. Reports nothing. */
+/** Returns the current state converted to a follower's. Emits no effects. */
 export function asFollower(turn: Turn, candidacyAt: Millis): Follower {
   const { hard, lost, leader, leaderHeardAt, failures, seenVotes } = turn.state;
   return { role: 'follower', hard, lost, leader, leaderHeardAt, candidacyAt, failures, seenVotes };
 }
 
-/** Marks the leader as lost, so that this node grants votes to others. */
+/** Forgets the leader, which allows this node to vote for another candidate. */
 export function loseLeader(turn: Turn, trigger: Trigger): void {
   turn.state = { ...turn.state, lost: trigger };
   setLeader(turn, null, trigger);
 }
 
-/**
- * Ends this node's leadership, and refuses all waiting requests, which may go to the next leader.
- */
+/** Ends this node's leadership. Refuses all pending requests, so that callers retry elsewhere. */
 export function depose(turn: Turn, leader: Leader, trigger: Trigger): void {
   const { gathering, pendingChanges, transfer, hard } = leader;
   if (gathering?.id !== undefined) {
@@ -164,7 +160,7 @@ export function depose(turn: Turn, leader: Leader, trigger: Trigger): void {
   turn.state = { ...turn.state, candidacyAt: nextCandidacy(turn) };
 }
 
-/** Adopts a higher term and stores it. This node becomes a follower. */
+/** Adopts and persists a higher term, and becomes a follower. */
 export function adoptTerm(
   turn: Turn,
   term: Term,
@@ -178,7 +174,7 @@ export function adoptTerm(
   persist(turn, { ...turn.state.hard, term, votedFor });
 }
 
-/** Follows `from`, after a valid message of it as the leader of this term. */
+/** Follows `from` after a valid message from it as leader of the current term. */
 export function followLeader(turn: Turn, from: PeerId): void {
   const { hard, lost } = turn.state;
   const { now } = turn.context;

@@ -1,18 +1,16 @@
 /**
- * State, inputs, messages and effects of the election machine (machine.ts), which elects a leader
- * and certifies roster entries.
+ * State, inputs, messages and effects of the election state machine, which elects a leader and
+ * certifies entries of the roster, the cluster's membership log.
  *
- * It is Raft's election (Ongaro and Ousterhout 2014, §5.2, §9.6 pre-vote) without a log. Instead of
- * log entries, the voters agree on roster entries, one at a time: each epoch is one single-decree
- * Paxos instance, with the term as ballot and the voters of the epoch before as acceptors. If the
- * voters that elected a leader have already accepted an entry for the next epoch, the leader must
- * first propose the one with the highest ballot. It proposes the entry of the next epoch only when
- * a majority of the voters has the current one, in its term (Schultz, Dardik and Tripakis 2021).
+ * The election is Raft's, with pre-vote (Ongaro 2014, §9.6) and without log replication. Each
+ * roster entry starts a new epoch and is chosen by one instance of single-decree Paxos. The term is
+ * the ballot, and the voters of the previous epoch are the acceptors. If the voters that elected a
+ * leader have accepted entries for the next epoch, it must first propose the one with the highest
+ * ballot. It proposes only after a majority of the voters has acknowledged the current epoch in its
+ * term (Schultz, Dardik and Tripakis 2021).
  *
- * Election and certification are one machine, because they share the term and the durable state.
- * Two machines would need a protocol between them.
- *
- * No safety property depends on time. Clocks only decide when a node asks for votes.
+ * Election and certification share one machine because they share the term and the durable state.
+ * No safety property depends on time: clocks only decide when a node campaigns.
  * @module
  */
 
@@ -23,21 +21,21 @@ import type { Change, EntryBody } from '../../roster/entry.ts';
 
 // -- durable state
 
-/** The roster entry that this node signed last. It need not have been certified. */
+/** The roster entry that this node accepted (signed) last. It may not have been certified. */
 export interface Accepted {
   /** Term of the leader that proposed it; at least `body.term`. */
   readonly ballot: Term;
   readonly body: EntryBody;
 }
 
-/** Must be on disk before a vote, signature or heartbeat of this term leaves the node (E2, E3). */
+/** Durable state. It must be on disk before any vote, signature or heartbeat is sent (E2, E3). */
 export interface HardState {
-  /** The highest term seen. Messages of leaders of lower terms are refused. */
+  /** The highest term seen. Messages from leaders of lower terms are rejected. */
   readonly term: Term;
   /** The candidate that this node voted for in `term`. */
   readonly votedFor: PeerId | null;
   readonly accepted: Accepted | null;
-  /** Epoch of a newer roster, unknown to this node, for which it voted; the highest such epoch. */
+  /** The highest epoch that this node voted in without having it in its own roster yet. */
   readonly ahead?: Epoch;
 }
 
@@ -45,13 +43,15 @@ export interface HardState {
 
 export interface Timing {
   readonly heartbeatMs: number;
-  /** A leader that is silent for this long counts as lost. One without a majority steps down. */
+  /**
+   * The election timeout. A leader also steps down after this long without hearing from a majority.
+   */
   readonly timeoutMs: number;
-  /** Delay between the candidacies of two voters that follow each other in rank. */
+  /** Delay between the campaigns of two voters of adjacent rank. */
   readonly staggerMs: number;
-  /** Pause after a refused pre-vote or a split vote. */
+  /** Base delay before a retry after a refused pre-vote or a split vote. */
   readonly retryMs: number;
-  /** A leader does not transfer its leadership voluntarily before this time. */
+  /** Minimum time in office before a leader transfers leadership voluntarily. */
   readonly minTermMs: number;
 }
 
@@ -63,23 +63,29 @@ export interface RosterFacts {
   readonly head: Uint8Array;
   readonly voters: readonly PeerId[];
   readonly members: { has(peer: PeerId): boolean; keys(): Iterable<PeerId> };
-  /** @throws CONFLICT, NOT_FOUND, INVITATION_USED, REFUSED_BY_POLICY: see roster/membership.ts. */
+  /**
+   * Validates a change.
+   * @throws CONFLICT, NOT_FOUND, INVITATION_USED or REFUSED_BY_POLICY.
+   */
   check(change: Change, invitationId: Uint8Array | undefined): void;
 }
 
 /** The content of a signed vote. */
 export interface Vote {
   readonly term: Term;
-  /** Epoch of the candidate's roster; its voters are the electorate. */
+  /** Epoch of the candidate's roster, which determines who may vote. */
   readonly epoch: Epoch;
   readonly candidate: PeerId;
 }
 
-/** Signs and verifies; the simulator passes a fast replacement. Each `open` throws BAD_MESSAGE. */
+/**
+ * Signing and verification. The simulator substitutes a fast fake. Each `open` method verifies a
+ * signature and throws BAD_MESSAGE if it is invalid.
+ */
 export interface Seals {
   sealVote(vote: Vote): Uint8Array;
   openVote(bytes: Uint8Array): Vote & { readonly voter: PeerId };
-  /** This node's signature over an entry under a ballot. */
+  /** Signs an entry under a ballot with this node's key. */
   signEntry(body: EntryBody, ballot: Term): Uint8Array;
   /** @returns the peer that signed this body under this ballot. */
   openSignature(body: EntryBody, ballot: Term, bytes: Uint8Array): PeerId;
@@ -92,20 +98,22 @@ export interface ElectionContext {
   readonly self: PeerId;
   /** Monotonic clock of this node. */
   readonly now: Millis;
-  /** A random number in [0, 1), only for jitter. */
+  /** Returns a random number in [0, 1). Used only for jitter. */
   readonly chance: () => number;
   readonly timing: Timing;
   readonly roster: RosterFacts;
   readonly seals: Seals;
-  /** The voters in the order in which they should become candidates; see score.ts. Advisory. */
+  /**
+   * The voters in the order in which they should campaign (score.ts). Safety does not depend on it.
+   */
   readonly ranking: readonly PeerId[];
-  /** Measured time until a majority of the voters has answered; 0 while unknown. */
+  /** Measured round-trip time to a majority of the voters, or 0 if unknown. */
   readonly roundTripMs: number;
 }
 
-// -- messages; the sender is authenticated
+// -- messages; the transport authenticates the sender
 
-/** How new a node's roster is. A higher `rosterTerm` is newer, then a higher `epoch`. */
+/** How up to date a roster is, like Raft's (lastLogTerm, lastLogIndex). Compared in that order. */
 export interface RosterPosition {
   readonly rosterTerm: Term;
   readonly epoch: Epoch;
@@ -114,11 +122,11 @@ export interface RosterPosition {
 export type Refusal =
   /** The candidate's roster is older than the voter's. */
   | 'behind'
-  /** The voter has a leader, or started a moment ago and waits for one. */
+  /** The voter has a leader, or has just started and is waiting to hear from one. */
   | 'led'
   /** The voter is in a higher term, or voted for another candidate in this one. */
   | 'term'
-  /** The candidate or the receiver is not a voter by the receiver's roster. */
+  /** The receiver's roster does not list both the candidate and the receiver as voters. */
   | 'ineligible';
 
 export type Message =
@@ -132,7 +140,10 @@ export type Message =
   | ({
       readonly type: 'vote';
       readonly term: Term;
-      /** The leader asked for this candidacy, so voters grant it although they have a leader. */
+      /**
+       * Set during a leadership transfer. Voters then grant the vote even though they have a
+       * leader.
+       */
       readonly transfer: boolean;
     } & RosterPosition)
   | ({
@@ -141,7 +152,7 @@ export type Message =
       readonly refusal: Refusal | null;
       /** Signed {@link Vote}; null if refused. */
       readonly vote: Uint8Array | null;
-      /** The entry that the voter signed last; null if it signed none, or refused. */
+      /** The entry that the voter accepted last. null if there is none or the vote is refused. */
       readonly accepted: Accepted | null;
     } & RosterPosition)
   | ({ readonly type: 'beat'; readonly term: Term; readonly round: number } & RosterPosition)
@@ -157,12 +168,12 @@ export type Message =
     }
   /** A certified entry, sent to all members. */
   | { readonly type: 'entry'; readonly term: Term; readonly entry: Uint8Array }
-  /** The leader asks this voter to become a candidate now, to transfer its leadership. */
+  /** Raft's TimeoutNow: the leader asks this voter to start an election immediately. */
   | { readonly type: 'stand'; readonly term: Term };
 
 // -- inputs
 
-/** Why a node looks for another leader. */
+/** The reason for a leader change. */
 export type Trigger =
   | 'start'
   | 'timeout'
@@ -176,7 +187,7 @@ export type Trigger =
 export type ElectionInput =
   | { readonly type: 'tick' }
   | { readonly type: 'message'; readonly from: PeerId; readonly message: Message }
-  /** A leader's message with this term arrived on a topic other than the election's. */
+  /** A message from a leader arrived on another topic, such as jobs, and carried this term. */
   | { readonly type: 'act'; readonly from: PeerId; readonly term: Term }
   /** The direct stream to a member opened or closed. */
   | { readonly type: 'link'; readonly peer: PeerId; readonly live: boolean }
@@ -194,7 +205,7 @@ export type ElectionInput =
       readonly time: number;
     }
   /**
-   * The caller of `propose` no longer waits. An entry that was already signed may still be made.
+   * The caller of `propose` has stopped waiting. An entry already proposed may still be certified.
    */
   | { readonly type: 'abandon'; readonly id: string }
   | {
@@ -202,19 +213,19 @@ export type ElectionInput =
       readonly id: string;
       /** @default the highest-ranked voter that is ready */
       readonly to?: PeerId;
-      /** Ignores `minTermMs`; for operators, and before the process ends. */
+      /** Skips the `minTermMs` check. Used for operator requests and at shutdown. */
       readonly force: boolean;
     }
-  /** Gives up leadership without a successor. This node becomes a candidate after all others. */
+  /** Steps down without a successor. This node then campaigns only after all other voters. */
   | { readonly type: 'step-down'; readonly id: string }
   /** Signed votes from a leader's certificate. They may show that a voter voted twice. */
   | { readonly type: 'votes'; readonly votes: readonly Uint8Array[] }
-  /** The votes of a majority for a leader of this term were verified. */
+  /** A verified certificate shows that a majority elected a leader in this term. */
   | { readonly type: 'proven'; readonly term: Term }
-  /** Become a candidate now, for example because an operator asks for it. */
+  /** Campaign now, for example at an operator's request. */
   | { readonly type: 'campaign'; readonly trigger: Trigger };
 
-// -- effects, carried out in order; `persist` and `append` must finish before the next one starts
+// -- effects, run in order; `persist` and `append` must finish before the next one starts
 
 export interface Leadership {
   readonly leader: PeerId;
@@ -225,23 +236,23 @@ export type ElectionEffect =
   | { readonly type: 'persist'; readonly hard: HardState }
   | { readonly type: 'send'; readonly to: PeerId; readonly message: Message }
   /**
-   * Verify and append an entry, followed by the input `roster` or `append-failed`. An entry that is
-   * already known is not a failure.
+   * Verify and append an entry, then feed `roster` or `append-failed`. Appending an entry that is
+   * already present is not a failure.
    */
   | { readonly type: 'append'; readonly entry: Uint8Array }
-  /** Run the roster exchange with this peer, followed by `roster` if there are new entries. */
+  /** Sync the roster with this peer, then feed `roster` if there are new entries. */
   | { readonly type: 'exchange'; readonly with: PeerId }
   /** Send the certified entries from `epoch` on, as `entry` messages of `term`. */
   | { readonly type: 'offer'; readonly to: PeerId; readonly epoch: number; readonly term: Term }
-  /** A candidacy of this node ended without a leader: answers were late, or votes were split. */
+  /** This node's campaign failed because replies were late or the vote was split. */
   | { readonly type: 'no-winner' }
-  /** `by` names a term far ahead. Ask it for proof that a leader was elected; then `proven`. */
+  /** `by` sent a much higher term. Request that term's leader certificate, then feed `proven`. */
   | { readonly type: 'prove'; readonly by: PeerId; readonly term: Term }
   | { readonly type: 'done'; readonly id: string; readonly epoch: Epoch }
   | { readonly type: 'refused'; readonly id: string; readonly error: BzzzError }
-  /** The known leader has changed; null if there is none. For status, events and history. */
+  /** The known leader changed, to null if there is none. Used for status, events and history. */
   | { readonly type: 'leader'; readonly leadership: Leadership | null; readonly trigger: Trigger }
-  /** This node is the leader now. `votes` are signed. */
+  /** This node won the election with these signed votes. */
   | {
       readonly type: 'elected';
       readonly term: Term;
@@ -257,7 +268,7 @@ export type ElectionEffect =
       readonly voter: PeerId;
       readonly votes: readonly [Uint8Array, Uint8Array];
     }
-  /** A message was refused because of its term, or because it broke a rule. */
+  /** A message was ignored because of its term or because it broke a rule. */
   | {
       readonly type: 'ignored';
       readonly from: PeerId;
@@ -267,23 +278,23 @@ export type ElectionEffect =
 
 // -- state
 
-/** State of all roles. */
+/** State that all roles share. */
 interface Common {
   readonly hard: HardState;
-  /** Why the last leader was lost; null while there is a leader, or this node waits for one. */
+  /** Why the last leader was lost. null while there is a leader, and right after startup. */
   readonly lost: Trigger | null;
   readonly leader: Leadership | null;
-  /** Time of the leader's last message, or of this node's start. */
+  /** When the leader was last heard from, or when this node started. */
   readonly leaderHeardAt: Millis;
-  /** When this node becomes a candidate, if it is a voter and hears no leader before. */
+  /** The election deadline: a voter campaigns at this time unless it hears from a leader first. */
   readonly candidacyAt: Millis;
-  /** Elections without a result since the last leader was heard. Time-outs grow with them. */
+  /** Consecutive failed elections since a leader was last heard. Timeouts grow with this count. */
   readonly failures: number;
   /** Signed votes of the current term that this node has seen, to detect double votes. */
   readonly seenVotes: ReadonlyMap<PeerId, Uint8Array>;
 }
 
-/** A requested change of the roster that is not proposed yet. */
+/** A requested roster change that has not been proposed yet. */
 export interface PendingChange {
   readonly id: string;
   readonly change: Change;
@@ -293,7 +304,9 @@ export interface PendingChange {
 
 /** The entry for which the leader is collecting signatures. */
 export interface EntryRound {
-  /** Id of the request; undefined for an entry of an earlier leader, or if the caller is gone. */
+  /**
+   * The request id. undefined for an earlier leader's entry, or if the caller has stopped waiting.
+   */
   readonly id: string | undefined;
   readonly body: EntryBody;
   readonly hash: Uint8Array;
@@ -309,12 +322,12 @@ export interface Ack {
   readonly sentAt: Millis;
   /** Epoch of the member's roster. */
   readonly epoch: Epoch;
-  /** The last round in which the member was sent missing entries; 0 for never. */
+  /** The last round in which missing entries were sent to the member, or 0. */
   readonly offered: number;
 }
 
 export interface Follower extends Common {
-  /** Members that are not voters always have this role. */
+  /** Non-voters always have this role. */
   readonly role: 'follower';
 }
 
@@ -322,9 +335,9 @@ interface PreCandidate extends Common {
   readonly role: 'pre-candidate';
   readonly granted: ReadonlySet<PeerId>;
   readonly trigger: Trigger;
-  /** Number of failed or refused candidacies in a row. */
+  /** Number of consecutive failed or refused campaigns. */
   readonly attempts: number;
-  /** A voter refused, so a missing majority is not a sign of a slow network. */
+  /** Set once a voter has refused. A missing majority then does not indicate a slow network. */
   readonly refused: boolean;
 }
 
@@ -336,11 +349,11 @@ export interface Candidate extends Common {
   readonly epoch: Epoch;
   readonly votes: ReadonlyMap<PeerId, Uint8Array>;
   /**
-   * Voters whose reply showed that they have this epoch. Their votes count as the first
-   * acknowledgements of the new leader, which saves one exchange in each failover.
+   * Voters whose reply showed that they have this epoch. Their votes double as acknowledgements of
+   * the first heartbeat, which saves one round trip per failover.
    */
   readonly current: ReadonlySet<PeerId>;
-  /** The entry with the highest ballot that these voters accepted for the next epoch. */
+  /** The highest-ballot entry for the next epoch among those that the voters have accepted. */
   readonly inherited: Accepted | null;
   readonly transfer: boolean;
 }
@@ -349,12 +362,12 @@ export interface Leader extends Common {
   readonly role: 'leader';
   readonly electedAt: Millis;
   readonly round: number;
-  /** Times at which recent heartbeat rounds were sent. */
+  /** Send times of recent heartbeat rounds. */
   readonly sent: ReadonlyMap<number, Millis>;
   readonly nextBeat: Millis;
   readonly acks: ReadonlyMap<PeerId, Ack>;
   readonly gathering: EntryRound | null;
-  /** An entry that voters accepted from an earlier leader. Must be proposed before any other. */
+  /** An entry that voters accepted from an earlier leader. It must be proposed before any other. */
   readonly inherited: Accepted | null;
   readonly pendingChanges: readonly PendingChange[];
   readonly transfer: { readonly id: string; readonly to: PeerId; readonly until: Millis } | null;

@@ -1,6 +1,7 @@
 /**
- * Signed votes. A candidate collects them, and a leader's certificate consists of them. Two votes
- * of one voter for different candidates in one term prove that it broke the rules.
+ * Signed votes. Unlike in plain Raft, votes are signed, so a majority of them forms a certificate
+ * that proves who was elected. Two votes by one voter for different candidates in the same term and
+ * epoch prove equivocation.
  * @module
  */
 import { z } from 'zod';
@@ -25,15 +26,18 @@ const schema = z.strictObject({
 const domain = (clusterId: ClusterId): string => `bzzz/${clusterId}/vote/1`;
 
 /**
- * Signs a vote of this node, which must already be on disk (E3).
- * @throws BAD_MESSAGE: a term below 1, or an invalid candidate.
+ * Signs this node's vote, which must already be on disk (E3).
+ * @throws BAD_MESSAGE if the term is below 1 or the candidate is not a peer id.
  */
 export function sealVote(clusterId: ClusterId, signer: Signer, vote: Vote): Uint8Array {
   const { term, epoch, candidate } = check('vote', schema, vote);
   return signer.seal(domain(clusterId), encode({ term, epoch, candidate }));
 }
 
-/** @throws BAD_MESSAGE: too large, malformed, or not validly signed as a vote of this cluster. */
+/**
+ * Verifies and decodes a vote.
+ * @throws BAD_MESSAGE if it is too large, malformed, or not signed as a vote of this cluster.
+ */
 export function openVote(clusterId: ClusterId, bytes: Uint8Array): OpenedVote {
   if (bytes.length > LIMITS.voteBytes) {
     throw new BzzzError(

@@ -1,18 +1,17 @@
 /**
- * Answers vote requests. A node must never vote for two candidates in one term (E3). The first
- * matching line counts, for votes and for pre-votes (whether the node would vote):
+ * The voter's side of Raft leader election: handles pre-vote and vote requests. A node never votes
+ * for two candidates in one term (E3), and persists its vote before sending it. Granting a pre-vote
+ * only delays the node's own campaign. The first matching row decides the reply:
  *
- * | request for a vote or pre-vote                           | answer              |
+ * | condition                                                | reply               |
  * | -------------------------------------------------------- | ------------------- |
- * | a lower term (for a pre-vote: not a higher one)          | term                |
- * | either side is not a voter by this node's roster         | ineligible          |
- * | the candidate's roster is older                          | behind              |
- * | this node has a leader, which did not ask for a transfer | led                 |
- * | pre-vote: this node is a candidate and has precedence    | led                 |
- * | vote: it voted for another candidate in this term        | term                |
- * | otherwise                                                | granted             |
- *
- * A pre-vote only delays this node's own candidacy. A vote is on disk before it is sent.
+ * | the term is lower (for a pre-vote: not higher)           | refuse: term        |
+ * | either side is not a voter in the local roster           | refuse: ineligible  |
+ * | the candidate's roster is older                          | refuse: behind      |
+ * | this node has a leader, and this is not a transfer       | refuse: led         |
+ * | pre-vote: this node is campaigning and has precedence    | refuse: led         |
+ * | vote: it has voted for another candidate in this term    | refuse: term        |
+ * | otherwise                                                | grant               |
  * @module
  */
 import type { Epoch, PeerId } from '../../base/brands.ts';
@@ -36,7 +35,7 @@ import type { Message, Refusal, RosterPosition } from './types.ts';
 
 type Ask<T extends Message['type']> = Extract<Message, { type: T }>;
 
-/** Answers whether this node would vote for the candidate. */
+/** Replies whether this node would vote for the candidate. */
 export function onPreVote(turn: Turn, from: PeerId, ask: Ask<'pre-vote'>): void {
   const { hard } = turn.state;
   const refusal =
@@ -48,7 +47,7 @@ export function onPreVote(turn: Turn, from: PeerId, ask: Ask<'pre-vote'>): void 
   send(turn, from, { type: 'pre-vote-reply', term, refusal, ...ownPosition(turn) });
 }
 
-/** Votes or refuses. The vote is stored before the answer is sent. */
+/** Grants or refuses a vote. A granted vote is persisted before the reply is sent. */
 export function onVote(turn: Turn, from: PeerId, ask: Ask<'vote'>): void {
   const refusal = judge(turn, from, ask);
   if (refusal !== null) {
@@ -58,7 +57,7 @@ export function onVote(turn: Turn, from: PeerId, ask: Ask<'vote'>): void {
     return;
   }
   const { hard } = turn.state;
-  // `grant` stores this together with the vote.
+  // The new `ahead` is persisted below, together with the vote.
   const ahead = Math.max(ask.epoch, hard.ahead ?? 0) as Epoch;
   turn.state = { ...turn.state, hard: { ...hard, ahead } };
   if (ask.term > hard.term) handOver(turn, from, ask);
@@ -90,20 +89,18 @@ function grant(turn: Turn, from: PeerId, ask: Ask<'vote'>): void {
   });
 }
 
-/**
- * Adopts the higher term of a vote request. If this leader asked for it, its transfer succeeded.
- */
+/** Adopts the higher term of a vote request, and completes any transfer to that candidate. */
 function handOver(turn: Turn, from: PeerId, ask: Ask<'vote'>): void {
   const { state } = turn;
   if (state.role === 'leader' && state.transfer?.to === from) {
     turn.effects.push({ type: 'done', id: state.transfer.id, epoch: turn.context.roster.epoch });
     turn.state = { ...state, transfer: null };
   }
-  // A single write for term and vote, because every failover waits for it.
+  // Term and vote go into a single write, because every failover waits for it.
   adoptTerm(turn, ask.term, ask.transfer ? 'transfer' : (state.lost ?? 'timeout'), from);
 }
 
-/** Why this node would not vote for the candidate in any term. */
+/** Returns the refusal that applies to this candidate regardless of the term, if any. */
 function ineligibility(turn: Turn, from: PeerId, candidate: RosterPosition): Refusal | null {
   const own = ownPosition(turn);
   const eligible = isVoter(turn) && isVoter(turn, from);
@@ -120,10 +117,10 @@ function competingLeader(turn: Turn, from: PeerId, ask: RosterPosition): Refusal
 }
 
 /**
- * Decides between two simultaneous candidates. Rankings may differ from node to node, so the lower
- * peer id has precedence, which both sides see alike. This node also needs a roster that is new
- * enough to win. After several failed elections it neither claims nor grants precedence: the other
- * candidate may only be able to reach this node, and then it can never win.
+ * Breaks the tie between two simultaneous pre-candidates. Nodes may disagree about the ranking, so
+ * the lower peer id has precedence, provided that its roster is recent enough to win. After several
+ * failed elections a node stops claiming precedence, because it may be connected to too few voters
+ * to ever win.
  */
 const goesFirst = (turn: Turn, other: PeerId, theirs: RosterPosition): boolean =>
   turn.state.failures < DOUBT_AFTER_FAILURES && hasPrecedence(turn, other, theirs);
@@ -132,8 +129,8 @@ const hasPrecedence = (turn: Turn, other: PeerId, theirs: RosterPosition): boole
   !isBehind(ownPosition(turn), theirs) && compareText(turn.context.self, other) < 0;
 
 /**
- * Whether this node helps the other candidate and goes on itself as well. If both of them yielded,
- * as they may after several failed elections, neither would be elected.
+ * Whether this node keeps campaigning although it grants the pre-vote. After several failed
+ * elections both pre-candidates grant, and if both also yielded, neither would be elected.
  */
 const standsOn = (turn: Turn, other: PeerId, theirs: RosterPosition): boolean =>
   turn.state.role === 'pre-candidate' && hasPrecedence(turn, other, theirs);
@@ -145,9 +142,10 @@ function isLed({ state, context }: Turn): boolean {
 }
 
 /**
- * Delays this node's candidacy for longer than the other candidate needs to collect its votes. The
- * delay is random, so that two nodes that yield to each other do not collide again. It does not
- * replace {@link goesFirst}: alone it takes six times as long at a round trip of 40 ms.
+ * Delays this node's campaign long enough for the other candidate to collect its votes. The delay
+ * is random, so that two nodes that yield to each other do not collide again. This alone is no
+ * substitute for {@link claimsPrecedence}: at a 40 ms round trip, elections take six times as long
+ * without the tie-break.
  */
 function makeWay(turn: Turn): void {
   const { role, candidacyAt, failures } = turn.state;

@@ -1,27 +1,27 @@
 /**
- * Plans promotions and demotions, so that the cluster has 3 voters, later 5, and lost voters are
- * replaced. The leader calls this repeatedly and proposes the returned change. It is a single one:
- * two changes at once would need votes of the old and the new voters together. Pure.
+ * A pure function that plans promotions and demotions, so that the cluster grows to 3 and then 5
+ * voters and replaces lost ones. The leader calls it repeatedly and proposes the result. It returns
+ * one change at a time (Raft's single-server change), because a larger change would need joint
+ * consensus.
  *
- * An even number of voters tolerates no more failures than the odd number below it, but needs one
- * more vote. So it is only an intermediate step, taken only if the next step is possible as well.
+ * An even number of voters needs a larger quorum than the odd number below it, yet tolerates no
+ * more failures. The plan therefore moves to an even number only if it can also take the next step.
  *
- * - spare: a connected, persistent member that did not opt out and has the newest epoch. With an
- *   even number of voters, the epoch before is enough: the newest entry may not have arrived yet,
- *   and until the next step the loss of a single voter can stop the cluster.
+ * - spare: a connected, persistent member that has not opted out and has the latest epoch. With an
+ *   even number of voters the previous epoch suffices, since the next step is then urgent.
  * - lost: a voter that has been disconnected for longer than `graceMs`.
- * - goal: the largest odd number up to `target` and the cluster's `maxVoters`.
+ * - goal: the largest odd number that exceeds neither `target` nor the cluster's `maxVoters`.
  *
- * | voters | how many       | spares | lost | change                                            |
+ * | voters | count          | spares | lost | change                                            |
  * | ------ | -------------- | ------ | ---- | ------------------------------------------------- |
  * | odd    | below the goal | 2      | any  | promote a spare                                   |
  * | odd    | up to the goal | 1      | yes  | promote the spare; at `maxVoters` demote the lost |
  * | even   | below the goal | 1      | any  | promote a spare                                   |
- * | even   | otherwise      | any    | yes  | demote the lost                                   |
+ * | even   | otherwise      | any    | yes  | demote the lost voter                             |
  *
- * In all other cases nothing changes. More voters than the goal were promoted by an operator and
- * stay. Nothing is planned without a connected majority. A promotion adds a connected voter and a
- * demotion removes a disconnected one, so the majority remains one after each change.
+ * In all other cases nothing changes. Voters beyond the goal were promoted by an operator and stay.
+ * Nothing is planned unless a majority is connected. Promotions add a connected voter and demotions
+ * remove a disconnected one, so a majority is still connected afterwards.
  * @module
  */
 import type { Epoch, PeerId } from '../../base/brands.ts';
@@ -29,32 +29,31 @@ import type { Change } from '../../roster/entry.ts';
 import { majority } from '../../roster/entry.ts';
 import type { Member } from '../../roster/types.ts';
 
-/** What the leader knows. */
+/** The leader's view of the cluster. */
 export interface VoterFacts {
-  /** The leader, which counts as connected and is never demoted. */
+  /** The leader. It counts as connected and is never demoted. */
   readonly self: PeerId;
   readonly voters: readonly PeerId[];
   /** In order of preference: the first suitable one is promoted. */
   readonly members: Iterable<Pick<Member, 'peerId' | 'role' | 'noVoter' | 'wasDemoted'>>;
   readonly connected: ReadonlySet<PeerId>;
-  /** The epoch that a member reported last. */
+  /** Returns the epoch that a member last reported. */
   readonly epochOf: (peer: PeerId) => Epoch | undefined;
-  /** The current epoch. */
   readonly epoch: Epoch;
-  /** How long a voter has been disconnected; 0 while it is connected. */
+  /** Returns how long a voter has been disconnected, or 0 if it is connected. */
   readonly absentMs: (peer: PeerId) => number;
-  /** A voter that is disconnected for longer counts as lost. @default 10 min */
+  /** A voter counts as lost once it has been disconnected for this long. @default 10 min */
   readonly graceMs?: number;
   /** Desired number of voters. @default 5 */
   readonly target?: number;
-  /** From the genesis. */
+  /** The limit set in the cluster's genesis. */
   readonly maxVoters: number;
 }
 
 const GRACE_MS = 600_000;
 const TARGET_VOTERS = 5;
 
-/** @returns the next change to propose; undefined if none is needed or possible. */
+/** Returns the next change to propose, or undefined if none is needed or possible. */
 export function planVoters(facts: VoterFacts): Change | undefined {
   const { self, voters, maxVoters, target = TARGET_VOTERS } = facts;
   const here = voters.filter((peer) => isHere(facts, peer)).length;

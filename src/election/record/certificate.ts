@@ -1,22 +1,22 @@
 /**
- * The leader certificate, which proves that a peer was elected leader in a term. It consists of the
- * signed votes of a majority of the voters. Anybody with the roster up to the epoch of the election
- * can verify it, without network and clock.
+ * The leader certificate: the signed votes of a majority of the voters, which prove that a peer was
+ * elected in a term. Anyone who has the roster up to the election's epoch can verify it offline,
+ * without a clock.
  *
- * Each refusal has its reason in `details.violation`:
+ * Verification errors give their reason in `details.violation`:
  *
  * | violation        | the certificate                                                   |
  * | ---------------- | ----------------------------------------------------------------- |
  * | `form`           | is too large, not canonical, or does not match the schema         |
- * | `epoch-unknown`  | is of an epoch that the roster here does not have yet             |
+ * | `epoch-unknown`  | is for an epoch that the local roster has not reached             |
  * | `leader`         | names a leader that was not a voter in that epoch                 |
- * | `seal`           | has a vote with an invalid signature, or of another cluster       |
- * | `voter`          | has a vote of a peer that was not a voter in that epoch           |
- * | `order`          | has two votes of one voter, or is not sorted by voter             |
- * | `term`           | has a vote of another term                                        |
- * | `epoch`          | has a vote of another epoch                                       |
+ * | `seal`           | has a vote with an invalid signature, or from another cluster     |
+ * | `voter`          | has a vote from a peer that was not a voter in that epoch         |
+ * | `order`          | has two votes from one voter, or is not sorted by voter           |
+ * | `term`           | has a vote for another term                                       |
+ * | `epoch`          | has a vote for another epoch                                      |
  * | `candidate`      | has a vote for another candidate                                  |
- * | `too-few`        | has the votes of less than a majority                             |
+ * | `too-few`        | has fewer votes than a majority                                   |
  * @module
  */
 import { z } from 'zod';
@@ -33,7 +33,7 @@ import { type OpenedVote, openVote } from '../machine/vote.ts';
 export interface LeaderCertificate {
   readonly v: 1;
   readonly term: Term;
-  /** Epoch of the election, whose voters could vote. */
+  /** The roster epoch whose voters held the election. */
   readonly epoch: Epoch;
   readonly leader: PeerId;
   /** Signed votes, sorted by the peer ids of the voters. */
@@ -46,7 +46,7 @@ export interface VerifiedCertificate extends LeaderCertificate {
   readonly voters: readonly PeerId[];
 }
 
-/** Why a certificate is refused; see the table above. */
+/** The reasons for rejecting a certificate, as in the table above. */
 type Violation =
   | 'form'
   | 'epoch-unknown'
@@ -68,20 +68,20 @@ const schema = z.strictObject({
 });
 
 /**
- * The voters of `epoch`, which elect leaders in it and sign the entry of the next epoch.
- * @returns undefined beyond the head of the chain.
+ * Returns the voters of `epoch`, or undefined if the chain has not reached it. They elect the
+ * leaders of that epoch and sign the next epoch's entry.
  */
 export function votersAt(chain: Chain, epoch: number): readonly PeerId[] | undefined {
   if (epoch === chain.view.epoch) return chain.view.voters;
-  // Each link contains the voters of the epoch before it.
+  // Each link stores the voters of the preceding epoch.
   return chain.links[epoch]?.voters;
 }
 
 /**
- * Encodes the certificate of an election, with only as many votes as are needed for a majority.
- * @param election with signed votes in any order.
- * @param voters number of voters in that epoch.
- * @throws BAD_MESSAGE: an invalid vote.
+ * Encodes a certificate, keeping only as many votes as a majority needs.
+ * @param election its signed votes may be in any order.
+ * @param voters the number of voters in that epoch.
+ * @throws BAD_MESSAGE if a vote is invalid.
  */
 export function encodeLeaderCertificate(
   clusterId: ClusterId,
@@ -98,8 +98,8 @@ export function encodeLeaderCertificate(
 }
 
 /**
- * As {@link encodeLeaderCertificate}, with the number of voters from the roster.
- * @throws BAD_MESSAGE: an invalid vote; INTERNAL: the roster does not have that epoch.
+ * Like {@link encodeLeaderCertificate}, but takes the number of voters from the roster.
+ * @throws BAD_MESSAGE if a vote is invalid; INTERNAL if the roster lacks that epoch.
  */
 export function certifyElection(
   chain: Chain,
@@ -178,7 +178,7 @@ function checkVote(
       `${voter} voted for ${leader}, but was no voter in epoch ${certificate.epoch}`,
     );
   }
-  // Ascending order also excludes two votes of one voter.
+  // Strictly ascending order also rules out duplicate voters.
   if (before !== undefined && compareText(before, voter) >= 0) {
     throw violated(
       'order',

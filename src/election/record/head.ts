@@ -1,10 +1,10 @@
 /**
- * The record that names the current leader: its certificate with a time, signed by the leader.
+ * The leader head: a DHT record that names the current leader. It holds the leader certificate, a
+ * sequence number and a timestamp, and is signed by the leader.
  *
- * A certificate alone proves the election forever, but not that the winner still leads. Therefore
- * the leader regularly signs a new head, which is valid for one day. The head of the higher term is
- * the newer one, then the one with the higher `seq`. The time is not used to order heads; it only
- * shows readers that a cluster has had no leader for long.
+ * A certificate proves that an election was won, but not that the winner still leads. The leader
+ * therefore signs a new head periodically, each valid for one day. Heads are ordered by term and
+ * then by `seq`. The timestamp only tells readers when a cluster has long been without a leader.
  * @module
  */
 import { z } from 'zod';
@@ -35,9 +35,9 @@ const schema = wireObject({
 export interface LeaderHead {
   /** Encoded `LeaderCertificate`. */
   readonly certificate: Uint8Array;
-  /** Starts at 1 in each term and grows with each new head. */
+  /** Starts at 1 in each term and increases with each new head. */
   readonly seq: number;
-  /** Leader's wall clock in ms. */
+  /** The leader's wall-clock time in ms. */
   readonly time: number;
 }
 
@@ -59,8 +59,8 @@ export function sealLeaderHead(
 
 /**
  * Verifies a head against the roster.
- * @throws BAD_MESSAGE: malformed, invalid signature, not signed by the leader (violation `author`),
- * or refused by {@link verifyLeaderCertificate}.
+ * @throws BAD_MESSAGE if it is malformed, has an invalid signature, is not signed by the leader
+ * (violation `author`), or fails {@link verifyLeaderCertificate}.
  */
 export function openLeaderHead(bytes: Uint8Array, chain: Chain): VerifiedHead {
   assertSize(bytes);
@@ -77,8 +77,8 @@ export function openLeaderHead(bytes: Uint8Array, chain: Chain): VerifiedHead {
 }
 
 /**
- * The values that order verified heads.
- * @throws BAD_MESSAGE: not a head of this cluster.
+ * Returns the sort key of an already verified head.
+ * @throws BAD_MESSAGE if it is not a head of this cluster.
  */
 export function leaderHeadOrder(
   clusterId: ClusterId,

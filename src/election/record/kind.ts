@@ -1,9 +1,10 @@
 /**
- * The record kind of the current leader, at `ucxl://leader:slurp@<cluster>:election/current`. It is
- * ordered by term, so that an old leader can never replace a newer one in any store.
+ * Validation and ordering rules for the DHT record that names the current leader, at
+ * `ucxl://leader:slurp@<cluster>:election/current`. Records are ordered by term, so an old leader
+ * can never overwrite a newer one.
  *
- * Each store verifies the record with its own roster. If that is older than the election, the store
- * refuses the record for now, and gets it again later.
+ * Each host verifies the record against its own roster. A host whose roster predates the election
+ * rejects the record, and receives it again later.
  * @module
  */
 import type { Epoch } from '../../base/brands.ts';
@@ -21,7 +22,7 @@ export const LEADER_TYPE = 'application/vnd.bzzz.leader+cbor';
 export interface LeaderKindDeps {
   /** Returns the current roster; called for each check. */
   readonly chain: () => Chain;
-  /** Called when a record was refused because this node's roster does not have its epoch yet. */
+  /** Called when a record is rejected because the local roster has not reached its epoch. */
   readonly ahead: (epoch: Epoch) => void;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Publishes the record that names the leader, while this node is the leader: after its election,
- * then regularly before the record expires, and again soon after a failure.
+ * Publishes the DHT record that names this node as leader. It publishes right after the election,
+ * renews the record before it expires, and retries soon after a failure.
  * @module
  */
 
@@ -15,7 +15,7 @@ import type { Resolver } from '../../ucxl/resolver.ts';
 import { certifyElection } from './certificate.ts';
 import { sealLeaderHead } from './head.ts';
 
-/** The fields of the machine's effect `elected`. */
+/** The fields of the election machine's `elected` effect. */
 export interface Election {
   readonly term: Term;
   readonly epoch: Epoch;
@@ -24,9 +24,9 @@ export interface Election {
 }
 
 export interface LeaderPublisherOptions {
-  /** Interval of publishing. @default a quarter of the record's validity */
+  /** Interval between renewals. @default a quarter of the record's lifetime */
   readonly renewMs?: number;
-  /** Pause after a failure. @default 10 s */
+  /** Delay before a retry. @default 10 s */
   readonly retryMs?: number;
 }
 
@@ -44,7 +44,7 @@ interface Reign extends Election {
   seq: number;
 }
 
-/** `elected` and `deposed` return at once and never throw. */
+/** `elected` and `deposed` never block or throw. */
 export class LeaderPublisher {
   readonly #options: Required<LeaderPublisherOptions>;
   readonly #deps: LeaderPublisherDeps;
@@ -57,7 +57,7 @@ export class LeaderPublisher {
     this.#deps = deps;
   }
 
-  /** This node has become the leader. */
+  /** Starts publishing after this node has won an election. */
   elected(election: Election): void {
     this.deposed();
     try {
@@ -66,7 +66,7 @@ export class LeaderPublisher {
       const certificate = certifyElection(chain(), { term, epoch, leader: signer.peerId, votes });
       this.#reign = { ...election, certificate, seq: 0 };
     } catch (thrown) {
-      // The leader works without the record. The votes were verified before, so this is a bug.
+      // The votes were already verified, so this is a bug. The leader can work without the record.
       const error = String(thrown);
       this.#deps.log.error(
         { term: election.term, error, hint: REPORT_IT },
@@ -77,10 +77,7 @@ export class LeaderPublisher {
     void this.#publish(this.#reign);
   }
 
-  /**
-   * This node is not the leader any more, or stops. The record stays until a new leader replaces
-   * it.
-   */
+  /** Stops publishing. The last record remains until a new leader replaces it. */
   deposed(): void {
     this.#timer?.();
     this.#timer = undefined;
@@ -91,7 +88,7 @@ export class LeaderPublisher {
     const { resolver, chain, signer, clock, log } = this.#deps;
     const { clusterId, name } = chain().genesis;
     const { term, certificate } = reign;
-    // Even a failed attempt may have reached some stores, so each one gets a new number.
+    // A failed attempt may have reached some replicas, so every attempt gets a new number.
     reign.seq++;
     const head = { certificate, seq: reign.seq, time: clock.wallMs() };
     let nextMs = this.#options.renewMs;
