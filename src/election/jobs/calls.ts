@@ -1,7 +1,7 @@
 /**
- * Helpers of the job service: calls to other nodes and to this node itself, the check that a
- * message comes from the current leader, a queue for asynchronous work, and a timer that can be
- * woken.
+ * Transport helpers for the job service: requests that loop back when this node is the target,
+ * requests that end with an abort signal, and the check that a request comes from the current
+ * leader.
  * @module
  */
 
@@ -15,7 +15,9 @@ import type { JobDeps } from './ports.ts';
 /** Sends a request to a member, or to this node itself. */
 export type Call = (to: PeerId, topic: Topic, body: Uint8Array) => Promise<Uint8Array>;
 
-/** Registers handlers, and calls them directly for requests to this node itself. */
+/**
+ * Routes requests to peers over the network, and requests to this node straight to its handlers.
+ */
 export class JobCalls {
   readonly #deps: Pick<JobDeps, 'self' | 'direct'>;
   readonly #handlers = new Map<string, DirectHandler>();
@@ -39,7 +41,7 @@ export class JobCalls {
   };
 }
 
-/** Wraps `call`: its calls reject with `reason` as soon as the signal aborts. */
+/** Wraps `call` so that pending calls reject with `reason` as soon as `signal` aborts. */
 export const callsUntil =
   (signal: AbortSignal, call: Call, reason: ErrorCode = 'LEADERSHIP_LOST'): Call =>
   (to, topic, body) =>
@@ -54,8 +56,9 @@ export const callsUntil =
     });
 
 /**
- * Checks that a message comes from the current leader. From then on, lower terms are refused.
- * @throws NOT_A_VOTER: only voters lead. NOT_LEADER: another leads in that term. STALE_TERM.
+ * Checks that a request comes from the current leader, and fences off lower terms from then on.
+ * @throws NOT_A_VOTER if the sender is not a voter; NOT_LEADER if another node leads in that term;
+ * STALE_TERM.
  */
 export async function admitLeader(
   deps: Pick<JobDeps, 'voters' | 'leader' | 'fence'>,
@@ -82,7 +85,7 @@ export class SerialQueue {
   }
 }
 
-/** A sleep that another part of the program can end early. */
+/** A sleep that other code can interrupt. */
 export class WakeableTimer {
   readonly #clock: Clock;
   #woken = false;
@@ -92,7 +95,7 @@ export class WakeableTimer {
     this.#clock = clock;
   }
 
-  /** Ends the current sleep. Without one, the next `sleep` returns at once. */
+  /** Ends the current sleep. If there is none, the next `sleep` returns immediately. */
   ring(): void {
     this.#woken = true;
     this.#wake?.();

@@ -1,5 +1,5 @@
 /**
- * Events of the leader about jobs, for `bzzz events`.
+ * The events that the leader emits about background jobs, as shown by `bzzz events`.
  * @module
  */
 import type { Term } from '../../base/brands.ts';
@@ -8,8 +8,8 @@ import type { JobChange } from './table.ts';
 import type { Job } from './types.ts';
 
 /**
- * Emits the event for a change, after a majority has stored it: `job.assigned`, `job.adopted`
- * (taken over from an owner that is gone), `job.done` or `job.failed`. Other changes have no event.
+ * Emits the event for a committed change: `job.assigned`, `job.adopted` (reassigned from a lost
+ * owner), `job.done` or `job.failed`. Other changes have no event.
  */
 export function emitJobEvent(
   emit: JobDeps['emit'],

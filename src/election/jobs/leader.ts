@@ -1,8 +1,8 @@
 /**
- * The leader's part of the job service, for one term. It first takes over the job table from the
- * voters, then assigns jobs and handles requests of owners and submitters. All waiting changes are
- * written together. A change must be stored by a majority of the voters before anybody is told of
- * it.
+ * The job scheduler that runs on the leader for one term. It first recovers the job table from the
+ * voters. It then assigns jobs to members, called their owners, and serves requests from owners and
+ * submitters. Changes are applied in batches (group commit), and none is acknowledged or announced
+ * before a majority of the voters has stored it.
  * @module
  */
 import { type Millis, millis, type PeerId, type Term } from '../../base/brands.ts';
@@ -23,7 +23,7 @@ import { takeOver } from './takeover.ts';
 import { EMPTY_TABLE, type Job, type JobKind, type JobTable } from './types.ts';
 import { type AttemptRef, type HeldJob, type Report, TOPICS, wire } from './wire.ts';
 
-/** Time for the election to demote this node after a voter has named a newer term. */
+/** How long to wait for the election to depose this node after a voter reports a newer term. */
 const DEMOTION_MS = 3_000;
 
 export interface LeaderDeps extends JobDeps {
@@ -44,7 +44,7 @@ export interface AppliedChange {
   readonly step: TableStep;
 }
 
-/** See the head of this file. */
+/** Schedules jobs for one term. Create a new instance for each term. */
 export class JobLeader {
   readonly term: Term;
   readonly #options: JobOptions;
@@ -56,9 +56,9 @@ export class JobLeader {
   #ready = false;
   #over = false;
   #pending: Pending[] = [];
-  /** The changes of the current turn. */
+  /** The batch being committed. */
   #inProgress: readonly Pending[] = [];
-  /** Begin of this leader's work. The silence of owners is counted from here at the earliest. */
+  /** When this leader began listening. Owners' timeouts never count from an earlier time. */
   #since: Millis = millis(0);
   #turnAt: Millis = millis(0);
   readonly #seen = new Map<PeerId, Millis>();
@@ -66,7 +66,7 @@ export class JobLeader {
   readonly #asked = new Map<PeerId, Millis>();
   readonly #unfit = new Set<string>();
   readonly #submitters: Submitters;
-  /** Jobs taken back from owners that are gone, and not assigned again yet. */
+  /** Jobs that were taken from lost owners and have not been reassigned yet. */
   readonly #orphans = new Set<string>();
 
   constructor(options: JobOptions, deps: LeaderDeps, term: Term, signal: AbortSignal) {
@@ -75,7 +75,7 @@ export class JobLeader {
     this.#signal = signal;
     this.#alarm = new WakeableTimer(deps.clock);
     this.#submitters = new Submitters(deps.self);
-    // Open requests end with the term, so that they do not delay `run`.
+    // Pending requests fail when the term ends, so that they do not delay `run`.
     const call = callsUntil(signal, deps.call);
     this.#deps = { ...deps, call };
     const { clock, logger } = deps;
@@ -84,37 +84,37 @@ export class JobLeader {
     this.#replicator = new Replicator({ voters, call, clock, logger, retryMs, signal });
   }
 
-  /** The table as stored by a majority; undefined until it was taken over. */
+  /** The committed job table, or undefined until it has been recovered. */
   get table(): JobTable | undefined {
     return this.#ready ? this.#table : undefined;
   }
 
-  /** Whether a majority of the current voters has the newest table. */
+  /** Whether a majority of the current voters has the latest table. */
   get settled(): boolean {
     return this.#ready && this.#replicator.settled;
   }
 
   /**
-   * Works until the signal aborts.
-   * @throws STALE_TERM: a voter knows a newer leader, and this node was not demoted soon after.
+   * Runs until the signal aborts.
+   * @throws STALE_TERM if a voter knows a newer leader and this node is not deposed soon after.
    */
   async run(progress: Progress): Promise<void> {
     try {
       await this.#work(progress);
     } catch (thrown) {
-      // A request may reveal a newer term just before the election does. That is no fault.
+      // A response may reveal a newer term just before the election does, which is not a fault.
       if (toBzzzError(thrown).code === 'STALE_TERM') {
         await rest(this.#deps.clock, DEMOTION_MS, this.#signal, progress);
       }
-      // After the end of the term, an interrupted write is normal.
+      // Once the term has ended, an interrupted write is expected.
       if (!this.#signal.aborted) throw thrown;
     }
   }
 
   async #work(progress: Progress): Promise<void> {
     try {
-      // The takeover waits for every connected member, and a frozen one only times out. Retries
-      // are not reported as progress: a leader whose voters keep refusing is stuck.
+      // The takeover waits for every connected member, and a frozen one only times out. Retries do
+      // not report progress, so the watchdog notices a leader whose voters keep refusing.
       progress(LIMITS.directRequestMs);
       await this.#takeOver();
       while (!this.#signal.aborted) {
@@ -130,8 +130,8 @@ export class JobLeader {
   }
 
   /**
-   * Resolves with the job when a majority has stored it.
-   * @throws CONFLICT, BUSY, LEADERSHIP_LOST.
+   * Resolves to the job once it is committed.
+   * @throws CONFLICT, BUSY or LEADERSHIP_LOST.
    */
   async submit(from: PeerId, submission: Submission): Promise<Job> {
     const { leaseMs } = this.#options;
@@ -140,7 +140,10 @@ export class JobLeader {
     return job;
   }
 
-  /** @returns the ids of the attempts that `owner` may begin. @throws LEADERSHIP_LOST. */
+  /**
+   * Returns the ids of the jobs that `owner` may begin.
+   * @throws LEADERSHIP_LOST.
+   */
   async begin(owner: PeerId, refs: readonly AttemptRef[]): Promise<readonly string[]> {
     const granted = await Promise.all(
       refs.map(async ({ id, attempt }) => {
@@ -151,7 +154,10 @@ export class JobLeader {
     return granted.flat();
   }
 
-  /** @returns the ids of the handled reports, which are all. @throws LEADERSHIP_LOST. */
+  /**
+   * Commits the reports and returns all their job ids.
+   * @throws LEADERSHIP_LOST.
+   */
   async ended(by: PeerId, reports: readonly Report[]): Promise<readonly string[]> {
     const changes = reports.map((report) => ({ type: 'ended', by, ...report }) as const);
     await Promise.all(changes.map((change) => this.#change(change)));
@@ -170,7 +176,7 @@ export class JobLeader {
     return made;
   }
 
-  // -- the takeover
+  // -- takeover
 
   async #takeOver(): Promise<void> {
     const { call, clusterId, signer, logger, clock, emit } = this.#deps;
@@ -201,14 +207,14 @@ export class JobLeader {
     }
   }
 
-  /** This node and all connected members. */
+  /** Returns this node and all connected members. */
   #present(): ReadonlySet<PeerId> {
     const { self, direct } = this.#deps;
     const members = new Set(this.#deps.members());
     return new Set([self, ...direct.connected().filter((peer) => members.has(peer))]);
   }
 
-  // -- one turn: everything that waits, and everything that is due
+  // -- one batch: all queued changes, then the scheduler's own
 
   async #turn(): Promise<void> {
     const now = this.#deps.clock.now();
@@ -259,7 +265,8 @@ export class JobLeader {
 
   #updateSeen(present: ReadonlySet<PeerId>, now: Millis): void {
     const { orphanMs, leaseMs } = this.#options;
-    // A leader that was suspended or had no majority did not hear the reports of owners.
+    // A leader that was suspended or had no quorum could not hear owners, so restart their
+    // timeouts.
     if (now - this.#turnAt > Math.min(orphanMs, leaseMs) / 2) this.#since = now;
     this.#turnAt = now;
     for (const peer of present) this.#seen.set(peer, now);
@@ -283,7 +290,7 @@ export class JobLeader {
     };
   }
 
-  /** Tells others about changes, after a majority has stored them. */
+  /** Emits events for committed changes, and sends new assignments to their owners. */
   #announce(made: readonly AppliedChange[]): void {
     const given = new Map<PeerId, Job[]>();
     for (const { change, step } of made) {
@@ -308,7 +315,7 @@ export class JobLeader {
 
   // -- owners
 
-  /** Sends jobs to their owner. If that fails, `#ask` sends them again. */
+  /** Sends jobs to their owner. If that fails, `#poll` sends them again. */
   async #assign(owner: PeerId, jobs: readonly Job[]): Promise<void> {
     const given = jobs.map(({ id, kind, subject, attempt }) => ({ id, kind, subject, attempt }));
     try {
@@ -322,7 +329,7 @@ export class JobLeader {
     }
   }
 
-  /** Asks owners about their jobs, often enough to renew leases, and at once after they connect. */
+  /** Polls owners often enough to renew their leases, and immediately after they connect. */
   #askOwners(present: ReadonlySet<PeerId>, now: Millis): void {
     const every = Math.min(this.#options.leaseMs, this.#options.orphanMs) / 3;
     for (const peer of this.#asked.keys()) if (!present.has(peer)) this.#asked.delete(peer);
@@ -339,7 +346,9 @@ export class JobLeader {
     }
   }
 
-  /** @param jobs as they were when the request was sent, because the answer refers to them. */
+  /**
+   * @param jobs their state when the request is sent, since the response refers to those attempts.
+   */
   async #ask(owner: PeerId, jobs: readonly Job[]): Promise<void> {
     const refs = jobs.map(({ id, attempt }) => ({ id, attempt }));
     try {
@@ -356,7 +365,7 @@ export class JobLeader {
     }
   }
 
-  /** Handles an owner's answer about a job. @returns whether the job must be sent to it again. */
+  /** Handles an owner's status for one job. Returns whether the job must be sent again. */
   async #handleAnswer(owner: PeerId, job: Job, held: HeldJob | undefined): Promise<boolean> {
     const { id, attempt } = job;
     switch (held?.state) {

@@ -1,7 +1,6 @@
 /**
- * The Merkle tree hash of RFC 6962, section 2.1, for snapshots of the job table. Leaves and inner
- * nodes are hashed with different prefixes, so that an inner node can never be taken for a leaf.
- * https://www.rfc-editor.org/rfc/rfc6962#section-2.1
+ * The Merkle tree hash of RFC 6962, section 2.1, used for snapshots of the job table. Leaves and
+ * inner nodes are hashed with different prefixes, so that an inner node cannot pass as a leaf.
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -15,10 +14,10 @@ const hash = (...parts: readonly Uint8Array[]): Uint8Array => {
   return new Uint8Array(sum.digest());
 };
 
-/** Hash of a leaf; 32 bytes. */
+/** Returns the 32-byte hash of a leaf. */
 export const leafHash = (bytes: Uint8Array): Uint8Array => hash(LEAF, bytes);
 
-/** Root over leaf hashes, 32 bytes. Without leaves, it is the hash of the empty string. */
+/** Returns the 32-byte root of the leaf hashes. An empty tree has the hash of the empty string. */
 export function merkleRoot(leaves: readonly Uint8Array[]): Uint8Array {
   if (leaves.length === 0) return hash();
   const [first] = leaves;

@@ -1,9 +1,10 @@
 /**
- * Plans which jobs the leader takes back from lost owners, and which member gets which job. Pure.
+ * The scheduling policy for background jobs, as a pure function. It decides which jobs the leader
+ * takes back from lost owners, and which member gets each open job.
  *
- * Members are ranked by rendezvous hashing for each job. The first one gets the job; after a failed
- * attempt, the next one after the last owner. Members that are not ready get jobs only if no other
- * one can.
+ * Members are ranked per job by rendezvous hashing. The first one gets the job. After a failed
+ * attempt, it goes to the member ranked after the last owner. Members that fail their readiness
+ * checks get a job only if no other member can take it.
  * @module
  */
 import type { Millis, PeerId } from '../../base/brands.ts';
@@ -16,28 +17,28 @@ import type { Job, JobKind, JobTable } from './types.ts';
 
 const OWNERS: Ranking = { tag: 'bzzz/job/1', first: 'greatest' };
 
-/** What the leader knows at this moment. */
+/** The leader's current view of the cluster. */
 export interface PlanFacts {
   readonly now: Millis;
   /** Connected members, including this node. */
   readonly present: ReadonlySet<PeerId>;
   readonly members: ReadonlySet<PeerId>;
-  /** When a disconnected peer was connected last; at the earliest the begin of the term. */
+  /** Returns when a peer was last connected, but no earlier than the start of the term. */
   readonly seenAt: (peer: PeerId) => Millis;
-  /** When the owner last confirmed that it has the attempt, or when the job was assigned. */
+  /** Returns when the owner last confirmed the attempt, or else when the job was assigned. */
   readonly heardAt: (job: Job) => Millis;
-  /** false for a member that says that it cannot do its part now. */
+  /** Returns false for a member that announces a failed readiness check. */
   readonly isReady: (peer: PeerId) => boolean;
   /** Whether the peer reported that it has no executor for this kind. */
   readonly unfit: (peer: PeerId, kind: JobKind) => boolean;
   readonly submitter: (id: string) => Submitter;
-  /** An owner that is disconnected for this time loses jobs that it began, in ms. */
+  /** An owner that stays disconnected for this many ms loses the jobs that it has begun. */
   readonly orphanMs: number;
 }
 
 /**
- * The next changes in order: first releases, then assignments, fairly among submitters. All of them
- * are valid for this table.
+ * Returns the next changes, all valid for this table: first releases, then assignments in an order
+ * that is fair among submitters.
  */
 export function planJobs(table: JobTable, facts: PlanFacts): readonly JobChange[] {
   const changes: JobChange[] = [];
@@ -49,7 +50,7 @@ export function planJobs(table: JobTable, facts: PlanFacts): readonly JobChange[
     if (isLost(job, job.owner, facts)) {
       changes.push({ type: 'release', id: job.id, attempt: job.attempt });
       const last = { peer: job.owner, attempt: job.attempt };
-      // With one failure too many, the job ends as failed and is not assigned again.
+      // A job that reaches the failure limit with this release is not reassigned.
       if (!job.began || job.failures + 1 < LIMITS.jobFailures) {
         open.push({ ...job, past: [...job.past, last] });
       }
@@ -67,7 +68,7 @@ export function planJobs(table: JobTable, facts: PlanFacts): readonly JobChange[
 function isLost(job: Job, owner: PeerId, facts: PlanFacts): boolean {
   if (!facts.members.has(owner)) return true;
   if (!facts.present.has(owner)) {
-    // A job that did not begin can safely be taken back at once.
+    // A job that has not begun can safely be taken back immediately.
     return !job.began || facts.now - facts.seenAt(owner) >= facts.orphanMs;
   }
   return facts.now - facts.heardAt(job) >= job.leaseMs;
@@ -85,9 +86,8 @@ function chooseOwner(job: Job, facts: PlanFacts, load: Loads): PeerId | undefine
 }
 
 /**
- * The member of `peers` that should get a job: the first in rank, or the next one after `last`.
- * After the end of the ranking it starts again from the front, so `last` is chosen if it is the
- * only one.
+ * Returns the peer that should get a job: the highest-ranked one, or the next one after `last`. The
+ * ranking wraps around, so `last` is chosen again only if there is no other peer.
  */
 export function nextByRank(
   id: string,
@@ -95,7 +95,7 @@ export function nextByRank(
   last?: PeerId,
 ): PeerId | undefined {
   const able = new Set(peers);
-  // Include the last owner even if it is gone, because the search continues after its rank.
+  // Rank the last owner even if it is gone, because the search continues from its position.
   const all = new Set([...peers, ...(last === undefined ? [] : [last])]);
   const ranked = rankPeers(OWNERS, utf8Bytes(id), all);
   const behind = last === undefined ? 0 : ranked.indexOf(last) + 1;

@@ -1,6 +1,6 @@
 /**
- * The dependencies and options of the job service, and the interface of executors, with which
- * `node` implements each kind of job.
+ * The dependencies and options of the background job service. Each kind of job is implemented by an
+ * executor, which the node supplies.
  * @module
  */
 import type { ClusterId, PeerId, Term } from '../../base/brands.ts';
@@ -9,21 +9,21 @@ import type { Clock, Direct, KeyValue, Logger, Random, Signer } from '../../base
 import type { Submission } from './table.ts';
 import type { JobKind } from './types.ts';
 
-/** Identifies the attempt for an executor. */
+/** Tells an executor which attempt it is running. */
 interface JobContext {
-  /** The same in every attempt. Running an executor twice must have the same effect as once. */
+  /** The job id, which is the same for all attempts. Executors must be idempotent per id. */
   readonly id: string;
   readonly attempt: number;
 }
 
 /**
- * Does a job. A node never runs it twice at the same time, and not again after it succeeded there.
- * @param signal aborts after the time-out of one attempt, or when the node stops.
- * @returns the result for display, cut to `LIMITS.jobResultBytes`.
+ * Runs a job. A node never runs the same job concurrently, or again after it succeeded there.
+ * @param signal aborts when the attempt times out or the node stops.
+ * @returns a result for display, which is truncated to `LIMITS.jobResultBytes`.
  */
 export type Executor = (subject: string, signal: AbortSignal, job: JobContext) => Promise<string>;
 
-/** If a node has no executor for a kind, it refuses such jobs and gets no more of them. */
+/** A node refuses jobs of a kind for which it has no executor, and is not sent more of them. */
 export type Executors = Readonly<Partial<Record<JobKind, Executor>>>;
 
 /** Must be a plain object, because parts of the service copy it with a spread. */
@@ -33,22 +33,19 @@ export interface JobDeps {
   /** Voters and members of the certified roster. */
   voters(): readonly PeerId[];
   members(): readonly PeerId[];
-  /** false for a member, or this node, that says that it cannot do its part now. */
+  /** Returns false if the member, which may be this node, announces a failed readiness check. */
   isReady(peer: PeerId): boolean;
   /** The leader as far as this node knows. */
   leader(): { readonly peerId: PeerId; readonly term: Term } | undefined;
   /**
-   * Refuses old leaders, and stores `term`, in which `from` claims to lead; see term-fence.ts.
-   * @throws STALE_TERM: this node has seen a higher term; NOT_LEADER: the term is much too high.
+   * Checks `term` as a fencing token and persists it (see term-fence.ts).
+   * @throws STALE_TERM if this node has seen a higher term; NOT_LEADER if it is implausibly high.
    */
   fence(from: PeerId, term: Term): Promise<void>;
-  /**
-   * Called on the leader before it accepts a job from another member.
-   * @throws the refusal.
-   */
+  /** Authorizes a job that another member submits. Called on the leader, and throws to refuse. */
   admit(from: PeerId, job: Submission): void;
   readonly direct: Direct;
-  /** A namespace that nothing else uses. */
+  /** A namespace dedicated to jobs. */
   readonly store: KeyValue;
   readonly signer: Signer;
   readonly clock: Clock;
@@ -60,19 +57,21 @@ export interface JobDeps {
 
 /** All times are in ms. */
 export interface JobOptions {
-  /** An owner that does not report for this time loses a job. @default 30,000 */
+  /** An owner loses a job that it has not confirmed for this long. @default 30,000 */
   readonly leaseMs: number;
-  /** An owner that is disconnected for this time loses jobs that it began. @default 5,000 */
+  /**
+   * An owner that is disconnected for this long loses the jobs that it has begun. @default 5,000
+   */
   readonly orphanMs: number;
-  /** Interval in which the leader plans, if no change triggers it before. @default 250 */
+  /** How often the leader schedules when no change wakes it. @default 250 */
   readonly tickMs: number;
-  /** Pause between attempts to reach a peer or the leader. @default 200 */
+  /** Delay between attempts to reach a peer or the leader. @default 200 */
   readonly retryMs: number;
-  /** Time-out for submitting a job. @default 20,000 */
+  /** Timeout for submitting a job. @default 20,000 */
   readonly submitMs: number;
-  /** Time-out for one run of an executor. @default 600,000 */
+  /** Timeout for one run of an executor. @default 600,000 */
   readonly runMs: number;
-  /** Number of executors that run at the same time on a node. @default 4 */
+  /** Maximum number of executors running at once on a node. @default 4 */
   readonly concurrency: number;
 }
 
@@ -86,5 +85,7 @@ export const JOB_DEFAULTS: JobOptions = {
   concurrency: 4,
 };
 
-/** Longest time that a submission takes by default: its retries, and the last request's timeout. */
+/**
+ * The longest that a submission can take by default: all retries plus the last request's timeout.
+ */
 export const LONGEST_SUBMIT_MS = JOB_DEFAULTS.submitMs + LIMITS.directRequestMs;

@@ -1,9 +1,7 @@
 /**
- * The worker's records of jobs that this node has begun or ended. A job must be recorded as begun
- * before its executor runs, and its result before it is reported.
- *
- * Keys are job ids. A job that is still recorded as begun at the start of the process was
- * interrupted, and is reported as lost.
+ * A worker's durable log of the jobs that it has begun or finished, keyed by job id. A job is
+ * recorded as begun before its executor runs, and its result is recorded before it is reported. A
+ * job still marked as begun at startup was interrupted, and is reported as lost.
  * @module
  */
 
@@ -21,9 +19,9 @@ const recordSchema = z
     attempt: jobField.attempt,
     state: z.enum(['begun', 'done', 'failed', 'lost']),
     text: jobField.result,
-    /** A leader has confirmed the report. */
+    /** Whether a leader has acknowledged the report. */
     settled: z.boolean(),
-    /** Wall clock in ms. The oldest records are evicted first. */
+    /** Wall-clock time in ms. The oldest records are evicted first. */
     time: z.int().min(0),
   })
   .readonly();
@@ -53,7 +51,7 @@ export class JobRecords {
       try {
         found.push([id, decode('job record', recordSchema, bytes, RECORD_BYTES)]);
       } catch (err) {
-        // The leader learns that this node does not know the job, and assigns it again.
+        // The leader will find that this node does not know the job, and will reassign it.
         deps.logger.error(
           { id, err, hint: CHECK_DISK },
           'a job was damaged on the disk, and is left out',
@@ -68,19 +66,19 @@ export class JobRecords {
     return records;
   }
 
-  /** The stored result of a job that succeeded on this node. */
+  /** Returns the stored result if the job has succeeded on this node. */
   resultOf(id: string): string | undefined {
     const record = this.#records.get(id);
     return record?.state === 'done' ? record.text : undefined;
   }
 
-  /** The outcome of the newest ended attempt, if any. */
+  /** Returns the outcome of the latest finished attempt, if any. */
   ended(id: string): Report | undefined {
     const record = this.#records.get(id);
     return record === undefined ? undefined : reportOf(id, record);
   }
 
-  /** Ended attempts that no leader has confirmed, oldest first. */
+  /** Returns the finished attempts that no leader has acknowledged, oldest first. */
   unsettled(limit: number): readonly Report[] {
     const reports: Report[] = [];
     for (const [id, record] of this.#records) {
@@ -91,18 +89,27 @@ export class JobRecords {
     return reports;
   }
 
-  /** Records an attempt on disk, before its executor runs. @throws DISK_FAILED. */
+  /**
+   * Durably records an attempt. Call it before running the executor.
+   * @throws DISK_FAILED.
+   */
   async begin(id: string, attempt: number): Promise<void> {
     await this.#put(id, { state: 'begun', attempt, text: '', settled: false });
   }
 
-  /** Records an outcome on disk. It is known in memory even if that fails. @throws DISK_FAILED. */
+  /**
+   * Durably records an outcome. If the write fails, it remains in memory.
+   * @throws DISK_FAILED.
+   */
   async end(id: string, outcome: Report['outcome'], attempt: number, text: string): Promise<void> {
     await this.#put(id, { state: outcome, attempt, text: clipResult(text), settled: false });
     await this.#evict();
   }
 
-  /** Uses the stored result for another attempt, and reports it again. @throws DISK_FAILED. */
+  /**
+   * Reuses a stored success for a later attempt, so that it is reported again.
+   * @throws DISK_FAILED.
+   */
   async claim(id: string, attempt: number): Promise<void> {
     const record = this.#records.get(id);
     if (record?.state !== 'done') return;
@@ -116,8 +123,8 @@ export class JobRecords {
   }
 
   /**
-   * A leader has confirmed the report of this attempt. Results are kept; failures are deleted,
-   * because another attempt may follow. Not synced, since a repeated report does no harm.
+   * Marks a report as acknowledged by the leader. Successes are kept. Failures are deleted, because
+   * another attempt may follow. The write is not synced, since a repeated report is harmless.
    */
   async settle(id: string, attempt: number): Promise<void> {
     const record = this.#records.get(id);

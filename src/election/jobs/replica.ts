@@ -1,8 +1,9 @@
 /**
- * A voter's copy of the job table, from which the next leader takes over. It must be on disk before
- * it is acknowledged, and is always replaced as a whole.
+ * A voter's replica of the job table, from which the next leader recovers it. The leader sends
+ * snapshots, each a signed manifest plus the chunks that it lists. The replica is replaced
+ * atomically, and is on disk before the voter acknowledges it.
  *
- * Keys: `manifest` is the signed manifest, `c/<hash>` are its chunks.
+ * Store keys: `manifest` holds the signed manifest, and `c/<hash>` holds each chunk.
  * @module
  */
 
@@ -32,13 +33,12 @@ export type ReplicaDeps = Pick<
 
 const nameOf = (hash: Uint8Array): string => toHex(hash);
 
-/** Chunks of a snapshot that has not arrived completely. */
+/** The chunks received so far of an incomplete snapshot. */
 interface Staged {
   readonly root: string;
   readonly chunks: Map<string, Uint8Array>;
 }
 
-/** See the head of this file. */
 export class Replica {
   readonly #deps: ReplicaDeps;
   readonly #kv: KeyValue;
@@ -46,10 +46,10 @@ export class Replica {
   #held: SignedManifest | undefined;
   #chunks: Map<string, Uint8Array> = new Map();
   #table: JobTable | undefined;
-  /** Names of chunks on disk that do not match their hash. */
+  /** Keys of stored chunks that do not match their hash. */
   #stray: string[] = [];
   #staged: Staged | undefined;
-  /** Set if the copy on disk cannot be used. */
+  /** Set if the stored manifest is unusable. */
   #damage: BzzzError | undefined;
 
   private constructor(deps: ReplicaDeps) {
@@ -57,29 +57,29 @@ export class Replica {
     this.#kv = deps.store.sub('snapshot');
   }
 
-  /** Reads the copy. A damaged one is logged, and replaced by the next snapshot. */
+  /** Loads the replica. A corrupted one is logged, and the next snapshot replaces it. */
   static async open(deps: ReplicaDeps): Promise<Replica> {
     const replica = new Replica(deps);
     await replica.#load();
     return replica;
   }
 
-  /** The newest complete table; undefined if there is none. */
+  /** The latest complete table, if any. */
   get table(): JobTable | undefined {
     return this.#table;
   }
 
-  /** Answers `jobs/state` with this voter's manifest. Then it refuses snapshots of lower terms. */
+  /** Handles `jobs/state`: returns this voter's manifest, and rejects lower terms from then on. */
   async onState(from: PeerId, body: Uint8Array): Promise<Uint8Array> {
     const { term } = wire.state.decode(body);
     return this.#act(from, term, async () => {
-      // A voter that lost its copy must not answer like one that never had any.
+      // A voter that lost its replica must not respond like one that never had any.
       if (this.#damage !== undefined) throw this.#damage;
       return wire.manifest.encode({ v: 1, manifest: this.#held?.bytes ?? null });
     });
   }
 
-  /** Answers `jobs/chunk`. */
+  /** Handles `jobs/chunk`: returns those of the requested chunks that this voter has. */
   async onChunk(from: PeerId, body: Uint8Array): Promise<Uint8Array> {
     const { term, hashes } = wire.chunk.decode(body);
     return this.#act(from, term, async () => {
@@ -89,8 +89,8 @@ export class Replica {
   }
 
   /**
-   * Answers `jobs/store` with the missing chunks. If none is missing, the new table is on disk.
-   * @throws STALE_TERM, SCHEMA_TOO_NEW, BAD_MESSAGE; the old copy is kept then.
+   * Handles `jobs/store`: returns the missing chunks. If there are none, the table is on disk.
+   * @throws STALE_TERM, SCHEMA_TOO_NEW or BAD_MESSAGE, and then keeps the old replica.
    */
   async onStore(from: PeerId, body: Uint8Array): Promise<Uint8Array> {
     const { term, manifest, chunks } = wire.store.decode(body);
@@ -107,9 +107,7 @@ export class Replica {
     });
   }
 
-  /**
-   * Checks the leader and handles its message as one step, so that no newer leader comes between.
-   */
+  /** Checks the leader and runs the handler atomically, so that no newer leader can intervene. */
   #act(from: PeerId, term: Term, act: () => Promise<Uint8Array>): Promise<Uint8Array> {
     return this.#serial.run(async () => {
       await admitLeader(this.#deps, from, term);
@@ -123,7 +121,7 @@ export class Replica {
     const staged = this.#stageFor(manifest.root);
     const wanted = missingChunks(manifest, this.#chunks, staged.chunks);
     for (const bytes of bodies) {
-      // A damaged chunk matches no hash, stays missing and is requested again.
+      // A corrupted chunk matches no hash, so it stays missing and is requested again.
       const hash = wanted.find((candidate) => isChunk(candidate, bytes));
       if (hash === undefined) continue;
       openChunk(hash, bytes);
@@ -140,7 +138,7 @@ export class Replica {
     return this.#staged;
   }
 
-  /** Verifies the whole snapshot, then replaces the copy with one write. */
+  /** Verifies the complete snapshot, then replaces the replica in one atomic write. */
   async #swap(signed: SignedManifest, staged: Staged): Promise<void> {
     const { manifest, bytes } = signed;
     const chunks = new Map<string, Uint8Array>();
@@ -180,7 +178,7 @@ export class Replica {
       this.#table = openTable(this.#held.manifest, this.#chunks);
     } catch (thrown) {
       const error = toBzzzError(thrown);
-      // With an intact manifest, a new leader can get the chunks from other voters.
+      // If the manifest is intact, a new leader can fetch the chunks from other voters.
       if (this.#held === undefined) this.#damage = damageOf(error);
       this.#deps.logger.error(
         { err: error, hint: CHECK_DISK },

@@ -1,6 +1,7 @@
 /**
- * Copies the leader's job table to the voters. A change is committed when a majority of the current
- * voters has stored it; the others get it as soon as possible.
+ * Replicates snapshots of the leader's job table to the voters. A snapshot is committed once a
+ * majority of the current voters has stored it. Replication to the other voters continues in the
+ * background.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -18,7 +19,7 @@ export interface ReplicatorDeps {
   readonly call: Call;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Pause between attempts to reach a voter, in ms. */
+  /** Delay between attempts to reach a voter, in ms. */
   readonly retryMs: number;
   /** Aborts at the end of the term. */
   readonly signal: AbortSignal;
@@ -30,17 +31,21 @@ interface Waiter {
   readonly reject: (error: BzzzError) => void;
 }
 
-/** The newest version and the chunks that a voter is known to have. */
+/**
+ * Replication progress of one voter: the latest version and the chunks that it has acknowledged.
+ */
 interface VoterState {
   version: number;
   chunks: ReadonlySet<string>;
   busy: boolean;
 }
 
-/** Messages per snapshot after which a voter is assumed to be unable to store it. */
+/**
+ * A voter that still lacks chunks after this many requests for one snapshot is treated as faulty.
+ */
 const MAX_ROUNDS = 1_024;
 
-/** Created by the leader for each term. */
+/** The leader creates one per term. */
 export class Replicator {
   readonly #deps: ReplicatorDeps;
   readonly #lanes = new Map<PeerId, VoterState>();
@@ -55,8 +60,8 @@ export class Replicator {
   }
 
   /**
-   * Resolves when a majority has stored this state, or a newer one of this term.
-   * @throws STALE_TERM: a voter knows a newer leader. LEADERSHIP_LOST: the term ended.
+   * Resolves once a majority has stored this snapshot or a later one of the same term.
+   * @throws STALE_TERM if a voter knows a newer leader; LEADERSHIP_LOST if the term has ended.
    */
   commit(snapshot: Snapshot): Promise<void> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
@@ -69,13 +74,15 @@ export class Replicator {
     return held;
   }
 
-  /** Sends the newest state to all current voters. To be called after a change of the voters. */
+  /**
+   * Sends the latest snapshot to all current voters that lack it. Call it when the voters change.
+   */
   poke(): void {
     for (const peer of this.#deps.voters()) void this.#pump(peer);
     this.#settle();
   }
 
-  /** Whether a majority of the current voters has the newest state. */
+  /** Whether a majority of the current voters has the latest snapshot. */
   get settled(): boolean {
     return this.#latest !== undefined && this.#heldBy(versionOf(this.#latest));
   }
@@ -105,7 +112,7 @@ export class Replicator {
     return lane;
   }
 
-  /** Sends until the voter has the newest state. Runs only once at a time for each voter. */
+  /** Sends snapshots until the voter is up to date. At most one such loop runs per voter. */
   async #pump(peer: PeerId): Promise<void> {
     const lane = this.#lane(peer);
     if (lane.busy) return;

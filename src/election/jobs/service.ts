@@ -1,6 +1,6 @@
 /**
- * The job service of a node. Every member can submit and do jobs, voters store the job table, and
- * the leader assigns jobs.
+ * The background job service, which runs on every node. Any member can submit and execute jobs. The
+ * leader assigns them, and the voters replicate the job table so that it survives a failover.
  * @module
  */
 import type { PeerId, Term } from '../../base/brands.ts';
@@ -24,7 +24,7 @@ import { type JobDocument, type JobKind, jobDocument, jobField } from './types.t
 import { TOPICS, wire } from './wire.ts';
 import { JobWorker } from './worker.ts';
 
-/** Errors after which submitting is tried again, possibly with another leader. */
+/** Errors after which a submission is retried, possibly with another leader. */
 const RETRYABLE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'NO_LEADER',
   'NOT_LEADER',
@@ -36,7 +36,6 @@ const RETRYABLE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'DRAINING',
 ]);
 
-/** See the head of this file. */
 export class JobService implements Service {
   readonly name = 'jobs';
   readonly #options: JobOptions;
@@ -58,7 +57,10 @@ export class JobService implements Service {
     this.#runner = new DutyRunner({ name: 'jobs', run }, deps, bounds);
   }
 
-  /** Reads the stored state and registers the message handlers. @throws DISK_FAILED. */
+  /**
+   * Loads the stored state and registers the request handlers.
+   * @throws DISK_FAILED.
+   */
   async start(): Promise<void> {
     const { call } = this.#board;
     const replica = await Replica.open(this.#deps);
@@ -78,7 +80,7 @@ export class JobService implements Service {
     worker.start();
   }
 
-  /** Stops assigning jobs, and aborts running ones. */
+  /** Stops assigning jobs and aborts the running ones. */
   async stop(): Promise<void> {
     this.#stop.abort();
     const term = this.#promoted;
@@ -88,30 +90,30 @@ export class JobService implements Service {
     ]);
   }
 
-  /** To be called when this node becomes the leader, and when it no longer is. */
+  /** Call these when this node gains and loses leadership. */
   readonly onDuty = {
     start: (term: Term): void => {
       this.#promoted = term;
       this.#runner.promote(term);
     },
-    /** Resolves when the work of that term has ended. */
+    /** Resolves once the scheduler of that term has stopped. */
     stop: (term: Term): Promise<void> => this.#runner.demote(term),
   } as const;
 
-  /** The health of the leader's part. */
+  /** Returns the health of the scheduler, which runs only on the leader. */
   health(): DutyHealth {
     return this.#runner.health();
   }
 
   /**
-   * False while this node is the leader and no majority of the current voters has the newest table.
-   * The next change of the voters should wait for that.
+   * False while this node leads and a majority of the current voters lacks the latest table. The
+   * next voter change should wait until it is true.
    */
   get settled(): boolean {
     return this.#runner.health().term === null || this.#leader?.settled === true;
   }
 
-  /** All jobs, newest first. On nodes other than the leader they may be out of date. */
+  /** Returns all jobs, newest first. The list may be stale on nodes other than the leader. */
   list(): readonly JobDocument[] {
     const table = this.#leader?.table ?? this.#replica?.table;
     return [...(table?.jobs.values() ?? [])]
@@ -120,11 +122,11 @@ export class JobService implements Service {
   }
 
   /**
-   * Submits a job that any member may do. Resolves when a majority of the voters has stored it.
-   * @param id submitting the same id again does not create a new job. @default 16 random bytes
-   * @throws BAD_REQUEST. CONFLICT: the id exists with another kind or subject. BUSY. What `admit`
-   * throws on the leader. NO_LEADER, NOT_LEADER, PEER_UNREACHABLE, TIMEOUT and others: no leader
-   * confirmed it within `submitMs`; it may have been accepted.
+   * Submits a job for any member to run. Resolves once a majority of the voters has stored it.
+   * @param id an idempotency key: resubmitting it creates no new job. @default 16 random bytes
+   * @throws BAD_REQUEST; BUSY; CONFLICT if the id exists with another kind or subject; any error of
+   * `admit` on the leader. After `submitMs`, the last retryable error, in which case the job may
+   * have been accepted.
    */
   async submit(kind: JobKind, subject: string, id?: string): Promise<JobDocument> {
     const { clock, random } = this.#deps;
@@ -150,8 +152,8 @@ export class JobService implements Service {
   }
 
   /**
-   * Whether a member is currently doing a job with this kind and subject, according to the leader.
-   * @throws NO_LEADER, NOT_LEADER, PEER_UNREACHABLE, TIMEOUT.
+   * Asks the leader whether `owner` is currently running a job with this kind and subject.
+   * @throws NO_LEADER, NOT_LEADER, PEER_UNREACHABLE or TIMEOUT.
    */
   async isOwner(owner: PeerId, kind: JobKind, subject: string): Promise<boolean> {
     const { peerId, term } = this.#known();
@@ -192,7 +194,7 @@ export class JobService implements Service {
     }
   }
 
-  /** @throws NOT_LEADER: this node is not the leader, or the sender knows a newer one. */
+  /** @throws NOT_LEADER if this node is not the leader, or the sender knows a newer term. */
   #leading(term: Term): JobLeader {
     const leader = this.#leader;
     if (leader === undefined || leader.term < term) {
@@ -204,7 +206,7 @@ export class JobService implements Service {
   async #onSubmit(from: PeerId, body: Uint8Array): Promise<Uint8Array> {
     const { term, id, kind, subject } = wire.submit.decode(body);
     const leader = this.#leading(term);
-    // Jobs of the leader itself are always admitted.
+    // The leader's own jobs need no authorization.
     if (from !== this.#deps.self) this.#deps.admit(from, { id, kind, subject });
     const job = await leader.submit(from, { id, kind, subject });
     return wire.submitted.encode({ v: 1, job: jobDocument(job) });

@@ -1,12 +1,11 @@
 /**
- * The encoding of the job table for transfer and storage: chunks of jobs, and a manifest with their
- * hashes, signed by the leader. A receiver must verify manifest, chunks and jobs before it uses any
- * of them.
+ * Encodes the job table as a snapshot for replication and storage: content-addressed chunks of
+ * jobs, plus a manifest of their hashes that the leader signs. A receiver verifies the manifest,
+ * the chunks and the jobs before using any of them.
  *
- * Jobs are the leaves of a binary trie over the hash of their id. The jobs below a node form one
- * chunk if they fit, otherwise the node is split. So a change of one job changes only one chunk,
- * and voters need only that one. The manifest has the chunks in the order of the trie, and their
- * Merkle root.
+ * Jobs are placed in a binary trie by the hash of their id. A subtree becomes one chunk if it fits,
+ * and is split otherwise. Changing one job therefore changes one chunk, and only that chunk is
+ * sent. The manifest lists the chunks in trie order, along with their Merkle root.
  * @module
  */
 import { z } from 'zod';
@@ -20,12 +19,10 @@ import type { Signer } from '../../base/ports.ts';
 import { leafHash, merkleRoot } from './merkle.ts';
 import { type Job, type JobTable, jobSchema } from './types.ts';
 
-/**
- * To be increased if older versions would misread a snapshot. They skip fields that are only new.
- */
+/** Increase this if older versions would misread a snapshot. They already ignore new fields. */
 const SNAPSHOT_SCHEMA = 1;
 
-/** The version of a snapshot. A higher term is newer, then a higher `stateVersion`. */
+/** Snapshots are ordered by term, then by `stateVersion`. */
 export interface StateVersion {
   readonly term: Term;
   readonly stateVersion: number;
@@ -50,7 +47,7 @@ export interface SignedManifest {
   readonly bytes: Uint8Array;
 }
 
-/** Chunks by the hex of their hash. */
+/** Chunks, keyed by their hash in hex. */
 export type Chunks = ReadonlyMap<string, Uint8Array>;
 
 export interface Snapshot {
@@ -62,7 +59,7 @@ export const MANIFEST_BYTES = LIMITS.snapshotChunks * 36 + 1_024;
 
 const domain = (clusterId: ClusterId): string => `bzzz/${clusterId}/snapshot/1`;
 
-/** Only the version, which is checked first, because a newer schema may have other fields. */
+/** The version is checked first, because a newer schema may have different fields. */
 const versionSchema = z.looseObject({ schemaVersion: field.uint });
 const manifestSchema: z.ZodType<Manifest> = wireObject({
   schemaVersion: z.literal(SNAPSHOT_SCHEMA),
@@ -97,8 +94,8 @@ export function sealSnapshot(
 }
 
 /**
- * Verifies signature, schema and root of a manifest. The caller has to check that its signer leads.
- * @throws BAD_MESSAGE, SCHEMA_TOO_NEW.
+ * Verifies a manifest's signature, schema and root. The caller must check that the signer leads.
+ * @throws BAD_MESSAGE or SCHEMA_TOO_NEW.
  */
 export function openManifest(bytes: Uint8Array, clusterId: ClusterId): SignedManifest {
   const { signer, payload } = openEnvelope(domain(clusterId), bytes);
@@ -117,9 +114,8 @@ export function openManifest(bytes: Uint8Array, clusterId: ClusterId): SignedMan
 }
 
 /**
- * Compares an offered snapshot with the stored one.
- * @returns true if it is newer, false if it is the same.
- * @throws STALE_TERM: it is older. BAD_MESSAGE: it has the same version but another content.
+ * Returns true if the offered snapshot is newer than the stored one, and false if it is the same.
+ * @throws STALE_TERM if it is older; BAD_MESSAGE if it has the same version but different content.
  */
 export function isNewer(offered: Manifest, held: Manifest | undefined): boolean {
   if (held === undefined) return true;
@@ -145,7 +141,7 @@ const markOf = ({ term, stateVersion }: StateVersion): StateVersion => ({ term, 
 export const isChunk = (hash: Uint8Array, bytes: Uint8Array): boolean =>
   bytes.length <= LIMITS.snapshotChunkBytes && equalBytes(leafHash(bytes), hash);
 
-/** The hashes of chunks that are in none of `held`, without repetition. */
+/** Returns the distinct hashes of the manifest's chunks that are in none of the `held` maps. */
 export function missingChunks(manifest: Manifest, ...held: readonly Chunks[]): Uint8Array[] {
   const missing = new Map<string, Uint8Array>();
   for (const hash of manifest.chunks) {
@@ -156,8 +152,8 @@ export function missingChunks(manifest: Manifest, ...held: readonly Chunks[]): U
 }
 
 /**
- * Decodes the table of a manifest.
- * @throws BAD_MESSAGE: a chunk is missing, or a chunk or job is invalid.
+ * Decodes the table that a manifest describes.
+ * @throws BAD_MESSAGE if a chunk is missing, or a chunk or job is invalid.
  */
 export function openTable(manifest: Manifest, chunks: Chunks): JobTable {
   const jobs = new Map<string, Job>();
@@ -179,7 +175,7 @@ export function openTable(manifest: Manifest, chunks: Chunks): JobTable {
 
 // -- chunks
 
-/** How messages name a chunk. */
+/** Returns the short name of a chunk for error messages. */
 const partName = (hash: Uint8Array): string => toHex(hash).slice(0, 8);
 
 interface Chunk {
@@ -190,15 +186,15 @@ interface Chunk {
 }
 
 /*
- * A table of 4,096 jobs has about a hundred chunks, of which a change affects one. These caches
- * avoid encoding and verifying the others again. They rely on jobs and chunks being immutable.
+ * A table of 4,096 jobs has about 100 chunks, and a change affects only one. These caches avoid
+ * re-encoding and re-verifying the rest. They rely on jobs and chunks being immutable.
  */
 const opened = new WeakMap<Uint8Array, Chunk>();
 const sealed = new WeakMap<Job, Chunk>();
 
 /**
- * Verifies and decodes a chunk. The result is cached for the same buffer.
- * @throws BAD_MESSAGE: the chunk does not match the hash, or has invalid jobs.
+ * Verifies and decodes a chunk. The result is cached per buffer.
+ * @throws BAD_MESSAGE if the chunk does not match the hash or contains an invalid job.
  */
 export function openChunk(hash: Uint8Array, bytes: Uint8Array): { readonly jobs: readonly Job[] } {
   const known = opened.get(bytes);
@@ -230,17 +226,17 @@ function sealChunk(jobs: readonly Job[]): Chunk {
   return chunk;
 }
 
-/** A job with its position in the trie. */
+/** A job and its path in the trie. */
 interface Placed {
   readonly job: Job;
   readonly place: Uint8Array;
-  /** Upper limit for its encoded size in bytes. */
+  /** Upper bound on the job's encoded size, in bytes. */
   readonly size: number;
 }
 
 const placed = new WeakMap<Job, Placed>();
 
-/** Upper limits for the encoding of a job without its texts, and of an earlier owner. */
+/** Upper bounds on the encoded size of a job without its strings, and of one past owner. */
 const JOB_BYTES = 400;
 const TENURE_BYTES = 80;
 /** Largest header of a CBOR array (RFC 8949, section 3). */
@@ -262,7 +258,7 @@ function chunksOf(table: JobTable): readonly Chunk[] {
     if (part.length === 0) return;
     const size = part.reduce((sum, item) => sum + item.size, ARRAY_BYTES);
     if (size <= LIMITS.snapshotChunkBytes) {
-      // Sorted by position, so that equal tables have equal chunks on all nodes.
+      // Sort by path, so that equal tables produce identical chunks on all nodes.
       const ordered = [...part].sort((a, b) => Buffer.compare(a.place, b.place));
       chunks.push(sealChunk(ordered.map(({ job }) => job)));
       return;

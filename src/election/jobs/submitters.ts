@@ -1,14 +1,13 @@
 /**
- * Limits the jobs of each member, so that no member can block the jobs of others or of the leader.
- * The leader remembers who submitted a job during its term.
+ * Per-submitter quotas and fair queuing for background jobs, so that no member can starve other
+ * members or the leader. The leader tracks in memory who submitted each job during its term. Jobs
+ * from earlier terms all count as those of one unknown member.
  *
- * | jobs of       | limit for waiting jobs                    | limit per owner          |
- * | ------------- | ----------------------------------------- | ------------------------ |
- * | the leader    | the whole table                           | `LIMITS.jobsPerOwner`    |
- * | one member    | half of the places free for members       | 2                        |
- * | all members   | all places but `LIMITS.jobsOfLeader`      | 3 of the 4 that it runs  |
- *
- * Jobs from the term of an earlier leader count as those of a single, unknown member.
+ * | submitter     | limit on unfinished jobs                       | limit per owner          |
+ * | ------------- | ---------------------------------------------- | ------------------------ |
+ * | the leader    | the table's capacity                           | `LIMITS.jobsPerOwner`    |
+ * | one member    | half of what other members leave free          | 2                        |
+ * | all members   | the capacity minus `LIMITS.jobsOfLeader`       | 3 of its 4 executor slots|
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -19,15 +18,15 @@ import { isEnded, type Job, type JobTable } from './types.ts';
 /** The member that submitted a job. */
 export type Submitter = PeerId | 'leader' | 'unknown';
 
-/** Unfinished jobs that an owner has at most from one member, and from all members together. */
+/** Maximum unfinished jobs per owner that come from one member, and from all members together. */
 const JOBS_PER_MEMBER = 2;
 const JOBS_OF_MEMBERS = 3;
 
-/** The submitters of one term. */
+/** Tracks the submitters of jobs during one term. */
 export class Submitters {
   readonly #self: PeerId;
   readonly #by = new Map<string, Submitter>();
-  /** Number of unfinished jobs by submitter, in this turn. */
+  /** Number of unfinished jobs per submitter, as of the current batch. */
   #waiting = new Map<Submitter, number>();
 
   constructor(self: PeerId) {
@@ -38,7 +37,7 @@ export class Submitters {
     return this.#by.get(id) ?? 'unknown';
   }
 
-  /** Counts the jobs of the table. To be called at the beginning of each turn. */
+  /** Recounts the unfinished jobs. Call it at the start of each batch. */
   count(table: JobTable): void {
     this.#waiting = new Map();
     for (const id of this.#by.keys()) if (!table.jobs.has(id)) this.#by.delete(id);
@@ -48,7 +47,10 @@ export class Submitters {
     }
   }
 
-  /** Registers a new job. @throws BUSY if its submitter has too many. */
+  /**
+   * Registers a new job.
+   * @throws BUSY if its submitter is over quota.
+   */
   admit(id: string, from: PeerId): void {
     const by = from === this.#self ? 'leader' : from;
     if (by !== 'leader') this.#requirePlace(from);
@@ -72,7 +74,7 @@ export class Submitters {
   }
 }
 
-/** The leader's jobs first, then one of each submitter in turn, its oldest first. */
+/** Orders jobs with the leader's first, then round-robin across submitters, oldest first. */
 export function inFairOrder(jobs: readonly Job[], of: (id: string) => Submitter): readonly Job[] {
   const turns = new Map<Submitter, number>();
   return [...jobs]
@@ -87,7 +89,7 @@ export function inFairOrder(jobs: readonly Job[], of: (id: string) => Submitter)
     .map(({ job }) => job);
 }
 
-/** Counts the jobs of each owner by submitter. */
+/** Counts each owner's jobs per submitter. */
 export class Loads {
   readonly #loads = new Map<PeerId, Map<Submitter, number>>();
 
@@ -96,7 +98,7 @@ export class Loads {
     this.#loads.set(owner, load.set(by, (load.get(by) ?? 0) + 1));
   }
 
-  /** Whether an owner may get another job of this submitter. */
+  /** Whether `owner` may be assigned another job from this submitter. */
   hasRoom(owner: PeerId, by: Submitter): boolean {
     const load = this.#loads.get(owner) ?? new Map<Submitter, number>();
     const all = [...load.values()].reduce((sum, jobs) => sum + jobs, 0);

@@ -1,22 +1,24 @@
 /**
- * The rules by which the leader's table of jobs changes. Pure.
+ * The state transitions of the job table, as pure functions. The leader assigns each job to one
+ * member, its owner, and every assignment is a new attempt.
  *
- * | state    | change                                | next     | remark                       |
- * | -------- | ------------------------------------- | -------- | ---------------------------- |
- * | -        | submit                                | open     |                              |
- * | any      | submit the same id again              | same     | CONFLICT if it differs       |
- * | open     | assign an owner                       | assigned | attempt + 1, not begun       |
- * | assigned | its owner begins this attempt         | assigned | from now on it may have run  |
- * | assigned | its owner reports success             | done     |                              |
- * | assigned, not begun | an earlier owner reports success | done | its owner must not begin |
- * | open     | an earlier owner reports success      | done     |                              |
- * | assigned | its owner reports failure or loss     | open     | failures + 1; or failed      |
- * | assigned | release of this attempt               | open     | failures + 1 if it had begun |
- * | done, failed | anything                          | same     |                              |
+ * | state | change | next state | notes |
+ * | ------------------- | -------------------------------- | ------------ | ----------------------
+ * |
+ * | (none) | submit | open | |
+ * | any | submit the same id again | unchanged | CONFLICT if it differs |
+ * | open | assign an owner | assigned | attempt + 1, not begun |
+ * | assigned | the owner begins this attempt | assigned | it may now have run |
+ * | assigned | the owner reports success | done | |
+ * | assigned, not begun | a past owner reports success | done | the owner cannot begin |
+ * | open | a past owner reports success | done | |
+ * | assigned | the owner reports failed or lost | open, failed | failures + 1 |
+ * | assigned | release this attempt | open, failed | failures + 1 if begun |
+ * | done, failed | any | unchanged | |
  *
- * Only one owner may begin an attempt, and it must ask the leader first. If the owner disappears
- * before that, the job can safely be assigned again. If it disappears afterwards, the job may run
- * twice, so executors must be idempotent for each job id. The first success counts.
+ * An owner must ask the leader before it begins an attempt. If it disappears before that, the job
+ * can safely be reassigned. If it disappears afterwards, the job may run twice (at-least-once
+ * execution), so executors must be idempotent per job id. The first success wins.
  * @module
  */
 import type { PeerId, Term } from '../../base/brands.ts';
@@ -34,11 +36,11 @@ import {
 /** Term and time of a change. */
 export interface Stamp {
   readonly term: Term;
-  /** Wall clock in ms; for display. */
+  /** Wall-clock time in ms, for display. */
   readonly time: number;
 }
 
-/** The fields that a submitter gives. */
+/** The fields that a submitter provides. */
 export interface Submission {
   readonly id: string;
   readonly kind: JobKind;
@@ -59,7 +61,7 @@ export type JobChange =
       readonly id: string;
       readonly by: PeerId;
       readonly attempt: number;
-      /** `lost`: the attempt began, but the owner restarted. */
+      /** `lost` means that the attempt began but the owner restarted. */
       readonly outcome: 'done' | 'failed' | 'lost';
       readonly text: string;
     }
@@ -67,18 +69,19 @@ export type JobChange =
   | { readonly type: 'release'; readonly id: string; readonly attempt: number };
 
 /**
- * `changed`: the change was made. `same`: it had already been made. `superseded`: the job now has
- * another owner or attempt, or has ended. `unknown`: no such job.
+ * The result of applying a change. `changed`: it was applied. `same`: it had been applied before.
+ * `superseded`: the job has another owner or attempt, or has ended. `unknown`: there is no such
+ * job.
  */
 export type Verdict = 'changed' | 'same' | 'superseded' | 'unknown';
 
 export interface TableStep {
   readonly verdict: Verdict;
-  /** The job after the change; undefined when it is unknown. */
+  /** The job after the change, or undefined if it is unknown. */
   readonly job: Job | undefined;
 }
 
-/** Applies several changes to a table, and copies its map only once. */
+/** Applies a batch of changes copy-on-write: the table's map is copied at most once. */
 export class TableDraft {
   readonly #stamp: Stamp;
   #table: JobTable;
@@ -89,14 +92,15 @@ export class TableDraft {
     this.#stamp = stamp;
   }
 
-  /** The table after the changes; the original object if nothing has changed. */
+  /** The table after the changes. It is the original object if nothing changed. */
   get table(): JobTable {
     return this.#table;
   }
 
   /**
    * Applies one change.
-   * @throws CONFLICT: submitted again with another kind or subject. BUSY: the table is full.
+   * @throws CONFLICT if an id is resubmitted with another kind or subject; BUSY if the table is
+   * full.
    */
   apply(change: JobChange): TableStep {
     const { put, evict } = changeOf(this.#table, change, this.#stamp);
@@ -110,7 +114,7 @@ export class TableDraft {
   }
 }
 
-/** The changed job, with the id of a job to evict for it; or the verdict if nothing changes. */
+/** The updated job and any job to evict for it, or the reason why nothing changes. */
 interface Outcome {
   readonly put: Job | Exclude<Verdict, 'changed'>;
   readonly evict?: string | undefined;
@@ -173,7 +177,10 @@ function submit(
   return { put, evict: evicted(table) };
 }
 
-/** The job to evict if the table is full. @throws BUSY if no job has ended. */
+/**
+ * If the table is full, returns the id of the job that ended first.
+ * @throws BUSY if none has ended.
+ */
 function evicted(table: JobTable): string | undefined {
   if (table.jobs.size < LIMITS.jobs) return undefined;
   let oldest: Job | undefined;
@@ -200,7 +207,7 @@ function ended(
   if (isEnded(job)) return 'superseded';
   const current = isOwner(job, by, attempt);
   if (outcome !== 'done') {
-    // An attempt that failed must have begun, even if this table does not know that.
+    // A failed attempt must have begun, even if this table has no record of that.
     return current ? reopened({ ...job, began: true }, text, version, stamp) : 'superseded';
   }
   const earlier =
@@ -218,7 +225,9 @@ function ended(
   };
 }
 
-/** The job without its owner: open again, or failed after too many attempts. */
+/**
+ * Removes the job's owner. The job is open again, or failed if it has reached the failure limit.
+ */
 function reopened(job: Job, reason: string, version: number, stamp: Stamp): Job {
   const failures = job.failures + (job.began ? 1 : 0);
   const failed = failures >= LIMITS.jobFailures;

@@ -1,13 +1,11 @@
 /**
- * A new leader gets the job table from the voters: it asks a majority and takes the newest copy.
+ * Recovers the job table on a new leader, like a view change in Viewstamped Replication (Liskov and
+ * Cowling 2012, §4.2). The leader asks a majority of the voters for their replicas and takes the
+ * newest.
  *
- * No committed change can be missing: each was stored by a majority, and two majorities have a
- * voter in common. A voter that has answered refuses snapshots of lower terms, so its answer
- * remains valid. (The same argument as for views in Viewstamped Replication, Liskov and Cowling
- * 2012, §4.2.)
- *
- * The leader that signed the copy need not be a voter any more: voters checked that when they
- * stored it.
+ * No committed change is lost, because a majority stored it and any two majorities intersect. A
+ * voter that has responded rejects snapshots of lower terms, so its response stays valid. The
+ * signer of a snapshot need not be a voter any more: the voters checked that when they stored it.
  * @module
  */
 import type { ClusterId, PeerId, Term } from '../../base/brands.ts';
@@ -33,7 +31,9 @@ export interface TakeoverDeps {
   readonly clusterId: ClusterId;
   readonly call: Call;
   readonly voters: readonly PeerId[];
-  /** All connected members. Former voters may have a copy, but do not count for the majority. */
+  /**
+   * All connected members. Former voters may have a replica, but do not count toward the majority.
+   */
   readonly reachable: readonly PeerId[];
   readonly logger: Logger;
 }
@@ -41,15 +41,15 @@ export interface TakeoverDeps {
 /** The job table at the beginning of the term. */
 export interface Takeover {
   readonly table: JobTable;
-  /** The member that had it; undefined if there was no table. */
+  /** The member that supplied the table, or undefined if none had one. */
   readonly from: PeerId | undefined;
-  /** Number of invalid manifests and chunks, by the member that sent them. */
+  /** Number of invalid manifests and chunk responses, per sender. */
   readonly damaged: ReadonlyMap<PeerId, number>;
 }
 
 /**
- * Failures of a request that are part of normal operation: the member runs no election (it was
- * restored), or it is shutting down (the former leader, after a handover).
+ * Errors that occur in normal operation: the member was restored from a backup and takes no part in
+ * elections, or it is the former leader and is shutting down.
  */
 const EXPECTED: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'NOT_SUPPORTED',
@@ -57,7 +57,7 @@ const EXPECTED: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'DRAINING',
 ]);
 
-/** Whether this node's term is over, so that the failure says nothing about the member. */
+/** Whether the error means that this node's term is over, rather than that the peer is faulty. */
 const endsTerm = ({ code }: BzzzError): boolean =>
   code === 'STALE_TERM' || code === 'LEADERSHIP_LOST';
 
@@ -72,9 +72,9 @@ interface Holder {
 }
 
 /**
- * Makes one attempt.
- * @throws NO_QUORUM: too few voters gave a valid answer; the caller may try again.
- * STALE_TERM: a voter knows a newer leader. LEADERSHIP_LOST: the term ended.
+ * Makes one attempt to recover the table.
+ * @throws NO_QUORUM if too few voters sent a valid response, in which case the caller may retry;
+ * STALE_TERM if a voter knows a newer leader; LEADERSHIP_LOST if the term has ended.
  */
 export async function takeOver(deps: TakeoverDeps, term: Term): Promise<Takeover> {
   const damaged = new Map<PeerId, number>();
@@ -88,7 +88,7 @@ export async function takeOver(deps: TakeoverDeps, term: Term): Promise<Takeover
       : [{ peer: answer.peer, signed: answer.signed }],
   );
   holders.sort((a, b) => compareVersions(b.signed.manifest, a.signed.manifest));
-  // A voter whose copy is incomplete does not count; then the next newest copy is tried.
+  // A voter whose replica is incomplete does not count. Fall back to the next newest replica.
   for (;;) {
     requireMajority(deps.voters, answered);
     const [best] = holders;
@@ -142,7 +142,7 @@ async function askState(
   }
 }
 
-/** Fetches the chunks of a manifest. Chunks that one member lacks are requested from the next. */
+/** Fetches a manifest's chunks. Chunks that one member lacks are requested from the next. */
 async function fetchTable(
   deps: TakeoverDeps,
   term: Term,
@@ -164,7 +164,7 @@ async function fetchTable(
   return openTable(manifest, chunks);
 }
 
-/** @returns the number of valid chunks that arrived. */
+/** Returns the number of valid chunks received. */
 async function fetchChunks(
   { call, logger }: TakeoverDeps,
   term: Term,

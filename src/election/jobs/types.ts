@@ -1,6 +1,7 @@
 /**
- * Types of jobs. A job is maintenance that any member can do and no user waits for, such as
- * repairing copies of a record or refreshing a key. The leader assigns jobs to members (table.ts).
+ * Types and schemas of background jobs. A job is maintenance that any member can perform and no
+ * user waits for, such as repairing a record's replicas or refreshing a key's shares. The leader
+ * assigns each job to one member, its owner.
  * @module
  */
 import { z } from 'zod';
@@ -16,50 +17,50 @@ export type JobKind = (typeof JOB_KINDS)[number];
 export const JOB_STATES = ['open', 'assigned', 'done', 'failed'] as const;
 type JobState = (typeof JOB_STATES)[number];
 
-/** An earlier owner of a job, with its attempt. */
+/** A past owner of a job, and the attempt that it was assigned. */
 export interface Tenure {
   readonly peer: PeerId;
   readonly attempt: number;
 }
 
-/** A job. Immutable; a change creates a new object. */
+/** Jobs are immutable. Each change creates a new object. */
 export interface Job {
   /**
-   * 16 bytes in hex, or chosen by the submitter. Submitting the same id again gives the same job.
+   * Chosen by the submitter, or 16 random bytes in hex. Resubmitting an id returns the same job.
    */
   readonly id: string;
   readonly kind: JobKind;
-  /** The object of the job, for example an address. Interpreted by the executor of this kind. */
+  /** The job's argument, for example an address. The executor for `kind` interprets it. */
   readonly subject: string;
   readonly state: JobState;
-  /** The member that does the job; null unless it is assigned. */
+  /** The member that runs the job. null unless the state is `assigned`. */
   readonly owner: PeerId | null;
   /** Number of assignments so far. Each attempt has only one owner. */
   readonly attempt: number;
-  /** The owner got the permission to begin this attempt. */
+  /** Whether the leader has allowed the owner to begin this attempt. */
   readonly began: boolean;
-  /** Term of the leader that assigned it last; 0 before. */
+  /** Term of the leader that last assigned the job, or 0. */
   readonly term: Term;
   /** Number of attempts that began and did not succeed. */
   readonly failures: number;
-  /** Earlier owners, newest last, at most `LIMITS.jobOwners`. */
+  /** Past owners, newest last, at most `LIMITS.jobOwners`. */
   readonly past: readonly Tenure[];
-  /** An owner that does not report for this time loses the job, in ms. */
+  /** The owner loses the job if it does not confirm it for this many ms. */
   readonly leaseMs: number;
-  /** Wall clock of the leader in ms, for display. */
+  /** The leader's wall-clock time in ms, for display. */
   readonly createdAt: number;
-  /** Wall clock of the leader when it ended, in ms; 0 before. */
+  /** The leader's wall-clock time in ms when the job ended, or 0. */
   readonly endedAt: number;
-  /** Version of the table in which it was submitted. Older jobs are assigned first. */
+  /** Table version at which the job was submitted. Older jobs are assigned first. */
   readonly submitted: number;
-  /** Version of the table in which it ended; 0 before. Jobs that ended first are evicted first. */
+  /** Table version at which the job ended, or 0. Jobs that ended first are evicted first. */
   readonly ended: number;
   readonly doneBy: PeerId | null;
-  /** The result of the executor, or the reason of the failure. */
+  /** The executor's result, or the reason for the failure. */
   readonly result: string | null;
 }
 
-/** All jobs, as the leader keeps them. Each change increases `version` by one. */
+/** The set of all jobs. Each change increments `version`. */
 export interface JobTable {
   readonly version: number;
   readonly jobs: ReadonlyMap<string, Job>;
@@ -67,13 +68,13 @@ export interface JobTable {
 
 export const EMPTY_TABLE: JobTable = { version: 0, jobs: new Map() };
 
-/** A job in the control API and `bzzz job ls`. */
+/** A job as the control API and `bzzz job ls` show it. */
 export const jobShown = z.strictObject({
   id: z.string(),
   kind: z.enum(JOB_KINDS),
   subject: z.string(),
   state: z.enum(JOB_STATES),
-  /** The member that does it or has done it. */
+  /** The member that is running the job or has completed it. */
   owner: peerId.nullable(),
   term: count,
   attempt: count,
@@ -105,9 +106,9 @@ const textUpTo = (maxBytes: number) =>
     message: `expected at most ${maxBytes} bytes`,
   });
 
-/** Schemas of fields that are both in the table and in messages. */
+/** Schemas of the fields that the table and the messages share. */
 export const jobField = {
-  /** Part of store keys, so it must not contain `!`. */
+  /** Ids become store keys, so they must not contain `!`. */
   id: z.string().regex(/^[A-Za-z0-9._:@/-]{1,128}$/, 'expected 1 to 128 of A-Z a-z 0-9 ._:@/-'),
   kind: z.enum(JOB_KINDS),
   subject: textUpTo(LIMITS.jobSubjectBytes),
@@ -119,12 +120,12 @@ export const jobField = {
   attempt: field.uint,
 } as const;
 
-/** Cuts `text` to the size limit of a result. */
+/** Truncates `text` to the size limit of a result. */
 export function clipResult(text: string): string {
   const bytes = utf8Bytes(text);
   if (bytes.length <= LIMITS.jobResultBytes) return text;
   const cut = new TextDecoder().decode(bytes.subarray(0, LIMITS.jobResultBytes - 3));
-  // An incomplete character at the end is decoded to U+FFFD.
+  // A character cut in half decodes to U+FFFD.
   return cut.replace(/\ufffd$/, '');
 }
 

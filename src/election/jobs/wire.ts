@@ -1,18 +1,18 @@
 /**
- * Messages about jobs. Each is a request with an answer. Requests of a leader contain its term, so
- * that receivers can refuse old leaders.
+ * The RPCs of the background job service. Every request carries a term, so that stale leaders can
+ * be rejected. A job's owner is the member to which the leader has assigned it.
  *
- * | topic         | from, to         | request -> answer                                        |
+ * | topic         | direction        | request -> response                                      |
  * | ------------- | ---------------- | -------------------------------------------------------- |
- * | `jobs/submit` | member, leader   | a job -> its current state, stored by a majority         |
- * | `jobs/begin`  | owner, leader    | attempts -> those that it may begin now                  |
- * | `jobs/ended`  | owner, leader    | ended attempts -> those that need not be reported again  |
- * | `jobs/owner`  | member, leader   | a job and a member -> whether that member owns the job   |
- * | `jobs/assign` | leader, owner    | jobs -> ids of those for which it has no executor        |
- * | `jobs/ask`    | leader, owner    | attempts -> their state on the owner                     |
- * | `jobs/state`  | leader, voter    | term -> the newest manifest that the voter has           |
- * | `jobs/chunk`  | leader, voter    | term, hashes -> those of these chunks that the voter has |
- * | `jobs/store`  | leader, voter    | manifest, chunks -> hashes of chunks that are missing    |
+ * | `jobs/submit` | member to leader | a job -> its state once committed                        |
+ * | `jobs/begin`  | owner to leader  | attempts -> those that may begin now                     |
+ * | `jobs/ended`  | owner to leader  | outcomes -> those that need not be reported again        |
+ * | `jobs/owner`  | member to leader | a job and a member -> whether that member is running it  |
+ * | `jobs/assign` | leader to owner  | jobs -> those for which the owner has no executor        |
+ * | `jobs/ask`    | leader to owner  | attempts -> their status on the owner                    |
+ * | `jobs/state`  | leader to voter  | term -> the voter's latest manifest                      |
+ * | `jobs/chunk`  | leader to voter  | hashes -> the chunks that the voter has                  |
+ * | `jobs/store`  | leader to voter  | manifest and chunks -> hashes of chunks still missing    |
  * @module
  */
 import { z } from 'zod';
@@ -33,12 +33,11 @@ export const TOPICS = {
   store: 'jobs/store',
 } as const;
 
-/** Most jobs in one message. */
 const JOBS_PER_MESSAGE = LIMITS.jobsPerOwner;
-/** Largest messages without and with chunks. */
+/** Size limits for messages without and with snapshot data. */
 const SMALL_BYTES = 262_144;
 const LARGE_BYTES = LIMITS.directFrameBytes;
-/** Chunks in one message, which together have at most `LIMITS.snapshotFrameBytes`. */
+/** Maximum number of chunks in one message. */
 export const CHUNKS_PER_FRAME = LIMITS.snapshotFrameBytes / LIMITS.snapshotChunkBytes;
 
 const attempt = wireObject({ id: jobField.id, attempt: jobField.attempt }).readonly();
@@ -58,7 +57,7 @@ const given = wireObject({
   subject: jobField.subject,
   attempt: jobField.attempt,
 }).readonly();
-/** A job in an assignment to its owner. */
+/** A job as it is sent to its owner. */
 export type GivenJob = z.infer<typeof given>;
 
 const report = wireObject({
@@ -72,12 +71,12 @@ export type Report = z.infer<typeof report>;
 
 const held = wireObject({
   id: jobField.id,
-  /** `none` also if the owner has another attempt of the job. */
+  /** Also `none` if the owner has a different attempt of the job. */
   state: z.enum(['none', 'waiting', 'running', 'ended']),
-  /** Only with `ended`. */
+  /** Set only if the state is `ended`. */
   report: report.nullable(),
 }).readonly();
-/** The state of an attempt on its owner. */
+/** The status of an attempt on its owner. */
 export type HeldJob = z.infer<typeof held>;
 
 const document: z.ZodType<JobDocument> = wireObject({

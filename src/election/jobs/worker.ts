@@ -1,9 +1,9 @@
 /**
- * Does the jobs that the leader assigns to this node.
+ * Runs the background jobs that the leader assigns to this node, and reports their outcomes.
  *
- * Before it begins an attempt, the worker must ask the leader, which first stores with a majority
- * that the attempt may have run. So an assignment that arrives late, twice or from an old leader
- * does no harm, and neither does a change of the leader in between.
+ * The worker asks the leader for permission before it begins an attempt, and the leader first
+ * commits that the attempt may have run. Late, duplicate and stale assignments are therefore
+ * harmless, and so is a leader change between assignment and start.
  * @module
  */
 
@@ -27,9 +27,11 @@ export interface WorkerDeps
 }
 
 interface Run {
-  /** Updated if the same job is assigned to this node again while it runs. */
+  /** Updated if the job is reassigned to this node while it is running. */
   attempt: number;
-  /** Timed out. It no longer counts as running, but is not started again while it still runs. */
+  /**
+   * Set after a timeout. The run is no longer reported as running, but still blocks a second run.
+   */
   overdue: boolean;
   readonly over: Promise<void>;
 }
@@ -37,7 +39,6 @@ interface Run {
 /** How long `stop` waits for executors that ignore their signal, in ms. */
 const STOP_MS = 2_000;
 
-/** See the head of this file. */
 export class JobWorker {
   readonly #options: JobOptions;
   readonly #deps: WorkerDeps;
@@ -61,7 +62,7 @@ export class JobWorker {
     this.#ended = new WakeableTimer(deps.clock);
   }
 
-  /** Reads the stored results. Attempts that were running when the process ended count as lost. */
+  /** Loads the stored results. Attempts that were running when the process ended count as lost. */
   static async open(options: JobOptions, deps: WorkerDeps): Promise<JobWorker> {
     const { store, clock, logger } = deps;
     const records = await JobRecords.open({ kv: store.sub('done'), clock, logger });
@@ -72,7 +73,7 @@ export class JobWorker {
     this.#loops = Promise.all([this.#beginLoop(), this.#reportLoop()]);
   }
 
-  /** Aborts running jobs. Those that do not end in time count as lost at the next start. */
+  /** Aborts running jobs. Any that do not end in time count as lost at the next start. */
   async stop(): Promise<void> {
     this.#stop.abort();
     await this.#loops;
@@ -82,12 +83,15 @@ export class JobWorker {
     patience.abort();
   }
 
-  /** Number of running jobs, and of those that wait. */
+  /** The number of running and of waiting jobs. */
   get load(): { readonly running: number; readonly waiting: number } {
     return { running: this.#running.size, waiting: this.#waiting.size };
   }
 
-  /** Answers `jobs/assign`. @throws STALE_TERM, NOT_LEADER, NOT_A_VOTER. */
+  /**
+   * Handles `jobs/assign`.
+   * @throws STALE_TERM, NOT_LEADER or NOT_A_VOTER.
+   */
   async onAssign(from: PeerId, body: Uint8Array): Promise<Uint8Array> {
     const { term, jobs } = wire.assign.decode(body);
     await admitLeader(this.#deps, from, term);
@@ -100,7 +104,10 @@ export class JobWorker {
     return wire.unfit.encode({ v: 1, unfit });
   }
 
-  /** Answers `jobs/ask`. @throws STALE_TERM, NOT_LEADER, NOT_A_VOTER. */
+  /**
+   * Handles `jobs/ask`.
+   * @throws STALE_TERM, NOT_LEADER or NOT_A_VOTER.
+   */
   async onAsk(from: PeerId, body: Uint8Array): Promise<Uint8Array> {
     const { term, jobs } = wire.ask.decode(body);
     await admitLeader(this.#deps, from, term);
@@ -110,7 +117,7 @@ export class JobWorker {
   async #offer(job: GivenJob): Promise<void> {
     const { id, attempt } = job;
     if (this.#records.resultOf(id) !== undefined) {
-      // A job that succeeded here is not run again. Its stored result is reported instead.
+      // A job that has succeeded here is not run again. Report its stored result instead.
       await this.#records.claim(id, attempt);
       this.#ended.ring();
       return;
@@ -146,9 +153,7 @@ export class JobWorker {
     }
   }
 
-  /**
-   * Jobs that could begin now: as many as there are free slots, and new attempts of running ones.
-   */
+  /** Returns the jobs that can begin now: one per free slot, plus new attempts of running jobs. */
   #next(): readonly GivenJob[] {
     let places = this.#options.concurrency - this.#running.size;
     const next: GivenJob[] = [];
@@ -166,7 +171,7 @@ export class JobWorker {
     const answer = await this.#call(peerId, TOPICS.begin, wire.begin.encode({ v: 1, term, jobs }));
     const granted = new Set(wire.granted.decode(answer).granted);
     for (const job of next) {
-      // If the job was assigned again in the meantime, the permission is for an old attempt.
+      // If the job was reassigned in the meantime, the permission is for an outdated attempt.
       if (this.#waiting.get(job.id) !== job) continue;
       this.#waiting.delete(job.id);
       if (granted.has(job.id) && !this.#stop.signal.aborted) this.#begin(job);
@@ -190,7 +195,7 @@ export class JobWorker {
     const made: Run = {
       attempt: job.attempt,
       overdue: false,
-      // Started in a later turn, after the run was added to `#running`.
+      // Start in a microtask, after the run has been added to `#running`.
       over: Promise.resolve().then(() => this.#run(job, executor, made)),
     };
     this.#running.set(job.id, made);
@@ -210,7 +215,7 @@ export class JobWorker {
       );
       outcome = { state: 'failed', text: `${error.code}: ${error.message}` };
     }
-    // A job that was aborted because the node stops has not failed.
+    // A job that was aborted by a shutdown does not count as failed.
     if (outcome.state === 'done' || !this.#stop.signal.aborted) {
       await this.#record(id, run, outcome.state, outcome.text);
     }
@@ -226,7 +231,7 @@ export class JobWorker {
     try {
       await this.#records.end(id, state, later ?? run.attempt, text);
     } catch (thrown) {
-      // It is still reported from memory, and then stored by a majority.
+      // The outcome is still reported from memory, and the leader then commits it.
       this.#log.error(
         { id, err: toBzzzError(thrown), hint: CHECK_DISK },
         'the end of a job could not be stored; it may be done again',
@@ -251,7 +256,7 @@ export class JobWorker {
     }
   }
 
-  /** Reports ended jobs to the current leader until one has confirmed them. */
+  /** Reports finished jobs to the current leader, and retries until they are acknowledged. */
   async #reportLoop(): Promise<void> {
     const { signal } = this.#stop;
     while (!signal.aborted) {

@@ -1,15 +1,14 @@
 /**
- * The work behind each kind of job that the leader gives to this node. The job service calls these
- * functions, perhaps twice for one job, so each must be idempotent. Only a refresh without an epoch
- * is not: it makes one more refresh.
+ * The executors for each kind of background job. A job may run twice, so executors must be
+ * idempotent. The one exception is a refresh without an epoch, which then refreshes twice.
  *
- * | kind    | subject             | effect                                                     |
- * | ------- | ------------------- | ---------------------------------------------------------- |
- * | repair  | an address          | reads the record there and writes it again; large content: |
- * |         |                     | the list, and holders that lack pieces get them            |
- * | repair  | holders:PEER,...    | every member repairs the copies of its records             |
- * | index   | name or id of a key | repairs the record of the key's certificate                |
- * | refresh | key, key@epoch      | new shares for the key's holders, see refreshes.ts         |
+ * | kind    | subject          | action                                                        |
+ * | ------- | ---------------- | ------------------------------------------------------------- |
+ * | repair  | an address       | read the record and write it back; for large content, also    |
+ * |         |                  | send missing blocks to their holders                          |
+ * | repair  | holders:PEER,... | make every member repair the replicas of its records          |
+ * | index   | key name or id   | repair the record that holds the key's certificate            |
+ * | refresh | key or key@epoch | give the key's holders new shares (refreshes.ts)              |
  * @module
  */
 import { counted } from '../../base/counted.ts';
@@ -19,7 +18,7 @@ import type { Records } from '../records/records.ts';
 import { refreshByJob } from './refreshes.ts';
 import { Repairs } from './repairs.ts';
 
-/** @param party, repairs created after the job service, and available before the first job. */
+/** `party` and `repairs` are getters because both are created after the job service. */
 export function executorsOf(
   records: Pick<Records, 'resolver'>,
   party: () => Party,

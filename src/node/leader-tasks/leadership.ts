@@ -1,7 +1,8 @@
 /**
- * The election on this node, and everything that depends on it: the leader's duties, the jobs, and
- * the record at the leader's address. `node.ts` creates it. With the election switched off only the
- * recovery of a roster remains. Keys, signatures and records must never depend on any of this.
+ * Assembles the election and everything that depends on a leader: background jobs, the leader tasks
+ * (loops that run only on the leader), and the DHT record that names the leader. If elections are
+ * disabled, only roster recovery remains. Keys, signatures and records must never depend on any of
+ * this.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -30,21 +31,21 @@ import { votersDuty } from './voters-duty.ts';
 
 export interface LeadershipDeps {
   readonly config: Config;
-  /** Those that change at run time. */
+  /** Returns the settings that can change at run time. */
   readonly settings: () => Pick<Config, 'autoPromote' | 'keyRefresh'>;
   readonly roster: RosterService;
   readonly network: Network;
   readonly records: Records;
-  /** A function, because the party service is created later. */
+  /** A getter, because the party service is created later. */
   readonly party: () => Party;
-  /** The root of the store; every part uses its own namespace. */
+  /** The root store. Each component uses its own namespace in it. */
   readonly store: KeyValue;
   readonly signer: Signer;
   readonly clock: Clock;
   readonly random: Random;
   readonly logOf: (component: string) => Logger;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
-  /** Present on a restored voter, which takes no part in elections. */
+  /** Set on a voter that was restored from a backup, which must not take part in elections. */
   readonly silence: Abstention | undefined;
 }
 
@@ -53,32 +54,32 @@ interface Elected {
   readonly ranking: VoterRanking;
 }
 
-/** Announced protocols that count as capabilities in a voter's score; tags do not. */
+/** The announced protocols that count as capabilities in a voter's score. Feature tags do not. */
 export const PROTOCOLS: readonly string[] = ['mpc/1', 'election/1'];
 
 /**
- * Time between the candidacies of two ranks, and before a refused pre-vote is repeated: one vote on
- * a busy LAN takes as long.
+ * Delay between the campaigns of adjacent ranks, and before retrying a refused pre-vote. One vote
+ * takes about this long on a busy LAN.
  */
 const STAGGER_MS = 20;
-/** Time to hand over the leadership; a stop of the node may take 5 s in all. */
+/** Timeout for the leadership transfer at shutdown. The whole shutdown may take 5 s. */
 const HAND_OVER_MS = 1_000;
 /**
- * Delay of a new leader's duties, so that changes of the roster that waited for a leader go first.
+ * A new leader delays its tasks, so that roster changes that were waiting for a leader go first.
  */
 const DUTIES_AFTER_MS = 300;
 /**
- * Delay of a former leader's end, so that closing its connections does not delay the next leader.
+ * A former leader delays its shutdown, so that closing its connections does not slow its successor.
  */
 const SUCCESSION_MS = 150;
-/** Time from the start to the warm-up, see election/warm-up.ts. */
+/** Delay from startup to the JIT warm-up of the election code. */
 const WARM_UP_AFTER_MS = 2_000;
-/** Enough to warm up the code of a failover; together they take a third of a second on one core. */
+/** Number of simulated failovers. Together they take a third of a second on one core. */
 const WARM_UP_RUNS = 12;
-/** A leader without a connection for this long is gone, even if its heartbeat is not overdue. */
+/** A leader that is disconnected for this long counts as lost, even before the election timeout. */
 const GONE_MS = 2_000;
 
-/** The constructor registers all handlers; nothing happens before `start`. */
+/** `open` registers all handlers, but nothing runs before `start`. */
 export class Leadership {
   readonly recovery: RecoveryService;
   readonly #election: ElectionService | undefined;
@@ -136,7 +137,7 @@ export class Leadership {
     this.#keys = new DutyRunner(refreshes, { clock, logger: log });
   }
 
-  /** @throws DISK_FAILED, SCHEMA_TOO_NEW for the election's stored state. */
+  /** @throws DISK_FAILED or SCHEMA_TOO_NEW if the election's stored state cannot be loaded. */
   static async open(deps: LeadershipDeps): Promise<Leadership> {
     const { silence } = deps;
     if (silence !== undefined) {
@@ -174,7 +175,7 @@ export class Leadership {
     return new Leadership({ election, ranking }, deps);
   }
 
-  /** @throws NO_LEADER when the election is switched off, or this voter was restored. */
+  /** @throws NO_LEADER if elections are disabled or this voter was restored from a backup. */
   get election(): ElectionService {
     return this.#election ?? switchedOff(this.#deps.silence);
   }
@@ -183,7 +184,9 @@ export class Leadership {
     return this.#election !== undefined;
   }
 
-  /** Why the election ended on this host until the next start; mostly empty. */
+  /**
+   * Returns the reason, if any, why the election has stopped on this host until the next restart.
+   */
   ended(): readonly string[] {
     const { status, reason } = this.#election?.health() ?? {};
     return status === 'failed' ? [`the election on this host ${reason}`] : [];
@@ -193,7 +196,7 @@ export class Leadership {
     return this.#jobs ?? switchedOff(this.#deps.silence);
   }
 
-  /** State of the leader's duties; empty with the election switched off. */
+  /** Returns the health of each leader task. Empty if elections are disabled. */
   duties(): readonly DutyHealth[] {
     const duties = [this.#voters, this.#keys, this.#jobs];
     return duties.flatMap((duty) => duty?.health() ?? []);
@@ -241,7 +244,7 @@ export class Leadership {
   }
 
   /**
-   * Stands for election when the leader has had no connection for a while, and repeats the check.
+   * Periodically checks the connection to the leader, and campaigns if it has been down too long.
    */
   #search(election: ElectionService): void {
     const { clock, network, roster } = this.#deps;
@@ -252,12 +255,12 @@ export class Leadership {
     this.#searching = clock.after(GONE_MS, () => this.#search(election));
   }
 
-  /** Calls back when the leader changes or is lost. @returns a function that unsubscribes. */
+  /** Calls `listener` whenever the leader changes or is lost. */
   onLeader(listener: () => void): Cancel {
     return this.#election?.onLeader(listener) ?? (() => undefined);
   }
 
-  /** Hands the leadership to another voter before this node stops or leaves. Never throws. */
+  /** Transfers leadership to another voter before this node stops or leaves. Never throws. */
   async handOver(): Promise<void> {
     const led = this.#election?.isLeader ?? false;
     await this.#election?.handOver(HAND_OVER_MS);
@@ -327,7 +330,7 @@ function jobsOf(election: ElectionService, deps: LeadershipDeps): JobService {
     log: logOf('dht'),
     async isOrdered(from, subject) {
       const leader = election.leader()?.peerId;
-      // A leader of an earlier version cannot say who has the job.
+      // A leader running an older version cannot say who owns the job.
       if (leader !== undefined && !network.tags.supports(leader, 'jobs/2')) return true;
       return jobs.isOwner(from, 'repair', subject);
     },

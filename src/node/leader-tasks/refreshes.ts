@@ -1,14 +1,15 @@
 /**
- * The leader's duty `keys`: submits a `refresh` job for each key whose shares are older than
- * `BZZZ_KEY_REFRESH`. Also the executor of these jobs, and the check of who may submit one.
+ * Scheduled proactive refresh of key shares. The leader task `keys` submits a `refresh` job for
+ * each key whose shares are older than `BZZZ_KEY_REFRESH`. This file also holds the executor for
+ * these jobs and the check of who may submit one.
  *
- * The job's id consists of key, epoch and time slot. So a new leader never orders a refresh twice,
- * and a refresh that failed, for instance because a holder was away, is repeated in the next slot.
+ * The job id is derived from the key, its epoch and a time slot. A new leader therefore never
+ * duplicates a refresh, and a failed one is retried in the next slot.
  *
- * | subject    | what the executor does                                    |
- * | ---------- | --------------------------------------------------------- |
- * | KEYID@3    | refreshes the key if it is in epoch 3, otherwise nothing  |
- * | name or id | refreshes the key                                         |
+ * | job subject    | executor's action                              |
+ * | -------------- | ---------------------------------------------- |
+ * | KEYID@3        | refresh the key only if it is still in epoch 3 |
+ * | key name or id | refresh the key                                |
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -23,18 +24,18 @@ import type { Party } from '../../mpc/service/party.ts';
 
 export interface RefreshDeps {
   readonly keys: () => readonly KeyAge[];
-  /** Submits a `refresh` job; submitting the same id again does nothing. */
+  /** Submits a `refresh` job. Resubmitting an id has no effect. */
   readonly submit: (subject: string, id: string) => Promise<unknown>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Longest time between two looks at the ages of all keys. */
+/** Maximum interval between checks of the keys' ages. */
 const LOOK_MS = 60_000;
-/** Slots in the time of `BZZZ_KEY_REFRESH`; a failed refresh is repeated in the next one. */
+/** Number of time slots per `BZZZ_KEY_REFRESH` period. */
 const SLOTS = 4;
 
-/** @param largestAge of a share, in ms; undefined while nothing is refreshed. */
+/** @param maxAgeMs returns the maximum age of a share, or undefined if refresh is disabled. */
 export function refreshDuty(largestAge: () => number | undefined, deps: RefreshDeps): Duty {
   const { clock } = deps;
   return {
@@ -56,13 +57,13 @@ export function refreshDuty(largestAge: () => number | undefined, deps: RefreshD
   };
 }
 
-/** Ids of the jobs that `order` submits. */
+/** Matches the ids of the jobs that `submitRefresh` submits. */
 const ORDERED = /^refresh-[0-9a-f]{16}-\d+-\d+$/;
 
 /**
- * Decides whether the leader accepts a job from another member.
- * @throws REFUSED_BY_POLICY also for ids of the leader's own jobs, because a member that used one
- * first would prevent that refresh; what `checkRefresher` throws.
+ * Authorizes a job that another member submits to the leader.
+ * @throws REFUSED_BY_POLICY for an id reserved for scheduled refreshes, since a member could block
+ * a refresh by taking its id first; the errors of {@link checkRefresher}.
  */
 export function checkSubmission(
   party: Parameters<typeof checkRefresher>[0],
@@ -83,15 +84,15 @@ async function order(key: KeyAge, everyMs: number, deps: RefreshDeps): Promise<v
   try {
     await deps.submit(`${keyId}@${epoch}`, `refresh-${keyId.slice(0, 16)}-${epoch}-${slot}`);
   } catch (thrown) {
-    // The next look orders it again.
+    // The next check submits it again.
     const { code, message } = toBzzzError(thrown);
     deps.logger.info({ name, code }, `a refresh could not be ordered: ${message}`);
   }
 }
 
 /**
- * A refresh is work for all holders of the key, so only its holders and requesters may ask for it.
- * @throws REFUSED_BY_POLICY; NOT_FOUND, CONFLICT for the key.
+ * A refresh puts load on all holders, so only the key's holders and requesters may request one.
+ * @throws REFUSED_BY_POLICY; NOT_FOUND or CONFLICT if the subject names no single key.
  */
 export function checkRefresher(
   party: { key(name: string): Pick<KeyDocument, 'name' | 'parties' | 'requesters'> },
@@ -111,7 +112,10 @@ function keyOf(subject: string): { readonly name: string; readonly epoch: string
   return { name, epoch };
 }
 
-/** The executor of `refresh` jobs. @throws what `Party.changeKey` throws. */
+/**
+ * The executor of `refresh` jobs.
+ * @throws the errors of `changeKey`.
+ */
 export async function refreshByJob(
   subject: string,
   party: Party,

@@ -1,13 +1,10 @@
 /**
- * Repairs copies of records after hosts left or came back. The leader submits one `repair` job for
- * all of them. The member that gets the job asks every member to check its own records, as far as
- * the change affects them. Without a leader every member begins by itself (dht/repair-core.ts).
+ * Coordinates the repair of DHT replicas after hosts leave or return. The leader submits one
+ * `repair` job that lists those hosts. The job's owner then sends a repair order on the topic
+ * `records/repair` to every member, which checks its affected records and responds with a report.
  *
- * | topic            | from, to           | body -> answer                            |
- * | ---------------- | ------------------ | ----------------------------------------- |
- * | `records/repair` | job owner, members | hosts that left or came back -> a report  |
- *
- * A member must not follow an order before the leader confirmed that its sender has the job.
+ * A member obeys an order only after the leader confirms that the sender owns the job. Without a
+ * leader, each member starts the repair on its own.
  * @module
  */
 import { z } from 'zod';
@@ -18,16 +15,16 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, Direct, Logger } from '../../base/ports.ts';
 import { REPAIR_TOPIC, type Repairer, type RepairReport } from '../../dht/anti-entropy/repair.ts';
 
-/** Prefix of a job's subject that names holders and not an address. */
+/** Prefix of a job subject that lists hosts rather than naming an address. */
 const SUBJECT = 'holders:';
-/** Peer ids in one subject; each takes 52 bytes and a comma. */
+/** Maximum number of peer ids in one subject. Each takes 52 bytes plus a comma. */
 const MAX_CHANGED = Math.floor((LIMITS.jobSubjectBytes - SUBJECT.length) / 53);
-/** Longest pass over all records of a member. */
+/** Timeout for one member's pass over its records. */
 const PASS_MS = 300_000;
-/** A member that was disconnected for this long will not answer an earlier order. */
+/** Stop waiting for the report of a member that has been disconnected for this long. */
 const AWAY_MS = 10_000;
 const FRAME_BYTES = 4_096;
-/** A submission fails with these during an ordinary change of the leader. */
+/** Errors that a submission gets during an ordinary leader change. */
 const LEADER_CHANGED: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'LEADERSHIP_LOST',
   'NOT_LEADER',
@@ -46,16 +43,19 @@ export interface RepairsDeps {
   readonly direct: Direct;
   readonly repairer: Pick<Repairer, 'ordered' | 'useOrders'>;
   readonly clock: Clock;
-  /** The leader; undefined when none is known. */
+  /** Returns the current leader, if one is known. */
   readonly leader: () => PeerId | undefined;
   /** Submits a `repair` job. */
   readonly submit: (subject: string) => Promise<unknown>;
   readonly log: Logger;
-  /** Whether the leader gave this job to a member. @throws when the leader cannot be asked. */
+  /**
+   * Asks the leader whether `from` owns this job.
+   * @throws if the leader cannot be reached.
+   */
   readonly isOrdered: (from: PeerId, subject: string) => Promise<boolean>;
 }
 
-/** Orders repairs while this node leads, runs the job, and follows the orders of others. */
+/** Submits repair jobs while this node leads, executes them, and obeys other members' orders. */
 export class Repairs {
   readonly #deps: RepairsDeps;
 
@@ -83,14 +83,14 @@ export class Repairs {
     });
   }
 
-  /** Whether a `repair` job is about holders, and not about an address. */
+  /** Whether a `repair` job's subject lists hosts rather than naming an address. */
   static isAbout(subject: string): boolean {
     return subject.startsWith(SUBJECT);
   }
 
   /**
-   * Runs the job: this node and every connected member check their records.
-   * @throws BAD_MESSAGE for a subject that names no peers.
+   * Runs the job: makes this node and every connected member check their records.
+   * @throws BAD_MESSAGE if the subject is not a list of peer ids.
    */
   async run(subject: string): Promise<string> {
     const { direct, repairer } = this.#deps;
@@ -106,7 +106,7 @@ export class Repairs {
     return `${reports.length} of ${done.length} members: ${whole} of ${checked} records whole`;
   }
 
-  /** @throws PEER_UNREACHABLE when the peer stays disconnected; TIMEOUT; the peer's own error. */
+  /** @throws PEER_UNREACHABLE if the peer stays disconnected; TIMEOUT; or the peer's own error. */
   async #ask(peer: PeerId, body: Uint8Array): Promise<RepairReport> {
     const { direct, clock } = this.#deps;
     let gone: Cancel | undefined;
@@ -127,7 +127,7 @@ export class Repairs {
     }
   }
 
-  /** If the job cannot be submitted, every member begins by itself a little later. */
+  /** If the job cannot be submitted, each member starts the repair on its own a little later. */
   #order(changed: readonly PeerId[]): void {
     for (let i = 0; i < changed.length; i += MAX_CHANGED) {
       const subject = subjectOf(changed.slice(i, i + MAX_CHANGED));

@@ -1,9 +1,11 @@
 /**
- * Refreshes the keys of which this host still has the share of a rival link. That share cannot be
- * erased within its epoch, but it fits the share that a faulty participant of the same session has
- * kept, even if that participant is no longer a holder. Only the next epoch makes it worthless.
+ * Refreshes keys for which this host still stores a rival share: one from a competing session for
+ * the key's current epoch. The host cannot erase that share within the epoch. Yet it could be
+ * combined with the share that a faulty participant of the same session has kept, even if that
+ * participant is no longer a holder. Advancing the key to its next epoch removes the risk.
  *
- * Every holder does this for itself, because no other host knows which shares it has left.
+ * Every holder runs this loop, not only the leader, because no other host knows which shares it
+ * still stores.
  * @module
  */
 import { toBzzzError } from '../../base/errors.ts';
@@ -11,7 +13,9 @@ import { pause } from '../../base/pause.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import { dueKeys, type KeyAge } from '../../mpc/keys/key-age.ts';
 
-/** Time for the holders to agree on one link, and before the first retry, in ms. */
+/**
+ * How long the holders get to agree on one outcome, and the delay before the first retry, in ms.
+ */
 const INTERVAL_MS = 600_000;
 
 export interface RivalShareDeps {
@@ -21,9 +25,11 @@ export interface RivalShareDeps {
   readonly logger: Logger;
 }
 
-/** Runs until the signal aborts. Retries with exponential backoff: a failure also leaves rows. */
+/**
+ * Runs until `signal` aborts. Retries back off exponentially, since failed sessions use disk too.
+ */
 export async function refreshRivalShares(deps: RivalShareDeps, signal: AbortSignal): Promise<void> {
-  /** For each due key, the number of rounds in which it has been due. */
+  /** For each due key, the number of consecutive checks at which it was due. */
   let rounds = new Map<string, number>();
   for (;;) {
     await pause(deps.clock, INTERVAL_MS, signal);

@@ -1,7 +1,7 @@
 /**
- * Ranks the voters by what this node observes: the best one stands for election first. Also
- * measures how long a majority takes to answer. The election and the leader's duty `voters` use it.
- * A wrong ranking may cost time, never safety (election/machine/score.ts).
+ * Ranks the voters by their suitability as leader, from this node's observations. The best-ranked
+ * voter campaigns first, and the leader may transfer leadership to it. This file also estimates the
+ * round-trip time to a quorum. A wrong ranking can slow an election but cannot make it unsafe.
  * @module
  */
 import type { PeerId, Term } from '../../base/brands.ts';
@@ -26,18 +26,16 @@ export interface VoterRankingDeps {
   readonly roster: () => RosterView;
   readonly clock: Clock;
   readonly weights: Weights;
-  /** Capabilities that this version knows. */
+  /** The suites and protocols that this version supports. */
   readonly known: Capabilities;
   readonly term: () => Term;
   readonly history: () => readonly TermRecord[];
 }
 
-/**
- * Time for which a ranking is reused: heartbeats ask many times a second, and it changes slowly.
- */
+/** How long a ranking is cached. Every heartbeat reads it, but it changes slowly. */
 const FRESH_MS = 2_000;
 
-/** Computes scores when asked, and keeps the resulting order for {@link FRESH_MS}. */
+/** Computes scores on demand, and caches the resulting order for {@link CACHE_MS}. */
 export class VoterRanking {
   readonly #deps: VoterRankingDeps;
   #roundTripMs = 0;
@@ -49,14 +47,15 @@ export class VoterRanking {
     this.#deps = deps;
   }
 
-  /** The voters, best first. */
+  /** Returns the voters, best first. */
   order(): readonly PeerId[] {
     this.#look();
     return this.#order;
   }
 
   /**
-   * Time in ms until a majority has answered if one near voter is gone; 0 while it is not known.
+   * Returns the round-trip time to a quorum in ms, assuming one near voter has failed. 0 if
+   * unknown.
    */
   roundTripMs(): number {
     this.#look();
@@ -75,8 +74,8 @@ export class VoterRanking {
   }
 
   /**
-   * Scores of this node, if it votes, and of all connected voters. One that cannot do its part has
-   * 0: it stands for election last, and hands over if it leads.
+   * Returns the scores of all connected voters, including this node if it is one. An unready voter
+   * scores 0, so it campaigns last, and transfers leadership if it leads.
    */
   scores(): ReadonlyMap<PeerId, number> {
     const { self, network, roster, known, weights } = this.#deps;
@@ -105,8 +104,8 @@ export class VoterRanking {
   #self(peers: readonly PeerStatus[]): Omit<Observation, 'termsLed'> {
     const { roster, known } = this.#deps;
     const rtts = peers.flatMap(({ rttMs }) => rttMs ?? []).sort(ascending);
-    // Count from the connections, as the others do, not from this node's start. Otherwise two hosts
-    // that were apart for a moment would each consider itself the longest connected.
+    // Measure uptime by connection age, as peers do, and not from process start. Otherwise two
+    // hosts that were briefly disconnected would each rank itself above the other.
     const { voters } = roster();
     const others = peers.filter(({ peerId, connected }) => connected && voters.includes(peerId));
     const connectedMs = others.map((peer) => this.#connectedMs(peer)).sort(ascending);
@@ -130,13 +129,11 @@ function answerOf(voters: readonly PeerId[], peers: readonly PeerStatus[]): numb
     .filter(({ peerId, connected }) => connected && voters.includes(peerId))
     .flatMap(({ rttMs }) => rttMs ?? [])
     .sort(ascending);
-  // A majority less this node itself, and one more because the leader is gone.
+  // A majority, minus one for this node, plus one for the failed leader.
   return rtts[Math.min(majority(voters.length), rtts.length) - 1] ?? 0;
 }
 
-/**
- * Number of terms that each leader ended by handing over, so that nobody had to notice a failure.
- */
+/** Counts, per leader, the terms that ended in a transfer or step-down rather than a failure. */
 function wellLed(history: readonly TermRecord[]): ReadonlyMap<PeerId, number> {
   const led = new Map<PeerId, number>();
   for (const [i, { leader }] of history.entries()) {

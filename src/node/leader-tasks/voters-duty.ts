@@ -1,7 +1,7 @@
 /**
- * The leader's duty `voters`: promotes and demotes members so that there are enough voters, and
- * hands the leadership to a voter that has scored clearly better for a long time. `leadership.ts`
- * runs it while this node leads.
+ * The leader task `voters`, a loop that runs only on the leader. It promotes and demotes members to
+ * maintain the desired number of voters. It also transfers leadership to a voter that has clearly
+ * outscored the leader for long enough.
  * @module
  */
 import { millis, type Term } from '../../base/brands.ts';
@@ -25,20 +25,20 @@ export interface VotersDutyDeps {
   readonly network: Network;
   readonly election: ElectionService;
   readonly ranking: VoterRanking;
-  /** Whether a majority of the present voters has the job table; only then may voters change. */
+  /** Whether a majority of the current voters has the job table. Voters may change only then. */
   readonly settled: () => boolean;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Time between two looks at the voters. */
+/** Interval between checks. */
 const EVERY_MS = 500;
-/** The same shortly after a change: an even number of voters should last as briefly as possible. */
+/** A shorter interval right after a change, so that an even number of voters lasts only briefly. */
 const SOON_MS = 25;
-/** How long the shorter time applies after a change. */
+/** How long the shorter interval applies. */
 const HURRY_MS = 2_000;
 
-/** The duty runs until its signal ends it, which happens when this node no longer leads. */
+/** The task runs until its signal aborts, which happens when this node stops leading. */
 export function votersDuty(options: VotersDutyOptions, deps: VotersDutyDeps): Duty {
   const { clock } = deps;
   return {
@@ -57,7 +57,7 @@ export function votersDuty(options: VotersDutyOptions, deps: VotersDutyDeps): Du
   };
 }
 
-/** @returns whether the voters changed. */
+/** Proposes the next voter change, if one is needed. Returns whether the voters changed. */
 async function arrangeVoters(deps: VotersDutyDeps, progress: Progress): Promise<boolean> {
   const { roster, network, election, logger } = deps;
   const { view, chain } = roster;
@@ -80,7 +80,7 @@ async function arrangeVoters(deps: VotersDutyDeps, progress: Progress): Promise<
     logger.info({ ...change }, 'changed the voters');
     return true;
   } catch (thrown) {
-    // The next look plans it again if it is still needed.
+    // The next check plans the change again if it is still needed.
     const { code, message } = toBzzzError(thrown);
     logger.info({ ...change, code, message }, 'could not change the voters now');
     return false;

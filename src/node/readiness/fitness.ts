@@ -1,6 +1,7 @@
 /**
- * Watches whether disk, clock and network let this host do its part. `node.ts` tells operators and
- * the other members.
+ * The readiness monitor. Once a second it samples this host's disk, clock and connections, runs the
+ * checks in checks.ts, and reports any change. The node shows the result to operators and announces
+ * it to the other members.
  * @module
  */
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
@@ -11,7 +12,7 @@ import type { Store } from '../../storage/store.ts';
 import { isCutOff, isSlow, type Links, type Trouble, troublesOf } from './troubles.ts';
 
 const TICK_MS = 1_000;
-/** After a longer pause of this process, its connections are given time to open again. */
+/** If the process was suspended for longer than this, its connections get time to reopen. */
 const PAUSE_MS = 5_000;
 
 export interface FitnessDeps {
@@ -20,15 +21,14 @@ export interface FitnessDeps {
   readonly roster: Pick<RosterService, 'view'>;
   readonly clock: Clock;
   readonly log: Logger;
-  /** Called when a trouble begins or ends. */
+  /** Called when a check starts or stops failing. */
   readonly changed: () => void;
 }
 
-/** Looks once a second, from `start` on. */
 export class Fitness {
   readonly #deps: FitnessDeps;
   readonly #disk: DiskProbe;
-  /** When this host last had enough links, or could not have. */
+  /** The last time at which this host was not isolated, or resumed from a suspension. */
   #linkedAt: number;
   #tickedAt: number;
   #known = '';
@@ -49,7 +49,7 @@ export class Fitness {
     this.#timer?.();
   }
 
-  /** Of the data directory's disk; undefined until that was looked at. */
+  /** Free space on the data directory's disk, or undefined before the first probe. */
   get freeBytes(): number | undefined {
     const { freeBytes } = this.#disk.state;
     return Number.isFinite(freeBytes) ? freeBytes : undefined;

@@ -1,23 +1,23 @@
 /**
- * Decides whether disk, clock and network let a host do its part. Pure; `fitness.ts` collects the
- * findings.
+ * Readiness checks: pure functions that decide whether a host's disk, clock and network are healthy
+ * enough for other members to select it for work. A party is another persistent member.
  *
- * | finding                                                  | trouble | others                 |
- * | -------------------------------------------------------- | ------- | ---------------------- |
- * | the store refuses writes                                 | disk    | do not choose it       |
- * | less than 16 MiB are free                                | disk    | do not choose it       |
- * | a write has been waiting for 10 s                        | disk    | do not choose it       |
- * | the last two writes took 3 s or more each                | slow    | choose it as the last  |
- * | no link to any member for 45 s                           | network | do not choose it       |
- * | for 45 s, no link to half of the parties that are heard  | network | do not choose it       |
- * | the clock differs from that of most members              | clock   | choose it as the last  |
+ * | condition                                                | check   | other members      |
+ * | -------------------------------------------------------- | ------- | ------------------ |
+ * | the store rejects writes                                 | disk    | never select it    |
+ * | less than 16 MiB are free                                | disk    | never select it    |
+ * | a write has been pending for 10 s                        | disk    | never select it    |
+ * | the last two writes each took at least 3 s               | slow    | select it last     |
+ * | no connection to any member for 45 s                     | network | never select it    |
+ * | connected to under half of the live parties for 45 s     | network | never select it    |
+ * | its clock disagrees with most members' clocks            | clock   | select it last     |
  *
- * A host with a wrong clock can still sign and hold a share, so it is better than none: after a
- * power cut many small boards have one. Slow disks are mostly the same on all hosts of a cluster,
- * which can make keys nevertheless. A party is a persistent member, other than this host.
+ * A host with a wrong clock can still sign and hold a share, and many small boards have a wrong
+ * clock after a power cut. Slow disks usually affect all hosts of a cluster, which can still create
+ * keys.
  *
- * Parties that nobody hears are down. They are no reason: with those that are left, keys and
- * signatures work. But a host that hears nobody at all cannot tell a cut cable from that.
+ * Parties that are down do not count against this host, since the rest can still work. But a host
+ * with no connection at all cannot tell that case from an unplugged cable.
  * @module
  */
 import { clockOffsetText, durationText } from '../../base/duration-text.ts';
@@ -25,50 +25,50 @@ import { LIMITS } from '../../base/limits.ts';
 import type { DiskState } from '../../storage/disk-probe.ts';
 import { ROOM_BYTES } from '../../storage/reopen-after-failure.ts';
 
-/** What a host knows about its own means. */
+/** The measurements on which the checks are based. */
 export interface Findings {
   readonly disk: DiskState & {
-    /** Why the store takes no writes. */
+    /** The reason why the store rejects writes, if it does. */
     readonly refusal: string | undefined;
   };
-  /** How far the clock is ahead of those of most members, in ms; 0 if it is right. */
+  /** How far this clock is ahead of most members' clocks in ms, or 0 if it agrees with them. */
   readonly clockErrorMs: number;
   readonly links: Links;
 }
 
-/** The links to other parties. */
+/** This host's connections to the other parties. */
 export interface Links {
-  /** In the roster. */
+  /** Number of other persistent members in the roster. */
   readonly parties: number;
   readonly connected: number;
-  /** Whether any other member is connected, such as an observer. */
+  /** Whether any other member is connected, including observers. */
   readonly isLinked: boolean;
-  /** Connected, or heard of lately through others. */
+  /** Number of parties that are connected or whose announcement has recently arrived via others. */
   readonly heard: number;
-  /** For how long {@link isCutOff} has held, in ms. */
+  /** How long {@link isIsolated} has been true, in ms. */
   readonly cutOffMs: number;
 }
 
 export interface Trouble {
   readonly with: 'disk' | 'slow' | 'network' | 'clock';
-  /** For operators. */
+  /** An explanation for operators. */
   readonly reason: string;
 }
 
-/** Whether others may still choose a host with this trouble, though only as the last one. */
+/** Whether other members may still select a host that fails this check, as a last resort. */
 export const isBearable = ({ with: what }: Trouble): boolean => what === 'clock' || what === 'slow';
 
 const MIB = 1_048_576;
 const HANGING_MS = 10_000;
 const SLOW_MS = 3_000;
-/** Longer than the last announcement of a host that went down counts. */
+/** Longer than the time for which a dead host's last announcement still counts as recent. */
 const CUT_OFF_MS = LIMITS.announceAgeMs + 15_000;
 
-/** Whether the last write was so slow that the next one should follow soon. */
+/** Whether the last write was slow enough that the disk should be probed again soon. */
 export const isSlow = ({ lastMs }: Pick<DiskState, 'lastMs'>): boolean =>
   (lastMs[0] ?? 0) >= SLOW_MS;
 
-/** Whether this host reaches too few of the parties that it should reach. */
+/** Whether this host is connected to too few of the live parties. */
 export const isCutOff = ({
   parties,
   connected,
@@ -76,7 +76,7 @@ export const isCutOff = ({
   isLinked,
 }: Omit<Links, 'cutOffMs'>): boolean => parties > 0 && (!isLinked || 2 * connected < heard);
 
-/** @returns all troubles of the host; none if it can do its part. */
+/** Returns all failed checks. The host is ready if there are none. */
 export function troublesOf({ disk, clockErrorMs, links }: Findings): readonly Trouble[] {
   const found: readonly [Trouble['with'], string | undefined][] = [
     ['disk', diskTrouble(disk)],
