@@ -222,7 +222,7 @@ const iso = (wallMs: number): string => new Date(wallMs).toISOString();
 const termOf = (record: TermRecord, self: PeerId): ReturnType<NodeServices['terms']>[number] => ({
   term: record.term,
   leader: record.leader,
-  trigger: record.leader === self ? record.trigger : (record.told ?? ''),
+  trigger: record.leader === self ? record.trigger : (record.reported ?? ''),
   since: iso(record.since),
   until: record.until === null ? null : iso(record.until),
 });

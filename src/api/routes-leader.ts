@@ -3,7 +3,7 @@
  * @module
  */
 import { z } from 'zod';
-import { jobShown } from '../election/jobs/types.ts';
+import { jobViewSchema } from '../election/jobs/types.ts';
 import { peerOf } from '../net/members/reference.ts';
 import * as s from '../node/schemas/schemas.ts';
 import type { Route } from './route.ts';
@@ -43,7 +43,7 @@ export const leaderRoutes: readonly Route[] = [
   route('GET /v1/jobs', {
     scope: 'read',
     doc: 'All jobs that this node knows',
-    response: z.array(jobShown),
+    response: z.array(jobViewSchema),
     handle: ({ services }) => services.jobs(),
   }),
   route('POST /v1/jobs', {
@@ -51,7 +51,7 @@ export const leaderRoutes: readonly Route[] = [
     act: 'job.submit',
     doc: 'Submits a job to the leader; a repeated id refers to the same job',
     body: s.jobRequest,
-    response: jobShown,
+    response: jobViewSchema,
     status: 201,
     handle: ({ services, body }) => services.submitJob(body),
   }),

@@ -21,15 +21,15 @@ import type {
 } from './machine/types.ts';
 
 /** Maximum number of queued messages. Further ones are dropped and counted. */
-const MESSAGES = 1_024;
+const MAX_QUEUED_MESSAGES = 1_024;
 /**
  * Maximum number of queued inputs. It is larger so that messages cannot crowd out local requests.
  */
-const INPUTS = 2 * MESSAGES;
+const MAX_QUEUED_INPUTS = 2 * MAX_QUEUED_MESSAGES;
 /** If a timer fires later than this, the event loop was blocked. */
 const LATE_MS = 20;
 /** Number of event loop iterations to wait after a late timer. */
-const LATE_TURNS = 3;
+const LATE_ITERATIONS = 3;
 
 export interface ActorDeps
   extends Pick<RunnerDeps<ElectionState, ElectionInput, ElectionEffect>, 'perform' | 'onCrash'> {
@@ -70,11 +70,11 @@ export class ElectionActor extends MachineRunner<ElectionState, ElectionInput, E
 
   /** Handles an input, synchronously if the machine is idle. Returns false if the queue is full. */
   override feed(input: ElectionInput): boolean {
-    return super.feed(input, input.type === 'message' ? MESSAGES : INPUTS);
+    return super.feed(input, input.type === 'message' ? MAX_QUEUED_MESSAGES : MAX_QUEUED_INPUTS);
   }
 
   /** Call this whenever the roster may have changed. */
-  poke(): void {
+  checkRoster(): void {
     this.drain();
   }
 
@@ -85,7 +85,7 @@ export class ElectionActor extends MachineRunner<ElectionState, ElectionInput, E
   }
 
   protected override next(): ElectionInput | undefined {
-    return this.#change() ?? super.next() ?? this.#tick();
+    return this.#rosterChange() ?? super.next() ?? this.#tick();
   }
 
   /**
@@ -102,7 +102,7 @@ export class ElectionActor extends MachineRunner<ElectionState, ElectionInput, E
     this.#timer = this.#deps.clock.after(ms, () => this.#fired());
   }
 
-  #change(): ElectionInput | undefined {
+  #rosterChange(): ElectionInput | undefined {
     const facts = this.#deps.facts();
     if (facts === this.#facts) return undefined;
     this.#facts = facts;
@@ -127,11 +127,11 @@ export class ElectionActor extends MachineRunner<ElectionState, ElectionInput, E
     }
     const late = this.#deps.clock.now() - this.#timerAt > LATE_MS;
     this.#waking = true;
-    this.#wake(late ? LATE_TURNS : 1).catch((error: unknown) => this.crash(error));
+    this.#wake(late ? LATE_ITERATIONS : 1).catch((error: unknown) => this.crash(error));
   }
 
-  async #wake(turns: number): Promise<void> {
-    for (let i = 0; i < turns; i++) await this.#deps.nextTurn();
+  async #wake(iterations: number): Promise<void> {
+    for (let i = 0; i < iterations; i++) await this.#deps.nextTurn();
     this.#waking = false;
     this.#tickDue = true;
     this.drain();

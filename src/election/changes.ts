@@ -13,19 +13,20 @@ import { type Change, majority } from '../roster/entry.ts';
  * could not be changed again after that.
  * @param missing the voters that are not connected.
  */
-export function refusalWithoutMajority(
+export function quorumLossError(
   voters: readonly PeerId[],
   change: Change,
   missing: readonly PeerId[],
 ): BzzzError | undefined {
-  const ends = change.kind === 'remove' || change.kind === 'demote';
-  if (!ends || !voters.includes(change.peer)) return undefined;
-  const left = voters.filter((voter) => voter !== change.peer);
-  const away = left.filter((voter) => missing.includes(voter));
-  const [first] = away;
-  if (first === undefined || left.length - away.length >= majority(left.length)) return undefined;
+  const removesVoter = change.kind === 'remove' || change.kind === 'demote';
+  if (!removesVoter || !voters.includes(change.peer)) return undefined;
+  const remaining = voters.filter((voter) => voter !== change.peer);
+  const disconnected = remaining.filter((voter) => missing.includes(voter));
+  const [first] = disconnected;
+  if (first === undefined || remaining.length - disconnected.length >= majority(remaining.length))
+    return undefined;
   return new BzzzError('REFUSED_BY_POLICY', `without ${change.peer} the roster has no majority`, {
-    why: `voters that are away: ${away.join(', ')}`,
+    why: `voters that are away: ${disconnected.join(', ')}`,
     hint: `start them, or take the vote from one first: \`bzzz roster demote ${first}\``,
   });
 }
@@ -34,13 +35,13 @@ export function refusalWithoutMajority(
 export function epochOfChange({ view, links }: Chain, change: Change): Epoch | undefined {
   if (change.kind === 'recover') return undefined;
   const member = view.members.get(change.peer);
-  const holds = {
+  const isApplied = {
     admit: () => member !== undefined && change.kind === 'admit' && member.role === change.role,
     remove: () => member === undefined,
     promote: () => member?.voter === true,
     demote: () => member?.voter === false,
   };
-  if (!holds[change.kind]()) return undefined;
+  if (!isApplied[change.kind]()) return undefined;
   const link = links.findLast(({ entry: { body } }) => {
     if (body.change.kind === 'recover') return false;
     return body.change.kind === change.kind && body.change.peer === change.peer;

@@ -32,7 +32,7 @@ import { pause } from '../base/pause.ts';
 import type { Cancel, Clock, Logger } from '../base/ports.ts';
 
 /** The watchdog's time limits, in ms. */
-export interface DutyBounds {
+export interface WatchdogLimits {
   /** Maximum time from the start of a run to its first progress report. */
   readonly startMs: number;
   /** Maximum time between two progress reports, in addition to the declared wait. */
@@ -43,23 +43,23 @@ export interface DutyBounds {
   readonly pauseMs: number;
 }
 
-export const DUTY_BOUNDS: DutyBounds = {
+export const WATCHDOG_LIMITS: WatchdogLimits = {
   startMs: 5_000,
   stallMs: 10_000,
   stopMs: 2_000,
   pauseMs: 1_000,
 };
 
-interface Seen {
+interface TermFloor {
   /** The highest term of all promotions and demotions. */
   readonly floor: Term;
 }
 
-export type DutyState = Seen &
+export type TaskState = TermFloor &
   (
-    | { readonly at: 'idle' }
+    | { readonly phase: 'idle' }
     | {
-        readonly at: 'running';
+        readonly phase: 'running';
         readonly term: Term;
         /** Time of the last progress report plus its declared wait. Initially the start time. */
         readonly progressAt: Millis;
@@ -67,16 +67,16 @@ export type DutyState = Seen &
         readonly stalled: boolean;
       }
     | {
-        readonly at: 'stopping';
+        readonly phase: 'stopping';
         readonly term: Term;
         readonly since: Millis;
         readonly next: Term | null;
         readonly late: boolean;
       }
-    | { readonly at: 'pausing'; readonly term: Term; readonly until: Millis }
+    | { readonly phase: 'pausing'; readonly term: Term; readonly until: Millis }
   );
 
-export type DutyInput =
+export type TaskInput =
   | { readonly type: 'promote'; readonly term: Term }
   | { readonly type: 'demote'; readonly term: Term }
   | { readonly type: 'progress'; readonly waitMs?: number }
@@ -84,61 +84,61 @@ export type DutyInput =
   | { readonly type: 'tick' };
 
 /** A fault that is logged and shown to operators. */
-export type DutyFault = 'late start' | 'stalled' | 'late stop' | 'ended by itself';
+export type TaskFault = 'late start' | 'stalled' | 'late stop' | 'ended by itself';
 
-type DutyEffect =
+type TaskEffect =
   | { readonly type: 'run'; readonly term: Term }
   | { readonly type: 'abort' }
-  | { readonly type: 'report'; readonly fault: DutyFault; readonly term: Term };
+  | { readonly type: 'report'; readonly fault: TaskFault; readonly term: Term };
 
-export interface DutyStep {
-  readonly state: DutyState;
-  readonly effects: readonly DutyEffect[];
+export interface TaskStep {
+  readonly state: TaskState;
+  readonly effects: readonly TaskEffect[];
 }
 
-export const DUTY_IDLE: DutyState = { at: 'idle', floor: 0 as Term };
+export const TASK_IDLE: TaskState = { phase: 'idle', floor: 0 as Term };
 
 /**
  * Applies one input according to the table above.
  * @param now monotonic time.
  */
-export function stepDuty(
-  bounds: DutyBounds,
-  state: DutyState,
-  input: DutyInput,
+export function stepTask(
+  limits: WatchdogLimits,
+  state: TaskState,
+  input: TaskInput,
   now: Millis,
-): DutyStep {
+): TaskStep {
   switch (input.type) {
     case 'promote':
       return input.term <= state.floor ? stay(state) : promote(state, input.term, now);
     case 'demote':
       return demote({ ...state, floor: higher(state.floor, input.term) }, input.term, now);
     case 'progress': {
-      if (state.at !== 'running') return stay(state);
+      if (state.phase !== 'running') return stay(state);
       const progressAt = millis(now + (input.waitMs ?? 0));
       return stay({ ...state, progressAt, started: true, stalled: false });
     }
     case 'ended':
-      return ended(bounds, state, now);
+      return ended(limits, state, now);
     case 'tick':
-      return tick(bounds, state, now);
+      return tick(limits, state, now);
   }
 }
 
-const stay = (state: DutyState): DutyStep => ({ state, effects: [] });
+const stay = (state: TaskState): TaskStep => ({ state, effects: [] });
 const higher = (a: Term, b: Term): Term => (a > b ? a : b);
 
-const run = (floor: Term, term: Term, now: Millis): DutyStep => ({
-  state: { at: 'running', floor, term, progressAt: now, started: false, stalled: false },
+const run = (floor: Term, term: Term, now: Millis): TaskStep => ({
+  state: { phase: 'running', floor, term, progressAt: now, started: false, stalled: false },
   effects: [{ type: 'run', term }],
 });
 
-type Running = Extract<DutyState, { at: 'running' }>;
+type Running = Extract<TaskState, { phase: 'running' }>;
 
 /** A run cannot stop during a declared wait, so `stopMs` counts from the end of that wait. */
-const abort = (floor: Term, running: Running, next: Term | null, now: Millis): DutyStep => ({
+const abort = (floor: Term, running: Running, next: Term | null, now: Millis): TaskStep => ({
   state: {
-    at: 'stopping',
+    phase: 'stopping',
     floor,
     term: running.term,
     since: millis(Math.max(now, running.progressAt)),
@@ -148,46 +148,47 @@ const abort = (floor: Term, running: Running, next: Term | null, now: Millis): D
   effects: [{ type: 'abort' }],
 });
 
-function promote(state: DutyState, term: Term, now: Millis): DutyStep {
-  if (state.at === 'running') return abort(term, state, term, now);
-  if (state.at === 'stopping') return stay({ ...state, floor: term, next: term });
+function promote(state: TaskState, term: Term, now: Millis): TaskStep {
+  if (state.phase === 'running') return abort(term, state, term, now);
+  if (state.phase === 'stopping') return stay({ ...state, floor: term, next: term });
   return run(term, term, now);
 }
 
-function demote(state: DutyState, term: Term, now: Millis): DutyStep {
-  if (state.at === 'running' && state.term <= term) return abort(state.floor, state, null, now);
-  if (state.at === 'stopping' && state.next !== null && state.next <= term) {
+function demote(state: TaskState, term: Term, now: Millis): TaskStep {
+  if (state.phase === 'running' && state.term <= term) return abort(state.floor, state, null, now);
+  if (state.phase === 'stopping' && state.next !== null && state.next <= term) {
     return stay({ ...state, next: null });
   }
-  if (state.at === 'pausing' && state.term <= term) return stay({ at: 'idle', floor: state.floor });
+  if (state.phase === 'pausing' && state.term <= term)
+    return stay({ phase: 'idle', floor: state.floor });
   return stay(state);
 }
 
-function ended({ pauseMs }: DutyBounds, state: DutyState, now: Millis): DutyStep {
-  if (state.at === 'stopping') {
+function ended({ pauseMs }: WatchdogLimits, state: TaskState, now: Millis): TaskStep {
+  if (state.phase === 'stopping') {
     if (state.next !== null) return run(state.floor, state.next, now);
-    return stay({ at: 'idle', floor: state.floor });
+    return stay({ phase: 'idle', floor: state.floor });
   }
-  if (state.at !== 'running') return stay(state);
+  if (state.phase !== 'running') return stay(state);
   const { floor, term } = state;
   return {
-    state: { at: 'pausing', floor, term, until: millis(now + pauseMs) },
+    state: { phase: 'pausing', floor, term, until: millis(now + pauseMs) },
     effects: [{ type: 'report', fault: 'ended by itself', term }],
   };
 }
 
-function tick(bounds: DutyBounds, state: DutyState, now: Millis): DutyStep {
-  if (state.at === 'pausing' && now >= state.until) return run(state.floor, state.term, now);
-  if (state.at === 'running' && !state.stalled) {
-    const bound = state.started ? bounds.stallMs : bounds.startMs;
-    if (now - state.progressAt < bound) return stay(state);
+function tick(limits: WatchdogLimits, state: TaskState, now: Millis): TaskStep {
+  if (state.phase === 'pausing' && now >= state.until) return run(state.floor, state.term, now);
+  if (state.phase === 'running' && !state.stalled) {
+    const limit = state.started ? limits.stallMs : limits.startMs;
+    if (now - state.progressAt < limit) return stay(state);
     const fault = state.started ? 'stalled' : 'late start';
     return {
       state: { ...state, stalled: true },
       effects: [{ type: 'report', fault, term: state.term }],
     };
   }
-  if (state.at === 'stopping' && !state.late && now - state.since >= bounds.stopMs) {
+  if (state.phase === 'stopping' && !state.late && now - state.since >= limits.stopMs) {
     const report = { type: 'report', fault: 'late stop', term: state.term } as const;
     return { state: { ...state, late: true }, effects: [report] };
   }
@@ -195,10 +196,10 @@ function tick(bounds: DutyBounds, state: DutyState, now: Millis): DutyStep {
 }
 
 /** Returns the task's current fault, if any. */
-export function dutyFault(state: DutyState): DutyFault | undefined {
-  if (state.at === 'pausing') return 'ended by itself';
-  if (state.at === 'stopping' && state.late) return 'late stop';
-  if (state.at === 'running' && state.stalled) return state.started ? 'stalled' : 'late start';
+export function taskFault(state: TaskState): TaskFault | undefined {
+  if (state.phase === 'pausing') return 'ended by itself';
+  if (state.phase === 'stopping' && state.late) return 'late stop';
+  if (state.phase === 'running' && state.stalled) return state.started ? 'stalled' : 'late start';
   return undefined;
 }
 
@@ -211,7 +212,7 @@ export function dutyFault(state: DutyState): DutyFault | undefined {
 export type Progress = (waitMs?: number) => void;
 
 /** Sleeps inside a leader task, and declares the wait so that it does not count as a stall. */
-export function rest(
+export function sleepInTask(
   clock: Clock,
   ms: number,
   signal: AbortSignal,
@@ -222,7 +223,7 @@ export function rest(
 }
 
 /** A task that runs as long as this node is the leader. */
-export interface Duty {
+export interface LeaderTask {
   readonly name: string;
   /**
    * Runs until `signal` aborts, and must then return promptly.
@@ -231,12 +232,12 @@ export interface Duty {
   run(term: Term, signal: AbortSignal, progress: Progress): Promise<void>;
 }
 
-export interface DutyDeps {
+export interface LeaderTaskDeps {
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-export interface DutyHealth {
+export interface LeaderTaskHealth {
   readonly name: string;
   readonly status: 'healthy' | 'degraded';
   /** The term of the current run, or null if the task is idle. */
@@ -247,11 +248,11 @@ export interface DutyHealth {
 }
 
 /** Runs one leader task under the state machine above. */
-export class DutyRunner {
-  readonly #bounds: DutyBounds;
-  readonly #deps: DutyDeps;
-  readonly #duty: Duty;
-  #state: DutyState = DUTY_IDLE;
+export class LeaderTaskRunner {
+  readonly #limits: WatchdogLimits;
+  readonly #deps: LeaderTaskDeps;
+  readonly #task: LeaderTask;
+  #state: TaskState = TASK_IDLE;
   #controller = new AbortController();
   #cancel: Cancel | undefined;
   /** The last clock reading, and the corresponding value of `#now()`. */
@@ -259,12 +260,12 @@ export class DutyRunner {
   #time = 0;
   #errors = 0;
   #failure: BzzzError | undefined;
-  #idle: (() => void)[] = [];
+  #waiters: (() => void)[] = [];
 
-  constructor(duty: Duty, deps: DutyDeps, bounds: DutyBounds = DUTY_BOUNDS) {
-    this.#duty = duty;
+  constructor(task: LeaderTask, deps: LeaderTaskDeps, limits: WatchdogLimits = WATCHDOG_LIMITS) {
+    this.#task = task;
     this.#deps = deps;
-    this.#bounds = bounds;
+    this.#limits = limits;
   }
 
   /** Starts a run for `term` as soon as any earlier run has ended. */
@@ -275,29 +276,29 @@ export class DutyRunner {
   /** Ends the leadership of `term`. Resolves once no run of that or an earlier term remains. */
   async demote(term: Term): Promise<void> {
     this.#feed({ type: 'demote', term });
-    while (this.#state.at !== 'idle' && this.#state.term <= term) {
-      await new Promise<void>((resolve) => void this.#idle.push(resolve));
+    while (this.#state.phase !== 'idle' && this.#state.term <= term) {
+      await new Promise<void>((resolve) => void this.#waiters.push(resolve));
     }
   }
 
-  health(): DutyHealth {
-    const fault = dutyFault(this.#state);
+  health(): LeaderTaskHealth {
+    const fault = taskFault(this.#state);
     return {
-      name: this.#duty.name,
+      name: this.#task.name,
       status: fault === undefined ? 'healthy' : 'degraded',
-      term: this.#state.at === 'idle' ? null : this.#state.term,
+      term: this.#state.phase === 'idle' ? null : this.#state.term,
       errors: this.#errors,
       ...(fault === undefined ? {} : { reason: this.#reason(fault) }),
     };
   }
 
-  #reason(fault: DutyFault): string {
+  #reason(fault: TaskFault): string {
     const failure = fault === 'ended by itself' ? this.#failure : undefined;
-    return `${this.#duty.name}: ${fault}${failure === undefined ? '' : `: ${failure.message}`}`;
+    return `${this.#task.name}: ${fault}${failure === undefined ? '' : `: ${failure.message}`}`;
   }
 
   get #shortestMs(): number {
-    const { startMs, stallMs, stopMs, pauseMs } = this.#bounds;
+    const { startMs, stallMs, stopMs, pauseMs } = this.#limits;
     return Math.min(startMs, stallMs, stopMs, pauseMs);
   }
 
@@ -312,8 +313,8 @@ export class DutyRunner {
     return millis(this.#time);
   }
 
-  #feed(input: DutyInput): void {
-    const { state, effects } = stepDuty(this.#bounds, this.#state, input, this.#now());
+  #feed(input: TaskInput): void {
+    const { state, effects } = stepTask(this.#limits, this.#state, input, this.#now());
     this.#state = state;
     for (const effect of effects) {
       if (effect.type === 'run') this.#run(effect.term);
@@ -321,26 +322,26 @@ export class DutyRunner {
       else this.#report(effect.fault, effect.term);
     }
     this.#watch();
-    for (const resolve of this.#idle.splice(0)) resolve();
+    for (const resolve of this.#waiters.splice(0)) resolve();
   }
 
   #run(term: Term): void {
     const controller = new AbortController();
     this.#controller = controller;
     // Start in a microtask, after the state is updated. The run may be aborted before then.
-    const over = Promise.resolve().then(async () => {
+    const finished = Promise.resolve().then(async () => {
       if (controller.signal.aborted) return;
-      await this.#duty.run(term, controller.signal, (waitMs = 0) => {
+      await this.#task.run(term, controller.signal, (waitMs = 0) => {
         if (this.#controller === controller) this.#feed({ type: 'progress', waitMs });
       });
     });
-    over.then(
+    finished.then(
       () => this.#feed({ type: 'ended' }),
       (thrown: unknown) => {
         const error = toBzzzError(thrown);
         this.#failure = error;
         this.#deps.logger.warn(
-          { duty: this.#duty.name, term, err: error },
+          { duty: this.#task.name, term, err: error },
           'a task of the leader failed; it is tried again',
         );
         this.#feed({ type: 'ended' });
@@ -348,11 +349,11 @@ export class DutyRunner {
     );
   }
 
-  #report(fault: DutyFault, term: Term): void {
+  #report(fault: TaskFault, term: Term): void {
     this.#errors++;
     this.#deps.logger.warn(
       {
-        duty: this.#duty.name,
+        duty: this.#task.name,
         term,
         fault,
         hint: 'nothing to do once; if it comes again, restart this daemon and report this line',
@@ -363,7 +364,7 @@ export class DutyRunner {
 
   /** Keeps the watchdog's timer running unless the task is idle. */
   #watch(): void {
-    if (this.#state.at === 'idle') {
+    if (this.#state.phase === 'idle') {
       this.#cancel?.();
       this.#cancel = undefined;
       return;

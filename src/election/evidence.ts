@@ -19,12 +19,12 @@ export interface Evidence {
 }
 
 /** One proof per voter is enough. */
-const PROOFS_KEPT = LIMITS.rosterMembers;
+const MAX_PROOFS = LIMITS.rosterMembers;
 const vote = field.bytesUpTo(LIMITS.voteBytes);
 const schema = z.strictObject({ voter: field.peerId, votes: z.tuple([vote, vote]).readonly() });
 
 /** Keeps the first proof against each voter. */
-export class EvidenceBook {
+export class EvidenceStore {
   readonly #store: KeyValue;
   readonly #logger: Logger;
   readonly #known: Map<PeerId, Evidence>;
@@ -36,7 +36,7 @@ export class EvidenceBook {
   }
 
   /** Loads the stored evidence. Corrupted records are logged and skipped. */
-  static async open(store: KeyValue, logger: Logger): Promise<EvidenceBook> {
+  static async open(store: KeyValue, logger: Logger): Promise<EvidenceStore> {
     const known = new Map<PeerId, Evidence>();
     for await (const [key, bytes] of store.entries()) {
       try {
@@ -50,7 +50,7 @@ export class EvidenceBook {
         );
       }
     }
-    return new EvidenceBook(store, logger, known);
+    return new EvidenceStore(store, logger, known);
   }
 
   get all(): readonly Evidence[] {
@@ -60,7 +60,7 @@ export class EvidenceBook {
   /** Stores the evidence. Returns false if this voter already has a record or the store is full. */
   add(evidence: Evidence): boolean {
     const { voter, votes } = evidence;
-    if (this.#known.has(voter) || this.#known.size >= PROOFS_KEPT) return false;
+    if (this.#known.has(voter) || this.#known.size >= MAX_PROOFS) return false;
     this.#known.set(voter, evidence);
     this.#store.put(voter, encode({ voter, votes })).catch((error: unknown) => {
       const shape = toBzzzError(error).toShape();

@@ -22,10 +22,10 @@ export interface TermRecord extends Leadership {
   /** Why this node lost the previous leader. Other voters may have observed a different reason. */
   readonly trigger: Trigger;
   /** The reason for the election according to its winner. Set only once another host reports it. */
-  readonly told?: Trigger;
+  readonly reported?: Trigger;
 }
 
-const RECORDS_KEPT = 256;
+const MAX_RECORDS = 256;
 const RECORD_BYTES = 512;
 const TRIGGERS = [
   'start',
@@ -60,7 +60,7 @@ export interface HistoryDeps {
    * A separate namespace for reported triggers. After a downgrade, older versions would reject
    * records with an extra field.
    */
-  readonly told: KeyValue;
+  readonly reported: KeyValue;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -79,18 +79,18 @@ export class TermHistory {
   /** Loads the stored records. Corrupted ones are logged and skipped. */
   static async open(deps: HistoryDeps): Promise<TermHistory> {
     const records: TermRecord[] = [];
-    const told = new Map<string, Trigger>();
-    for await (const [key, bytes] of deps.told.entries()) {
+    const reported = new Map<string, Trigger>();
+    for await (const [key, bytes] of deps.reported.entries()) {
       const trigger = knownTrigger(new TextDecoder().decode(bytes));
-      if (trigger !== undefined) told.set(key, trigger);
+      if (trigger !== undefined) reported.set(key, trigger);
     }
     for await (const [key, bytes] of deps.store.entries()) {
       try {
         const record = decode('term', schema, bytes, RECORD_BYTES);
         // Older versions accepted impossibly high terms.
         if (record.term >= LIMITS.term) continue;
-        const reason = told.get(keyOf(record));
-        records.push(reason === undefined ? record : { ...record, told: reason });
+        const reason = reported.get(keyOf(record));
+        records.push(reason === undefined ? record : { ...record, reported: reason });
       } catch (thrown) {
         const { message } = toBzzzError(thrown);
         deps.logger.warn(
@@ -100,7 +100,7 @@ export class TermHistory {
       }
     }
     records.sort((a, b) => a.term - b.term);
-    const history = new TermHistory(records.slice(-RECORDS_KEPT), deps);
+    const history = new TermHistory(records.slice(-MAX_RECORDS), deps);
     // If the process was killed, the last record is still open.
     history.end();
     return history;
@@ -126,12 +126,14 @@ export class TermHistory {
   }
 
   /** Records the reason that a leader reported for its own election. */
-  explain({ leader, term }: Leadership, told: Trigger): void {
-    const at = this.#records.findIndex((one) => one.term === term && one.leader === leader);
+  setReportedTrigger({ leader, term }: Leadership, reported: Trigger): void {
+    const at = this.#records.findIndex(
+      (record) => record.term === term && record.leader === leader,
+    );
     const record = this.#records[at];
-    if (record === undefined || record.told === told) return;
-    this.#records = this.#records.with(at, { ...record, told });
-    this.#write(() => this.#deps.told.put(keyOf(record), utf8Bytes(told)));
+    if (record === undefined || record.reported === reported) return;
+    this.#records = this.#records.with(at, { ...record, reported });
+    this.#write(() => this.#deps.reported.put(keyOf(record), utf8Bytes(reported)));
   }
 
   /** Closes the last record, because there is no leader any more. */
@@ -147,15 +149,15 @@ export class TermHistory {
   }
 
   #put(record: TermRecord): void {
-    const { store, told } = this.#deps;
-    const kept = this.#records.filter(({ term }) => term !== record.term);
-    const gone = kept.splice(0, Math.max(0, kept.length + 1 - RECORDS_KEPT));
-    this.#records = [...kept, record];
-    const { told: _told, ...row } = record;
-    const dropped = gone.map((old) => ({ type: 'del', key: keyOf(old) }) as const);
+    const { store, reported } = this.#deps;
+    const others = this.#records.filter(({ term }) => term !== record.term);
+    const evicted = others.splice(0, Math.max(0, others.length + 1 - MAX_RECORDS));
+    this.#records = [...others, record];
+    const { reported: _reported, ...stored } = record;
+    const dropped = evicted.map((old) => ({ type: 'del', key: keyOf(old) }) as const);
     this.#write(async () => {
-      await store.batch([...dropped, { type: 'put', key: keyOf(record), value: encode(row) }]);
-      if (dropped.length > 0) await told.batch(dropped);
+      await store.batch([...dropped, { type: 'put', key: keyOf(record), value: encode(stored) }]);
+      if (dropped.length > 0) await reported.batch(dropped);
     });
   }
 

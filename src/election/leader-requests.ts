@@ -11,11 +11,11 @@ import { pause } from '../base/pause.ts';
 import type { Clock, Direct, Logger } from '../base/ports.ts';
 import type { Change } from '../roster/entry.ts';
 import type { RosterService } from '../roster/service.ts';
-import { epochOfChange, refusalWithoutMajority } from './changes.ts';
+import { epochOfChange, quorumLossError } from './changes.ts';
 import type { LeaderWatch } from './leader-watch.ts';
-import { LEADER_TOPICS, LONGEST_WAIT_MS, leaderWire } from './leader-wire.ts';
+import { LEADER_TOPICS, leaderWire, MAX_WAIT_MS } from './leader-wire.ts';
 import type { Leadership } from './machine/types.ts';
-import type { OpenRequests } from './open-requests.ts';
+import type { PendingRequests } from './open-requests.ts';
 import { noLeader, retryUntilDone } from './retry-request.ts';
 
 export interface RequestsDeps {
@@ -26,7 +26,7 @@ export interface RequestsDeps {
   readonly logger: Logger;
   readonly watch: LeaderWatch;
   /** Requests to the local machine, used while this node is the leader. */
-  readonly requests: OpenRequests;
+  readonly requests: PendingRequests;
   readonly exchange: (peer: PeerId) => Promise<void>;
   /** Timeout for a roster change, in ms. */
   readonly changeTimeoutMs: number;
@@ -35,7 +35,7 @@ export interface RequestsDeps {
 }
 
 /** Delay before retrying a leader that is not ready or was just replaced. */
-const PAUSE_MS = 25;
+const RETRY_DELAY_MS = 25;
 
 /** The errors are documented on the corresponding methods of `ElectionService`. */
 export class LeaderRequests {
@@ -65,7 +65,7 @@ export class LeaderRequests {
     const deadline = clock.now() + changeTimeoutMs;
     const epoch = await retryUntilDone(
       {
-        withinMs: changeTimeoutMs,
+        timeoutMs: changeTimeoutMs,
         attempt: (leader, leftMs) => this.#attempt(leader, change, invitationId, leftMs),
         findResult: async (leader) => {
           // The refusal may be due to entries that this node does not have yet.
@@ -76,36 +76,36 @@ export class LeaderRequests {
       { ...this.#deps, missing: () => this.missing() },
     );
     // A host that has left the cluster never receives the entry.
-    if (!leaves) await this.#arrival(epoch, deadline);
+    if (!leaves) await this.#waitForEpoch(epoch, deadline);
     return epoch;
   }
 
   /** Proposes a change as the leader, unless it would leave the cluster without a quorum. */
-  async proposeHere(
+  async proposeLocally(
     change: Change,
     invitationId: Uint8Array | undefined,
     waitMs: number,
   ): Promise<Epoch> {
     const { clock, requests } = this.#deps;
     const deadline = clock.now() + waitMs;
-    await this.#keepMajority(change, Math.min(waitMs, LIMITS.connectingMs));
+    await this.#assertQuorumRemains(change, Math.min(waitMs, LIMITS.connectingMs));
     const id = invitationId === undefined ? {} : { invitationId };
     const time = clock.wallMs();
-    return requests.ask({ type: 'propose', change, ...id, time }, deadline - clock.now());
+    return requests.submit({ type: 'propose', change, ...id, time }, deadline - clock.now());
   }
 
   /**
    * Waits briefly for voters that may still be connecting.
    * @throws REFUSED_BY_POLICY.
    */
-  async #keepMajority(change: Change, waitMs: number): Promise<void> {
+  async #assertQuorumRemains(change: Change, waitMs: number): Promise<void> {
     const { self, roster, watch, clock } = this.#deps;
     const end = clock.now() + waitMs;
     while (watch.current?.leader === self) {
-      const refusal = refusalWithoutMajority(roster.view.voters, change, this.missing());
+      const refusal = quorumLossError(roster.view.voters, change, this.missing());
       if (refusal === undefined) return;
       if (clock.now() >= end) throw refusal;
-      await pause(clock, PAUSE_MS);
+      await pause(clock, RETRY_DELAY_MS);
     }
   }
 
@@ -115,7 +115,7 @@ export class LeaderRequests {
     const old = await this.#withLeader(async ({ leader }) => {
       if (leader === to)
         throw new BzzzError('CONFLICT', `${to} leads already`, { hint: 'nothing to do' });
-      if (leader === self) return this.transferHere(to, force);
+      if (leader === self) return this.transferLocally(to, force);
       const body = leaderWire.transfer.encode({ to: to ?? null, force });
       await direct.request(leader, LEADER_TOPICS.transfer, body, leaderWaitMs);
     });
@@ -128,26 +128,26 @@ export class LeaderRequests {
   }
 
   /** Transfers this node's own leadership. */
-  async transferHere(to: PeerId | undefined, force: boolean): Promise<void> {
+  async transferLocally(to: PeerId | undefined, force: boolean): Promise<void> {
     const { requests, leaderWaitMs } = this.#deps;
     const target = to === undefined ? {} : { to };
-    await requests.ask({ type: 'transfer', force, ...target }, leaderWaitMs);
+    await requests.submit({ type: 'transfer', force, ...target }, leaderWaitMs);
   }
 
   async stepDown(): Promise<{ readonly term: Term }> {
     const { self, direct, leaderWaitMs } = this.#deps;
     this.#assertVoter('end a leadership');
     const { term } = await this.#withLeader(async ({ leader }) => {
-      if (leader === self) return this.stepDownHere();
+      if (leader === self) return this.stepDownLocally();
       await direct.request(leader, LEADER_TOPICS.stepDown, new Uint8Array(), leaderWaitMs);
     });
     return { term };
   }
 
   /** Ends this node's own leadership. */
-  async stepDownHere(): Promise<void> {
+  async stepDownLocally(): Promise<void> {
     const { requests, leaderWaitMs } = this.#deps;
-    await requests.ask({ type: 'step-down' }, leaderWaitMs);
+    await requests.submit({ type: 'step-down' }, leaderWaitMs);
   }
 
   /**
@@ -161,14 +161,14 @@ export class LeaderRequests {
       const left = deadline - clock.now();
       if (left <= 0) return;
       try {
-        await requests.ask({ type: 'transfer', force: true }, left);
+        await requests.submit({ type: 'transfer', force: true }, left);
         await watch.until(isOther, deadline - clock.now());
       } catch (thrown) {
         const { code, message } = toBzzzError(thrown);
         logger.debug({ code, message }, 'nobody took the lead over yet');
         // The machine has stopped and will refuse every request.
         if (code === 'DRAINING') return;
-        await watch.until(isOther, Math.min(PAUSE_MS, left));
+        await watch.until(isOther, Math.min(RETRY_DELAY_MS, left));
       }
     }
   }
@@ -180,7 +180,7 @@ export class LeaderRequests {
     leftMs: number,
   ): Promise<Epoch> {
     const { self, roster, direct } = this.#deps;
-    if (leader === self) return this.proposeHere(change, invitationId, leftMs);
+    if (leader === self) return this.proposeLocally(change, invitationId, leftMs);
     if (!roster.view.members.has(leader)) {
       throw new BzzzError('NOT_LEADER', `${leader} led and is no longer a member`);
     }
@@ -188,10 +188,10 @@ export class LeaderRequests {
       change,
       invitationId: invitationId ?? null,
       have: roster.view.epoch,
-      waitMs: Math.min(Math.ceil(leftMs), LONGEST_WAIT_MS),
+      waitMs: Math.min(Math.ceil(leftMs), MAX_WAIT_MS),
     });
-    const answer = await direct.request(leader, LEADER_TOPICS.propose, body, leftMs);
-    const { epoch, entries } = leaderWire.proposed.decode(answer);
+    const response = await direct.request(leader, LEADER_TOPICS.propose, body, leftMs);
+    const { epoch, entries } = leaderWire.proposed.decode(response);
     if (entries.length > 0) await roster.extend(entries);
     return epoch;
   }
@@ -200,25 +200,25 @@ export class LeaderRequests {
    * Waits until the local roster has reached `epoch`.
    * @throws TIMEOUT.
    */
-  async #arrival(epoch: Epoch, deadline: number): Promise<void> {
+  async #waitForEpoch(epoch: Epoch, deadline: number): Promise<void> {
     const { roster, clock, watch } = this.#deps;
     if (roster.view.epoch >= epoch) return;
     const { leader } = watch.current ?? {};
     if (leader !== undefined) await this.#catchUp(leader);
-    const there = await new Promise<boolean>((resolve) => {
+    const arrived = await new Promise<boolean>((resolve) => {
       const end = (value: boolean): void => {
         unsubscribe();
         cancel();
         resolve(value);
       };
-      const look = (): void => {
+      const check = (): void => {
         if (roster.view.epoch >= epoch) end(true);
       };
-      const unsubscribe = roster.onChange(look);
+      const unsubscribe = roster.onChange(check);
       const cancel = clock.after(Math.max(0, deadline - clock.now()), () => end(false));
-      look();
+      check();
     });
-    if (there) return;
+    if (arrived) return;
     throw new BzzzError('TIMEOUT', `the change was made in epoch ${epoch}, which is not here yet`, {
       hint: 'nothing to do: the roster arrives as soon as another member is connected',
     });
@@ -247,10 +247,10 @@ export class LeaderRequests {
         await work(leader);
         return leader;
       } catch (thrown) {
-        const isOver = clock.now() >= deadline;
-        if (isOver || toBzzzError(thrown).code !== 'NOT_LEADER') throw thrown;
+        const expired = clock.now() >= deadline;
+        if (expired || toBzzzError(thrown).code !== 'NOT_LEADER') throw thrown;
       }
-      await watch.until((now) => now?.term !== leader.term, PAUSE_MS);
+      await watch.until((now) => now?.term !== leader.term, RETRY_DELAY_MS);
     }
   }
 

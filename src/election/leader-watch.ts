@@ -7,22 +7,22 @@ import type { BzzzError } from '../base/errors.ts';
 import type { Cancel, Clock } from '../base/ports.ts';
 import type { Leadership } from './machine/types.ts';
 
-type Holds = (leadership: Leadership | undefined) => boolean;
+type Predicate = (leadership: Leadership | undefined) => boolean;
 type Listener = (leadership: Leadership | undefined) => void;
 
 /** Listeners are called in the order in which they were added. */
 export class LeaderWatch {
   readonly #clock: Clock;
   readonly #listeners = new Set<Listener>();
-  readonly #waits = new Set<(held: boolean) => void>();
-  readonly #failed: (error: unknown) => void;
+  readonly #waits = new Set<(result: boolean) => void>();
+  readonly #onListenerError: (error: unknown) => void;
   #current: Leadership | undefined;
   #ended: BzzzError | undefined;
 
   /** @param onListenerError called when a listener throws. */
-  constructor(clock: Clock, failed: (error: unknown) => void) {
+  constructor(clock: Clock, onListenerError: (error: unknown) => void) {
     this.#clock = clock;
-    this.#failed = failed;
+    this.#onListenerError = onListenerError;
   }
 
   get current(): Leadership | undefined {
@@ -50,7 +50,7 @@ export class LeaderWatch {
       try {
         listener(this.#current);
       } catch (error) {
-        this.#failed(error);
+        this.#onListenerError(error);
       }
     }
   }
@@ -61,18 +61,18 @@ export class LeaderWatch {
   }
 
   /** Resolves to true as soon as `predicate` holds, or to false after `ms` or {@link end}. */
-  until(holds: Holds, ms: number): Promise<boolean> {
-    return this.wait(holds, ms).held;
+  until(predicate: Predicate, ms: number): Promise<boolean> {
+    return this.wait(predicate, ms).result;
   }
 
   /** Like {@link until}, but cancellable. After `cancel`, the promise never settles. */
-  wait(holds: Holds, ms: number): { readonly held: Promise<boolean>; cancel(): void } {
-    const already = holds(this.#current);
+  wait(predicate: Predicate, ms: number): { readonly result: Promise<boolean>; cancel(): void } {
+    const already = predicate(this.#current);
     if (already || this.#ended !== undefined) {
-      return { held: Promise.resolve(already), cancel: () => undefined };
+      return { result: Promise.resolve(already), cancel: () => undefined };
     }
-    let resolve: (held: boolean) => void;
-    const held = new Promise<boolean>((settle) => {
+    let resolve: (result: boolean) => void;
+    const result = new Promise<boolean>((settle) => {
       resolve = settle;
     });
     const cancel = (): void => {
@@ -85,10 +85,10 @@ export class LeaderWatch {
       resolve(value);
     };
     const unsubscribe = this.onChange((leadership) => {
-      if (holds(leadership)) end(true);
+      if (predicate(leadership)) end(true);
     });
     this.#waits.add(end);
     const stop = this.#clock.after(Math.max(0, ms), () => end(false));
-    return { held, cancel };
+    return { result, cancel };
   }
 }

@@ -17,17 +17,17 @@ export const LEADER_TOPICS = {
 } as const;
 
 /** The longest wait that a requester may ask for, in ms. */
-export const LONGEST_WAIT_MS = 60_000;
+export const MAX_WAIT_MS = 60_000;
 
 /** Leaves room for trigger names that later versions may add. */
-const TRIGGER_CHARACTERS = 32;
+const MAX_TRIGGER_LENGTH = 32;
 
 const proposeSchema = wireObject({
   change: changeSchema,
   invitationId: field.bytes(16).nullable(),
   /** Epoch of the requester's roster. */
   have: field.epoch,
-  waitMs: z.int().min(0).max(LONGEST_WAIT_MS),
+  waitMs: z.int().min(0).max(MAX_WAIT_MS),
 });
 const proposedSchema = wireObject({
   epoch: field.epoch,
@@ -40,10 +40,10 @@ const transferSchema = wireObject({ to: field.peerId.nullable(), force: z.boolea
 const termSchema = wireObject({ term: field.term });
 const certificateSchema = wireObject({
   certificate: field.bytesUpTo(LIMITS.leaderCertificateBytes).nullable(),
-  trigger: z.string().max(TRIGGER_CHARACTERS).exactOptional(),
+  trigger: z.string().max(MAX_TRIGGER_LENGTH).exactOptional(),
 });
 
-export interface CertificateAnswer {
+export interface CertificateResponse {
   readonly certificate: Uint8Array | null;
   /**
    * The reason for the election. Only the leader sends it, and only to hosts with the tag `wire/2`.
@@ -59,7 +59,7 @@ export interface ProposeRequest {
   readonly waitMs: number;
 }
 
-export interface ProposeAnswer {
+export interface ProposeResponse {
   readonly epoch: Epoch;
   /** The entries after `have`, as many as fit. */
   readonly entries: readonly Uint8Array[];
@@ -84,11 +84,11 @@ const codec = <T>(what: string, schema: z.ZodType<T>, maxBytes: number): Codec<T
 /** Encoders and decoders of the message bodies. */
 export const leaderWire = {
   propose: codec<ProposeRequest>('change request', proposeSchema, LIMITS.rosterEntryBytes),
-  proposed: codec<ProposeAnswer>('change answer', proposedSchema, LIMITS.rosterFrameBytes),
+  proposed: codec<ProposeResponse>('change answer', proposedSchema, LIMITS.rosterFrameBytes),
   transfer: codec<TransferRequest>('transfer request', transferSchema, 256),
   /** The term of a requested certificate, or the term that a transfer or step-down ended. */
   term: codec<{ readonly term: Term }>('term', termSchema, 64),
-  certificate: codec<CertificateAnswer>(
+  certificate: codec<CertificateResponse>(
     'certificate answer',
     certificateSchema,
     LIMITS.leaderCertificateBytes + 128,

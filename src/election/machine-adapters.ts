@@ -8,8 +8,8 @@ import type { Signer } from '../base/ports.ts';
 import type { Chain } from '../roster/chain.ts';
 import { assembleEntry, hashBody, openSignature, signBody } from '../roster/entry.ts';
 import { checkChange } from '../roster/membership.ts';
-import type { RosterFacts, Seals } from './machine/types.ts';
-import { openVote, sealVote } from './machine/vote.ts';
+import type { ElectionCrypto, RosterFacts } from './machine/types.ts';
+import { openVote, signVote } from './machine/vote.ts';
 
 /**
  * Returns a memoized reader of the current roster. It returns the same object until the roster
@@ -40,9 +40,9 @@ function factsOf({ genesis, membership, view }: Chain): RosterFacts {
 }
 
 /** Signs with this node's identity; all signatures are bound to the cluster. */
-export function createSeals(clusterId: ClusterId, signer: Signer): Seals {
+export function createElectionCrypto(clusterId: ClusterId, signer: Signer): ElectionCrypto {
   return {
-    sealVote: (vote) => sealVote(clusterId, signer, vote),
+    signVote: (vote) => signVote(clusterId, signer, vote),
     openVote: (bytes) => openVote(clusterId, bytes),
     signEntry: (body, ballot) => signBody(clusterId, signer, body, ballot),
     openSignature: (body, ballot, bytes) => openSignature(clusterId, body, ballot, bytes),

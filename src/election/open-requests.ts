@@ -12,15 +12,15 @@ type MachineRequest = Extract<ElectionInput, { type: 'propose' | 'transfer' | 's
 /** A request without its id, which `PendingRequests` assigns. */
 export type RequestWithoutId<T = MachineRequest> = T extends MachineRequest ? Omit<T, 'id'> : never;
 
-interface Open {
+interface Pending {
   readonly resolve: (epoch: Epoch) => void;
   readonly reject: (error: BzzzError) => void;
 }
 
-export class OpenRequests {
+export class PendingRequests {
   readonly #clock: Clock;
   readonly #feed: (input: ElectionInput) => boolean;
-  readonly #open = new Map<string, Open>();
+  readonly #pending = new Map<string, Pending>();
   #nextId = 1;
 
   constructor(clock: Clock, feed: (input: ElectionInput) => boolean) {
@@ -29,7 +29,7 @@ export class OpenRequests {
   }
 
   get size(): number {
-    return this.#open.size;
+    return this.#pending.size;
   }
 
   /**
@@ -37,39 +37,39 @@ export class OpenRequests {
    * @throws the machine's refusal; BUSY if the input queue is full; TIMEOUT after `waitMs`, in
    * which case the request may still succeed.
    */
-  async ask(wanted: RequestWithoutId, waitMs: number): Promise<Epoch> {
+  async submit(request: RequestWithoutId, waitMs: number): Promise<Epoch> {
     const id = String(this.#nextId++);
-    const answer = new Promise<Epoch>((resolve, reject) => {
-      this.#open.set(id, { resolve, reject });
+    const result = new Promise<Epoch>((resolve, reject) => {
+      this.#pending.set(id, { resolve, reject });
     });
     const cancel = this.#clock.after(waitMs, () => {
       this.#feed({ type: 'abandon', id });
       this.refused(id, new BzzzError('TIMEOUT', `the voters did not agree in ${waitMs} ms`));
     });
-    if (!this.#feed({ ...wanted, id } as MachineRequest)) {
+    if (!this.#feed({ ...request, id } as MachineRequest)) {
       this.refused(id, new BzzzError('BUSY', 'too many changes wait already'));
     }
     try {
-      return await answer;
+      return await result;
     } finally {
       cancel();
     }
   }
 
   done(id: string, epoch: Epoch): void {
-    const open = this.#open.get(id);
-    this.#open.delete(id);
-    open?.resolve(epoch);
+    const pending = this.#pending.get(id);
+    this.#pending.delete(id);
+    pending?.resolve(epoch);
   }
 
   refused(id: string, error: BzzzError): void {
-    const open = this.#open.get(id);
-    this.#open.delete(id);
-    open?.reject(error);
+    const pending = this.#pending.get(id);
+    this.#pending.delete(id);
+    pending?.reject(error);
   }
 
   /** Rejects all pending requests. */
   end(error: BzzzError): void {
-    for (const id of [...this.#open.keys()]) this.refused(id, error);
+    for (const id of [...this.#pending.keys()]) this.refused(id, error);
   }
 }

@@ -24,7 +24,7 @@ export interface OutgoingDeps {
 export class Outgoing {
   readonly #deps: OutgoingDeps;
   /** Keys of the entry transfers and roster syncs in flight, to avoid starting duplicates. */
-  readonly #busy = new Set<string>();
+  readonly #inFlight = new Set<string>();
   #last: { readonly message: Message; readonly bytes: Uint8Array } | undefined;
 
   constructor(deps: OutgoingDeps) {
@@ -38,7 +38,7 @@ export class Outgoing {
   }
 
   /** Sends the certified entries from `epoch` on. A disconnected peer syncs when it reconnects. */
-  offer(to: PeerId, epoch: number, term: Term): void {
+  sendEntries(to: PeerId, epoch: number, term: Term): void {
     const { direct, chain } = this.#deps;
     if (!direct.connected().includes(to)) return;
     this.#once(`offer ${to} ${epoch}`, async () => {
@@ -53,13 +53,13 @@ export class Outgoing {
   }
 
   #once(what: string, work: () => Promise<void>): void {
-    if (this.#busy.has(what)) return;
-    this.#busy.add(what);
+    if (this.#inFlight.has(what)) return;
+    this.#inFlight.add(what);
     work()
       .catch((error: unknown) => {
         const { code, message } = toBzzzError(error);
         this.#deps.logger.debug({ what, code, message }, 'a roster did not get across');
       })
-      .finally(() => this.#busy.delete(what));
+      .finally(() => this.#inFlight.delete(what));
   }
 }

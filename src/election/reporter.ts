@@ -11,7 +11,7 @@ import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { REPORT_IT } from '../base/hints.ts';
 import type { Cancel, Clock, Direct, Logger } from '../base/ports.ts';
 import type { Chain } from '../roster/chain.ts';
-import type { EvidenceBook } from './evidence.ts';
+import type { EvidenceStore } from './evidence.ts';
 import { knownTrigger, type TermHistory } from './history.ts';
 import type { LeaderWatch } from './leader-watch.ts';
 import type { ElectionEffect, Leadership } from './machine/types.ts';
@@ -30,7 +30,7 @@ export interface Election {
 }
 
 /** Callbacks for the start and end of this node's leadership. They must not throw or block. */
-export interface LeaderDuty {
+export interface LeadershipHooks {
   start(term: Term, election: Election): void;
   stop(term: Term): void;
 }
@@ -46,7 +46,7 @@ export interface ReporterDeps {
   readonly logger: Logger;
   readonly watch: LeaderWatch;
   readonly history: TermHistory;
-  readonly evidence: EvidenceBook;
+  readonly evidence: EvidenceStore;
   readonly emit: Emit;
   /** Called with the votes in another leader's certificate. */
   readonly onVotes: (votes: readonly Uint8Array[]) => void;
@@ -63,17 +63,17 @@ interface Proof {
 type Effect<T extends ElectionEffect['type']> = Extract<ElectionEffect, { type: T }>;
 
 /** The fetch is retried because the leader's certificate or the local roster may not be ready. */
-const LEARN_TRIES = 10;
-const LEARN_PAUSE_MS = 500;
+const FETCH_ATTEMPTS = 10;
+const FETCH_RETRY_MS = 500;
 /** Failed elections, and rejections per peer and message type, are reported once per interval. */
-const REPEAT_MS = 10_000;
+const REPORT_INTERVAL_MS = 10_000;
 /** Maximum number of rejections tracked for that rate limit. */
 const MAX_REPORTED = 1_024;
 
 /** The methods from `elected` to `messageRefused` each handle one effect of the machine. */
 export class ElectionReporter {
   readonly #deps: ReporterDeps;
-  readonly #duties = new Set<LeaderDuty>();
+  readonly #hooks = new Set<LeadershipHooks>();
   readonly #reported = new Map<string, number>();
   #election: Election | undefined;
   #proof: Proof | undefined;
@@ -109,9 +109,9 @@ export class ElectionReporter {
   }
 
   /** Registers the hooks, and calls `start` immediately if this node is already the leader. */
-  addDuty(duty: LeaderDuty): void {
-    this.#duties.add(duty);
-    if (this.#election !== undefined) this.#start(duty, this.#election);
+  addHooks(hooks: LeadershipHooks): void {
+    this.#hooks.add(hooks);
+    if (this.#election !== undefined) this.#start(hooks, this.#election);
   }
 
   /** Stops all leader tasks and any certificate fetch. */
@@ -152,12 +152,12 @@ export class ElectionReporter {
       this.#failureLoggedAt = Number.NEGATIVE_INFINITY;
       logger.info({ ...leadership, trigger, ...failed }, 'a leader');
       emit('leader.changed', { ...leadership, trigger });
-      if (leadership.leader !== self) this.#learn(leadership, LEARN_TRIES);
+      if (leadership.leader !== self) this.#fetchWithRetry(leadership, FETCH_ATTEMPTS);
     }
     watch.set(leadership ?? undefined);
     // Leader tasks start last, because they may ask who the leader is.
     const election = leadership?.leader === self ? this.#election : undefined;
-    if (election !== undefined) for (const duty of this.#duties) this.#start(duty, election);
+    if (election !== undefined) for (const hooks of this.#hooks) this.#start(hooks, election);
   }
 
   evidence({ voter, votes }: Effect<'evidence'>): void {
@@ -174,7 +174,7 @@ export class ElectionReporter {
     const { clock, logger, failureCause } = this.#deps;
     this.#failedElections++;
     const now = clock.now();
-    if (now - this.#failureLoggedAt < REPEAT_MS) return;
+    if (now - this.#failureLoggedAt < REPORT_INTERVAL_MS) return;
     this.#failureLoggedAt = now;
     logger.info({ failed: this.#failedElections, why: failureCause() }, 'no leader was elected');
   }
@@ -183,22 +183,22 @@ export class ElectionReporter {
     // The key omits the reason, which contains terms and epochs that vary between messages.
     const now = this.#deps.clock.now();
     const at = this.#reported.get(`${from} ${what}`);
-    if (at !== undefined && now - at < REPEAT_MS) return;
+    if (at !== undefined && now - at < REPORT_INTERVAL_MS) return;
     if (this.#reported.size >= MAX_REPORTED) this.#reported.clear();
     this.#reported.set(`${from} ${what}`, now);
     this.#deps.logger.debug({ from, what, reason }, 'refused an act');
     this.#deps.emit('election.refused', { from, what, reason });
   }
 
-  #start(duty: LeaderDuty, election: Election): void {
-    this.#safely(() => duty.start(election.term, election));
+  #start(hooks: LeadershipHooks, election: Election): void {
+    this.#safely(() => hooks.start(election.term, election));
   }
 
   #endElection(): void {
     const election = this.#election;
     this.#election = undefined;
     if (election === undefined) return;
-    for (const duty of this.#duties) this.#safely(() => duty.stop(election.term));
+    for (const hooks of this.#hooks) this.#safely(() => hooks.stop(election.term));
   }
 
   #safely(work: () => void): void {
@@ -228,7 +228,7 @@ export class ElectionReporter {
   }
 
   /** Fetches the leader's certificate, with which this node can prove to others who leads. */
-  #learn(leadership: Leadership, tries: number): void {
+  #fetchWithRetry(leadership: Leadership, tries: number): void {
     const { clock, logger } = this.#deps;
     if (this.#stopped || this.proofOf(leadership.term) !== undefined) return;
     this.#fetch(leadership).then(
@@ -237,7 +237,9 @@ export class ElectionReporter {
         const { code, message } = toBzzzError(error);
         logger.debug({ ...leadership, code, message }, "no leader's certificate yet");
         if (this.#stopped || tries <= 1 || !this.#isCurrent(leadership)) return;
-        this.#retry = clock.after(LEARN_PAUSE_MS, () => this.#learn(leadership, tries - 1));
+        this.#retry = clock.after(FETCH_RETRY_MS, () =>
+          this.#fetchWithRetry(leadership, tries - 1),
+        );
       },
     );
   }
@@ -250,8 +252,8 @@ export class ElectionReporter {
         `${leader} claims to lead with a proof that names ${verified.leader}`,
       );
     }
-    const told = knownTrigger(verified.trigger);
-    if (told !== undefined) this.#deps.history.explain({ leader, term }, told);
+    const reported = knownTrigger(verified.trigger);
+    if (reported !== undefined) this.#deps.history.setReportedTrigger({ leader, term }, reported);
     if (this.#isCurrent({ leader, term })) {
       this.#proof = { term, bytes: verified.bytes, voters: verified.voters };
     }

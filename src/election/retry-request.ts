@@ -21,9 +21,9 @@ import type { LeaderWatch } from './leader-watch.ts';
 import type { Leadership } from './machine/types.ts';
 
 /** Retryable errors after which the change has definitely not been applied. */
-const NOT_DONE: ReadonlySet<ErrorCode> = new Set(['NOT_LEADER', 'BUSY', 'NO_LEADER']);
+const NOT_APPLIED: ReadonlySet<ErrorCode> = new Set(['NOT_LEADER', 'BUSY', 'NO_LEADER']);
 /** Retryable errors after which the change may have been applied, or may still be. */
-const MAY_BE_DONE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+const AMBIGUOUS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'LEADERSHIP_LOST',
   'TIMEOUT',
   'PEER_UNREACHABLE',
@@ -31,7 +31,7 @@ const MAY_BE_DONE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'DRAINING',
 ]);
 /** Delay between attempts, during which this node may learn of a new leader. */
-const PAUSE_MS = 25;
+const RETRY_DELAY_MS = 25;
 
 export interface RetryDeps {
   readonly clock: Clock;
@@ -42,7 +42,7 @@ export interface RetryDeps {
 
 export interface RetriedRequest {
   /** Timeout for all attempts together, in ms. */
-  readonly withinMs: number;
+  readonly timeoutMs: number;
   /** Sends the request to a leader. `leftMs` is the remaining time. */
   readonly attempt: (leader: Leadership, leftMs: number) => Promise<Epoch>;
   /**
@@ -57,37 +57,37 @@ export interface RetriedRequest {
  * @throws the leader's refusal; the reason why the election service stopped; NO_LEADER; or TIMEOUT,
  * in which case the change may have been applied.
  */
-export async function retryUntilDone(goal: RetriedRequest, deps: RetryDeps): Promise<Epoch> {
+export async function retryUntilDone(request: RetriedRequest, deps: RetryDeps): Promise<Epoch> {
   const { clock, watch } = deps;
-  const deadline = clock.now() + goal.withinMs;
+  const deadline = clock.now() + request.timeoutMs;
   let last: BzzzError | undefined;
-  let doubt = false;
+  let maybeApplied = false;
   for (;;) {
     if (watch.ended !== undefined) throw watch.ended;
     const left = deadline - clock.now();
     const leader = watch.current;
     if (left <= 0) {
-      const epoch = doubt ? await goal.findResult(leader) : undefined;
+      const epoch = maybeApplied ? await request.findResult(leader) : undefined;
       if (epoch !== undefined) return epoch;
-      throw leader === undefined ? noLeader(deps.missing(), last) : late(goal, last);
+      throw leader === undefined ? noLeader(deps.missing(), last) : timeoutError(request, last);
     }
     if (leader === undefined) {
       await watch.until((now) => now !== undefined, left);
       continue;
     }
     try {
-      return await untilReplaced(goal.attempt(leader, left), leader, left, watch);
+      return await untilReplaced(request.attempt(leader, left), leader, left, watch);
     } catch (thrown) {
       last = toBzzzError(thrown);
-      const doubtful = MAY_BE_DONE.has(last.code);
-      if (!doubtful && !NOT_DONE.has(last.code)) {
-        const epoch = doubt ? await goal.findResult(leader) : undefined;
+      const ambiguous = AMBIGUOUS.has(last.code);
+      if (!ambiguous && !NOT_APPLIED.has(last.code)) {
+        const epoch = maybeApplied ? await request.findResult(leader) : undefined;
         if (epoch !== undefined) return epoch;
         throw last;
       }
-      doubt ||= doubtful;
+      maybeApplied ||= ambiguous;
     }
-    const pause = Math.min(PAUSE_MS, deadline - clock.now());
+    const pause = Math.min(RETRY_DELAY_MS, deadline - clock.now());
     await watch.until((now) => now !== undefined && isOther(now, leader), pause);
   }
 }
@@ -103,8 +103,8 @@ async function untilReplaced(
   watch: LeaderWatch,
 ): Promise<Epoch> {
   const wait = watch.wait((now) => now !== undefined && isOther(now, leader), leftMs);
-  const replaced = wait.held.then((held): never => {
-    if (!held) throw new BzzzError('TIMEOUT', `${leader.leader} took longer than ${leftMs} ms`);
+  const replaced = wait.result.then((changed): never => {
+    if (!changed) throw new BzzzError('TIMEOUT', `${leader.leader} took longer than ${leftMs} ms`);
     throw new BzzzError('LEADERSHIP_LOST', `${leader.leader} leads no longer`);
   });
   try {
@@ -126,8 +126,8 @@ export function noLeader(missing: readonly PeerId[], cause?: BzzzError): BzzzErr
   });
 }
 
-const late = (goal: RetriedRequest, cause: BzzzError | undefined): BzzzError =>
-  new BzzzError('TIMEOUT', `not done within ${goal.withinMs} ms`, {
+const timeoutError = (request: RetriedRequest, cause: BzzzError | undefined): BzzzError =>
+  new BzzzError('TIMEOUT', `not done within ${request.timeoutMs} ms`, {
     why: cause?.message ?? 'the leader took longer',
     hint: 'it may still be done; `bzzz roster` tells',
     ...(cause === undefined ? {} : { cause }),

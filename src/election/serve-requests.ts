@@ -57,18 +57,20 @@ export function serveLeaderRequests(deps: ServeDeps): void {
   direct.handle(LEADER_TOPICS.certificate, async (from, body) => {
     const { term } = leaderWire.term.decode(body);
     const proof = certificate(term) ?? null;
-    return leaderWire.certificate.encode({ certificate: proof, ...reasonOf(deps, term, from) });
+    return leaderWire.certificate.encode({ certificate: proof, ...triggerField(deps, term, from) });
   });
 }
 
 /** Returns the trigger of an election that this node won, if `requester` supports that field. */
-function reasonOf(
+function triggerField(
   { history, roster, tags }: ServeDeps,
   term: Term,
-  asker: PeerId,
+  requester: PeerId,
 ): { readonly trigger?: Trigger } {
-  const won = history.records.find((one) => one.term === term && one.leader === roster.self);
-  if (won === undefined || !tags.supports(asker, 'wire/2')) return {};
+  const won = history.records.find(
+    (record) => record.term === term && record.leader === roster.self,
+  );
+  if (won === undefined || !tags.supports(requester, 'wire/2')) return {};
   return { trigger: won.trigger };
 }
 

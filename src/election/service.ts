@@ -12,7 +12,7 @@ import type { TagSupport } from '../base/tags.ts';
 import type { Change } from '../roster/entry.ts';
 import type { RosterService } from '../roster/service.ts';
 import { ElectionActor } from './actor.ts';
-import { type Evidence, EvidenceBook } from './evidence.ts';
+import { type Evidence, EvidenceStore } from './evidence.ts';
 import { TermHistory, type TermRecord } from './history.ts';
 import { LeaderRequests } from './leader-requests.ts';
 import { LeaderWatch } from './leader-watch.ts';
@@ -26,10 +26,10 @@ import type {
   Timing,
   Trigger,
 } from './machine/types.ts';
-import { createSeals, rosterFacts } from './machine-adapters.ts';
-import { OpenRequests } from './open-requests.ts';
+import { createElectionCrypto, rosterFacts } from './machine-adapters.ts';
+import { PendingRequests } from './open-requests.ts';
 import { Outgoing } from './outgoing.ts';
-import { ElectionReporter, type Emit, type LeaderDuty } from './reporter.ts';
+import { ElectionReporter, type Emit, type LeadershipHooks } from './reporter.ts';
 import { serveLeaderRequests } from './serve-requests.ts';
 import {
   type ElectionHealth,
@@ -97,38 +97,38 @@ const CHANGE_TIMEOUT_MS = 10_000;
 /** Number of election timeouts to wait for a new leader. */
 const SUCCESSION_TIMEOUTS = 5;
 
-interface Parts {
+interface PersistedState {
   readonly hard: HardState;
   readonly fence: TermFence;
   readonly history: TermHistory;
-  readonly evidence: EvidenceBook;
+  readonly evidence: EvidenceStore;
 }
 
 /** Create the service before the network starts, because it registers message handlers. */
 export class ElectionService {
   readonly name = 'election';
   readonly #deps: ElectionDeps;
-  readonly #parts: Parts;
+  readonly #persisted: PersistedState;
   readonly #leaderWatch: LeaderWatch;
   readonly #reporter: ElectionReporter;
   readonly #outgoing: Outgoing;
   readonly #termProofs: TermProofs;
-  readonly #openRequests: OpenRequests;
+  readonly #pendingRequests: PendingRequests;
   readonly #requests: LeaderRequests;
   readonly #actor: ElectionActor;
-  #endings: Cancel[] = [];
+  #subscriptions: Cancel[] = [];
   #phase: 'made' | 'running' | 'stopped' = 'made';
   #crash: string | undefined;
   /** The term in the machine's persisted hard state. */
   #machineTerm: Term;
 
-  private constructor(parts: Parts, deps: ElectionDeps) {
+  private constructor(persisted: PersistedState, deps: ElectionDeps) {
     const { roster, direct, signer, clock, logger, exchange, emit } = deps;
     const chain = () => roster.chain;
     const shared = { self: signer.peerId, chain, direct, clock, logger };
     this.#deps = deps;
-    this.#parts = parts;
-    this.#machineTerm = parts.hard.term;
+    this.#persisted = persisted;
+    this.#machineTerm = persisted.hard.term;
     this.#leaderWatch = new LeaderWatch(clock, (error) =>
       this.#log(error, 'a leader listener failed'),
     );
@@ -136,8 +136,8 @@ export class ElectionService {
       ...shared,
       emit,
       watch: this.#leaderWatch,
-      history: parts.history,
-      evidence: parts.evidence,
+      history: persisted.history,
+      evidence: persisted.evidence,
       onVotes: (votes) => void this.#actor.feed({ type: 'votes', votes }),
       failureCause: () => failureCause(this.#failureFacts()),
     });
@@ -146,22 +146,22 @@ export class ElectionService {
       ...shared,
       proven: (term) => void this.#actor.feed({ type: 'proven', term }),
     });
-    this.#openRequests = new OpenRequests(clock, (input) => this.#actor.feed(input));
+    this.#pendingRequests = new PendingRequests(clock, (input) => this.#actor.feed(input));
     this.#requests = new LeaderRequests({
       ...shared,
       roster,
       exchange,
       watch: this.#leaderWatch,
-      requests: this.#openRequests,
+      requests: this.#pendingRequests,
       changeTimeoutMs: deps.changeTimeoutMs ?? CHANGE_TIMEOUT_MS,
       leaderWaitMs: SUCCESSION_TIMEOUTS * deps.timing.timeoutMs,
     });
-    const seals = createSeals(roster.view.clusterId, signer);
-    this.#actor = new ElectionActor(parts.hard, {
+    const crypto = createElectionCrypto(roster.view.clusterId, signer);
+    this.#actor = new ElectionActor(persisted.hard, {
       clock,
       nextTurn: deps.nextTurn,
       facts: rosterFacts(chain),
-      context: (facts) => this.#context(facts, seals),
+      context: (facts) => this.#context(facts, crypto),
       perform: (effect) => this.#perform(effect),
       onCrash: (error) => this.#crashed(error),
     });
@@ -177,15 +177,15 @@ export class ElectionService {
     const { store, clock, logger, roster, signer } = deps;
     const history = await TermHistory.open({
       store: store.sub('history'),
-      told: store.sub('triggers'),
+      reported: store.sub('triggers'),
       clock,
       logger,
     });
     const stored = await loadHardState(store);
     const hard = withoutImpossibleTerm(stored, {
       rosterTerm: roster.view.term,
-      led: history.records.map(({ term }) => term),
-      votes: roster.view.voters.includes(signer.peerId),
+      leaderTerms: history.records.map(({ term }) => term),
+      isVoter: roster.view.voters.includes(signer.peerId),
     });
     if (hard !== stored) {
       logger.warn(
@@ -194,7 +194,7 @@ export class ElectionService {
       );
     }
     const fence = await TermFence.open(store, hard.term);
-    const evidence = await EvidenceBook.open(store.sub('evidence'), logger);
+    const evidence = await EvidenceStore.open(store.sub('evidence'), logger);
     return new ElectionService({ hard, fence, history, evidence }, deps);
   }
 
@@ -202,8 +202,8 @@ export class ElectionService {
     if (this.#phase !== 'made') throw new BzzzError('INTERNAL', 'the election was started before');
     const { roster, direct } = this.#deps;
     this.#phase = 'running';
-    this.#endings = [
-      roster.onChange(() => this.#actor.poke()),
+    this.#subscriptions = [
+      roster.onChange(() => this.#actor.checkRoster()),
       direct.onPeer((peer, live) => void this.#actor.feed({ type: 'link', peer, live })),
     ];
     this.#actor.start();
@@ -214,19 +214,19 @@ export class ElectionService {
   async stop(): Promise<void> {
     if (this.#phase === 'stopped') return;
     this.#phase = 'stopped';
-    for (const end of this.#endings) end();
+    for (const end of this.#subscriptions) end();
     this.#reporter.stop();
     this.#end(new BzzzError('DRAINING', 'this host is stopping'));
     await this.#actor.close();
-    this.#parts.history.end();
-    await this.#parts.history.flush();
+    this.#persisted.history.end();
+    await this.#persisted.history.flush();
   }
 
   // -- status
 
   /** The highest term that this node has seen and persisted. */
   get term(): Term {
-    return this.#parts.fence.term;
+    return this.#persisted.fence.term;
   }
 
   get isLeader(): boolean {
@@ -237,25 +237,25 @@ export class ElectionService {
     const known = this.#leaderWatch.current;
     if (known === undefined) return undefined;
     const { leader, term } = known;
-    const [line] = this.#parts.history.records;
+    const [latest] = this.#persisted.history.records;
     const proof = this.#reporter.proofOf(term);
     return {
       peerId: leader,
       term,
       votes: proof?.voters ?? [],
-      sinceMs: line?.since ?? this.#deps.clock.wallMs(),
+      sinceMs: latest?.since ?? this.#deps.clock.wallMs(),
       ...(proof === undefined ? {} : { certificate: proof.bytes }),
     };
   }
 
   /** Newest first. */
   history(): readonly TermRecord[] {
-    return this.#parts.history.records;
+    return this.#persisted.history.records;
   }
 
   /** Returns the evidence against voters that voted for two candidates in one term. */
   evidence(): readonly Evidence[] {
-    return this.#parts.evidence.all;
+    return this.#persisted.evidence.all;
   }
 
   /**
@@ -276,8 +276,8 @@ export class ElectionService {
   /**
    * Registers leadership hooks, and calls `start` immediately if this node is already the leader.
    */
-  onDuty(duty: LeaderDuty): void {
-    this.#reporter.addDuty(duty);
+  addLeadershipHooks(hooks: LeadershipHooks): void {
+    this.#reporter.addHooks(hooks);
   }
 
   health(): ElectionHealth {
@@ -365,9 +365,9 @@ export class ElectionService {
    * DISK_FAILED.
    */
   async fence(from: PeerId, term: Term): Promise<void> {
-    const { fence } = this.#parts;
+    const { fence } = this.#persisted;
     if (term > fence.term) this.#actor.feed({ type: 'act', from, term });
-    await fence.pass(term);
+    await fence.check(term);
   }
 
   // -- internals
@@ -378,9 +378,9 @@ export class ElectionService {
 
   #register(): void {
     const { direct, roster, tags } = this.#deps;
-    direct.onNote(ELECTION_TOPIC, (from, body) => this.#hear(from, body));
+    direct.onNote(ELECTION_TOPIC, (from, body) => this.#receive(from, body));
     direct.handle(ELECTION_TOPIC, async (from, body) => {
-      this.#hear(from, body);
+      this.#receive(from, body);
       return undefined;
     });
     serveLeaderRequests({
@@ -389,24 +389,24 @@ export class ElectionService {
       tags,
       leader: () => (this.#phase === 'running' ? this.#leaderWatch.current : undefined),
       certificate: (term) => this.#reporter.proofOf(term)?.bytes,
-      history: this.#parts.history,
-      propose: (change, id, waitMs) => this.#requests.proposeHere(change, id, waitMs),
-      transfer: (to, force) => this.#requests.transferHere(to, force),
-      stepDown: () => this.#requests.stepDownHere(),
+      history: this.#persisted.history,
+      propose: (change, id, waitMs) => this.#requests.proposeLocally(change, id, waitMs),
+      transfer: (to, force) => this.#requests.transferLocally(to, force),
+      stepDown: () => this.#requests.stepDownLocally(),
     });
   }
 
-  #hear(from: PeerId, body: Uint8Array): void {
+  #receive(from: PeerId, body: Uint8Array): void {
     if (this.#phase !== 'running') return;
     this.#actor.feed({ type: 'message', from, message: decodeMessage(body) });
   }
 
-  #context(roster: RosterFacts, seals: ElectionContext['seals']): ElectionContext {
+  #context(roster: RosterFacts, crypto: ElectionContext['crypto']): ElectionContext {
     const { clock, random, timing, ranking, roundTripMs } = this.#deps;
     const chance = () => random.bytes(4).reduce((sum, byte) => (sum + byte) / 256, 0);
     const now = clock.now();
     const seen = { ranking: ranking(), roundTripMs: roundTripMs() };
-    return { self: this.#self, now, chance, timing, roster, seals, ...seen };
+    return { self: this.#self, now, random: chance, timing, roster, crypto, ...seen };
   }
 
   #perform(effect: ElectionEffect): undefined | Promise<ElectionInput | undefined> {
@@ -419,13 +419,13 @@ export class ElectionService {
         this.#outgoing.send(effect.to, effect.message);
         break;
       case 'offer':
-        this.#outgoing.offer(effect.to, effect.epoch, effect.term);
+        this.#outgoing.sendEntries(effect.to, effect.epoch, effect.term);
         break;
       case 'exchange':
         this.#outgoing.exchange(effect.with);
         break;
       case 'prove':
-        this.#termProofs.ask(effect.by, effect.term);
+        this.#termProofs.request(effect.by, effect.term);
         break;
       default:
         this.#reportLater(effect);
@@ -450,10 +450,10 @@ export class ElectionService {
   #report(effect: Report): void {
     switch (effect.type) {
       case 'done':
-        this.#openRequests.done(effect.id, effect.epoch);
+        this.#pendingRequests.done(effect.id, effect.epoch);
         break;
       case 'refused':
-        this.#openRequests.refused(effect.id, effect.error);
+        this.#pendingRequests.refused(effect.id, effect.error);
         break;
       case 'leader':
         this.#reporter.leader(effect);
@@ -476,10 +476,10 @@ export class ElectionService {
   }
 
   async #persist(hard: HardState): Promise<undefined> {
-    const { fence } = this.#parts;
+    const { fence } = this.#persisted;
     await saveHardState(this.#deps.store, hard);
-    if (hard.term < this.#machineTerm) await fence.back(hard.term);
-    else fence.reached(hard.term);
+    if (hard.term < this.#machineTerm) await fence.lower(hard.term);
+    else fence.observe(hard.term);
     this.#machineTerm = hard.term;
   }
 
@@ -508,7 +508,7 @@ export class ElectionService {
   }
 
   #end(reason: BzzzError): void {
-    this.#openRequests.end(reason);
+    this.#pendingRequests.end(reason);
     this.#leaderWatch.end(reason);
   }
 

@@ -38,7 +38,7 @@ export function electionHealth(facts: HealthFacts): ElectionHealth {
     return { status: 'failed', reason: `stopped: ${crash}; restart the daemon` };
   }
   if (leadership !== undefined) return { status: 'healthy' };
-  const silence = `no leader for ${Math.floor(lostMs / 1_000)} s`;
+  const noLeader = `no leader for ${Math.floor(lostMs / 1_000)} s`;
   const have = voters.length - missing.length;
   const need = majority(voters.length);
   const quorum = have < need ? `; ${have} of the ${need} voters needed are connected` : '';
@@ -46,7 +46,7 @@ export function electionHealth(facts: HealthFacts): ElectionHealth {
     failedElections < REPORTED_FAILURES
       ? ''
       : `; ${failedElections} elections failed: ${facts.failureCause}`;
-  return { status: 'degraded', reason: silence + (quorum || failed) };
+  return { status: 'degraded', reason: noLeader + (quorum || failed) };
 }
 
 /** The observations from which the cause of failed elections is inferred. */
@@ -68,18 +68,18 @@ export function failureCause({
   timeoutMs,
   unproven,
 }: FailureFacts): string {
-  const away = missing.length === 0 ? '' : `${missing.join(', ')} cannot be reached`;
-  if (voters.length - missing.length < majority(voters.length)) return away;
-  const [stray] = unproven;
-  if (stray !== undefined) return unprovenTermWarning(stray);
+  const unreachable = missing.length === 0 ? '' : `${missing.join(', ')} cannot be reached`;
+  if (voters.length - missing.length < majority(voters.length)) return unreachable;
+  const [firstUnproven] = unproven;
+  if (firstUnproven !== undefined) return unprovenTermWarning(firstUnproven);
   const slow = voters
     .map((voter) => ({ voter, ms: Math.round(rttOf(voter) ?? 0) }))
     .sort((a, b) => b.ms - a.ms)[0];
   if (slow !== undefined && slow.ms > timeoutMs / 4) {
-    const line = `the round trip to ${slow.voter} is ${slow.ms} ms`;
-    return `${line}; a BZZZ_ELECTION_TIMEOUT above ${timeoutMs} ms on every host helps`;
+    const latency = `the round trip to ${slow.voter} is ${slow.ms} ms`;
+    return `${latency}; a BZZZ_ELECTION_TIMEOUT above ${timeoutMs} ms on every host helps`;
   }
-  return away === '' ? 'votes came late or were split' : away;
+  return unreachable === '' ? 'votes came late or were split' : unreachable;
 }
 
 /** Returns the warning for a voter that follows no leader because its term is too high. */

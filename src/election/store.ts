@@ -11,7 +11,7 @@ import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { RESTORE_OR_JOIN } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { KeyValue } from '../base/ports.ts';
-import { isUnreached } from './machine/rules.ts';
+import { isImpossibleTerm } from './machine/rules.ts';
 import type { HardState } from './machine/types.ts';
 import { acceptedSchema } from './wire.ts';
 
@@ -67,9 +67,9 @@ export async function loadHardState(store: KeyValue): Promise<HardState> {
 export interface KnownTerms {
   readonly rosterTerm: Term;
   /** Terms in which this host saw a leader. There are a few hundred at most. */
-  readonly led: readonly Term[];
+  readonly leaderTerms: readonly Term[];
   /** Whether this host is a voter. */
-  readonly votes: boolean;
+  readonly isVoter: boolean;
 }
 
 /** An upper bound on consecutive failed elections, in each of which a voter may have voted. */
@@ -83,12 +83,12 @@ export const TERM_MARGIN = 32_768;
  */
 export function withoutImpossibleTerm(
   hard: HardState,
-  { rosterTerm, led, votes }: KnownTerms,
+  { rosterTerm, leaderTerms, isVoter }: KnownTerms,
 ): HardState {
   const signed = Math.max(rosterTerm, hard.accepted?.ballot ?? 0) as Term;
-  if (!isUnreached(hard.term, signed)) return hard;
-  const last = Math.max(signed, ...led);
-  const term = last + (votes ? TERM_MARGIN : 0);
+  if (!isImpossibleTerm(hard.term, signed)) return hard;
+  const last = Math.max(signed, ...leaderTerms);
+  const term = last + (isVoter ? TERM_MARGIN : 0);
   return { ...hard, term: term as Term, votedFor: null };
 }
 

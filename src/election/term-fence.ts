@@ -10,7 +10,7 @@ import { decode, encode, field } from '../base/codec.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { RESTORE_OR_JOIN } from '../base/hints.ts';
 import type { KeyValue } from '../base/ports.ts';
-import { isNear, isUnreached } from './machine/rules.ts';
+import { isImpossibleTerm, isNearTerm } from './machine/rules.ts';
 
 const KEY = 'fence';
 const STORED_BYTES = 64;
@@ -36,7 +36,10 @@ export class TermFence {
     if (bytes === undefined) return new TermFence(store, own);
     try {
       const { term } = decode('fence', schema, bytes, STORED_BYTES);
-      return new TermFence(store, isUnreached(term, own) ? own : (Math.max(term, own) as Term));
+      return new TermFence(
+        store,
+        isImpossibleTerm(term, own) ? own : (Math.max(term, own) as Term),
+      );
     } catch (cause) {
       throw new BzzzError('DISK_FAILED', 'the stored term of the election is damaged', {
         why: toBzzzError(cause).message,
@@ -52,12 +55,12 @@ export class TermFence {
   }
 
   /** Raises the fence without a write, because the machine has already persisted `term`. */
-  reached(term: Term): void {
+  observe(term: Term): void {
     if (term > this.#term) this.#term = term;
   }
 
   /** Lowers the fence after the machine has returned from a leaderless term to `term`. */
-  async back(term: Term): Promise<void> {
+  async lower(term: Term): Promise<void> {
     await this.#store.put(KEY, encode({ v: 1, term }), { sync: true });
     this.#term = term;
   }
@@ -66,7 +69,7 @@ export class TermFence {
    * Resolves if `term` is not stale, and rejects lower terms from then on.
    * @throws STALE_TERM; NOT_LEADER if the term is far ahead and unproven; DISK_FAILED.
    */
-  async pass(term: Term): Promise<void> {
+  async check(term: Term): Promise<void> {
     if (term === this.#term) return;
     const run = this.#tail.then(() => this.#raise(term));
     // The caller gets the error. It must not fail the next call as well.
@@ -77,7 +80,7 @@ export class TermFence {
   async #raise(term: Term): Promise<void> {
     this.#assertFresh(term);
     if (term === this.#term) return;
-    if (!isNear(term, this.#term)) {
+    if (!isNearTerm(term, this.#term)) {
       throw new BzzzError('NOT_LEADER', `nobody is known to lead in term ${term}`, {
         why: `the highest term seen here is ${this.#term}`,
       });

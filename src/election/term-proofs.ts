@@ -15,7 +15,7 @@ export interface CertificateSource {
   readonly chain: () => Chain;
 }
 
-const ANSWER_MS = 2_000;
+const REQUEST_TIMEOUT_MS = 2_000;
 
 /**
  * Requests the certificate of `term` from `peer` and verifies it against the local roster.
@@ -27,8 +27,8 @@ export async function fetchCertificate(
   term: Term,
 ): Promise<VerifiedCertificate & { readonly bytes: Uint8Array; readonly trigger?: string }> {
   const body = leaderWire.term.encode({ term });
-  const answer = await direct.request(peer, LEADER_TOPICS.certificate, body, ANSWER_MS);
-  const { certificate: bytes, ...reason } = leaderWire.certificate.decode(answer);
+  const response = await direct.request(peer, LEADER_TOPICS.certificate, body, REQUEST_TIMEOUT_MS);
+  const { certificate: bytes, ...reason } = leaderWire.certificate.decode(response);
   if (bytes === null) {
     throw new BzzzError('NOT_LEADER', `${peer} cannot prove who was elected in term ${term}`);
   }
@@ -76,13 +76,13 @@ export class TermProofs {
   }
 
   /** Asks `peer` for proof that a leader was elected in `term`. */
-  ask(peer: PeerId, term: Term): void {
+  request(peer: PeerId, term: Term): void {
     const { clock, logger, proven } = this.#deps;
     const now = clock.now();
     const known = this.#claims.get(peer);
     if (known !== undefined && now - known.at < RETRY_MS) return;
-    const goesOn = known !== undefined && now - known.at < UNPROVEN_MS;
-    this.#claims.set(peer, { term, at: now, since: goesOn ? known.since : now });
+    const continues = known !== undefined && now - known.at < UNPROVEN_MS;
+    this.#claims.set(peer, { term, at: now, since: continues ? known.since : now });
     fetchCertificate(this.#deps, peer, term).then(
       () => {
         this.#claims.delete(peer);

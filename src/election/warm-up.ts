@@ -23,13 +23,13 @@ import { beginElection, stepElection, wakeAt } from './machine/machine.ts';
 import { nextEpoch } from './machine/rules.ts';
 import type {
   ElectionContext,
+  ElectionCrypto,
   ElectionEffect,
   ElectionInput,
   ElectionState,
   Message,
-  Seals,
 } from './machine/types.ts';
-import { createSeals, rosterFacts } from './machine-adapters.ts';
+import { createElectionCrypto, rosterFacts } from './machine-adapters.ts';
 import { certifyElection, verifyLeaderCertificate } from './record/certificate.ts';
 import { INITIAL_HARD_STATE } from './store.ts';
 import { decodeMessage, encodeMessage } from './wire.ts';
@@ -38,36 +38,36 @@ export interface WarmUpDeps {
   readonly random: Random;
   /** Awaited between inputs, so that the event loop is not blocked. */
   readonly nextTurn: () => Promise<void>;
-  readonly isOver: () => boolean;
+  readonly isCancelled: () => boolean;
 }
 
 class SimulatedVoter {
   readonly id: PeerId;
   chain: Chain;
   state: ElectionState;
-  readonly #seals: Seals;
+  readonly #crypto: ElectionCrypto;
   readonly #ranking: readonly PeerId[];
   readonly #facts = rosterFacts(() => this.chain);
 
   constructor(signer: Signer, chain: Chain) {
     this.id = signer.peerId;
     this.chain = chain;
-    this.#seals = createSeals(chain.genesis.clusterId, signer);
+    this.#crypto = createElectionCrypto(chain.genesis.clusterId, signer);
     this.#ranking = chain.view.voters;
     this.state = beginElection(INITIAL_HARD_STATE, this.context(millis(0))).state;
   }
 
   context(now: Millis): ElectionContext {
     const roster = this.#facts();
-    const [seals, ranking] = [this.#seals, this.#ranking];
+    const [crypto, ranking] = [this.#crypto, this.#ranking];
     return {
       self: this.id,
       now,
       timing: TIMING,
-      seals,
+      crypto,
       ranking,
       roster,
-      chance: () => 0.5,
+      random: () => 0.5,
       roundTripMs: 0,
     };
   }
@@ -91,7 +91,7 @@ const TIMING: ElectionContext['timing'] = {
   minTermMs: 1_000,
 };
 /** Maximum number of inputs per phase. A failover normally takes about 40. */
-const MOST_INPUTS = 400;
+const MAX_INPUTS = 400;
 
 /**
  * Simulates `times` failovers, each followed by two roster changes.
@@ -99,20 +99,20 @@ const MOST_INPUTS = 400;
  */
 export async function warmUp(times: number, deps: WarmUpDeps): Promise<void> {
   const simulation = await Simulation.open(deps);
-  for (let i = 0; i < times && !deps.isOver(); i++) await simulation.runFailover();
+  for (let i = 0; i < times && !deps.isCancelled(); i++) await simulation.runFailover();
 }
 
 class Simulation {
   readonly #deps: WarmUpDeps;
-  readonly #players: readonly SimulatedVoter[];
+  readonly #voters: readonly SimulatedVoter[];
   readonly #inputs: (readonly [SimulatedVoter, ElectionInput])[] = [];
   #now = millis(0);
   /** The voter that is currently disconnected. */
   #absent: PeerId | undefined;
   #done = 0;
 
-  private constructor(players: readonly SimulatedVoter[], deps: WarmUpDeps) {
-    this.#players = players;
+  private constructor(voters: readonly SimulatedVoter[], deps: WarmUpDeps) {
+    this.#voters = voters;
     this.#deps = deps;
   }
 
@@ -129,15 +129,15 @@ class Simulation {
   /** Disconnects the leader, lets its successor demote and promote it, and reconnects it. */
   async runFailover(): Promise<void> {
     const leader = this.#leader();
-    const others = this.#players.filter((player) => player !== leader);
+    const others = this.#voters.filter((voter) => voter !== leader);
     this.#absent = leader?.id;
     this.#now = millis(this.#now + TIMING.timeoutMs);
     if (leader !== undefined) {
       const input = { type: 'link', peer: leader.id, live: false } as const;
-      for (const player of others) this.#inputs.push([player, input]);
+      for (const voter of others) this.#inputs.push([voter, input]);
     }
     await this.#until(() => this.#leader() !== undefined);
-    const peer = leader?.id ?? others.find((player) => player !== this.#leader())?.id;
+    const peer = leader?.id ?? others.find((voter) => voter !== this.#leader())?.id;
     if (peer === undefined) return;
     for (const kind of ['demote', 'promote'] as const) await this.#change({ kind, peer });
     const newest = this.#leader();
@@ -154,12 +154,12 @@ class Simulation {
   }
 
   #leader(): SimulatedVoter | undefined {
-    return this.#players.find(({ id, state }) => state.role === 'leader' && id !== this.#absent);
+    return this.#voters.find(({ id, state }) => state.role === 'leader' && id !== this.#absent);
   }
 
-  async #until(isSo: () => boolean): Promise<void> {
-    for (let i = 0; i < MOST_INPUTS; i++) {
-      if (isSo() || this.#deps.isOver()) return;
+  async #until(condition: () => boolean): Promise<void> {
+    for (let i = 0; i < MAX_INPUTS; i++) {
+      if (condition() || this.#deps.isCancelled()) return;
       const next = this.#inputs.shift();
       if (next === undefined) this.#wait();
       else this.#feed(...next);
@@ -170,35 +170,35 @@ class Simulation {
 
   /** Advances the clock to the next timer of the connected voters. */
   #wait(): void {
-    const there = this.#players.filter((player) => player.id !== this.#absent);
-    this.#now = Math.min(...there.map((player) => player.deadline)) as Millis;
-    for (const player of there) {
-      if (player.deadline <= this.#now) this.#inputs.push([player, { type: 'tick' }]);
+    const connected = this.#voters.filter((voter) => voter.id !== this.#absent);
+    this.#now = Math.min(...connected.map((voter) => voter.deadline)) as Millis;
+    for (const voter of connected) {
+      if (voter.deadline <= this.#now) this.#inputs.push([voter, { type: 'tick' }]);
     }
   }
 
-  #feed(player: SimulatedVoter, input: ElectionInput): void {
-    if (player.id === this.#absent) return;
-    const { state, effects } = stepElection(player.state, input, player.context(this.#now));
-    player.state = state;
-    for (const effect of effects) this.#perform(player, effect);
+  #feed(voter: SimulatedVoter, input: ElectionInput): void {
+    if (voter.id === this.#absent) return;
+    const { state, effects } = stepElection(voter.state, input, voter.context(this.#now));
+    voter.state = state;
+    for (const effect of effects) this.#perform(voter, effect);
   }
 
-  #perform(player: SimulatedVoter, effect: ElectionEffect): void {
+  #perform(voter: SimulatedVoter, effect: ElectionEffect): void {
     switch (effect.type) {
       case 'send':
-        this.#send(player, effect.to, effect.message);
+        this.#send(voter, effect.to, effect.message);
         break;
       case 'append':
-        this.#append(player, effect.entry);
+        this.#append(voter, effect.entry);
         break;
       case 'offer':
-        for (const entry of entriesFrom(player.chain, effect.epoch)) {
-          this.#send(player, effect.to, { type: 'entry', term: effect.term, entry });
+        for (const entry of entriesFrom(voter.chain, effect.epoch)) {
+          this.#send(voter, effect.to, { type: 'entry', term: effect.term, entry });
         }
         break;
       case 'elected':
-        prove(player, effect);
+        prove(voter, effect);
         break;
       case 'done':
         this.#done++;
@@ -209,16 +209,16 @@ class Simulation {
   }
 
   #send(from: SimulatedVoter, to: PeerId, message: Message): void {
-    const receiver = this.#players.find((player) => player.id === to);
+    const receiver = this.#voters.find((voter) => voter.id === to);
     if (receiver === undefined || to === this.#absent) return;
-    const heard = decodeMessage(encodeMessage(message));
-    this.#inputs.push([receiver, { type: 'message', from: from.id, message: heard }]);
+    const decoded = decodeMessage(encodeMessage(message));
+    this.#inputs.push([receiver, { type: 'message', from: from.id, message: decoded }]);
   }
 
-  #append(player: SimulatedVoter, bytes: Uint8Array): void {
-    const entry = decodeEntry(player.chain.genesis.clusterId, bytes);
-    player.chain = extendChain(player.chain, [entry]).chain;
-    this.#inputs.unshift([player, { type: 'roster' }]);
+  #append(voter: SimulatedVoter, bytes: Uint8Array): void {
+    const entry = decodeEntry(voter.chain.genesis.clusterId, bytes);
+    voter.chain = extendChain(voter.chain, [entry]).chain;
+    this.#inputs.unshift([voter, { type: 'roster' }]);
   }
 }
 
@@ -238,13 +238,14 @@ function threeVoters(signers: readonly Signer[], random: Random): Chain {
   let chain = createChain(createGenesis({ name: 'rehearsal', salt, founder: founder.peerId }));
   for (const { peerId: peer } of others) {
     const admit = { kind: 'admit', peer, role: 'persistent', noVoter: false } as const;
-    chain = grown(chain, signers, admit);
+    chain = withChange(chain, signers, admit);
   }
-  for (const { peerId: peer } of others) chain = grown(chain, signers, { kind: 'promote', peer });
+  for (const { peerId: peer } of others)
+    chain = withChange(chain, signers, { kind: 'promote', peer });
   return chain;
 }
 
-function grown(chain: Chain, signers: readonly Signer[], change: Change): Chain {
+function withChange(chain: Chain, signers: readonly Signer[], change: Change): Chain {
   const { genesis, view } = chain;
   const term = 1 as Term;
   const body: EntryBody = {

@@ -15,7 +15,7 @@ export const ELECTION_TOPIC = 'election';
 const SIGNATURE_BYTES = 512;
 
 const { term, epoch } = field;
-const standing = { rosterTerm: term, epoch };
+const position = { rosterTerm: term, epoch };
 const refusal = z.enum(['behind', 'led', 'term', 'ineligible']).nullable();
 const hash = field.bytes(32);
 
@@ -23,18 +23,18 @@ const hash = field.bytes(32);
 export const acceptedSchema = z.strictObject({ ballot: term, body: bodySchema });
 
 const schema = z.discriminatedUnion('type', [
-  wireObject({ type: z.literal('beat'), term, round: field.uint, ...standing }),
-  wireObject({ type: z.literal('beat-reply'), term, round: field.uint, ...standing }),
-  wireObject({ type: z.literal('pre-vote'), term, ...standing }),
-  wireObject({ type: z.literal('pre-vote-reply'), term, refusal, ...standing }),
-  wireObject({ type: z.literal('vote'), term, transfer: z.boolean(), ...standing }),
+  wireObject({ type: z.literal('beat'), term, round: field.uint, ...position }),
+  wireObject({ type: z.literal('beat-reply'), term, round: field.uint, ...position }),
+  wireObject({ type: z.literal('pre-vote'), term, ...position }),
+  wireObject({ type: z.literal('pre-vote-reply'), term, refusal, ...position }),
+  wireObject({ type: z.literal('vote'), term, transfer: z.boolean(), ...position }),
   wireObject({
     type: z.literal('vote-reply'),
     term,
     refusal,
     vote: field.bytesUpTo(LIMITS.voteBytes).nullable(),
     accepted: acceptedSchema.nullable(),
-    ...standing,
+    ...position,
   }),
   wireObject({ type: z.literal('propose'), term, body: bodySchema }),
   wireObject({
@@ -42,7 +42,7 @@ const schema = z.discriminatedUnion('type', [
     term,
     hash,
     signature: field.bytesUpTo(SIGNATURE_BYTES).nullable(),
-    standing: wireObject(standing),
+    standing: wireObject(position),
   }),
   wireObject({
     type: z.literal('entry'),

@@ -25,8 +25,8 @@ import type { LiveSettings } from './config-reload.ts';
 import { memoizedAvailability } from './key-availability.ts';
 import type { Leadership } from './leader-tasks/leadership.ts';
 import { refreshRivalShares } from './leader-tasks/rival-shares.ts';
-import { Fitness } from './readiness/fitness.ts';
-import { isBearable } from './readiness/troubles.ts';
+import { ReadinessMonitor } from './readiness/fitness.ts';
+import { isSoftFailure } from './readiness/troubles.ts';
 import type { Backends } from './records/backends.ts';
 import { publishRoster, type Records } from './records/records.ts';
 
@@ -58,7 +58,7 @@ export class Node {
   /** The bearer tokens for the control API over HTTP. */
   readonly tokens: TokenBook;
   /** Readiness checks of disk, clock and network. */
-  readonly fitness: Fitness;
+  readonly fitness: ReadinessMonitor;
   /** Asks members to dial this node, to test its reachability. */
   readonly dialBack: DialBack;
   /** Set on a voter that was restored from a backup and must not vote. */
@@ -92,7 +92,7 @@ export class Node {
     this.tokens = parts.tokens;
     this.abstention = parts.abstention;
     this.dialBack = new DialBack({ ...parts, ...deps });
-    this.fitness = new Fitness({
+    this.fitness = new ReadinessMonitor({
       store: parts.store,
       network: parts.network,
       roster: parts.roster,
@@ -123,15 +123,15 @@ export class Node {
 
   /** The reasons why this node is not ready; empty if it is. */
   unready(): readonly string[] {
-    const troubles = this.fitness.troubles().map(({ reason }) => reason);
-    return [...this.#refusals(), ...troubles, ...this.leadership.ended()];
+    const troubles = this.fitness.failedChecks().map(({ reason }) => reason);
+    return [...this.#refusals(), ...troubles, ...this.leadership.failures()];
   }
 
   /**
    * Whether this node accepts new sessions. It does with a wrong clock, although it is not ready.
    */
   acceptsSessions(): boolean {
-    return this.fitness.troubles().every(isBearable) && this.#refusals().length === 0;
+    return this.fitness.failedChecks().every(isSoftFailure) && this.#refusals().length === 0;
   }
 
   #refusals(): readonly string[] {

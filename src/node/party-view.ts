@@ -9,8 +9,8 @@ import type { ReachPort } from '../mpc/runtime/ports.ts';
 import { SUITE_TABLE } from '../mpc/suites/index.ts';
 import type { Network } from '../net/network.ts';
 import type { RosterService } from '../roster/service.ts';
-import type { Fitness } from './readiness/fitness.ts';
-import { isBearable } from './readiness/troubles.ts';
+import type { ReadinessMonitor } from './readiness/fitness.ts';
+import { isSoftFailure } from './readiness/troubles.ts';
 
 /**
  * A connected host pings every second. After this much silence it may be unplugged, which takes 5 s
@@ -22,7 +22,7 @@ const SILENT_MS = 2_500;
 export interface OwnStatus {
   readonly roster: Pick<RosterService, 'self' | 'view'>;
   readonly draining: boolean;
-  readonly fitness: Pick<Fitness, 'troubles'>;
+  readonly fitness: Pick<ReadinessMonitor, 'failedChecks'>;
   /** Whether it accepts new sessions. */
   acceptsSessions(): boolean;
 }
@@ -56,7 +56,7 @@ function ownParty(node: OwnStatus | undefined): AnnouncedParty | undefined {
     peerId: node.roster.self,
     role,
     ready: node.acceptsSessions(),
-    isLastChoice: node.fitness.troubles().some(isBearable),
+    isLastChoice: node.fitness.failedChecks().some(isSoftFailure),
     draining: node.draining,
     suites: [...SUITE_TABLE.keys()],
     fresh: true,

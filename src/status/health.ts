@@ -27,7 +27,7 @@ export function healthOf(node: Node): readonly HealthStatus[] {
   const of = (component: string, finding: Finding, errors: number): HealthStatus =>
     toHealthStatus({ component, backend: 'real', ...finding, wallMs, errors });
   const { direct } = node.network;
-  const duties = node.leadership.duties();
+  const duties = node.leadership.taskHealth();
   return [
     of('network', network(node), direct.counters.faults + direct.counters.overloads),
     discovery(node, wallMs),
@@ -136,11 +136,11 @@ export function electionHealth({
   }
   const { status, reason = '' } = leadership.election.health();
   if (status !== 'healthy') return { status, reason };
-  const trouble = leadership.duties().flatMap((duty) => duty.reason ?? []);
+  const trouble = leadership.taskHealth().flatMap((duty) => duty.reason ?? []);
   return trouble.length === 0 ? HEALTHY : degraded(trouble.join('; '));
 }
 
 function mpc({ party, fitness }: Node): Finding {
-  const reasons = [...party.unready(), ...fitness.troubles().map(({ reason }) => reason)];
+  const reasons = [...party.unready(), ...fitness.failedChecks().map(({ reason }) => reason)];
   return reasons.length === 0 ? HEALTHY : degraded(reasons.join('; '));
 }

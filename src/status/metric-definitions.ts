@@ -195,7 +195,7 @@ export const METRICS: readonly MetricDefinition[] = [
   counter(
     'duty_errors_total',
     'Faults in the duties of the leader',
-    ({ leadership }) => new Map(leadership.duties().map(({ name, errors }) => [name, errors])),
+    ({ leadership }) => new Map(leadership.taskHealth().map(({ name, errors }) => [name, errors])),
     'duty',
   ),
   // Records
@@ -325,7 +325,7 @@ export const METRICS: readonly MetricDefinition[] = [
   gauge(
     'host_troubles',
     'Troubles with disk, clock or network of this host',
-    ({ fitness }) => fitness.troubles().length,
+    ({ fitness }) => fitness.failedChecks().length,
   ),
   counter('event_loop_busy_seconds_total', 'Time in which the event loop was not idle', () =>
     seconds(performance.eventLoopUtilization().active),

@@ -7,7 +7,7 @@ import type { AuditRow } from '../../src/audit/row.ts';
 import type { BackendMetrics } from '../../src/base/backend-meter.ts';
 import type { PeerId } from '../../src/base/brands.ts';
 import { BzzzError } from '../../src/base/errors.ts';
-import type { JobDocument } from '../../src/election/jobs/types.ts';
+import type { JobView } from '../../src/election/jobs/types.ts';
 import type {
   GatheringDocument,
   JoinedDocument,
@@ -118,7 +118,7 @@ export const TERMS: readonly TermDocument[] = [
   { term: 7, leader: PEER_A, since: TIME, until: null, trigger: 'closed' },
 ];
 
-export const JOB: JobDocument = {
+export const JOB: JobView = {
   id: '33'.repeat(16),
   kind: 'refresh',
   subject: 'release',

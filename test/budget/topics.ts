@@ -10,7 +10,7 @@ import { sha256 } from '../../src/base/bytes.ts';
 import { contentPin, encode } from '../../src/base/codec.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import { encodeBlockList } from '../../src/dht/blocks/list.ts';
-import { sealSnapshot } from '../../src/election/jobs/snapshot.ts';
+import { signSnapshot } from '../../src/election/jobs/snapshot.ts';
 import { wire as jobs } from '../../src/election/jobs/wire.ts';
 import { leaderWire } from '../../src/election/leader-wire.ts';
 import { encodeMessage } from '../../src/election/wire.ts';
@@ -250,7 +250,7 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
   ),
   'jobs/store': ask(
     (n, world) => {
-      const { signed, chunks } = sealSnapshot(
+      const { signed, chunks } = signSnapshot(
         { version: n, jobs: new Map() },
         termOf(world),
         world.mallory.signer,

@@ -1,7 +1,7 @@
 /** One message of each kind that hosts of the first release get, made of fixed values. */
 import type { ClusterId, Epoch, KeyId, SessionId, Term } from '../../src/base/brands.ts';
 import { encode } from '../../src/base/codec.ts';
-import { sealVote } from '../../src/election/machine/vote.ts';
+import { signVote } from '../../src/election/machine/vote.ts';
 import { encodeMessage as electionMessage } from '../../src/election/wire.ts';
 import { sealMessage as sealKeygen } from '../../src/mpc/protocols/dkg/machine/messages.ts';
 import { sealMessage as sealSigning } from '../../src/mpc/protocols/sign/machine/messages.ts';
@@ -81,7 +81,7 @@ export async function messages(): Promise<Readonly<Record<string, Uint8Array>>> 
     }),
     'roster hello': helloOf(chain),
     leave: encodeLeave(clusterId, ada, { since: 1 as Epoch, have: 2 as Epoch }),
-    vote: sealVote(clusterId, ada, { term: 2 as Term, epoch: 2 as Epoch, candidate: ben.peerId }),
+    vote: signVote(clusterId, ada, { term: 2 as Term, epoch: 2 as Epoch, candidate: ben.peerId }),
     beat: electionMessage({ type: 'beat', term: 2 as Term, round: 1, ...standing }),
     proposal: wire.propose({ proposal: bytes(9), token: bytes(8), message: bytes(7) }),
     refusal: wire.answer(refusal),

@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { millis, type PeerId, type Term } from '../../src/base/brands.ts';
 import { type ActorDeps, ElectionActor } from '../../src/election/actor.ts';
 import type { ElectionEffect, ElectionInput, Message } from '../../src/election/machine/types.ts';
-import { createSeals, rosterFacts } from '../../src/election/machine-adapters.ts';
+import { createElectionCrypto, rosterFacts } from '../../src/election/machine-adapters.ts';
 import { INITIAL_HARD_STATE } from '../../src/election/store.ts';
 import type { Chain } from '../../src/roster/chain.ts';
 import { ada, admit, ben, chainWith, cyd, promote } from '../roster/support.ts';
@@ -37,10 +37,10 @@ function make(): ElectionActor {
     context: (roster) => ({
       self: ben.peerId,
       now: millis(clock.now() + behind),
-      chance: () => 0,
+      random: () => 0,
       timing: TIMING,
       roster,
-      seals: createSeals(chain.view.clusterId, ben),
+      crypto: createElectionCrypto(chain.view.clusterId, ben),
       ranking: roster.voters,
       roundTripMs: 0,
     }),
@@ -182,7 +182,7 @@ describe('the election actor', () => {
     actor.feed(stranger);
     expect(said).toEqual(['ignored']);
     chain = chainWith(three);
-    actor.poke();
+    actor.checkRoster();
     actor.feed(beat(1, 1));
     await written();
     expect(said.at(-1)).toMatch(/^beat-reply/);

@@ -5,9 +5,9 @@ import { encode } from '../../src/base/codec.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { Signer } from '../../src/base/ports.ts';
 import type { Vote } from '../../src/election/machine/types.ts';
-import { sealVote } from '../../src/election/machine/vote.ts';
+import { signVote } from '../../src/election/machine/vote.ts';
 import { encodeLeaderCertificate, votersAt } from '../../src/election/record/certificate.ts';
-import { sealLeaderHead } from '../../src/election/record/head.ts';
+import { signLeaderHead } from '../../src/election/record/head.ts';
 import type { Chain } from '../../src/roster/chain.ts';
 import { ada, admit, ben, chainWith, cyd, dov, eve, promote } from '../roster/support.ts';
 
@@ -37,7 +37,7 @@ export const votesBy = (
 ): Uint8Array[] =>
   [...voters]
     .sort((a, b) => compareText(a.peerId, b.peerId))
-    .map((voter) => sealVote(clusterId, voter, vote(of)));
+    .map((voter) => signVote(clusterId, voter, vote(of)));
 
 /** Encodes a certificate without any check. */
 export const rawCertificate = (
@@ -68,7 +68,7 @@ export function headOf(
 ): Uint8Array {
   const { seq = 1, time = NOON, by = leader } = of;
   const certificate = certificateOf(leader, of);
-  return sealLeaderHead((of.chain ?? CHAIN).genesis.clusterId, by, { certificate, seq, time });
+  return signLeaderHead((of.chain ?? CHAIN).genesis.clusterId, by, { certificate, seq, time });
 }
 
 /** The violation, or the code and text of a refusal that names none. */

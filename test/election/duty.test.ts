@@ -3,40 +3,40 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { millis, type Term } from '../../src/base/brands.ts';
 import {
-  DUTY_IDLE,
-  type DutyBounds,
-  type DutyInput,
-  DutyRunner,
-  type DutyState,
-  dutyFault,
-  stepDuty,
+  LeaderTaskRunner,
+  stepTask,
+  TASK_IDLE,
+  type TaskInput,
+  type TaskState,
+  taskFault,
+  type WatchdogLimits,
 } from '../../src/election/duty.ts';
 import { quietLogger, testClock } from '../support/world.ts';
 
-const bounds: DutyBounds = { startMs: 100, stallMs: 200, stopMs: 50, pauseMs: 40 };
+const bounds: WatchdogLimits = { startMs: 100, stallMs: 200, stopMs: 50, pauseMs: 40 };
 const term = (n: number) => n as Term;
-const promote = (n: number): DutyInput => ({ type: 'promote', term: term(n) });
-const demote = (n: number): DutyInput => ({ type: 'demote', term: term(n) });
-const ended: DutyInput = { type: 'ended' };
-const progress: DutyInput = { type: 'progress' };
-const wait: DutyInput = { type: 'progress', waitMs: 1_000 };
-const tick: DutyInput = { type: 'tick' };
+const promote = (n: number): TaskInput => ({ type: 'promote', term: term(n) });
+const demote = (n: number): TaskInput => ({ type: 'demote', term: term(n) });
+const ended: TaskInput = { type: 'ended' };
+const progress: TaskInput = { type: 'progress' };
+const wait: TaskInput = { type: 'progress', waitMs: 1_000 };
+const tick: TaskInput = { type: 'tick' };
 
-type Script = readonly (DutyInput | readonly [number, DutyInput])[];
+type Script = readonly (TaskInput | readonly [number, TaskInput])[];
 
 /** Feeds inputs, each at its instant; `effects` are those of the last one. */
 function play(...inputs: Script) {
-  let state: DutyState = DUTY_IDLE;
+  let state: TaskState = TASK_IDLE;
   let effects: readonly string[] = [];
   for (const item of inputs) {
     const [at, input] = 'type' in item ? ([0, item] as const) : item;
-    const step = stepDuty(bounds, state, input, millis(at));
+    const step = stepTask(bounds, state, input, millis(at));
     state = step.state;
     effects = step.effects.map((e) =>
       e.type === 'run' ? `run ${e.term}` : e.type === 'report' ? e.fault : e.type,
     );
   }
-  return { state, at: state.at, effects, fault: dutyFault(state) };
+  return { state, at: state.phase, effects, fault: taskFault(state) };
 }
 
 const ROWS: readonly (readonly [string, Script, string, readonly string[]])[] = [
@@ -101,11 +101,11 @@ describe('the state machine of a duty', () => {
       term: fc.integer({ min: 1, max: 6 }).map(term),
     });
     const plain = fc.constantFrom(ended, progress, tick);
-    const input = fc.oneof(termed, plain) as fc.Arbitrary<DutyInput>;
+    const input = fc.oneof(termed, plain) as fc.Arbitrary<TaskInput>;
     let runs = 0;
     fc.assert(
       fc.property(fc.array(input, { maxLength: 40 }), (inputs) => {
-        let state = DUTY_IDLE;
+        let state = TASK_IDLE;
         let running: Term | null = null;
         let aborted = false;
         let now = 0;
@@ -117,7 +117,7 @@ describe('the state machine of a duty', () => {
           if (given.type === 'ended') running = null;
           if (given.type === 'demote') demoted = Math.max(demoted, given.term);
           now += 30;
-          const step = stepDuty(bounds, state, given, millis(now));
+          const step = stepTask(bounds, state, given, millis(now));
           state = step.state;
           for (const effect of step.effects) {
             if (effect.type === 'run') {
@@ -132,7 +132,7 @@ describe('the state machine of a duty', () => {
             if (effect.type === 'abort') aborted = true;
           }
           if (running !== null && running <= demoted) expect(aborted).toBe(true);
-          expect(running === null).toBe(state.at === 'idle' || state.at === 'pausing');
+          expect(running === null).toBe(state.phase === 'idle' || state.phase === 'pausing');
         }
       }),
       { numRuns: 2_000, seed: 5 },
@@ -152,7 +152,7 @@ function setup(heed = true) {
   let most = 0;
   const beats: (() => void)[] = [];
   let crash: ((error: Error) => void) | undefined;
-  const runner = new DutyRunner(
+  const runner = new LeaderTaskRunner(
     {
       name: 'jobs',
       run: async (n, signal, progressed) => {

@@ -147,11 +147,11 @@ export class Cluster {
   context(name: string): ElectionContext {
     const { name: self, chain, ranking, override } = this.host(name);
     const roster = chain.facts;
-    const seals = this.toy.sealsOf(self);
+    const crypto = this.toy.sealsOf(self);
     const { now, timing } = this;
-    const chance = () => this.chance;
-    const told = { self, now, chance, timing, roster, seals };
-    return { ...told, ranking: ranking ?? roster.voters, roundTripMs: 0, ...override };
+    const random = () => this.chance;
+    const base = { self, now, random, timing, roster, crypto };
+    return { ...base, ranking: ranking ?? roster.voters, roundTripMs: 0, ...override };
   }
 
   // -- processes

@@ -177,7 +177,7 @@ describe('a signature for a proposal', () => {
     const sign = (name: string) => cluster.toy.sign(peer(name), body, term(1));
     const signatures = () => {
       const state = cluster.state('A');
-      return state.role === 'leader' ? state.gathering?.signatures.size : undefined;
+      return state.role === 'leader' ? state.proposal?.signatures.size : undefined;
     };
     cluster.say('B', 'A', proposeReply(1, hash, sign('B'), eight));
     cluster.say('B', 'A', proposeReply(1, hash, sign('B'), eight));
@@ -196,8 +196,8 @@ describe('a signature for a proposal', () => {
   it('is ignored while the certified entry is being stored', () => {
     const { cluster, body, hash } = asking();
     const state = cluster.state('A');
-    if (state.role !== 'leader' || state.gathering === null) throw new Error('nothing gathered');
-    cluster.host('A').state = { ...state, gathering: { ...state.gathering, certified: true } };
+    if (state.role !== 'leader' || state.proposal === null) throw new Error('nothing gathered');
+    cluster.host('A').state = { ...state, proposal: { ...state.proposal, certified: true } };
     const before = cluster.state('A');
     cluster.say('B', 'A', proposeReply(1, hash, cluster.toy.sign(peer('B'), body, term(1))));
     cluster.pass(50);
@@ -226,7 +226,7 @@ describe('a signature for a proposal', () => {
       throw bug;
     };
     const seals = { ...cluster.toy.sealsOf(peer('A')), openSignature };
-    cluster.host('A').override = { seals };
+    cluster.host('A').override = { crypto: seals };
     expect(() => cluster.say('B', 'A', proposeReply(1, hash, RUBBISH))).toThrow(bug);
   });
 });
@@ -386,8 +386,8 @@ describe('certified entries from other nodes', () => {
       const cluster = three();
       cluster.propose('A', 'w', admit('D'));
       const state = cluster.state('A');
-      if (state.role !== 'leader' || state.gathering === null) throw new Error('none gathered');
-      cluster.host('A').state = { ...state, gathering: { ...state.gathering, certified } };
+      if (state.role !== 'leader' || state.proposal === null) throw new Error('none gathered');
+      cluster.host('A').state = { ...state, proposal: { ...state.proposal, certified } };
       const grown = cluster.toy.grow(cluster.host('A').chain, admit('D'));
       cluster.host('A').chain = cluster.toy.grow(grown, admit('E'));
       cluster.input('A', { type: 'roster' });
@@ -402,7 +402,7 @@ describe('certified entries from other nodes', () => {
     const state = cluster.state('A');
     if (state.role !== 'leader') throw new Error('A does not lead');
     // As if what was gathered were forgotten: the disk still knows it.
-    cluster.host('A').state = { ...state, gathering: null };
+    cluster.host('A').state = { ...state, proposal: null };
     cluster.propose('A', 'x', admit('E'));
     cluster.run(200);
     expect(gathered(cluster).change).toEqual(admit('D'));

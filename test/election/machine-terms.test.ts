@@ -176,7 +176,7 @@ describe('a lying voter', () => {
     const granted = { term: term(1), epoch: chain.epoch, candidate: cluster.host('A').name };
     const accepted = { ballot: term(LARGEST), body };
     const standing = { epoch: chain.epoch, accepted };
-    cluster.say('C', 'A', voteReply(1, seals.sealVote(granted), standing));
+    cluster.say('C', 'A', voteReply(1, seals.signVote(granted), standing));
     expect(cluster.role('A')).toBe('leader');
     cluster.propose('A', 'w', admit('E'));
     cluster.run(1_000);

@@ -1,7 +1,7 @@
 /** Which votes are granted and which count; see voter.ts and candidate.ts. */
 import { describe, expect, it } from 'vitest';
 import { wakeAt } from '../../src/election/machine/machine.ts';
-import type { Seals } from '../../src/election/machine/types.ts';
+import type { ElectionCrypto } from '../../src/election/machine/types.ts';
 import { Cluster } from './harness.ts';
 import {
   admit,
@@ -41,12 +41,12 @@ function candidate(voters = 'ABC', others = ''): Cluster {
   return cluster;
 }
 
-const sealsOf = (cluster: Cluster, name: string): Seals => cluster.toy.sealsOf(peer(name));
+const sealsOf = (cluster: Cluster, name: string): ElectionCrypto => cluster.toy.sealsOf(peer(name));
 
 /** A vote that `voter` sealed, with any detail wrong. */
 function sealed(cluster: Cluster, voter: string, wrong: object = {}): Uint8Array {
   const right = { term: term(1), epoch: cluster.host('A').chain.epoch, candidate: peer('A') };
-  return sealsOf(cluster, voter).sealVote({ ...right, ...wrong });
+  return sealsOf(cluster, voter).signVote({ ...right, ...wrong });
 }
 
 describe('a vote is refused', () => {
@@ -434,7 +434,7 @@ describe('a vote that cannot be checked', () => {
     const openVote = () => {
       throw bug;
     };
-    cluster.host('A').override = { seals: { ...sealsOf(cluster, 'A'), openVote } };
+    cluster.host('A').override = { crypto: { ...sealsOf(cluster, 'A'), openVote } };
     expect(() => cluster.say('B', 'A', voteReply(1, RUBBISH))).toThrow(bug);
     expect(() => cluster.input('A', { type: 'votes', votes: [RUBBISH] })).toThrow(bug);
   });

@@ -2,11 +2,11 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { PeerId, Term } from '../../src/base/brands.ts';
 import type { Signer } from '../../src/base/ports.ts';
-import { EvidenceBook } from '../../src/election/evidence.ts';
+import { EvidenceStore } from '../../src/election/evidence.ts';
 import { TermHistory } from '../../src/election/history.ts';
 import { LeaderWatch } from '../../src/election/leader-watch.ts';
 import { leaderWire } from '../../src/election/leader-wire.ts';
-import { createSeals } from '../../src/election/machine-adapters.ts';
+import { createElectionCrypto } from '../../src/election/machine-adapters.ts';
 import { encodeLeaderCertificate } from '../../src/election/record/certificate.ts';
 import { ElectionReporter } from '../../src/election/reporter.ts';
 import { electionHealth, failureCause, voterWarnings } from '../../src/election/status.ts';
@@ -34,7 +34,7 @@ let history: TermHistory;
 
 const votesOf = (voters: readonly Signer[], n: number, candidate: Signer): Uint8Array[] =>
   voters.map((voter) =>
-    createSeals(clusterId, voter).sealVote({
+    createElectionCrypto(clusterId, voter).signVote({
       term: term(n),
       epoch: chain.view.epoch,
       candidate: candidate.peerId,
@@ -72,7 +72,7 @@ beforeEach(async () => {
   const store = memoryKeyValue(disk);
   history = await TermHistory.open({
     store: store.sub('history'),
-    told: store.sub('triggers'),
+    reported: store.sub('triggers'),
     clock,
     logger: quietLogger,
   });
@@ -92,7 +92,7 @@ beforeEach(async () => {
       },
     },
     history,
-    evidence: await EvidenceBook.open(store.sub('evidence'), quietLogger),
+    evidence: await EvidenceStore.open(store.sub('evidence'), quietLogger),
     emit: (kind, data) => void events.push({ kind, data }),
     onVotes: (votes) => void witnessed.push(votes),
     failureCause: () => 'why',
@@ -116,7 +116,7 @@ describe('a follower', () => {
     trigger = said;
     follows(ada, 4);
     await settle();
-    expect(history.records[0]?.told).toBe(told);
+    expect(history.records[0]?.reported).toBe(told);
   });
 
   it('fetches the leader’s certificate, and passes its votes to the machine', async () => {
@@ -185,15 +185,15 @@ describe('a leader', () => {
       start: (n: Term) => void seen.push(`${name} ${n} ${watch.current?.leader === ben.peerId}`),
       stop: (n: Term) => void seen.push(`${name} -${n}`),
     });
-    news.addDuty({
+    news.addHooks({
       start: () => {
         throw new Error('a duty that fails');
       },
       stop: () => undefined,
     });
-    news.addDuty(duty('a'));
+    news.addHooks(duty('a'));
     elected(4);
-    news.addDuty(duty('b'));
+    news.addHooks(duty('b'));
     expect(seen).toEqual(['a 4 true', 'b 4 true']);
     expect(news.election?.votes).toHaveLength(2);
     news.deposed({ type: 'deposed', term: term(4), trigger: 'quorum' });
@@ -245,14 +245,14 @@ describe('evidence against a voter', () => {
     }
     expect(events.map(({ kind }) => kind)).toEqual(['election.equivocation']);
     await settle();
-    const again = await EvidenceBook.open(memoryKeyValue(disk).sub('evidence'), quietLogger);
+    const again = await EvidenceStore.open(memoryKeyValue(disk).sub('evidence'), quietLogger);
     expect(again.all).toEqual([{ voter: cyd.peerId, votes: pair() }]);
     expect(again.add({ voter: cyd.peerId, votes: pair() })).toBe(false);
   });
 
   it('is skipped if it is damaged on disk', async () => {
     const store = memoryKeyValue(new Map([['x', Uint8Array.of(1)]]));
-    expect((await EvidenceBook.open(store, quietLogger)).all).toEqual([]);
+    expect((await EvidenceStore.open(store, quietLogger)).all).toEqual([]);
   });
 });
 

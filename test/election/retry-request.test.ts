@@ -39,7 +39,7 @@ const settle = async (): Promise<void> => {
 const run = (withinMs = 1_000): Promise<Epoch> =>
   retryUntilDone(
     {
-      withinMs,
+      timeoutMs: withinMs,
       attempt: async ({ leader, term }) => {
         asked.push(`${leader} ${term}`);
         const end = ends.length > 1 ? ends.shift() : ends[0];

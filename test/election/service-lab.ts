@@ -111,7 +111,7 @@ export class ElectionLab {
     };
     const election = await ElectionService.open(deps);
     roster.useCertifier(election);
-    election.onDuty({
+    election.addLeadershipHooks({
       start: (term: Term) => void duties.push(`start ${term}`),
       stop: (term: Term) => void duties.push(`stop ${term}`),
     });

@@ -93,7 +93,7 @@ describe('an election', () => {
     expect(next.election.term).toBeGreaterThan(before);
     expect(next.election.history()[0]?.trigger).toBe('closed');
     const follower = lab.living.find((node) => node !== next);
-    await until('it told why', () => follower?.election.history()[0]?.told === 'closed');
+    await until('it told why', () => follower?.election.history()[0]?.reported === 'closed');
     expect(kinds(next)).toContain('leader.lost');
     await next.election.propose(admit(fay));
     await lab.agreed();

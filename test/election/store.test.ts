@@ -92,7 +92,7 @@ describe('the stored election state', () => {
 
 describe('a stored term that is too high for any election', () => {
   const made = term(Number.MAX_SAFE_INTEGER);
-  const known = { rosterTerm: term(7), led: [term(9), term(8)], votes: true };
+  const known = { rosterTerm: term(7), leaderTerms: [term(9), term(8)], isVoter: true };
 
   it('is replaced by one after all terms in which the host can have voted', () => {
     const hard = hardOf({ term: made, votedFor: ada });
@@ -102,7 +102,7 @@ describe('a stored term that is too high for any election', () => {
       votedFor: null,
       accepted: hard.accepted,
     });
-    const onlooker = withoutImpossibleTerm(hard, { ...known, votes: false });
+    const onlooker = withoutImpossibleTerm(hard, { ...known, isVoter: false });
     expect(onlooker).toMatchObject({ term: 9, votedFor: null });
   });
 
@@ -125,10 +125,10 @@ describe('the fence against old leaders', () => {
     const map = new Map<string, Uint8Array>();
     const fence = await TermFence.open(memoryKeyValue(map), term(3));
     for (const far of [4 + LIMITS.termStep, Number.MAX_SAFE_INTEGER]) {
-      await expect(fence.pass(term(far))).rejects.toMatchObject({ code: 'NOT_LEADER' });
+      await expect(fence.check(term(far))).rejects.toMatchObject({ code: 'NOT_LEADER' });
     }
     expect(fence.term).toBe(3);
-    await fence.pass(term(3 + LIMITS.termStep));
+    await fence.check(term(3 + LIMITS.termStep));
     map.set('fence', encode({ v: 1, term: Number.MAX_SAFE_INTEGER }));
     expect((await TermFence.open(memoryKeyValue(map), term(3))).term).toBe(3);
   });
@@ -136,33 +136,33 @@ describe('the fence against old leaders', () => {
   it('accepts the highest term and refuses lower ones, also after a restart (E5)', async () => {
     const map = new Map<string, Uint8Array>();
     const fence = await TermFence.open(memoryKeyValue(map), term(3));
-    await fence.pass(term(3));
-    await expect(fence.pass(term(2))).rejects.toMatchObject({
+    await fence.check(term(3));
+    await expect(fence.check(term(2))).rejects.toMatchObject({
       code: 'STALE_TERM',
       details: { term: 2, highest: 3 },
     });
-    await fence.pass(term(5));
-    await expect(fence.pass(term(4))).rejects.toMatchObject({ code: 'STALE_TERM' });
+    await fence.check(term(5));
+    await expect(fence.check(term(4))).rejects.toMatchObject({ code: 'STALE_TERM' });
     const again = await TermFence.open(memoryKeyValue(map), term(3));
     expect(again.term).toBe(5);
-    await expect(again.pass(term(4))).rejects.toMatchObject({ code: 'STALE_TERM' });
+    await expect(again.check(term(4))).rejects.toMatchObject({ code: 'STALE_TERM' });
   });
 
   it('returns with the machine from a term without a leader, also after a restart', async () => {
     const map = new Map<string, Uint8Array>();
     const fence = await TermFence.open(memoryKeyValue(map), term(2));
-    await fence.pass(term(9));
-    await fence.back(term(3));
+    await fence.check(term(9));
+    await fence.lower(term(3));
     expect(fence.term).toBe(3);
     expect((await TermFence.open(memoryKeyValue(map), term(3))).term).toBe(3);
   });
 
   it('adopts the term of the machine', async () => {
     const fence = await TermFence.open(memoryKeyValue(), term(0));
-    fence.reached(term(6));
-    fence.reached(term(5));
+    fence.observe(term(6));
+    fence.observe(term(5));
     expect(fence.term).toBe(6);
-    await expect(fence.pass(term(5))).rejects.toMatchObject({ code: 'STALE_TERM' });
+    await expect(fence.check(term(5))).rejects.toMatchObject({ code: 'STALE_TERM' });
   });
 
   it('refuses a message if a newer leader appears during the write', async () => {
@@ -175,10 +175,10 @@ describe('the fence against old leaders', () => {
         }),
     };
     const fence = await TermFence.open(store, term(1));
-    const [older, newer] = [fence.pass(term(2)), fence.pass(term(3))];
+    const [older, newer] = [fence.check(term(2)), fence.check(term(3))];
     const refused = expect(older).rejects.toMatchObject({ code: 'STALE_TERM' });
     await Promise.resolve();
-    fence.reached(term(3));
+    fence.observe(term(3));
     written();
     await refused;
     await newer;
@@ -199,7 +199,7 @@ describe('the history of terms', () => {
   ) =>
     TermHistory.open({
       store: memoryKeyValue(map),
-      told: memoryKeyValue(told),
+      reported: memoryKeyValue(told),
       clock,
       logger: quietLogger,
     });
@@ -210,14 +210,14 @@ describe('the history of terms', () => {
     history.begin({ leader: ben, term: term(3) }, 'start');
     await history.flush();
     const row = [...map.values()];
-    history.explain({ leader: ada, term: term(3) }, 'manual');
-    history.explain({ leader: ben, term: term(3) }, 'closed');
+    history.setReportedTrigger({ leader: ada, term: term(3) }, 'manual');
+    history.setReportedTrigger({ leader: ben, term: term(3) }, 'closed');
     history.end();
     history.begin({ leader: ben, term: term(3) }, 'start');
     await history.flush();
     expect([...map.values()]).toEqual(row);
     const again = await open(map, testClock(1_000), told);
-    expect(again.records).toMatchObject([{ trigger: 'start', told: 'closed' }]);
+    expect(again.records).toMatchObject([{ trigger: 'start', reported: 'closed' }]);
     for (let n = 4; n <= 300; n++) again.begin({ leader: ada, term: term(n) }, 'timeout');
     await again.flush();
     expect(told.size).toBe(0);
@@ -282,7 +282,7 @@ describe('the history of terms', () => {
     };
     const history = await TermHistory.open({
       store: failing,
-      told: memoryKeyValue(),
+      reported: memoryKeyValue(),
       clock: testClock(),
       logger,
     });

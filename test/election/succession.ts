@@ -47,9 +47,9 @@ export function succession(line: Line, seed: number): number {
   const context = (self: PeerId): ElectionContext => ({
     self,
     now: time.now as Millis,
-    chance: rng.next,
+    random: rng.next,
     roster,
-    seals: toy.sealsOf(self),
+    crypto: toy.sealsOf(self),
     timing: timing as ElectionContext['timing'],
     ranking: ownRanks ? [self, ...peers.filter((peer) => peer !== self)] : peers,
     roundTripMs: measured ? roundTripMs : 0,

@@ -10,7 +10,7 @@ it('the warm-up runs the given number of failovers without blocking the event lo
   const turnsFor = async (takes: number): Promise<number> => {
     let turns = 0;
     const nextTurn = async () => void turns++;
-    await warmUp(takes, { random: systemRandom, nextTurn, isOver: () => false });
+    await warmUp(takes, { random: systemRandom, nextTurn, isCancelled: () => false });
     return turns;
   };
   expect(await turnsFor(0)).toBe(0);
@@ -22,6 +22,6 @@ it('the warm-up runs the given number of failovers without blocking the event lo
 it('the warm-up ends early when the node stops', async () => {
   let turns = 0;
   const nextTurn = async () => void turns++;
-  await warmUp(100, { random: systemRandom, nextTurn, isOver: () => turns >= 7 });
+  await warmUp(100, { random: systemRandom, nextTurn, isCancelled: () => turns >= 7 });
   expect(turns).toBe(7);
 });

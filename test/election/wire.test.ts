@@ -4,8 +4,8 @@ import type { Epoch, PeerId, Term } from '../../src/base/brands.ts';
 import { encode } from '../../src/base/codec.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import type { Signer } from '../../src/base/ports.ts';
-import type { Message, Seals } from '../../src/election/machine/types.ts';
-import { createSeals } from '../../src/election/machine-adapters.ts';
+import type { ElectionCrypto, Message } from '../../src/election/machine/types.ts';
+import { createElectionCrypto } from '../../src/election/machine-adapters.ts';
 import { decodeMessage, encodeMessage } from '../../src/election/wire.ts';
 import { decodeEntry, type EntryBody, verifyCertified } from '../../src/roster/entry.ts';
 import { createGenesis, type Genesis } from '../../src/roster/genesis.ts';
@@ -15,7 +15,7 @@ let ada: Signer;
 let ben: Signer;
 let genesis: Genesis;
 let body: EntryBody;
-let seals: Seals;
+let seals: ElectionCrypto;
 
 const term = (n: number): Term => n as Term;
 const epoch = (n: number): Epoch => n as Epoch;
@@ -27,11 +27,11 @@ beforeAll(async () => {
   genesis = createGenesis({ name: 'lab', salt: new Uint8Array(16), founder: ada.peerId });
   const change = { kind: 'admit', peer: ben.peerId, role: 'persistent', noVoter: false } as const;
   body = { v: 1, epoch: epoch(1), term: term(4), prev: genesis.hash, change, time: 1 };
-  seals = createSeals(genesis.clusterId, ada);
+  seals = createElectionCrypto(genesis.clusterId, ada);
 });
 
 const messages = (): readonly Message[] => {
-  const vote = seals.sealVote({ term: term(5), epoch: epoch(7), candidate: ada.peerId });
+  const vote = seals.signVote({ term: term(5), epoch: epoch(7), candidate: ada.peerId });
   const signature = seals.signEntry(body, term(5));
   return [
     { type: 'beat', term: term(5), round: 9, ...standing },
@@ -127,19 +127,19 @@ describe('messages of the election', () => {
 describe('signatures of the election', () => {
   it('are verified with content and signer', () => {
     const vote = { term: term(5), epoch: epoch(7), candidate: ben.peerId };
-    expect(seals.openVote(seals.sealVote(vote))).toEqual({ ...vote, voter: ada.peerId });
+    expect(seals.openVote(seals.signVote(vote))).toEqual({ ...vote, voter: ada.peerId });
     const signature = seals.signEntry(body, term(5));
     expect(seals.openSignature(body, term(5), signature)).toBe(ada.peerId);
   });
 
   it('are valid for one cluster, one entry and one ballot', () => {
-    const foreign = createSeals(
+    const foreign = createElectionCrypto(
       createGenesis({ name: 'other', salt: new Uint8Array(16), founder: ada.peerId }).clusterId,
       ada,
     );
     const vote = { term: term(5), epoch: epoch(7), candidate: ben.peerId };
     const refused = expect.objectContaining({ code: 'BAD_MESSAGE' });
-    expect(() => foreign.openVote(seals.sealVote(vote))).toThrow(refused);
+    expect(() => foreign.openVote(seals.signVote(vote))).toThrow(refused);
     const signature = seals.signEntry(body, term(5));
     expect(() => foreign.openSignature(body, term(5), signature)).toThrow(refused);
     expect(() => seals.openSignature(body, term(6), signature)).toThrow(refused);
@@ -149,7 +149,7 @@ describe('signatures of the election', () => {
   it('form a certified entry', () => {
     const voters: PeerId[] = [ada.peerId, ben.peerId].sort();
     const signatures = [ada, ben].map((signer) =>
-      createSeals(genesis.clusterId, signer).signEntry(body, term(5)),
+      createElectionCrypto(genesis.clusterId, signer).signEntry(body, term(5)),
     );
     const bytes = seals.assemble(body, term(5), signatures);
     const entry = decodeEntry(genesis.clusterId, bytes);

@@ -12,7 +12,7 @@ import { equalBytes } from '../../src/base/bytes.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import { wakeAt } from '../../src/election/machine/machine.ts';
 import { knownTerm } from '../../src/election/machine/rules.ts';
-import { DOUBT_AFTER_FAILURES } from '../../src/election/machine/turn.ts';
+import { STUCK_AFTER_FAILURES } from '../../src/election/machine/turn.ts';
 import type {
   Accepted,
   ElectionEffect,
@@ -364,7 +364,7 @@ export class Checker {
     const nearest = knownTerm(before.hard, node.roster.facts) + LIMITS.termStep;
     this.#inside(
       'E7',
-      state.hard.term <= nearest || before.failures >= DOUBT_AFTER_FAILURES,
+      state.hard.term <= nearest || before.failures >= STUCK_AFTER_FAILURES,
       () => {
         return `${node.id} takes term ${state.hard.term} from ${from} without proof`;
       },

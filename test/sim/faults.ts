@@ -300,8 +300,8 @@ function dropLeader(world: World, leader: SimNode | undefined): void {
  * first. A lawful voter does nothing, so the run is not disturbed.
  */
 function proposeTwice(world: World, leader: SimNode | undefined): void {
-  if (leader?.state?.role !== 'leader' || leader.state.gathering === null) return;
-  const { body } = leader.state.gathering;
+  if (leader?.state?.role !== 'leader' || leader.state.proposal === null) return;
+  const { body } = leader.state.proposal;
   const { term } = leader.hard;
   for (const node of world.list) {
     if (!node.runs || node === leader) continue;

@@ -43,7 +43,7 @@ function letterOf({ rng }: World, liar: SimNode, node: SimNode): Message {
     case 'vote-reply': {
       // A vote that it never gave for this: of another term, for itself.
       const lawful = { term: 1 as Term, epoch: facts.epoch, candidate: liar.id };
-      const vote = refusal === null ? liar.seals.sealVote(lawful) : null;
+      const vote = refusal === null ? liar.seals.signVote(lawful) : null;
       return { type, term, refusal, vote, accepted: null, ...standing };
     }
     case 'propose-reply':

@@ -27,7 +27,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/election/machine/turn.ts',
-        snippet: "  turn.effects.push({ type: 'persist', hard });\n",
+        snippet: "  step.effects.push({ type: 'persist', hard });\n",
         replacement: '',
       },
     ],
@@ -40,8 +40,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/election/machine/turn.ts',
-        snippet: "turn.effects.push({ type: 'persist', hard });",
-        replacement: "turn.effects.push({ type: 'persist', hard: { ...hard, votedFor: null } });",
+        snippet: "step.effects.push({ type: 'persist', hard });",
+        replacement: "step.effects.push({ type: 'persist', hard: { ...hard, votedFor: null } });",
       },
     ],
     expects: ['E3'],
@@ -79,8 +79,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/election/machine/candidate.ts',
-        snippet: '  if (isOnlyVoter(turn)) {\n',
-        replacement: '  if (isVoter(turn)) {\n',
+        snippet: '  if (isOnlyVoter(step)) {\n',
+        replacement: '  if (isVoter(step)) {\n',
       },
     ],
     expects: ['E7'],
@@ -92,7 +92,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/election/machine/voter.ts',
-        snippet: "  if (isLed(turn)) return 'led';\n",
+        snippet: "  if (hasLiveLeader(step)) return 'led';\n",
         replacement: '',
       },
     ],
@@ -105,7 +105,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/election/machine/rules.ts',
-        snippet: 'candidate.rosterTerm < elector.rosterTerm ||',
+        snippet: 'candidate.rosterTerm < voter.rosterTerm ||',
         replacement: 'candidate.rosterTerm < 0 &&',
       },
     ],
@@ -158,7 +158,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/election/machine/machine.ts',
-        snippet: "  if (term > turn.state.hard.term) adoptTerm(turn, term, 'quorum');\n",
+        snippet: "  if (term > step.state.hard.term) adoptTerm(step, term, 'quorum');\n",
         replacement: '',
       },
       {
@@ -176,7 +176,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/election/machine/terms.ts',
-        snippet: '  if (!isVoter(turn, from)) return hard.term;\n',
+        snippet: '  if (!isVoter(step, from)) return hard.term;\n',
         replacement: '',
       },
     ],
@@ -220,8 +220,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/election/machine/terms.ts',
-        snippet: 'state.failures >= DOUBT_AFTER_FAILURES',
-        replacement: 'state.failures >= 1e9 * DOUBT_AFTER_FAILURES',
+        snippet: 'state.failures >= STUCK_AFTER_FAILURES',
+        replacement: 'state.failures >= 1e9 * STUCK_AFTER_FAILURES',
       },
     ],
     expects: ['E6'],

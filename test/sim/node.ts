@@ -8,12 +8,12 @@ import { toBzzzError } from '../../src/base/errors.ts';
 import { beginElection, stepElection, wakeAt } from '../../src/election/machine/machine.ts';
 import type {
   ElectionContext,
+  ElectionCrypto,
   ElectionEffect,
   ElectionInput,
   ElectionState,
   ElectionStep,
   HardState,
-  Seals,
 } from '../../src/election/machine/types.ts';
 import type { Moment } from './plan.ts';
 import { ancestor, type Link } from './toy.ts';
@@ -25,7 +25,7 @@ const ROSTER: ElectionInput = { type: 'roster' };
 export class SimNode {
   readonly index: number;
   readonly id: PeerId;
-  readonly seals: Seals;
+  readonly seals: ElectionCrypto;
   readonly #world: World;
   /** The order of all peers in which this node ranks voters. */
   readonly #order: readonly PeerId[];
@@ -196,10 +196,10 @@ export class SimNode {
     return {
       self: this.id,
       now: this.localNow,
-      chance: rng.next,
+      random: rng.next,
       timing: plan.timing,
       roster: link.facts,
-      seals: this.seals,
+      crypto: this.seals,
       ranking: this.#ranked.voters,
       roundTripMs: plan.measures ? 2 * plan.delay : 0,
     };

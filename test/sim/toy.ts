@@ -10,7 +10,7 @@
 import type { Epoch, PeerId, Term } from '../../src/base/brands.ts';
 import { equalBytes } from '../../src/base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../src/base/errors.ts';
-import type { RosterFacts, Seals, Vote } from '../../src/election/machine/types.ts';
+import type { ElectionCrypto, RosterFacts, Vote } from '../../src/election/machine/types.ts';
 import type { Change, EntryBody } from '../../src/roster/entry.ts';
 import type { Policy } from '../../src/roster/genesis.ts';
 import { applyChange, checkChange, draftOf, type Membership } from '../../src/roster/membership.ts';
@@ -81,9 +81,9 @@ export class Toy {
   }
 
   /** The seals of one node. */
-  sealsOf(self: PeerId): Seals {
+  sealsOf(self: PeerId): ElectionCrypto {
     return {
-      sealVote: (vote) =>
+      signVote: (vote) =>
         this.#seal('vote', `${self} ${vote.term} ${vote.epoch} ${vote.candidate}`, {
           ...vote,
           voter: self,

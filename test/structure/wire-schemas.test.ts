@@ -61,7 +61,7 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
     'src/client/',
     'src/cli/mcp/',
     'src/dht/health.ts',
-    'src/election/jobs/types.ts jobShown',
+    'src/election/jobs/types.ts jobViewSchema',
     'src/mpc/api/',
     'src/audit/chain.ts',
     'src/audit/documents.ts',

@@ -8,7 +8,7 @@ import { LIMITS } from '../../src/base/limits.ts';
 import { Counters } from '../../src/dht/counters.ts';
 import { createRules } from '../../src/dht/rules.ts';
 import { RecordGuard } from '../../src/dht/storage/guard.ts';
-import { openLeaderHead, sealLeaderHead } from '../../src/election/record/head.ts';
+import { openLeaderHead, signLeaderHead } from '../../src/election/record/head.ts';
 import { LEADER_TYPE, leaderKind } from '../../src/election/record/kind.ts';
 import type { Chain } from '../../src/roster/chain.ts';
 import { series, seriesId } from '../../src/ucxl/address.ts';
@@ -34,7 +34,7 @@ const ADDRESS = 'ucxl://leader:slurp@lab:election/current';
 const HOUR = 3_600_000;
 const ahead: Epoch[] = [];
 const rulesOf = (chain: () => Chain): RecordRules => ({
-  kinds: [leaderKind('lab', { chain, ahead: (epoch) => void ahead.push(epoch) })],
+  kinds: [leaderKind('lab', { chain, onUnknownEpoch: (epoch) => void ahead.push(epoch) })],
   isKnown: () => true,
 });
 const rules = rulesOf(() => CHAIN);
@@ -46,7 +46,7 @@ const pinOf = (body: Uint8Array): string => contentCid(body).toString();
 const validate = (body: Uint8Array) => heads.validate(suffix, stored(body));
 /** Sealed by ada, around whatever certificate. */
 const around = (certificate: Uint8Array) =>
-  sealLeaderHead(CLUSTER_ID, ada, { certificate, seq: 1, time: NOON });
+  signLeaderHead(CLUSTER_ID, ada, { certificate, seq: 1, time: NOON });
 const sealed = (payload: unknown) => ada.seal(`bzzz/${CLUSTER_ID}/leader-head/1`, encode(payload));
 
 beforeEach(() => void ahead.splice(0));
@@ -137,7 +137,7 @@ describe('a store accepts', () => {
   test('a head with the largest certificate', () => {
     const most = new Uint8Array(LIMITS.leaderCertificateBytes);
     const seq = Number.MAX_SAFE_INTEGER;
-    const head = sealLeaderHead(CLUSTER_ID, ada, { certificate: most, seq, time: NOON });
+    const head = signLeaderHead(CLUSTER_ID, ada, { certificate: most, seq, time: NOON });
     expect(head.length).toBeLessThanOrEqual(LIMITS.headBytes);
   });
 

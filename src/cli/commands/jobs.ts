@@ -3,13 +3,13 @@
  * @module
  */
 import type { Command } from 'commander';
-import type { JobDocument } from '../../election/jobs/types.ts';
+import type { JobView } from '../../election/jobs/types.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { fields, table, visible } from '../terminal/text.ts';
 
 /** Whole reasons, which no column has room for. */
-const reasonsText = (jobs: readonly JobDocument[]): string =>
+const reasonsText = (jobs: readonly JobView[]): string =>
   jobs
     .filter(({ state, result }) => state === 'failed' && result !== null)
     .map(({ id, result }) => visible(`${id.slice(0, 16)} failed: ${result}`))
@@ -18,7 +18,7 @@ const reasonsText = (jobs: readonly JobDocument[]): string =>
 
 async function list(context: Context): Promise<void> {
   const client = await context.client({ patient: true });
-  const jobs = await client.call<JobDocument[]>('GET', '/v1/jobs');
+  const jobs = await client.call<JobView[]>('GET', '/v1/jobs');
   context.result(
     jobs,
     (all) =>
@@ -40,7 +40,7 @@ async function list(context: Context): Promise<void> {
   );
 }
 
-const jobText = (job: JobDocument): string =>
+const jobText = (job: JobView): string =>
   fields([
     ['job', job.id],
     ['kind', job.kind],
@@ -65,11 +65,9 @@ async function submit(
   const [key = ''] = subject.split('@');
   if (kind === 'refresh') await client.call('GET', `/v1/keys/${encodeURIComponent(key)}`);
   const json = { kind, subject, ...(id === undefined ? {} : { id }) };
-  context.result(
-    await client.call<JobDocument>('POST', '/v1/jobs', { json }),
-    jobText,
-    ({ id }) => [id],
-  );
+  context.result(await client.call<JobView>('POST', '/v1/jobs', { json }), jobText, ({ id }) => [
+    id,
+  ]);
 }
 
 /** Defines the commands. */

@@ -35,9 +35,9 @@ export class JobCalls {
   /** @throws PEER_UNREACHABLE, TIMEOUT, or what the handler threw. */
   readonly call: Call = async (to, topic, body) => {
     if (to !== this.#deps.self) return this.#deps.direct.request(to, topic, body);
-    const answer = await this.#handlers.get(topic)?.(to, body);
-    if (answer === undefined) throw new BzzzError('INTERNAL', `no handler for ${topic}`);
-    return answer;
+    const response = await this.#handlers.get(topic)?.(to, body);
+    if (response === undefined) throw new BzzzError('INTERNAL', `no handler for ${topic}`);
+    return response;
   };
 }
 

@@ -9,19 +9,19 @@ import { type Millis, millis, type PeerId, type Term } from '../../base/brands.t
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { pause } from '../../base/pause.ts';
-import { type Progress, rest } from '../duty.ts';
+import { type Progress, sleepInTask } from '../duty.ts';
 import { type Call, callsUntil, WakeableTimer } from './calls.ts';
 import { emitJobEvent } from './job-events.ts';
 import type { PlanFacts } from './plan.ts';
 import { planJobs } from './plan.ts';
 import type { JobDeps, JobOptions } from './ports.ts';
 import { Replicator } from './replicate.ts';
-import { sealSnapshot } from './snapshot.ts';
+import { signSnapshot } from './snapshot.ts';
 import { Submitters } from './submitters.ts';
-import { type JobChange, type Submission, TableDraft, type TableStep } from './table.ts';
+import { type JobChange, type Submission, TableBatch, type TableStep } from './table.ts';
 import { takeOver } from './takeover.ts';
 import { EMPTY_TABLE, type Job, type JobKind, type JobTable } from './types.ts';
-import { type AttemptRef, type HeldJob, type Report, TOPICS, wire } from './wire.ts';
+import { type AttemptRef, type AttemptStatus, type Report, TOPICS, wire } from './wire.ts';
 
 /** How long to wait for the election to depose this node after a voter reports a newer term. */
 const DEMOTION_MS = 3_000;
@@ -51,20 +51,20 @@ export class JobLeader {
   readonly #deps: LeaderDeps;
   readonly #signal: AbortSignal;
   readonly #replicator: Replicator;
-  readonly #alarm: WakeableTimer;
+  readonly #timer: WakeableTimer;
   #table: JobTable = EMPTY_TABLE;
   #ready = false;
-  #over = false;
+  #stopped = false;
   #pending: Pending[] = [];
   /** The batch being committed. */
   #inProgress: readonly Pending[] = [];
   /** When this leader began listening. Owners' timeouts never count from an earlier time. */
   #since: Millis = millis(0);
-  #turnAt: Millis = millis(0);
-  readonly #seen = new Map<PeerId, Millis>();
-  readonly #heard = new Map<string, { readonly attempt: number; readonly at: Millis }>();
-  readonly #asked = new Map<PeerId, Millis>();
-  readonly #unfit = new Set<string>();
+  #lastBatchAt: Millis = millis(0);
+  readonly #seenAt = new Map<PeerId, Millis>();
+  readonly #confirmed = new Map<string, { readonly attempt: number; readonly at: Millis }>();
+  readonly #polledAt = new Map<PeerId, Millis>();
+  readonly #unsupported = new Set<string>();
   readonly #submitters: Submitters;
   /** Jobs that were taken from lost owners and have not been reassigned yet. */
   readonly #orphans = new Set<string>();
@@ -73,7 +73,7 @@ export class JobLeader {
     this.term = term;
     this.#options = options;
     this.#signal = signal;
-    this.#alarm = new WakeableTimer(deps.clock);
+    this.#timer = new WakeableTimer(deps.clock);
     this.#submitters = new Submitters(deps.self);
     // Pending requests fail when the term ends, so that they do not delay `run`.
     const call = callsUntil(signal, deps.call);
@@ -90,8 +90,8 @@ export class JobLeader {
   }
 
   /** Whether a majority of the current voters has the latest table. */
-  get settled(): boolean {
-    return this.#ready && this.#replicator.settled;
+  get isReplicated(): boolean {
+    return this.#ready && this.#replicator.isReplicated;
   }
 
   /**
@@ -104,7 +104,7 @@ export class JobLeader {
     } catch (thrown) {
       // A response may reveal a newer term just before the election does, which is not a fault.
       if (toBzzzError(thrown).code === 'STALE_TERM') {
-        await rest(this.#deps.clock, DEMOTION_MS, this.#signal, progress);
+        await sleepInTask(this.#deps.clock, DEMOTION_MS, this.#signal, progress);
       }
       // Once the term has ended, an interrupted write is expected.
       if (!this.#signal.aborted) throw thrown;
@@ -119,13 +119,14 @@ export class JobLeader {
       await this.#takeOver();
       while (!this.#signal.aborted) {
         progress(this.#options.tickMs);
-        await this.#turn();
-        if (this.#pending.length === 0) await this.#alarm.sleep(this.#options.tickMs, this.#signal);
+        await this.#runBatch();
+        if (this.#pending.length === 0) await this.#timer.sleep(this.#options.tickMs, this.#signal);
       }
     } finally {
-      this.#over = true;
+      this.#stopped = true;
       this.#ready = false;
-      for (const { reject } of [...this.#inProgress, ...this.#pending.splice(0)]) reject(lost());
+      for (const { reject } of [...this.#inProgress, ...this.#pending.splice(0)])
+        reject(leadershipLost());
     }
   }
 
@@ -147,8 +148,8 @@ export class JobLeader {
   async begin(owner: PeerId, refs: readonly AttemptRef[]): Promise<readonly string[]> {
     const granted = await Promise.all(
       refs.map(async ({ id, attempt }) => {
-        const { verdict } = await this.#change({ type: 'begin', id, owner, attempt });
-        return verdict === 'changed' || verdict === 'same' ? [id] : [];
+        const { result } = await this.#change({ type: 'begin', id, owner, attempt });
+        return result === 'changed' || result === 'same' ? [id] : [];
       }),
     );
     return granted.flat();
@@ -165,15 +166,15 @@ export class JobLeader {
   }
 
   #change(change: JobChange, from?: PeerId): Promise<TableStep> {
-    if (this.#over) return Promise.reject(lost());
+    if (this.#stopped) return Promise.reject(leadershipLost());
     if (this.#pending.length >= LIMITS.jobQueue) {
       return Promise.reject(new BzzzError('BUSY', 'too many changes of jobs are waiting'));
     }
-    const made = new Promise<TableStep>((resolve, reject) => {
+    const applied = new Promise<TableStep>((resolve, reject) => {
       this.#pending.push({ change, from, resolve, reject });
     });
-    this.#alarm.ring();
-    return made;
+    this.#timer.ring();
+    return applied;
   }
 
   // -- takeover
@@ -185,11 +186,11 @@ export class JobLeader {
       const voters = this.#deps.voters();
       try {
         const found = await takeOver({ call, clusterId, voters, reachable, logger }, this.term);
-        await this.#replicator.commit(sealSnapshot(found.table, this.term, signer, clusterId));
+        await this.#replicator.commit(signSnapshot(found.table, this.term, signer, clusterId));
         this.#table = found.table;
         this.#ready = true;
         this.#since = clock.now();
-        this.#turnAt = this.#since;
+        this.#lastBatchAt = this.#since;
         emit('state.transferred', {
           term: this.term,
           from: found.from ?? null,
@@ -216,50 +217,50 @@ export class JobLeader {
 
   // -- one batch: all queued changes, then the scheduler's own
 
-  async #turn(): Promise<void> {
+  async #runBatch(): Promise<void> {
     const now = this.#deps.clock.now();
     const present = this.#present();
     this.#updateSeen(present, now);
     this.#inProgress = this.#pending.splice(0);
     const refused: (() => void)[] = [];
-    const answers: (() => void)[] = [];
-    const made: AppliedChange[] = [];
+    const responses: (() => void)[] = [];
+    const applied: AppliedChange[] = [];
     const time = this.#deps.clock.wallMs();
-    const draft = new TableDraft(this.#table, { term: this.term, time });
+    const batch = new TableBatch(this.#table, { term: this.term, time });
     const apply = (change: JobChange): TableStep => {
-      const step = draft.apply(change);
-      if (step.verdict === 'changed') made.push({ change, step });
+      const step = batch.apply(change);
+      if (step.result === 'changed') applied.push({ change, step });
       return step;
     };
     this.#submitters.count(this.#table);
     for (const { change, from, resolve, reject } of this.#inProgress) {
       try {
-        const isNew = !draft.table.jobs.has(change.id);
+        const isNew = !batch.table.jobs.has(change.id);
         if (from !== undefined && isNew) this.#submitters.admit(change.id, from);
         const step = apply(change);
-        answers.push(() => resolve(step));
+        responses.push(() => resolve(step));
       } catch (thrown) {
         refused.push(() => reject(toBzzzError(thrown)));
       }
     }
-    for (const change of planJobs(draft.table, this.#facts(present, now))) {
+    for (const change of planJobs(batch.table, this.#facts(present, now))) {
       if (change.type === 'release') this.#orphans.add(change.id);
       apply(change);
     }
-    await this.#commit(draft.table);
-    for (const answer of [...refused, ...answers]) answer();
+    await this.#commit(batch.table);
+    for (const response of [...refused, ...responses]) response();
     this.#inProgress = [];
-    this.#announce(made);
-    this.#askOwners(present, now);
+    this.#announce(applied);
+    this.#pollOwners(present, now);
   }
 
   async #commit(table: JobTable): Promise<void> {
     if (table === this.#table) {
-      this.#replicator.poke();
+      this.#replicator.sync();
       return;
     }
     const { signer, clusterId } = this.#deps;
-    await this.#replicator.commit(sealSnapshot(table, this.term, signer, clusterId));
+    await this.#replicator.commit(signSnapshot(table, this.term, signer, clusterId));
     this.#table = table;
   }
 
@@ -267,9 +268,9 @@ export class JobLeader {
     const { orphanMs, leaseMs } = this.#options;
     // A leader that was suspended or had no quorum could not hear owners, so restart their
     // timeouts.
-    if (now - this.#turnAt > Math.min(orphanMs, leaseMs) / 2) this.#since = now;
-    this.#turnAt = now;
-    for (const peer of present) this.#seen.set(peer, now);
+    if (now - this.#lastBatchAt > Math.min(orphanMs, leaseMs) / 2) this.#since = now;
+    this.#lastBatchAt = now;
+    for (const peer of present) this.#seenAt.set(peer, now);
   }
 
   #facts(present: ReadonlySet<PeerId>, now: Millis): PlanFacts {
@@ -278,51 +279,51 @@ export class JobLeader {
       now,
       present,
       members: new Set(this.#deps.members()),
-      seenAt: (peer) => later(since, this.#seen.get(peer)),
-      heardAt: (job) => {
-        const heard = this.#heard.get(job.id);
-        return later(since, heard?.attempt === job.attempt ? heard.at : undefined);
+      seenAt: (peer) => later(since, this.#seenAt.get(peer)),
+      confirmedAt: (job) => {
+        const confirmed = this.#confirmed.get(job.id);
+        return later(since, confirmed?.attempt === job.attempt ? confirmed.at : undefined);
       },
       isReady: (peer) => this.#deps.isReady(peer),
-      unfit: (peer, kind) => this.#unfit.has(unfitKey(peer, kind)),
+      isUnsupported: (peer, kind) => this.#unsupported.has(unsupportedKey(peer, kind)),
       submitter: (id) => this.#submitters.of(id),
       orphanMs: this.#options.orphanMs,
     };
   }
 
   /** Emits events for committed changes, and sends new assignments to their owners. */
-  #announce(made: readonly AppliedChange[]): void {
-    const given = new Map<PeerId, Job[]>();
-    for (const { change, step } of made) {
+  #announce(applied: readonly AppliedChange[]): void {
+    const assigned = new Map<PeerId, Job[]>();
+    for (const { change, step } of applied) {
       const { job } = step;
       if (job === undefined) continue;
       emitJobEvent(this.#deps.emit, this.term, change, job, this.#orphans.has(job.id));
       if (change.type !== 'assign') {
         if (job.state !== 'open') this.#orphans.delete(job.id);
-        if (job.state === 'done' || job.state === 'failed') this.#heard.delete(job.id);
+        if (job.state === 'done' || job.state === 'failed') this.#confirmed.delete(job.id);
         continue;
       }
       this.#orphans.delete(job.id);
       this.#confirm(job.id, job.attempt);
-      given.set(change.owner, [...(given.get(change.owner) ?? []), job]);
+      assigned.set(change.owner, [...(assigned.get(change.owner) ?? []), job]);
     }
-    for (const [owner, jobs] of given) void this.#assign(owner, jobs);
+    for (const [owner, jobs] of assigned) void this.#assign(owner, jobs);
   }
 
   #confirm(id: string, attempt: number): void {
-    this.#heard.set(id, { attempt, at: this.#deps.clock.now() });
+    this.#confirmed.set(id, { attempt, at: this.#deps.clock.now() });
   }
 
   // -- owners
 
   /** Sends jobs to their owner. If that fails, `#poll` sends them again. */
   async #assign(owner: PeerId, jobs: readonly Job[]): Promise<void> {
-    const given = jobs.map(({ id, kind, subject, attempt }) => ({ id, kind, subject, attempt }));
+    const assigned = jobs.map(({ id, kind, subject, attempt }) => ({ id, kind, subject, attempt }));
     try {
-      const body = wire.assign.encode({ v: 1, term: this.term, jobs: given });
+      const body = wire.assign.encode({ v: 1, term: this.term, jobs: assigned });
       const { unfit } = wire.unfit.decode(await this.#deps.call(owner, TOPICS.assign, body));
       const refused = jobs.filter(({ id }) => unfit.includes(id));
-      for (const { kind } of refused) this.#unfit.add(unfitKey(owner, kind));
+      for (const { kind } of refused) this.#unsupported.add(unsupportedKey(owner, kind));
       for (const { id, attempt } of refused) await this.#change({ type: 'release', id, attempt });
     } catch (thrown) {
       this.#deps.logger.debug({ owner, err: toBzzzError(thrown) }, 'jobs were not handed over');
@@ -330,52 +331,56 @@ export class JobLeader {
   }
 
   /** Polls owners often enough to renew their leases, and immediately after they connect. */
-  #askOwners(present: ReadonlySet<PeerId>, now: Millis): void {
-    const every = Math.min(this.#options.leaseMs, this.#options.orphanMs) / 3;
-    for (const peer of this.#asked.keys()) if (!present.has(peer)) this.#asked.delete(peer);
-    const theirs = new Map<PeerId, Job[]>();
+  #pollOwners(present: ReadonlySet<PeerId>, now: Millis): void {
+    const intervalMs = Math.min(this.#options.leaseMs, this.#options.orphanMs) / 3;
+    for (const peer of this.#polledAt.keys()) if (!present.has(peer)) this.#polledAt.delete(peer);
+    const byOwner = new Map<PeerId, Job[]>();
     for (const job of this.#table.jobs.values()) {
       const { owner } = job;
       if (job.state !== 'assigned' || owner === null || !present.has(owner)) continue;
-      if (now - (this.#asked.get(owner) ?? Number.NEGATIVE_INFINITY) < every) continue;
-      theirs.set(owner, [...(theirs.get(owner) ?? []), job]);
+      if (now - (this.#polledAt.get(owner) ?? Number.NEGATIVE_INFINITY) < intervalMs) continue;
+      byOwner.set(owner, [...(byOwner.get(owner) ?? []), job]);
     }
-    for (const [owner, jobs] of theirs) {
-      this.#asked.set(owner, now);
-      void this.#ask(owner, jobs);
+    for (const [owner, jobs] of byOwner) {
+      this.#polledAt.set(owner, now);
+      void this.#poll(owner, jobs);
     }
   }
 
   /**
    * @param jobs their state when the request is sent, since the response refers to those attempts.
    */
-  async #ask(owner: PeerId, jobs: readonly Job[]): Promise<void> {
+  async #poll(owner: PeerId, jobs: readonly Job[]): Promise<void> {
     const refs = jobs.map(({ id, attempt }) => ({ id, attempt }));
     try {
       const body = wire.ask.encode({ v: 1, term: this.term, jobs: refs });
-      const held = wire.held.decode(await this.#deps.call(owner, TOPICS.ask, body));
-      const byId = new Map(held.jobs.map((item) => [item.id, item]));
-      const again: Job[] = [];
+      const status = wire.held.decode(await this.#deps.call(owner, TOPICS.ask, body));
+      const byId = new Map(status.jobs.map((item) => [item.id, item]));
+      const resend: Job[] = [];
       for (const job of jobs) {
-        if (await this.#handleAnswer(owner, job, byId.get(job.id))) again.push(job);
+        if (await this.#handleStatus(owner, job, byId.get(job.id))) resend.push(job);
       }
-      if (again.length > 0) await this.#assign(owner, again);
+      if (resend.length > 0) await this.#assign(owner, resend);
     } catch (thrown) {
       this.#deps.logger.debug({ owner, err: toBzzzError(thrown) }, 'an owner did not answer');
     }
   }
 
   /** Handles an owner's status for one job. Returns whether the job must be sent again. */
-  async #handleAnswer(owner: PeerId, job: Job, held: HeldJob | undefined): Promise<boolean> {
+  async #handleStatus(
+    owner: PeerId,
+    job: Job,
+    status: AttemptStatus | undefined,
+  ): Promise<boolean> {
     const { id, attempt } = job;
-    switch (held?.state) {
+    switch (status?.state) {
       case 'waiting':
       case 'running':
         this.#confirm(id, attempt);
         return false;
       case 'ended':
-        if (held.report !== null) {
-          await this.#change({ type: 'ended', by: owner, ...held.report, id });
+        if (status.report !== null) {
+          await this.#change({ type: 'ended', by: owner, ...status.report, id });
         }
         return false;
       case 'none':
@@ -395,11 +400,11 @@ export class JobLeader {
   }
 }
 
-const unfitKey = (peer: PeerId, kind: JobKind): string => `${peer} ${kind}`;
+const unsupportedKey = (peer: PeerId, kind: JobKind): string => `${peer} ${kind}`;
 
 const later = (a: Millis, b: Millis | undefined): Millis => (b === undefined || b < a ? a : b);
 
-const lost = (): BzzzError =>
+const leadershipLost = (): BzzzError =>
   new BzzzError('LEADERSHIP_LOST', 'this node leads no more', {
     hint: 'the job may have been taken; submit it again under the same id',
   });

@@ -26,11 +26,11 @@ export interface PlanFacts {
   /** Returns when a peer was last connected, but no earlier than the start of the term. */
   readonly seenAt: (peer: PeerId) => Millis;
   /** Returns when the owner last confirmed the attempt, or else when the job was assigned. */
-  readonly heardAt: (job: Job) => Millis;
+  readonly confirmedAt: (job: Job) => Millis;
   /** Returns false for a member that announces a failed readiness check. */
   readonly isReady: (peer: PeerId) => boolean;
   /** Whether the peer reported that it has no executor for this kind. */
-  readonly unfit: (peer: PeerId, kind: JobKind) => boolean;
+  readonly isUnsupported: (peer: PeerId, kind: JobKind) => boolean;
   readonly submitter: (id: string) => Submitter;
   /** An owner that stays disconnected for this many ms loses the jobs that it has begun. */
   readonly orphanMs: number;
@@ -71,18 +71,18 @@ function isLost(job: Job, owner: PeerId, facts: PlanFacts): boolean {
     // A job that has not begun can safely be taken back immediately.
     return !job.began || facts.now - facts.seenAt(owner) >= facts.orphanMs;
   }
-  return facts.now - facts.heardAt(job) >= job.leaseMs;
+  return facts.now - facts.confirmedAt(job) >= job.leaseMs;
 }
 
 function chooseOwner(job: Job, facts: PlanFacts, load: Loads): PeerId | undefined {
-  const able = [...facts.present].filter(
+  const eligible = [...facts.present].filter(
     (peer) =>
       facts.members.has(peer) &&
-      !facts.unfit(peer, job.kind) &&
-      load.hasRoom(peer, facts.submitter(job.id)),
+      !facts.isUnsupported(peer, job.kind) &&
+      load.hasCapacity(peer, facts.submitter(job.id)),
   );
-  const ready = able.filter((peer) => facts.isReady(peer));
-  return nextByRank(job.id, ready.length > 0 ? ready : able, job.past.at(-1)?.peer);
+  const ready = eligible.filter((peer) => facts.isReady(peer));
+  return nextByRank(job.id, ready.length > 0 ? ready : eligible, job.past.at(-1)?.peer);
 }
 
 /**
@@ -94,10 +94,10 @@ export function nextByRank(
   peers: readonly PeerId[],
   last?: PeerId,
 ): PeerId | undefined {
-  const able = new Set(peers);
+  const eligible = new Set(peers);
   // Rank the last owner even if it is gone, because the search continues from its position.
   const all = new Set([...peers, ...(last === undefined ? [] : [last])]);
   const ranked = rankPeers(OWNERS, utf8Bytes(id), all);
-  const behind = last === undefined ? 0 : ranked.indexOf(last) + 1;
-  return ranked[behind] ?? ranked.find((peer) => able.has(peer));
+  const next = last === undefined ? 0 : ranked.indexOf(last) + 1;
+  return ranked[next] ?? ranked.find((peer) => eligible.has(peer));
 }

@@ -10,7 +10,7 @@ import { decode, encode } from '../../base/codec.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, KeyValue, Logger } from '../../base/ports.ts';
-import { clipResult, jobField } from './types.ts';
+import { jobField, truncateResult } from './types.ts';
 import type { Report } from './wire.ts';
 
 const recordSchema = z
@@ -102,7 +102,7 @@ export class JobRecords {
    * @throws DISK_FAILED.
    */
   async end(id: string, outcome: Report['outcome'], attempt: number, text: string): Promise<void> {
-    await this.#put(id, { state: outcome, attempt, text: clipResult(text), settled: false });
+    await this.#put(id, { state: outcome, attempt, text: truncateResult(text), settled: false });
     await this.#evict();
   }
 
@@ -110,7 +110,7 @@ export class JobRecords {
    * Reuses a stored success for a later attempt, so that it is reported again.
    * @throws DISK_FAILED.
    */
-  async claim(id: string, attempt: number): Promise<void> {
+  async reuseResult(id: string, attempt: number): Promise<void> {
     const record = this.#records.get(id);
     if (record?.state !== 'done') return;
     const { state, text } = record;

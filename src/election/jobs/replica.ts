@@ -31,7 +31,7 @@ export type ReplicaDeps = Pick<
   'clusterId' | 'voters' | 'leader' | 'fence' | 'store' | 'logger'
 >;
 
-const nameOf = (hash: Uint8Array): string => toHex(hash);
+const chunkKey = (hash: Uint8Array): string => toHex(hash);
 
 /** The chunks received so far of an incomplete snapshot. */
 interface Staged {
@@ -43,14 +43,14 @@ export class Replica {
   readonly #deps: ReplicaDeps;
   readonly #kv: KeyValue;
   readonly #serial = new SerialQueue();
-  #held: SignedManifest | undefined;
+  #manifest: SignedManifest | undefined;
   #chunks: Map<string, Uint8Array> = new Map();
   #table: JobTable | undefined;
   /** Keys of stored chunks that do not match their hash. */
-  #stray: string[] = [];
+  #corruptChunks: string[] = [];
   #staged: Staged | undefined;
   /** Set if the stored manifest is unusable. */
-  #damage: BzzzError | undefined;
+  #loadError: BzzzError | undefined;
 
   private constructor(deps: ReplicaDeps) {
     this.#deps = deps;
@@ -72,18 +72,18 @@ export class Replica {
   /** Handles `jobs/state`: returns this voter's manifest, and rejects lower terms from then on. */
   async onState(from: PeerId, body: Uint8Array): Promise<Uint8Array> {
     const { term } = wire.state.decode(body);
-    return this.#act(from, term, async () => {
+    return this.#fenced(from, term, async () => {
       // A voter that lost its replica must not respond like one that never had any.
-      if (this.#damage !== undefined) throw this.#damage;
-      return wire.manifest.encode({ v: 1, manifest: this.#held?.bytes ?? null });
+      if (this.#loadError !== undefined) throw this.#loadError;
+      return wire.manifest.encode({ v: 1, manifest: this.#manifest?.bytes ?? null });
     });
   }
 
   /** Handles `jobs/chunk`: returns those of the requested chunks that this voter has. */
   async onChunk(from: PeerId, body: Uint8Array): Promise<Uint8Array> {
     const { term, hashes } = wire.chunk.decode(body);
-    return this.#act(from, term, async () => {
-      const chunks = hashes.flatMap((hash) => this.#chunks.get(nameOf(hash)) ?? []);
+    return this.#fenced(from, term, async () => {
+      const chunks = hashes.flatMap((hash) => this.#chunks.get(chunkKey(hash)) ?? []);
       return wire.chunks.encode({ v: 1, chunks });
     });
   }
@@ -94,7 +94,7 @@ export class Replica {
    */
   async onStore(from: PeerId, body: Uint8Array): Promise<Uint8Array> {
     const { term, manifest, chunks } = wire.store.decode(body);
-    return this.#act(from, term, async () => {
+    return this.#fenced(from, term, async () => {
       const signed = openManifest(manifest, this.#deps.clusterId);
       if (signed.leader !== from || signed.manifest.term !== term) {
         throw new BzzzError(
@@ -102,22 +102,22 @@ export class Replica {
           `${from} did not sign its list of jobs as the leader of term ${term}`,
         );
       }
-      const missing = await this.#take(signed, chunks);
+      const missing = await this.#receive(signed, chunks);
       return wire.missing.encode({ v: 1, missing });
     });
   }
 
   /** Checks the leader and runs the handler atomically, so that no newer leader can intervene. */
-  #act(from: PeerId, term: Term, act: () => Promise<Uint8Array>): Promise<Uint8Array> {
+  #fenced(from: PeerId, term: Term, handler: () => Promise<Uint8Array>): Promise<Uint8Array> {
     return this.#serial.run(async () => {
       await admitLeader(this.#deps, from, term);
-      return act();
+      return handler();
     });
   }
 
-  async #take(signed: SignedManifest, bodies: readonly Uint8Array[]): Promise<Uint8Array[]> {
+  async #receive(signed: SignedManifest, bodies: readonly Uint8Array[]): Promise<Uint8Array[]> {
     const { manifest } = signed;
-    if (!isNewer(manifest, this.#held?.manifest) && this.#table !== undefined) return [];
+    if (!isNewer(manifest, this.#manifest?.manifest) && this.#table !== undefined) return [];
     const staged = this.#stageFor(manifest.root);
     const wanted = missingChunks(manifest, this.#chunks, staged.chunks);
     for (const bytes of bodies) {
@@ -125,7 +125,7 @@ export class Replica {
       const hash = wanted.find((candidate) => isChunk(candidate, bytes));
       if (hash === undefined) continue;
       openChunk(hash, bytes);
-      staged.chunks.set(nameOf(hash), bytes);
+      staged.chunks.set(chunkKey(hash), bytes);
     }
     const missing = missingChunks(manifest, this.#chunks, staged.chunks);
     if (missing.length === 0) await this.#swap(signed, staged);
@@ -143,7 +143,7 @@ export class Replica {
     const { manifest, bytes } = signed;
     const chunks = new Map<string, Uint8Array>();
     for (const hash of manifest.chunks) {
-      const name = nameOf(hash);
+      const name = chunkKey(hash);
       const chunk = staged.chunks.get(name) ?? this.#chunks.get(name);
       if (chunk !== undefined) chunks.set(name, chunk);
     }
@@ -152,34 +152,34 @@ export class Replica {
     for (const [name, value] of chunks) {
       if (!this.#chunks.has(name)) ops.push({ type: 'put', key: `c/${name}`, value });
     }
-    for (const name of [...this.#chunks.keys(), ...this.#stray]) {
+    for (const name of [...this.#chunks.keys(), ...this.#corruptChunks]) {
       if (!chunks.has(name)) ops.push({ type: 'del', key: `c/${name}` });
     }
     await this.#kv.batch(ops, { sync: true });
-    this.#held = signed;
+    this.#manifest = signed;
     this.#chunks = chunks;
     this.#table = table;
-    this.#stray = [];
+    this.#corruptChunks = [];
     this.#staged = undefined;
-    this.#damage = undefined;
+    this.#loadError = undefined;
   }
 
   async #load(): Promise<void> {
     const bytes = await this.#kv.get('manifest');
     if (bytes === undefined) return;
     try {
-      this.#held = openManifest(bytes, this.#deps.clusterId);
+      this.#manifest = openManifest(bytes, this.#deps.clusterId);
       for await (const [key, chunk] of this.#kv.entries('c/')) {
         const name = key.slice(2);
         const hash = fromHex(name);
         if (hash !== undefined && isChunk(hash, chunk)) this.#chunks.set(name, chunk);
-        else this.#stray.push(name);
+        else this.#corruptChunks.push(name);
       }
-      this.#table = openTable(this.#held.manifest, this.#chunks);
+      this.#table = openTable(this.#manifest.manifest, this.#chunks);
     } catch (thrown) {
       const error = toBzzzError(thrown);
       // If the manifest is intact, a new leader can fetch the chunks from other voters.
-      if (this.#held === undefined) this.#damage = damageOf(error);
+      if (this.#manifest === undefined) this.#loadError = loadErrorOf(error);
       this.#deps.logger.error(
         { err: error, hint: CHECK_DISK },
         'the list of jobs was damaged on the disk; it comes again from the leader',
@@ -188,7 +188,7 @@ export class Replica {
   }
 }
 
-const damageOf = (error: BzzzError): BzzzError =>
+const loadErrorOf = (error: BzzzError): BzzzError =>
   error.code === 'SCHEMA_TOO_NEW'
     ? error
     : new BzzzError('DISK_FAILED', 'the stored copy of the jobs is damaged', { cause: error });

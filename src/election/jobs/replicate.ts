@@ -34,7 +34,7 @@ interface Waiter {
 /**
  * Replication progress of one voter: the latest version and the chunks that it has acknowledged.
  */
-interface VoterState {
+interface VoterProgress {
   version: number;
   chunks: ReadonlySet<string>;
   busy: boolean;
@@ -48,15 +48,15 @@ const MAX_ROUNDS = 1_024;
 /** The leader creates one per term. */
 export class Replicator {
   readonly #deps: ReplicatorDeps;
-  readonly #lanes = new Map<PeerId, VoterState>();
+  readonly #progress = new Map<PeerId, VoterProgress>();
   #waiters: Waiter[] = [];
   #latest: Snapshot | undefined;
   #failure: BzzzError | undefined;
 
   constructor(deps: ReplicatorDeps) {
     this.#deps = deps;
-    deps.signal.addEventListener('abort', () => this.#fail(lost()), { once: true });
-    if (deps.signal.aborted) this.#failure = lost();
+    deps.signal.addEventListener('abort', () => this.#fail(leadershipLost()), { once: true });
+    if (deps.signal.aborted) this.#failure = leadershipLost();
   }
 
   /**
@@ -67,35 +67,35 @@ export class Replicator {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     this.#latest = snapshot;
     const version = snapshot.signed.manifest.stateVersion;
-    const held = new Promise<void>((resolve, reject) => {
+    const committed = new Promise<void>((resolve, reject) => {
       this.#waiters.push({ version, resolve, reject });
     });
-    this.poke();
-    return held;
+    this.sync();
+    return committed;
   }
 
   /**
    * Sends the latest snapshot to all current voters that lack it. Call it when the voters change.
    */
-  poke(): void {
-    for (const peer of this.#deps.voters()) void this.#pump(peer);
+  sync(): void {
+    for (const peer of this.#deps.voters()) void this.#replicateTo(peer);
     this.#settle();
   }
 
   /** Whether a majority of the current voters has the latest snapshot. */
-  get settled(): boolean {
-    return this.#latest !== undefined && this.#heldBy(versionOf(this.#latest));
+  get isReplicated(): boolean {
+    return this.#latest !== undefined && this.#isCommitted(versionOf(this.#latest));
   }
 
-  #heldBy(version: number): boolean {
+  #isCommitted(version: number): boolean {
     const voters = this.#deps.voters();
-    const have = voters.filter((peer) => (this.#lanes.get(peer)?.version ?? -1) >= version);
+    const have = voters.filter((peer) => (this.#progress.get(peer)?.version ?? -1) >= version);
     return have.length >= majority(voters.length);
   }
 
   #settle(): void {
     const waiting = this.#waiters;
-    this.#waiters = waiting.filter((waiter) => !this.#heldBy(waiter.version));
+    this.#waiters = waiting.filter((waiter) => !this.#isCommitted(waiter.version));
     for (const waiter of waiting) if (!this.#waiters.includes(waiter)) waiter.resolve();
   }
 
@@ -104,25 +104,25 @@ export class Replicator {
     for (const waiter of this.#waiters.splice(0)) waiter.reject(this.#failure);
   }
 
-  #lane(peer: PeerId): VoterState {
-    const known = this.#lanes.get(peer);
+  #progressOf(peer: PeerId): VoterProgress {
+    const known = this.#progress.get(peer);
     if (known !== undefined) return known;
-    const lane: VoterState = { version: -1, chunks: new Set(), busy: false };
-    this.#lanes.set(peer, lane);
-    return lane;
+    const progress: VoterProgress = { version: -1, chunks: new Set(), busy: false };
+    this.#progress.set(peer, progress);
+    return progress;
   }
 
   /** Sends snapshots until the voter is up to date. At most one such loop runs per voter. */
-  async #pump(peer: PeerId): Promise<void> {
-    const lane = this.#lane(peer);
-    if (lane.busy) return;
-    lane.busy = true;
+  async #replicateTo(peer: PeerId): Promise<void> {
+    const progress = this.#progressOf(peer);
+    if (progress.busy) return;
+    progress.busy = true;
     const { signal, clock, retryMs, voters, logger } = this.#deps;
     while (!signal.aborted && this.#failure === undefined && voters().includes(peer)) {
       const snapshot = this.#latest;
-      if (snapshot === undefined || lane.version >= versionOf(snapshot)) break;
+      if (snapshot === undefined || progress.version >= versionOf(snapshot)) break;
       try {
-        await this.#push(peer, lane, snapshot);
+        await this.#push(peer, progress, snapshot);
         this.#settle();
       } catch (thrown) {
         const error = toBzzzError(thrown);
@@ -134,12 +134,12 @@ export class Replicator {
         await pause(clock, retryMs, signal);
       }
     }
-    lane.busy = false;
+    progress.busy = false;
   }
 
-  async #push(peer: PeerId, lane: VoterState, { signed, chunks }: Snapshot): Promise<void> {
+  async #push(peer: PeerId, progress: VoterProgress, { signed, chunks }: Snapshot): Promise<void> {
     const { manifest, bytes } = signed;
-    let missing = manifest.chunks.map(toHex).filter((name) => !lane.chunks.has(name));
+    let missing = manifest.chunks.map(toHex).filter((name) => !progress.chunks.has(name));
     for (let round = 0; round < MAX_ROUNDS; round++) {
       const bodies = missing.slice(0, CHUNKS_PER_FRAME).flatMap((name) => chunks.get(name) ?? []);
       const body = wire.store.encode({
@@ -148,11 +148,11 @@ export class Replicator {
         manifest: bytes,
         chunks: bodies,
       });
-      const answer = wire.missing.decode(await this.#deps.call(peer, TOPICS.store, body));
-      missing = answer.missing.map(toHex);
+      const response = wire.missing.decode(await this.#deps.call(peer, TOPICS.store, body));
+      missing = response.missing.map(toHex);
       if (missing.length === 0) {
-        lane.version = manifest.stateVersion;
-        lane.chunks = new Set(manifest.chunks.map(toHex));
+        progress.version = manifest.stateVersion;
+        progress.chunks = new Set(manifest.chunks.map(toHex));
         return;
       }
     }
@@ -165,7 +165,7 @@ export class Replicator {
 
 const versionOf = ({ signed }: Snapshot): number => signed.manifest.stateVersion;
 
-const lost = (): BzzzError =>
+const leadershipLost = (): BzzzError =>
   new BzzzError('LEADERSHIP_LOST', 'this node leads no more', {
     hint: 'the job may have been taken; submit it again under the same id',
   });

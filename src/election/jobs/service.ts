@@ -10,17 +10,17 @@ import { BzzzError, type ErrorCode, toBzzzError } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type { Service } from '../../base/ports.ts';
 import {
-  DUTY_BOUNDS,
-  type DutyBounds,
-  type DutyHealth,
-  DutyRunner,
+  type LeaderTaskHealth,
+  LeaderTaskRunner,
   type Progress,
+  WATCHDOG_LIMITS,
+  type WatchdogLimits,
 } from '../duty.ts';
 import { JobCalls } from './calls.ts';
 import { JobLeader } from './leader.ts';
 import { JOB_DEFAULTS, type JobDeps, type JobOptions } from './ports.ts';
 import { Replica } from './replica.ts';
-import { type JobDocument, type JobKind, jobDocument, jobField } from './types.ts';
+import { type JobKind, type JobView, jobField, jobView } from './types.ts';
 import { TOPICS, wire } from './wire.ts';
 import { JobWorker } from './worker.ts';
 
@@ -40,21 +40,25 @@ export class JobService implements Service {
   readonly name = 'jobs';
   readonly #options: JobOptions;
   readonly #deps: JobDeps;
-  readonly #board: JobCalls;
-  readonly #runner: DutyRunner;
+  readonly #calls: JobCalls;
+  readonly #runner: LeaderTaskRunner;
   readonly #stop = new AbortController();
   #replica: Replica | undefined;
   #worker: JobWorker | undefined;
   #leader: JobLeader | undefined;
   #promoted: Term | undefined;
 
-  constructor(deps: JobDeps, options: Partial<JobOptions> = {}, bounds: DutyBounds = DUTY_BOUNDS) {
+  constructor(
+    deps: JobDeps,
+    options: Partial<JobOptions> = {},
+    limits: WatchdogLimits = WATCHDOG_LIMITS,
+  ) {
     this.#deps = deps;
     this.#options = { ...JOB_DEFAULTS, ...options };
-    this.#board = new JobCalls(deps);
+    this.#calls = new JobCalls(deps);
     const run = (term: Term, signal: AbortSignal, progress: Progress): Promise<void> =>
       this.#lead(term, signal, progress);
-    this.#runner = new DutyRunner({ name: 'jobs', run }, deps, bounds);
+    this.#runner = new LeaderTaskRunner({ name: 'jobs', run }, deps, limits);
   }
 
   /**
@@ -62,12 +66,12 @@ export class JobService implements Service {
    * @throws DISK_FAILED.
    */
   async start(): Promise<void> {
-    const { call } = this.#board;
+    const { call } = this.#calls;
     const replica = await Replica.open(this.#deps);
     const worker = await JobWorker.open(this.#options, { ...this.#deps, call });
     this.#replica = replica;
     this.#worker = worker;
-    const on = this.#board.handle.bind(this.#board);
+    const on = this.#calls.handle.bind(this.#calls);
     on(TOPICS.state, (from, body) => replica.onState(from, body));
     on(TOPICS.chunk, (from, body) => replica.onChunk(from, body));
     on(TOPICS.store, (from, body) => replica.onStore(from, body));
@@ -91,7 +95,7 @@ export class JobService implements Service {
   }
 
   /** Call these when this node gains and loses leadership. */
-  readonly onDuty = {
+  readonly leadershipHooks = {
     start: (term: Term): void => {
       this.#promoted = term;
       this.#runner.promote(term);
@@ -101,7 +105,7 @@ export class JobService implements Service {
   } as const;
 
   /** Returns the health of the scheduler, which runs only on the leader. */
-  health(): DutyHealth {
+  health(): LeaderTaskHealth {
     return this.#runner.health();
   }
 
@@ -109,16 +113,14 @@ export class JobService implements Service {
    * False while this node leads and a majority of the current voters lacks the latest table. The
    * next voter change should wait until it is true.
    */
-  get settled(): boolean {
-    return this.#runner.health().term === null || this.#leader?.settled === true;
+  get isReplicated(): boolean {
+    return this.#runner.health().term === null || this.#leader?.isReplicated === true;
   }
 
   /** Returns all jobs, newest first. The list may be stale on nodes other than the leader. */
-  list(): readonly JobDocument[] {
+  list(): readonly JobView[] {
     const table = this.#leader?.table ?? this.#replica?.table;
-    return [...(table?.jobs.values() ?? [])]
-      .sort((a, b) => b.submitted - a.submitted)
-      .map(jobDocument);
+    return [...(table?.jobs.values() ?? [])].sort((a, b) => b.submitted - a.submitted).map(jobView);
   }
 
   /**
@@ -128,24 +130,24 @@ export class JobService implements Service {
    * `admit` on the leader. After `submitMs`, the last retryable error, in which case the job may
    * have been accepted.
    */
-  async submit(kind: JobKind, subject: string, id?: string): Promise<JobDocument> {
+  async submit(kind: JobKind, subject: string, id?: string): Promise<JobView> {
     const { clock, random } = this.#deps;
-    const wish = { kind, subject, id: id ?? toHex(random.bytes(16)) };
+    const submission = { kind, subject, id: id ?? toHex(random.bytes(16)) };
     try {
-      check('kind', jobField.kind, wish.kind);
-      check('subject', jobField.subject, wish.subject);
-      check('id', jobField.id, wish.id);
+      check('kind', jobField.kind, submission.kind);
+      check('subject', jobField.subject, submission.subject);
+      check('id', jobField.id, submission.id);
     } catch (cause) {
       throw new BzzzError('BAD_REQUEST', `job ${toBzzzError(cause).message}`, { cause });
     }
     const deadline = clock.now() + this.#options.submitMs;
     for (;;) {
       try {
-        return await this.#submitOnce(wish);
+        return await this.#submitOnce(submission);
       } catch (thrown) {
         const error = toBzzzError(thrown);
-        const over = clock.now() + this.#options.retryMs >= deadline;
-        if (!RETRYABLE.has(error.code) || over || this.#stop.signal.aborted) throw error;
+        const expired = clock.now() + this.#options.retryMs >= deadline;
+        if (!RETRYABLE.has(error.code) || expired || this.#stop.signal.aborted) throw error;
         await pause(clock, this.#options.retryMs, this.#stop.signal);
       }
     }
@@ -156,24 +158,24 @@ export class JobService implements Service {
    * @throws NO_LEADER, NOT_LEADER, PEER_UNREACHABLE or TIMEOUT.
    */
   async isOwner(owner: PeerId, kind: JobKind, subject: string): Promise<boolean> {
-    const { peerId, term } = this.#known();
+    const { peerId, term } = this.#currentLeader();
     const body = wire.owner.encode({ v: 1, term, kind, subject, owner });
-    return wire.owned.decode(await this.#board.call(peerId, TOPICS.owner, body)).owned;
+    return wire.owned.decode(await this.#calls.call(peerId, TOPICS.owner, body)).owned;
   }
 
-  async #submitOnce(wish: {
+  async #submitOnce(submission: {
     readonly kind: JobKind;
     readonly subject: string;
     readonly id: string;
-  }): Promise<JobDocument> {
-    const { peerId, term } = this.#known();
-    const body = wire.submit.encode({ v: 1, term, ...wish });
-    const answer = await this.#board.call(peerId, TOPICS.submit, body);
-    return wire.submitted.decode(answer).job;
+  }): Promise<JobView> {
+    const { peerId, term } = this.#currentLeader();
+    const body = wire.submit.encode({ v: 1, term, ...submission });
+    const response = await this.#calls.call(peerId, TOPICS.submit, body);
+    return wire.submitted.decode(response).job;
   }
 
   /** @throws NO_LEADER. */
-  #known(): { readonly peerId: PeerId; readonly term: Term } {
+  #currentLeader(): { readonly peerId: PeerId; readonly term: Term } {
     const leader = this.#deps.leader();
     if (leader === undefined) throw new BzzzError('NO_LEADER', 'nobody gives jobs out now');
     return leader;
@@ -182,7 +184,7 @@ export class JobService implements Service {
   async #lead(term: Term, signal: AbortSignal, progress: Progress): Promise<void> {
     const leader = new JobLeader(
       this.#options,
-      { ...this.#deps, call: this.#board.call },
+      { ...this.#deps, call: this.#calls.call },
       term,
       signal,
     );
@@ -195,7 +197,7 @@ export class JobService implements Service {
   }
 
   /** @throws NOT_LEADER if this node is not the leader, or the sender knows a newer term. */
-  #leading(term: Term): JobLeader {
+  #requireLeading(term: Term): JobLeader {
     const leader = this.#leader;
     if (leader === undefined || leader.term < term) {
       throw new BzzzError('NOT_LEADER', `this node does not lead in term ${term}`);
@@ -205,16 +207,16 @@ export class JobService implements Service {
 
   async #onSubmit(from: PeerId, body: Uint8Array): Promise<Uint8Array> {
     const { term, id, kind, subject } = wire.submit.decode(body);
-    const leader = this.#leading(term);
+    const leader = this.#requireLeading(term);
     // The leader's own jobs need no authorization.
     if (from !== this.#deps.self) this.#deps.admit(from, { id, kind, subject });
     const job = await leader.submit(from, { id, kind, subject });
-    return wire.submitted.encode({ v: 1, job: jobDocument(job) });
+    return wire.submitted.encode({ v: 1, job: jobView(job) });
   }
 
   #onOwner(body: Uint8Array): Uint8Array {
     const { term, owner, kind, subject } = wire.owner.decode(body);
-    const jobs = [...(this.#leading(term).table?.jobs.values() ?? [])];
+    const jobs = [...(this.#requireLeading(term).table?.jobs.values() ?? [])];
     const owned = jobs.some(
       (job) => job.owner === owner && job.began && job.kind === kind && job.subject === subject,
     );
@@ -223,13 +225,13 @@ export class JobService implements Service {
 
   async #onBegin(from: PeerId, body: Uint8Array): Promise<Uint8Array> {
     const { term, jobs } = wire.begin.decode(body);
-    const granted = await this.#leading(term).begin(from, jobs);
+    const granted = await this.#requireLeading(term).begin(from, jobs);
     return wire.granted.encode({ v: 1, granted });
   }
 
   async #onEnded(from: PeerId, body: Uint8Array): Promise<Uint8Array> {
     const { term, reports } = wire.ended.decode(body);
-    const settled = await this.#leading(term).ended(from, reports);
+    const settled = await this.#requireLeading(term).ended(from, reports);
     return wire.settled.encode({ v: 1, settled });
   }
 }

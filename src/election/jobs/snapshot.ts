@@ -71,7 +71,7 @@ const manifestSchema: z.ZodType<Manifest> = wireObject({
 const chunkSchema = z.array(jobSchema);
 
 /** Encodes a table as chunks, and signs its manifest. */
-export function sealSnapshot(
+export function signSnapshot(
   table: JobTable,
   term: Term,
   signer: Signer,
@@ -121,21 +121,21 @@ export function isNewer(offered: Manifest, held: Manifest | undefined): boolean 
   if (held === undefined) return true;
   const order = compareVersions(offered, held);
   if (order > 0) return true;
-  const marks = { offered: markOf(offered), held: markOf(held) };
+  const versions = { offered: versionOf(offered), held: versionOf(held) };
   if (order < 0) {
     throw new BzzzError('STALE_TERM', 'the list of jobs is older than the one here', {
-      details: marks,
+      details: versions,
     });
   }
   if (!equalBytes(offered.root, held.root)) {
     throw new BzzzError('BAD_MESSAGE', 'two different lists of jobs have the same number', {
-      details: marks,
+      details: versions,
     });
   }
   return false;
 }
 
-const markOf = ({ term, stateVersion }: StateVersion): StateVersion => ({ term, stateVersion });
+const versionOf = ({ term, stateVersion }: StateVersion): StateVersion => ({ term, stateVersion });
 
 /** Whether `bytes` are the chunk with this hash. */
 export const isChunk = (hash: Uint8Array, bytes: Uint8Array): boolean =>
@@ -160,7 +160,7 @@ export function openTable(manifest: Manifest, chunks: Chunks): JobTable {
   for (const hash of manifest.chunks) {
     const bytes = chunks.get(toHex(hash));
     if (bytes === undefined) {
-      throw new BzzzError('BAD_MESSAGE', `the list of jobs lacks its part ${partName(hash)}`);
+      throw new BzzzError('BAD_MESSAGE', `the list of jobs lacks its part ${shortHash(hash)}`);
     }
     for (const job of openChunk(hash, bytes).jobs) jobs.set(job.id, job);
   }
@@ -176,7 +176,7 @@ export function openTable(manifest: Manifest, chunks: Chunks): JobTable {
 // -- chunks
 
 /** Returns the short name of a chunk for error messages. */
-const partName = (hash: Uint8Array): string => toHex(hash).slice(0, 8);
+const shortHash = (hash: Uint8Array): string => toHex(hash).slice(0, 8);
 
 interface Chunk {
   readonly jobs: readonly Job[];
@@ -189,34 +189,37 @@ interface Chunk {
  * A table of 4,096 jobs has about 100 chunks, and a change affects only one. These caches avoid
  * re-encoding and re-verifying the rest. They rely on jobs and chunks being immutable.
  */
-const opened = new WeakMap<Uint8Array, Chunk>();
-const sealed = new WeakMap<Job, Chunk>();
+const chunkByBytes = new WeakMap<Uint8Array, Chunk>();
+const chunkByFirstJob = new WeakMap<Job, Chunk>();
 
 /**
  * Verifies and decodes a chunk. The result is cached per buffer.
  * @throws BAD_MESSAGE if the chunk does not match the hash or contains an invalid job.
  */
 export function openChunk(hash: Uint8Array, bytes: Uint8Array): { readonly jobs: readonly Job[] } {
-  const known = opened.get(bytes);
+  const known = chunkByBytes.get(bytes);
   if (known !== undefined && equalBytes(known.hash, hash)) return known;
   if (!isChunk(hash, bytes)) {
-    throw new BzzzError('BAD_MESSAGE', `the part ${partName(hash)} of the list of jobs is damaged`);
+    throw new BzzzError(
+      'BAD_MESSAGE',
+      `the part ${shortHash(hash)} of the list of jobs is damaged`,
+    );
   }
   const jobs = decode('the list of jobs', chunkSchema, bytes, LIMITS.snapshotChunkBytes);
   const chunk = { jobs, bytes, hash };
-  opened.set(bytes, chunk);
+  chunkByBytes.set(bytes, chunk);
   remember(chunk);
   return chunk;
 }
 
 function remember(chunk: Chunk): void {
   const [first] = chunk.jobs;
-  if (first !== undefined) sealed.set(first, chunk);
+  if (first !== undefined) chunkByFirstJob.set(first, chunk);
 }
 
-function sealChunk(jobs: readonly Job[]): Chunk {
+function encodeChunk(jobs: readonly Job[]): Chunk {
   const [first] = jobs;
-  const known = first === undefined ? undefined : sealed.get(first);
+  const known = first === undefined ? undefined : chunkByFirstJob.get(first);
   if (known?.jobs.length === jobs.length && known.jobs.every((job, i) => job === jobs[i])) {
     return known;
   }
@@ -227,14 +230,14 @@ function sealChunk(jobs: readonly Job[]): Chunk {
 }
 
 /** A job and its path in the trie. */
-interface Placed {
+interface TrieLeaf {
   readonly job: Job;
-  readonly place: Uint8Array;
+  readonly path: Uint8Array;
   /** Upper bound on the job's encoded size, in bytes. */
   readonly size: number;
 }
 
-const placed = new WeakMap<Job, Placed>();
+const leafCache = new WeakMap<Job, TrieLeaf>();
 
 /** Upper bounds on the encoded size of a job without its strings, and of one past owner. */
 const JOB_BYTES = 400;
@@ -242,33 +245,33 @@ const TENURE_BYTES = 80;
 /** Largest header of a CBOR array (RFC 8949, section 3). */
 const ARRAY_BYTES = 5;
 
-function place(job: Job): Placed {
-  const known = placed.get(job);
+function place(job: Job): TrieLeaf {
+  const known = leafCache.get(job);
   if (known !== undefined) return known;
   const texts = job.id.length + utf8Bytes(job.subject).length + utf8Bytes(job.result ?? '').length;
   const size = JOB_BYTES + texts + job.past.length * TENURE_BYTES;
-  const made = { job, place: sha256(utf8Bytes(job.id)), size };
-  placed.set(job, made);
-  return made;
+  const leaf = { job, path: sha256(utf8Bytes(job.id)), size };
+  leafCache.set(job, leaf);
+  return leaf;
 }
 
 function chunksOf(table: JobTable): readonly Chunk[] {
   const chunks: Chunk[] = [];
-  const split = (part: readonly Placed[], bit: number): void => {
+  const split = (part: readonly TrieLeaf[], bit: number): void => {
     if (part.length === 0) return;
     const size = part.reduce((sum, item) => sum + item.size, ARRAY_BYTES);
     if (size <= LIMITS.snapshotChunkBytes) {
       // Sort by path, so that equal tables produce identical chunks on all nodes.
-      const ordered = [...part].sort((a, b) => Buffer.compare(a.place, b.place));
-      chunks.push(sealChunk(ordered.map(({ job }) => job)));
+      const ordered = [...part].sort((a, b) => Buffer.compare(a.path, b.path));
+      chunks.push(encodeChunk(ordered.map(({ job }) => job)));
       return;
     }
     split(
-      part.filter((item) => !bitAt(item.place, bit)),
+      part.filter((item) => !bitAt(item.path, bit)),
       bit + 1,
     );
     split(
-      part.filter((item) => bitAt(item.place, bit)),
+      part.filter((item) => bitAt(item.path, bit)),
       bit + 1,
     );
   };

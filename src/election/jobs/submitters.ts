@@ -53,17 +53,17 @@ export class Submitters {
    */
   admit(id: string, from: PeerId): void {
     const by = from === this.#self ? 'leader' : from;
-    if (by !== 'leader') this.#requirePlace(from);
+    if (by !== 'leader') this.#requireQuota(from);
     this.#by.set(id, by);
     this.#add(by);
   }
 
-  #requirePlace(from: PeerId): void {
-    const mine = this.#waiting.get(from) ?? 0;
+  #requireQuota(from: PeerId): void {
+    const own = this.#waiting.get(from) ?? 0;
     let free = LIMITS.jobs - LIMITS.jobsOfLeader;
     for (const [by, jobs] of this.#waiting) if (by !== 'leader') free -= jobs;
-    if (mine < free) return;
-    throw new BzzzError('BUSY', `${mine} jobs of ${from} are waiting`, {
+    if (own < free) return;
+    throw new BzzzError('BUSY', `${own} jobs of ${from} are waiting`, {
       why: 'one member has as many at most as are left for others',
       hint: 'submit more when some have ended; `bzzz job ls` shows them',
     });
@@ -76,14 +76,14 @@ export class Submitters {
 
 /** Orders jobs with the leader's first, then round-robin across submitters, oldest first. */
 export function inFairOrder(jobs: readonly Job[], of: (id: string) => Submitter): readonly Job[] {
-  const turns = new Map<Submitter, number>();
+  const rounds = new Map<Submitter, number>();
   return [...jobs]
     .sort((a, b) => a.submitted - b.submitted)
     .map((job) => {
       const by = of(job.id);
-      const turn = by === 'leader' ? 0 : (turns.get(by) ?? 0) + 1;
-      turns.set(by, turn);
-      return { job, turn };
+      const round = by === 'leader' ? 0 : (rounds.get(by) ?? 0) + 1;
+      rounds.set(by, round);
+      return { job, turn: round };
     })
     .sort((a, b) => a.turn - b.turn || a.job.submitted - b.job.submitted)
     .map(({ job }) => job);
@@ -99,7 +99,7 @@ export class Loads {
   }
 
   /** Whether `owner` may be assigned another job from this submitter. */
-  hasRoom(owner: PeerId, by: Submitter): boolean {
+  hasCapacity(owner: PeerId, by: Submitter): boolean {
     const load = this.#loads.get(owner) ?? new Map<Submitter, number>();
     const all = [...load.values()].reduce((sum, jobs) => sum + jobs, 0);
     // All jobs of an owner must fit into one message.

@@ -25,12 +25,12 @@ import type { PeerId, Term } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import {
-  clipResult,
   isEnded,
   type Job,
   type JobKind,
   type JobTable,
-  type Tenure,
+  type PastOwner,
+  truncateResult,
 } from './types.ts';
 
 /** Term and time of a change. */
@@ -73,16 +73,16 @@ export type JobChange =
  * `superseded`: the job has another owner or attempt, or has ended. `unknown`: there is no such
  * job.
  */
-export type Verdict = 'changed' | 'same' | 'superseded' | 'unknown';
+export type ChangeResult = 'changed' | 'same' | 'superseded' | 'unknown';
 
 export interface TableStep {
-  readonly verdict: Verdict;
+  readonly result: ChangeResult;
   /** The job after the change, or undefined if it is unknown. */
   readonly job: Job | undefined;
 }
 
 /** Applies a batch of changes copy-on-write: the table's map is copied at most once. */
-export class TableDraft {
+export class TableBatch {
   readonly #stamp: Stamp;
   #table: JobTable;
   #jobs: Map<string, Job> | undefined;
@@ -105,18 +105,18 @@ export class TableDraft {
   apply(change: JobChange): TableStep {
     const { put, evict } = changeOf(this.#table, change, this.#stamp);
     const known = this.#table.jobs.get(change.id);
-    if (typeof put === 'string') return { verdict: put, job: known };
+    if (typeof put === 'string') return { result: put, job: known };
     this.#jobs ??= new Map(this.#table.jobs);
     if (evict !== undefined) this.#jobs.delete(evict);
     this.#jobs.set(put.id, put);
     this.#table = { version: this.#table.version + 1, jobs: this.#jobs };
-    return { verdict: 'changed', job: put };
+    return { result: 'changed', job: put };
   }
 }
 
 /** The updated job and any job to evict for it, or the reason why nothing changes. */
 interface Outcome {
-  readonly put: Job | Exclude<Verdict, 'changed'>;
+  readonly put: Job | Exclude<ChangeResult, 'changed'>;
   readonly evict?: string | undefined;
 }
 
@@ -174,14 +174,14 @@ function submit(
     doneBy: null,
     result: null,
   };
-  return { put, evict: evicted(table) };
+  return { put, evict: jobToEvict(table) };
 }
 
 /**
  * If the table is full, returns the id of the job that ended first.
  * @throws BUSY if none has ended.
  */
-function evicted(table: JobTable): string | undefined {
+function jobToEvict(table: JobTable): string | undefined {
   if (table.jobs.size < LIMITS.jobs) return undefined;
   let oldest: Job | undefined;
   for (const job of table.jobs.values()) {
@@ -202,7 +202,7 @@ function ended(
   stamp: Stamp,
 ): Outcome['put'] {
   const { by, attempt, outcome } = change;
-  const text = clipResult(change.text);
+  const text = truncateResult(change.text);
   if (job.state === 'done' && job.doneBy === by) return 'same';
   if (isEnded(job)) return 'superseded';
   const current = isOwner(job, by, attempt);
@@ -242,7 +242,7 @@ function reopened(job: Job, reason: string, version: number, stamp: Stamp): Job 
   };
 }
 
-const pastOf = (job: Job): readonly Tenure[] =>
+const pastOf = (job: Job): readonly PastOwner[] =>
   job.owner === null
     ? job.past
     : [...job.past, { peer: job.owner, attempt: job.attempt }].slice(-LIMITS.jobOwners);

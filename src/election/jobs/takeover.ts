@@ -80,17 +80,19 @@ export async function takeOver(deps: TakeoverDeps, term: Term): Promise<Takeover
   const damaged = new Map<PeerId, number>();
   const asked = deps.reachable;
   requireMajority(deps.voters, new Set(asked));
-  const answers = await Promise.all(asked.map((peer) => askState(deps, peer, term, damaged)));
-  const answered = new Set(asked.filter((_, i) => answers[i] !== undefined));
-  const holders = answers.flatMap((answer) =>
-    answer === undefined || answer.signed === null
+  const responses = await Promise.all(
+    asked.map((peer) => fetchManifest(deps, peer, term, damaged)),
+  );
+  const responded = new Set(asked.filter((_, i) => responses[i] !== undefined));
+  const holders = responses.flatMap((response) =>
+    response === undefined || response.signed === null
       ? []
-      : [{ peer: answer.peer, signed: answer.signed }],
+      : [{ peer: response.peer, signed: response.signed }],
   );
   holders.sort((a, b) => compareVersions(b.signed.manifest, a.signed.manifest));
   // A voter whose replica is incomplete does not count. Fall back to the next newest replica.
   for (;;) {
-    requireMajority(deps.voters, answered);
+    requireMajority(deps.voters, responded);
     const [best] = holders;
     if (best === undefined) return { table: EMPTY_TABLE, from: undefined, damaged };
     try {
@@ -103,14 +105,14 @@ export async function takeOver(deps: TakeoverDeps, term: Term): Promise<Takeover
         { peer: best.peer, err: error },
         'a voter gave an incomplete list of jobs; another one is asked',
       );
-      answered.delete(best.peer);
+      responded.delete(best.peer);
       holders.shift();
     }
   }
 }
 
-function requireMajority(voters: readonly PeerId[], answered: ReadonlySet<PeerId>): void {
-  const have = voters.filter((peer) => answered.has(peer)).length;
+function requireMajority(voters: readonly PeerId[], responded: ReadonlySet<PeerId>): void {
+  const have = voters.filter((peer) => responded.has(peer)).length;
   const need = majority(voters.length);
   if (have < need) {
     throw new BzzzError(
@@ -123,15 +125,15 @@ function requireMajority(voters: readonly PeerId[], answered: ReadonlySet<PeerId
   }
 }
 
-async function askState(
+async function fetchManifest(
   { call, clusterId, logger }: TakeoverDeps,
   peer: PeerId,
   term: Term,
   damaged: Map<PeerId, number>,
 ): Promise<{ readonly peer: PeerId; readonly signed: SignedManifest | null } | undefined> {
   try {
-    const answer = await call(peer, TOPICS.state, wire.state.encode({ v: 1, term }));
-    const { manifest } = wire.manifest.decode(answer);
+    const response = await call(peer, TOPICS.state, wire.state.encode({ v: 1, term }));
+    const { manifest } = wire.manifest.decode(response);
     return { peer, signed: manifest === null ? null : openManifest(manifest, clusterId) };
   } catch (thrown) {
     const error = toBzzzError(thrown);
@@ -152,12 +154,12 @@ async function fetchTable(
 ): Promise<JobTable> {
   const chunks = new Map<string, Uint8Array>();
   for (const { peer, signed } of holders) {
-    const theirs = new Set(signed.manifest.chunks.map(toHex));
-    const wanted = missingChunks(manifest, chunks).filter((hash) => theirs.has(toHex(hash)));
+    const available = new Set(signed.manifest.chunks.map(toHex));
+    const wanted = missingChunks(manifest, chunks).filter((hash) => available.has(toHex(hash)));
     for (let at = 0; at < wanted.length; at += CHUNKS_PER_FRAME) {
       const hashes = wanted.slice(at, at + CHUNKS_PER_FRAME);
-      const right = await fetchChunks(deps, term, peer, hashes, chunks);
-      if (right < hashes.length) count(damaged, peer);
+      const valid = await fetchChunks(deps, term, peer, hashes, chunks);
+      if (valid < hashes.length) count(damaged, peer);
     }
     if (missingChunks(manifest, chunks).length === 0) break;
   }
@@ -172,23 +174,23 @@ async function fetchChunks(
   hashes: readonly Uint8Array[],
   into: Map<string, Uint8Array>,
 ): Promise<number> {
-  let right = 0;
+  let valid = 0;
   try {
-    const answer = await call(peer, TOPICS.chunk, wire.chunk.encode({ v: 1, term, hashes }));
-    for (const bytes of wire.chunks.decode(answer).chunks) {
+    const response = await call(peer, TOPICS.chunk, wire.chunk.encode({ v: 1, term, hashes }));
+    for (const bytes of wire.chunks.decode(response).chunks) {
       const hash = hashes.find((candidate) => isChunk(candidate, bytes));
       if (hash === undefined || into.has(toHex(hash))) continue;
       // Verify each chunk on arrival, so that the event loop is not blocked at the end.
       openChunk(hash, bytes);
       into.set(toHex(hash), bytes);
-      right++;
+      valid++;
     }
   } catch (thrown) {
     const error = toBzzzError(thrown);
     if (endsTerm(error)) throw error;
     logFailure(logger, peer, error);
   }
-  return right;
+  return valid;
 }
 
 const count = (counts: Map<PeerId, number>, peer: PeerId): void =>

@@ -18,7 +18,7 @@ export const JOB_STATES = ['open', 'assigned', 'done', 'failed'] as const;
 type JobState = (typeof JOB_STATES)[number];
 
 /** A past owner of a job, and the attempt that it was assigned. */
-export interface Tenure {
+export interface PastOwner {
   readonly peer: PeerId;
   readonly attempt: number;
 }
@@ -44,7 +44,7 @@ export interface Job {
   /** Number of attempts that began and did not succeed. */
   readonly failures: number;
   /** Past owners, newest last, at most `LIMITS.jobOwners`. */
-  readonly past: readonly Tenure[];
+  readonly past: readonly PastOwner[];
   /** The owner loses the job if it does not confirm it for this many ms. */
   readonly leaseMs: number;
   /** The leader's wall-clock time in ms, for display. */
@@ -69,7 +69,7 @@ export interface JobTable {
 export const EMPTY_TABLE: JobTable = { version: 0, jobs: new Map() };
 
 /** A job as the control API and `bzzz job ls` show it. */
-export const jobShown = z.strictObject({
+export const jobViewSchema = z.strictObject({
   id: z.string(),
   kind: z.enum(JOB_KINDS),
   subject: z.string(),
@@ -82,10 +82,10 @@ export const jobShown = z.strictObject({
   endedAt: time.nullable(),
   result: z.string().nullable(),
 });
-export type JobDocument = ViewOf<typeof jobShown>;
+export type JobView = ViewOf<typeof jobViewSchema>;
 
 /** Converts a job for the control API. */
-export const jobDocument = (job: Job): JobDocument => ({
+export const jobView = (job: Job): JobView => ({
   id: job.id,
   kind: job.kind,
   subject: job.subject,
@@ -121,7 +121,7 @@ export const jobField = {
 } as const;
 
 /** Truncates `text` to the size limit of a result. */
-export function clipResult(text: string): string {
+export function truncateResult(text: string): string {
   const bytes = utf8Bytes(text);
   if (bytes.length <= LIMITS.jobResultBytes) return text;
   const cut = new TextDecoder().decode(bytes.subarray(0, LIMITS.jobResultBytes - 3));

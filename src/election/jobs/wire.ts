@@ -19,7 +19,7 @@ import { z } from 'zod';
 import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { MANIFEST_BYTES } from './snapshot.ts';
-import { JOB_STATES, type JobDocument, jobField } from './types.ts';
+import { JOB_STATES, type JobView, jobField } from './types.ts';
 
 export const TOPICS = {
   submit: 'jobs/submit',
@@ -51,14 +51,14 @@ const manifest: z.ZodType<Uint8Array> = field.bytesUpTo(MANIFEST_BYTES);
 /** Identifies an attempt. */
 export type AttemptRef = z.infer<typeof attempt>;
 
-const given = wireObject({
+const assignedJob = wireObject({
   id: jobField.id,
   kind: jobField.kind,
   subject: jobField.subject,
   attempt: jobField.attempt,
 }).readonly();
 /** A job as it is sent to its owner. */
-export type GivenJob = z.infer<typeof given>;
+export type AssignedJob = z.infer<typeof assignedJob>;
 
 const report = wireObject({
   id: jobField.id,
@@ -69,7 +69,7 @@ const report = wireObject({
 /** The outcome of an attempt. */
 export type Report = z.infer<typeof report>;
 
-const held = wireObject({
+const attemptStatus = wireObject({
   id: jobField.id,
   /** Also `none` if the owner has a different attempt of the job. */
   state: z.enum(['none', 'waiting', 'running', 'ended']),
@@ -77,9 +77,9 @@ const held = wireObject({
   report: report.nullable(),
 }).readonly();
 /** The status of an attempt on its owner. */
-export type HeldJob = z.infer<typeof held>;
+export type AttemptStatus = z.infer<typeof attemptStatus>;
 
-const document: z.ZodType<JobDocument> = wireObject({
+const jobView: z.ZodType<JobView> = wireObject({
   id: jobField.id,
   kind: jobField.kind,
   subject: jobField.subject,
@@ -98,32 +98,32 @@ const message = <T>(what: string, schema: z.ZodType<T>, maxBytes: number) => ({
   decode: (bytes: Uint8Array): T => decode(what, schema, bytes, maxBytes),
 });
 
-const termed = { v: z.literal(1), term: field.term };
+const withTerm = { v: z.literal(1), term: field.term };
 
 /** The message bodies. Each `decode` throws BAD_MESSAGE for anything else. */
 export const wire = {
   submit: message(
     'job submission',
     wireObject({
-      ...termed,
+      ...withTerm,
       id: jobField.id,
       kind: jobField.kind,
       subject: jobField.subject,
     }),
     SMALL_BYTES,
   ),
-  submitted: message('job', wireObject({ v: z.literal(1), job: document }), SMALL_BYTES),
+  submitted: message('job', wireObject({ v: z.literal(1), job: jobView }), SMALL_BYTES),
 
   begin: message(
     'begin request',
-    wireObject({ ...termed, jobs: z.array(attempt).max(JOBS_PER_MESSAGE).readonly() }),
+    wireObject({ ...withTerm, jobs: z.array(attempt).max(JOBS_PER_MESSAGE).readonly() }),
     SMALL_BYTES,
   ),
   granted: message('begin answer', wireObject({ v: z.literal(1), granted: ids }), SMALL_BYTES),
 
   ended: message(
     'job report',
-    wireObject({ ...termed, reports: z.array(report).max(JOBS_PER_MESSAGE).readonly() }),
+    wireObject({ ...withTerm, reports: z.array(report).max(JOBS_PER_MESSAGE).readonly() }),
     SMALL_BYTES,
   ),
   settled: message('report answer', wireObject({ v: z.literal(1), settled: ids }), SMALL_BYTES),
@@ -131,7 +131,7 @@ export const wire = {
   owner: message(
     'job owner question',
     wireObject({
-      ...termed,
+      ...withTerm,
       kind: jobField.kind,
       subject: jobField.subject,
       owner: field.peerId,
@@ -146,23 +146,23 @@ export const wire = {
 
   assign: message(
     'job assignment',
-    wireObject({ ...termed, jobs: z.array(given).max(JOBS_PER_MESSAGE).readonly() }),
+    wireObject({ ...withTerm, jobs: z.array(assignedJob).max(JOBS_PER_MESSAGE).readonly() }),
     SMALL_BYTES,
   ),
   unfit: message('assignment answer', wireObject({ v: z.literal(1), unfit: ids }), SMALL_BYTES),
 
   ask: message(
     'job question',
-    wireObject({ ...termed, jobs: z.array(attempt).max(JOBS_PER_MESSAGE).readonly() }),
+    wireObject({ ...withTerm, jobs: z.array(attempt).max(JOBS_PER_MESSAGE).readonly() }),
     SMALL_BYTES,
   ),
   held: message(
     'job answer',
-    wireObject({ v: z.literal(1), jobs: z.array(held).max(JOBS_PER_MESSAGE).readonly() }),
+    wireObject({ v: z.literal(1), jobs: z.array(attemptStatus).max(JOBS_PER_MESSAGE).readonly() }),
     SMALL_BYTES,
   ),
 
-  state: message('state question', wireObject(termed), SMALL_BYTES),
+  state: message('state question', wireObject(withTerm), SMALL_BYTES),
   manifest: message(
     'state answer',
     wireObject({
@@ -174,12 +174,12 @@ export const wire = {
 
   chunk: message(
     'chunk request',
-    wireObject({ ...termed, hashes: hashes(CHUNKS_PER_FRAME) }),
+    wireObject({ ...withTerm, hashes: hashes(CHUNKS_PER_FRAME) }),
     SMALL_BYTES,
   ),
   chunks: message('chunks', wireObject({ v: z.literal(1), chunks }), LARGE_BYTES),
 
-  store: message('snapshot', wireObject({ ...termed, manifest, chunks }), LARGE_BYTES),
+  store: message('snapshot', wireObject({ ...withTerm, manifest, chunks }), LARGE_BYTES),
   missing: message(
     'snapshot answer',
     wireObject({ v: z.literal(1), missing: hashes(LIMITS.snapshotChunks) }),

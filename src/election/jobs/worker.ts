@@ -16,7 +16,7 @@ import type { Logger } from '../../base/ports.ts';
 import { admitLeader, type Call, callsUntil, WakeableTimer } from './calls.ts';
 import type { Executor, JobDeps, JobOptions } from './ports.ts';
 import { JobRecords } from './records.ts';
-import { type AttemptRef, type GivenJob, type HeldJob, TOPICS, wire } from './wire.ts';
+import { type AssignedJob, type AttemptRef, type AttemptStatus, TOPICS, wire } from './wire.ts';
 
 export interface WorkerDeps
   extends Pick<
@@ -33,7 +33,7 @@ interface Run {
    * Set after a timeout. The run is no longer reported as running, but still blocks a second run.
    */
   overdue: boolean;
-  readonly over: Promise<void>;
+  readonly finished: Promise<void>;
 }
 
 /** How long `stop` waits for executors that ignore their signal, in ms. */
@@ -44,12 +44,12 @@ export class JobWorker {
   readonly #deps: WorkerDeps;
   readonly #records: JobRecords;
   readonly #log: Logger;
-  readonly #waiting = new Map<string, GivenJob>();
+  readonly #waiting = new Map<string, AssignedJob>();
   readonly #running = new Map<string, Run>();
   readonly #stop = new AbortController();
   readonly #call: Call;
-  readonly #offered: WakeableTimer;
-  readonly #ended: WakeableTimer;
+  readonly #beginTimer: WakeableTimer;
+  readonly #reportTimer: WakeableTimer;
   #loops: Promise<unknown> = Promise.resolve();
 
   private constructor(options: JobOptions, deps: WorkerDeps, records: JobRecords) {
@@ -58,8 +58,8 @@ export class JobWorker {
     this.#records = records;
     this.#log = deps.logger;
     this.#call = callsUntil(this.#stop.signal, deps.call, 'DRAINING');
-    this.#offered = new WakeableTimer(deps.clock);
-    this.#ended = new WakeableTimer(deps.clock);
+    this.#beginTimer = new WakeableTimer(deps.clock);
+    this.#reportTimer = new WakeableTimer(deps.clock);
   }
 
   /** Loads the stored results. Attempts that were running when the process ended count as lost. */
@@ -77,10 +77,10 @@ export class JobWorker {
   async stop(): Promise<void> {
     this.#stop.abort();
     await this.#loops;
-    const patience = new AbortController();
-    const over = Promise.all([...this.#running.values()].map((run) => run.over));
-    await Promise.race([over, pause(this.#deps.clock, STOP_MS, patience.signal)]);
-    patience.abort();
+    const grace = new AbortController();
+    const finished = Promise.all([...this.#running.values()].map((run) => run.finished));
+    await Promise.race([finished, pause(this.#deps.clock, STOP_MS, grace.signal)]);
+    grace.abort();
   }
 
   /** The number of running and of waiting jobs. */
@@ -98,9 +98,9 @@ export class JobWorker {
     const unfit: string[] = [];
     for (const job of jobs) {
       if (this.#deps.executors[job.kind] === undefined) unfit.push(job.id);
-      else await this.#offer(job);
+      else await this.#enqueue(job);
     }
-    this.#offered.ring();
+    this.#beginTimer.ring();
     return wire.unfit.encode({ v: 1, unfit });
   }
 
@@ -111,15 +111,15 @@ export class JobWorker {
   async onAsk(from: PeerId, body: Uint8Array): Promise<Uint8Array> {
     const { term, jobs } = wire.ask.decode(body);
     await admitLeader(this.#deps, from, term);
-    return wire.held.encode({ v: 1, jobs: jobs.map((ref) => this.#heldOf(ref)) });
+    return wire.held.encode({ v: 1, jobs: jobs.map((ref) => this.#statusOf(ref)) });
   }
 
-  async #offer(job: GivenJob): Promise<void> {
+  async #enqueue(job: AssignedJob): Promise<void> {
     const { id, attempt } = job;
     if (this.#records.resultOf(id) !== undefined) {
       // A job that has succeeded here is not run again. Report its stored result instead.
-      await this.#records.claim(id, attempt);
-      this.#ended.ring();
+      await this.#records.reuseResult(id, attempt);
+      this.#reportTimer.ring();
       return;
     }
     const last = this.#running.get(id)?.attempt ?? this.#records.ended(id)?.attempt ?? 0;
@@ -127,7 +127,7 @@ export class JobWorker {
     if (attempt > last && attempt > waiting) this.#waiting.set(id, job);
   }
 
-  #heldOf({ id, attempt }: AttemptRef): HeldJob {
+  #statusOf({ id, attempt }: AttemptRef): AttemptStatus {
     const run = this.#running.get(id);
     if (this.#waiting.get(id)?.attempt === attempt) return { id, state: 'waiting', report: null };
     if (run?.attempt === attempt && !run.overdue) return { id, state: 'running', report: null };
@@ -141,11 +141,11 @@ export class JobWorker {
     while (!signal.aborted) {
       const next = this.#next();
       if (next.length === 0) {
-        await this.#offered.sleep(this.#options.leaseMs, signal);
+        await this.#beginTimer.sleep(this.#options.leaseMs, signal);
         continue;
       }
       try {
-        await this.#ask(next);
+        await this.#requestBegin(next);
       } catch (thrown) {
         this.#log.debug({ err: toBzzzError(thrown) }, 'no leader lets a job begin');
         await pause(this.#deps.clock, this.#options.retryMs, signal);
@@ -154,22 +154,26 @@ export class JobWorker {
   }
 
   /** Returns the jobs that can begin now: one per free slot, plus new attempts of running jobs. */
-  #next(): readonly GivenJob[] {
-    let places = this.#options.concurrency - this.#running.size;
-    const next: GivenJob[] = [];
+  #next(): readonly AssignedJob[] {
+    let freeSlots = this.#options.concurrency - this.#running.size;
+    const next: AssignedJob[] = [];
     for (const job of this.#waiting.values()) {
       if (next.length >= LIMITS.jobsPerOwner) break;
-      if (!this.#running.has(job.id) && places-- <= 0) continue;
+      if (!this.#running.has(job.id) && freeSlots-- <= 0) continue;
       next.push(job);
     }
     return next;
   }
 
-  async #ask(next: readonly GivenJob[]): Promise<void> {
+  async #requestBegin(next: readonly AssignedJob[]): Promise<void> {
     const { peerId, term } = this.#leader();
     const jobs = next.map(({ id, attempt }) => ({ id, attempt }));
-    const answer = await this.#call(peerId, TOPICS.begin, wire.begin.encode({ v: 1, term, jobs }));
-    const granted = new Set(wire.granted.decode(answer).granted);
+    const response = await this.#call(
+      peerId,
+      TOPICS.begin,
+      wire.begin.encode({ v: 1, term, jobs }),
+    );
+    const granted = new Set(wire.granted.decode(response).granted);
     for (const job of next) {
       // If the job was reassigned in the meantime, the permission is for an outdated attempt.
       if (this.#waiting.get(job.id) !== job) continue;
@@ -184,7 +188,7 @@ export class JobWorker {
     return leader;
   }
 
-  #begin(job: GivenJob): void {
+  #begin(job: AssignedJob): void {
     const run = this.#running.get(job.id);
     if (run !== undefined) {
       run.attempt = job.attempt;
@@ -192,16 +196,16 @@ export class JobWorker {
     }
     const executor = this.#deps.executors[job.kind];
     if (executor === undefined) return;
-    const made: Run = {
+    const started: Run = {
       attempt: job.attempt,
       overdue: false,
       // Start in a microtask, after the run has been added to `#running`.
-      over: Promise.resolve().then(() => this.#run(job, executor, made)),
+      finished: Promise.resolve().then(() => this.#run(job, executor, started)),
     };
-    this.#running.set(job.id, made);
+    this.#running.set(job.id, started);
   }
 
-  async #run(job: GivenJob, executor: Executor, run: Run): Promise<void> {
+  async #run(job: AssignedJob, executor: Executor, run: Run): Promise<void> {
     const { id } = job;
     let outcome: { readonly state: 'done' | 'failed'; readonly text: string } | undefined;
     try {
@@ -220,8 +224,8 @@ export class JobWorker {
       await this.#record(id, run, outcome.state, outcome.text);
     }
     this.#running.delete(id);
-    this.#offered.ring();
-    this.#ended.ring();
+    this.#beginTimer.ring();
+    this.#reportTimer.ring();
   }
 
   async #record(id: string, run: Run, state: 'done' | 'failed', text: string): Promise<void> {
@@ -239,7 +243,7 @@ export class JobWorker {
     }
   }
 
-  async #execute(job: GivenJob, executor: Executor, run: Run): Promise<string> {
+  async #execute(job: AssignedJob, executor: Executor, run: Run): Promise<string> {
     const controller = new AbortController();
     const abort = (): void => controller.abort();
     const cancel = this.#deps.clock.after(this.#options.runMs, () => {
@@ -262,14 +266,14 @@ export class JobWorker {
     while (!signal.aborted) {
       const reports = this.#records.unsettled(LIMITS.jobsPerOwner);
       if (reports.length === 0) {
-        await this.#ended.sleep(this.#options.leaseMs, signal);
+        await this.#reportTimer.sleep(this.#options.leaseMs, signal);
         continue;
       }
       try {
         const { peerId, term } = this.#leader();
         const body = wire.ended.encode({ v: 1, term, reports });
-        const answer = await this.#call(peerId, TOPICS.ended, body);
-        const settled = new Set(wire.settled.decode(answer).settled);
+        const response = await this.#call(peerId, TOPICS.ended, body);
+        const settled = new Set(wire.settled.decode(response).settled);
         for (const { id, attempt } of reports) {
           if (settled.has(id)) await this.#records.settle(id, attempt);
         }

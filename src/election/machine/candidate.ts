@@ -19,10 +19,9 @@ import type { PeerId, Term } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { becomeLeader } from './leader.ts';
-import { higherBallot, isBehind, isSignable, nextEpoch, nextTerm } from './rules.ts';
+import { higherBallot, isBehind, isPlausibleAccepted, nextEpoch, nextTerm } from './rules.ts';
 import {
   adoptTerm,
-  answerTime,
   asFollower,
   ignore,
   isMajority,
@@ -34,9 +33,10 @@ import {
   persist,
   rankDelay,
   rankOf,
+  replyTimeout,
+  type StepContext,
   sendVoters,
-  type Turn,
-  timeIn,
+  timeAfter,
 } from './turn.ts';
 import type {
   Accepted,
@@ -51,20 +51,20 @@ import type {
 type Reply<T extends Message['type']> = Extract<Message, { type: T }>;
 
 /** Asks all voters whether they would vote for this node. */
-export function startPreVote(turn: Turn, trigger: Trigger, attempts: number): void {
-  if (turn.state.lost === null) loseLeader(turn, trigger);
-  if (!isVoter(turn)) {
-    turn.state = asFollower(turn, NEVER);
+export function startPreVote(step: StepContext, trigger: Trigger, attempts: number): void {
+  if (step.state.lost === null) loseLeader(step, trigger);
+  if (!isVoter(step)) {
+    step.state = asFollower(step, NEVER);
     return;
   }
-  if (isOnlyVoter(turn)) {
-    startElection(turn, trigger, attempts, false);
+  if (isOnlyVoter(step)) {
+    startElection(step, trigger, attempts, false);
     return;
   }
-  const wait = Math.max(turn.context.timing.timeoutMs / 2, answerTime(turn)) + rankDelay(turn);
-  const common = asFollower(turn, timeIn(turn, wait));
-  const granted = new Set([turn.context.self]);
-  turn.state = {
+  const wait = Math.max(step.context.timing.timeoutMs / 2, replyTimeout(step)) + rankDelay(step);
+  const common = asFollower(step, timeAfter(step, wait));
+  const granted = new Set([step.context.self]);
+  step.state = {
     ...common,
     role: 'pre-candidate',
     granted,
@@ -72,9 +72,9 @@ export function startPreVote(turn: Turn, trigger: Trigger, attempts: number): vo
     attempts,
     refused: false,
   };
-  const term = nextTerm(common.hard, turn.context.roster);
-  sendVoters(turn, { type: 'pre-vote', term, ...ownPosition(turn) });
-  if (attempts >= ATTEMPTS_BEFORE_EXCHANGE) exchangeWithOthers(turn, attempts);
+  const term = nextTerm(common.hard, step.context.roster);
+  sendVoters(step, { type: 'pre-vote', term, ...ownPosition(step) });
+  if (attempts >= ATTEMPTS_BEFORE_EXCHANGE) exchangeWithOthers(step, attempts);
 }
 
 /** After this many failed attempts, suspect that the local roster lists outdated voters. */
@@ -83,153 +83,157 @@ const ATTEMPTS_BEFORE_EXCHANGE = 3;
 const EXCHANGES_AT_ONCE = 4;
 
 /** Syncs the roster with a few members per attempt, round-robin, since any may have a newer one. */
-function exchangeWithOthers(turn: Turn, attempts: number): void {
-  const { roster, self } = turn.context;
+function exchangeWithOthers(step: StepContext, attempts: number): void {
+  const { roster, self } = step.context;
   const others = [...roster.members.keys()].filter((peer) => peer !== self);
   const first =
     ((attempts - ATTEMPTS_BEFORE_EXCHANGE) * EXCHANGES_AT_ONCE) % Math.max(1, others.length);
-  const inTurn = [...others.slice(first), ...others.slice(0, first)];
-  for (const peer of inTurn.slice(0, EXCHANGES_AT_ONCE))
-    turn.effects.push({ type: 'exchange', with: peer });
+  const rotated = [...others.slice(first), ...others.slice(0, first)];
+  for (const peer of rotated.slice(0, EXCHANGES_AT_ONCE))
+    step.effects.push({ type: 'exchange', with: peer });
 }
 
 /** Counts a granted pre-vote, or schedules an early retry after a refusal. */
-export function onPreVoteReply(turn: Turn, from: PeerId, reply: Reply<'pre-vote-reply'>): void {
-  const { state } = turn;
+export function onPreVoteReply(
+  step: StepContext,
+  from: PeerId,
+  reply: Reply<'pre-vote-reply'>,
+): void {
+  const { state } = step;
   if (reply.refusal !== null && reply.term > state.hard.term) {
-    adoptTerm(turn, reply.term, 'timeout');
-    retrySoon(turn, 0);
+    adoptTerm(step, reply.term, 'timeout');
+    retrySoon(step, 0);
     return;
   }
   if (state.role !== 'pre-candidate') return;
   if (reply.refusal !== null) {
-    catchUp(turn, from, reply);
-    turn.state = { ...state, refused: true };
-    retrySoon(turn, state.attempts);
+    catchUp(step, from, reply);
+    step.state = { ...state, refused: true };
+    retrySoon(step, state.attempts);
     return;
   }
-  const asked = nextTerm(state.hard, turn.context.roster);
-  if (reply.term !== asked || !isVoter(turn, from)) return;
+  const asked = nextTerm(state.hard, step.context.roster);
+  if (reply.term !== asked || !isVoter(step, from)) return;
   const granted = new Set(state.granted).add(from);
-  turn.state = { ...state, granted };
-  if (isMajority(turn, granted.size)) startElection(turn, state.trigger, state.attempts, false);
+  step.state = { ...state, granted };
+  if (isMajority(step, granted.size)) startElection(step, state.trigger, state.attempts, false);
 }
 
 /**
  * Starts the election: this node votes for itself in the next term and asks the others for votes.
  */
 export function startElection(
-  turn: Turn,
+  step: StepContext,
   trigger: Trigger,
   attempts: number,
   transfer: boolean,
 ): void {
-  const { self, roster, seals } = turn.context;
-  const term = nextTerm(turn.state.hard, roster);
-  const { accepted } = turn.state.hard;
-  turn.state = { ...turn.state, seenVotes: new Map() };
-  persist(turn, { ...turn.state.hard, term, votedFor: self });
-  const vote = seals.sealVote({ term, epoch: roster.epoch, candidate: self });
+  const { self, roster, crypto } = step.context;
+  const term = nextTerm(step.state.hard, roster);
+  const { accepted } = step.state.hard;
+  step.state = { ...step.state, seenVotes: new Map() };
+  persist(step, { ...step.state.hard, term, votedFor: self });
+  const vote = crypto.signVote({ term, epoch: roster.epoch, candidate: self });
   // After a split vote, the highest-ranked voter retries first.
-  const wait = answerTime(turn) + rankDelay(turn);
-  const elect: Candidate = {
-    ...asFollower(turn, timeIn(turn, wait)),
+  const wait = replyTimeout(step) + rankDelay(step);
+  const candidacy: Candidate = {
+    ...asFollower(step, timeAfter(step, wait)),
     role: 'candidate',
     trigger,
     attempts,
     transfer,
     epoch: roster.epoch,
     votes: new Map([[self, vote]]),
-    current: new Set(),
-    inherited: usableProposal(turn.context, accepted, term),
+    upToDate: new Set(),
+    inherited: usableProposal(step.context, accepted, term),
   };
-  turn.state = elect;
-  sendVoters(turn, { type: 'vote', term, transfer, ...ownPosition(turn) });
-  leadIfElected(turn, elect);
+  step.state = candidacy;
+  sendVoters(step, { type: 'vote', term, transfer, ...ownPosition(step) });
+  leadIfElected(step, candidacy);
 }
 
 /**
  * Verifies and counts a vote. Also records the entry that the voter has accepted (Paxos phase 1b).
  */
-export function onVoteReply(turn: Turn, from: PeerId, reply: Reply<'vote-reply'>): void {
-  const { state } = turn;
+export function onVoteReply(step: StepContext, from: PeerId, reply: Reply<'vote-reply'>): void {
+  const { state } = step;
   if (reply.term > state.hard.term) {
-    adoptTerm(turn, reply.term, 'timeout');
-    retrySoon(turn, 0);
+    adoptTerm(step, reply.term, 'timeout');
+    retrySoon(step, 0);
     return;
   }
   if (state.role !== 'candidate' || reply.term !== state.hard.term) return;
-  if (reply.refusal !== null) catchUp(turn, from, reply);
+  if (reply.refusal !== null) catchUp(step, from, reply);
   if (reply.refusal !== null || reply.vote === null) return;
-  const reason = voteError(turn, state, from, reply.vote);
+  const reason = voteError(step, state, from, reply.vote);
   if (reason !== undefined) {
-    ignore(turn, from, reply.type, reason);
+    ignore(step, from, reply.type, reason);
     return;
   }
   const isCurrent = reply.epoch >= state.epoch;
-  const elect: Candidate = {
+  const candidacy: Candidate = {
     ...state,
     votes: new Map(state.votes).set(from, reply.vote),
-    current: isCurrent ? new Set(state.current).add(from) : state.current,
+    upToDate: isCurrent ? new Set(state.upToDate).add(from) : state.upToDate,
     inherited: higherBallot(
       state.inherited,
-      usableProposal(turn.context, reply.accepted, reply.term),
+      usableProposal(step.context, reply.accepted, reply.term),
       nextEpoch(state.epoch),
     ),
   };
-  turn.state = elect;
-  recordVotes(turn, [reply.vote]);
-  leadIfElected(turn, elect);
+  step.state = candidacy;
+  recordVotes(step, [reply.vote]);
+  leadIfElected(step, candidacy);
 }
 
 /**
  * Fetches the roster of a voter that refused, if it is newer. It may show that this node or that
  * peer is no longer a voter. Without it, this node would retry forever.
  */
-function catchUp(turn: Turn, from: PeerId, elector: RosterPosition): void {
-  if (isBehind(ownPosition(turn), elector)) turn.effects.push({ type: 'exchange', with: from });
+function catchUp(step: StepContext, from: PeerId, voter: RosterPosition): void {
+  if (isBehind(ownPosition(step), voter)) step.effects.push({ type: 'exchange', with: from });
 }
 
 /** Remembers the votes of this term, to detect a voter that voted for two candidates. */
-export function recordVotes(turn: Turn, votes: readonly Uint8Array[]): void {
-  const { seals, roster } = turn.context;
-  for (const sealed of votes) {
+export function recordVotes(step: StepContext, votes: readonly Uint8Array[]): void {
+  const { crypto, roster } = step.context;
+  for (const signed of votes) {
     let vote: Vote & { readonly voter: PeerId };
     try {
-      vote = seals.openVote(sealed);
+      vote = crypto.openVote(signed);
     } catch (thrown) {
       if (thrown instanceof BzzzError) continue; // an invalid vote proves nothing
       throw thrown;
     }
-    if (vote.term !== turn.state.hard.term || !roster.members.has(vote.voter)) continue;
-    const known = turn.state.seenVotes.get(vote.voter);
+    if (vote.term !== step.state.hard.term || !roster.members.has(vote.voter)) continue;
+    const known = step.state.seenVotes.get(vote.voter);
     if (known === undefined) {
-      const seenVotes = new Map(turn.state.seenVotes).set(vote.voter, sealed);
-      turn.state = { ...turn.state, seenVotes };
+      const seenVotes = new Map(step.state.seenVotes).set(vote.voter, signed);
+      step.state = { ...step.state, seenVotes };
       continue;
     }
     // Two votes in one term are legal if their epochs differ: see `isInLeaderlessTerm`.
-    const { candidate, epoch } = seals.openVote(known);
+    const { candidate, epoch } = crypto.openVote(known);
     if (candidate === vote.candidate || epoch !== vote.epoch) continue;
-    turn.effects.push({ type: 'evidence', voter: vote.voter, votes: [known, sealed] });
+    step.effects.push({ type: 'evidence', voter: vote.voter, votes: [known, signed] });
   }
 }
 
-function leadIfElected(turn: Turn, elect: Candidate): void {
-  if (isMajority(turn, elect.votes.size)) becomeLeader(turn, elect);
+function leadIfElected(step: StepContext, candidacy: Candidate): void {
+  if (isMajority(step, candidacy.votes.size)) becomeLeader(step, candidacy);
 }
 
 /** Returns the reason why a vote is invalid for this candidacy, or undefined if it is valid. */
 function voteError(
-  { context }: Turn,
+  { context }: StepContext,
   state: Candidate,
   from: PeerId,
-  sealed: Uint8Array,
+  signed: Uint8Array,
 ): string | undefined {
   if (!context.roster.voters.includes(from)) return 'not a voter';
   let vote: Vote & { readonly voter: PeerId };
   try {
-    vote = context.seals.openVote(sealed);
+    vote = context.crypto.openVote(signed);
   } catch (thrown) {
     if (thrown instanceof BzzzError) return thrown.message;
     throw thrown;
@@ -248,15 +252,15 @@ function usableProposal(
   term: Term,
 ): Accepted | null {
   if (accepted === null || accepted.body.epoch !== nextEpoch(roster.epoch)) return null;
-  if (!isSignable(accepted, term)) return null;
+  if (!isPlausibleAccepted(accepted, term)) return null;
   return equalBytes(accepted.body.prev, roster.head) ? accepted : null;
 }
 
 /** Schedules a retry with exponential back-off, because a voter may still be following a leader. */
-function retrySoon(turn: Turn, attempts: number): void {
-  const { retryMs, timeoutMs } = turn.context.timing;
+function retrySoon(step: StepContext, attempts: number): void {
+  const { retryMs, timeoutMs } = step.context.timing;
   const pause = Math.min(retryMs * 2 ** attempts, timeoutMs / 2);
-  const candidacyAt = timeIn(turn, pause + turn.context.chance() * retryMs * (1 + rankOf(turn)));
-  if (!isVoter(turn) || candidacyAt >= turn.state.candidacyAt) return;
-  turn.state = { ...turn.state, candidacyAt };
+  const campaignAt = timeAfter(step, pause + step.context.random() * retryMs * (1 + rankOf(step)));
+  if (!isVoter(step) || campaignAt >= step.state.campaignAt) return;
+  step.state = { ...step.state, campaignAt };
 }

@@ -18,7 +18,7 @@ import type { Millis, PeerId, Term } from '../../base/brands.ts';
 import { durationText } from '../../base/duration-text.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { majority } from '../../roster/entry.ts';
-import { proposeNext, repeatProposal } from './roster-entries.ts';
+import { proposeNext, resendProposal } from './roster-entries.ts';
 import {
   adoptTerm,
   asFollower,
@@ -28,10 +28,10 @@ import {
   NEVER,
   ownPosition,
   refuse,
+  type StepContext,
   send,
   setLeader,
-  type Turn,
-  timeIn,
+  timeAfter,
 } from './turn.ts';
 import type { Ack, Candidate, ElectionInput, Leader, Message } from './types.ts';
 
@@ -43,17 +43,17 @@ const REMEMBERED_ROUNDS = 64;
 /** Non-voters receive only every fifth heartbeat. */
 const NON_VOTER_ROUNDS = 5;
 /** Number of heartbeat rounds before missing entries are resent to a member. */
-const OFFER_ROUNDS = 5;
+const RESEND_ROUNDS = 5;
 
 /** Turns a candidate that has a majority of the votes into the leader. */
-export function becomeLeader(turn: Turn, elect: Candidate): void {
-  const { now, self } = turn.context;
-  const { term } = elect.hard;
-  const { trigger, epoch, inherited } = elect;
+export function becomeLeader(step: StepContext, candidacy: Candidate): void {
+  const { now, self } = step.context;
+  const { term } = candidacy.hard;
+  const { trigger, epoch, inherited } = candidacy;
   // A vote counts as the reply to round 0.
-  const vote = { round: 0, sentAt: now, offered: 0 };
-  turn.state = {
-    ...asFollower(turn, NEVER),
+  const vote = { round: 0, sentAt: now, entriesSentRound: 0 };
+  step.state = {
+    ...asFollower(step, NEVER),
     role: 'leader',
     lost: null,
     failures: 0,
@@ -61,43 +61,52 @@ export function becomeLeader(turn: Turn, elect: Candidate): void {
     electedAt: now,
     round: 0,
     sent: new Map(),
-    nextBeat: now,
-    acks: new Map([...elect.current].map((peer) => [peer, { ...vote, epoch }])),
-    gathering: null,
+    nextHeartbeatAt: now,
+    acks: new Map([...candidacy.upToDate].map((peer) => [peer, { ...vote, epoch }])),
+    proposal: null,
     inherited,
     pendingChanges: [],
     transfer: null,
   };
-  const votes = [...elect.votes.values()];
-  turn.effects.push({ type: 'elected', term, epoch, votes, trigger });
-  setLeader(turn, { leader: self, term }, trigger);
-  sendHeartbeats(turn);
-  proposeNext(turn);
+  const votes = [...candidacy.votes.values()];
+  step.effects.push({ type: 'elected', term, epoch, votes, trigger });
+  setLeader(step, { leader: self, term }, trigger);
+  sendHeartbeats(step);
+  proposeNext(step);
 }
 
 /** Sends a round of heartbeats and resends the pending proposal, if any. */
-export function sendHeartbeats(turn: Turn): void {
-  const { state, context } = turn;
+export function sendHeartbeats(step: StepContext): void {
+  const { state, context } = step;
   if (state.role !== 'leader') return;
   const { now, timing, roster, self } = context;
   const round = state.round + 1;
   const sent = new Map(state.sent).set(round, now);
   sent.delete(round - REMEMBERED_ROUNDS);
-  const next: Leader = { ...state, round, sent, nextBeat: timeIn(turn, timing.heartbeatMs) };
-  turn.state = next;
-  const message = { type: 'beat', term: state.hard.term, round, ...ownPosition(turn) } as const;
+  const next: Leader = {
+    ...state,
+    round,
+    sent,
+    nextHeartbeatAt: timeAfter(step, timing.heartbeatMs),
+  };
+  step.state = next;
+  const message = { type: 'beat', term: state.hard.term, round, ...ownPosition(step) } as const;
   for (const peer of roster.members.keys()) {
     if (peer === self) continue;
-    if (isVoter(turn, peer) || round % NON_VOTER_ROUNDS === 1) send(turn, peer, message);
+    if (isVoter(step, peer) || round % NON_VOTER_ROUNDS === 1) send(step, peer, message);
   }
-  repeatProposal(turn, next);
+  resendProposal(step, next);
 }
 
 /** Records a member's acknowledgement and roster epoch, and sends it any entries that it lacks. */
-export function onBeatReply(turn: Turn, from: PeerId, reply: Reply<'beat-reply'>): void {
-  const { state, context } = turn;
+export function onHeartbeatReply(
+  step: StepContext,
+  from: PeerId,
+  reply: Reply<'beat-reply'>,
+): void {
+  const { state, context } = step;
   if (reply.term > state.hard.term) {
-    adoptTerm(turn, reply.term, 'split-brain');
+    adoptTerm(step, reply.term, 'split-brain');
     return;
   }
   if (state.role !== 'leader' || reply.term < state.hard.term) return;
@@ -107,37 +116,37 @@ export function onBeatReply(turn: Turn, from: PeerId, reply: Reply<'beat-reply'>
   if (!newer) return;
   const { epoch } = reply;
   const behind = epoch < context.roster.epoch;
-  const due = known === undefined || state.round - known.offered >= OFFER_ROUNDS;
-  const offered = behind && due ? state.round : (known?.offered ?? 0);
-  const ack: Ack = { round: reply.round, sentAt, epoch, offered };
-  turn.state = { ...state, acks: new Map(state.acks).set(from, ack) };
-  if (behind && due) offer(turn, from, epoch + 1, state.hard.term);
-  if (epoch > context.roster.epoch) turn.effects.push({ type: 'exchange', with: from });
-  proposeNext(turn);
+  const due = known === undefined || state.round - known.entriesSentRound >= RESEND_ROUNDS;
+  const offered = behind && due ? state.round : (known?.entriesSentRound ?? 0);
+  const ack: Ack = { round: reply.round, sentAt, epoch, entriesSentRound: offered };
+  step.state = { ...state, acks: new Map(state.acks).set(from, ack) };
+  if (behind && due) sendEntries(step, from, epoch + 1, state.hard.term);
+  if (epoch > context.roster.epoch) step.effects.push({ type: 'exchange', with: from });
+  proposeNext(step);
 }
 
-export const offer = (turn: Turn, to: PeerId, epoch: number, term: Term): void =>
-  void turn.effects.push({ type: 'offer', to, epoch, term });
+export const sendEntries = (step: StepContext, to: PeerId, epoch: number, term: Term): void =>
+  void step.effects.push({ type: 'offer', to, epoch, term });
 
 /** Checks the quorum, then expires an overdue transfer, then sends heartbeats if they are due. */
-export function onLeaderTick(turn: Turn, state: Leader): void {
-  const { now, timing } = turn.context;
-  if (now - heardMajorityAt(turn, state) > timing.timeoutMs) {
-    depose(turn, state, 'quorum');
+export function onLeaderTick(step: StepContext, state: Leader): void {
+  const { now, timing } = step.context;
+  if (now - heardMajorityAt(step, state) > timing.timeoutMs) {
+    depose(step, state, 'quorum');
     return;
   }
   if (state.transfer !== null && now >= state.transfer.until) {
     const { id, to } = state.transfer;
-    refuse(turn, id, new BzzzError('TIMEOUT', `${to} did not take the lead over`));
-    turn.state = { ...state, transfer: null };
+    refuse(step, id, new BzzzError('TIMEOUT', `${to} did not take the lead over`));
+    step.state = { ...state, transfer: null };
   }
-  if (now >= state.nextBeat) sendHeartbeats(turn);
+  if (now >= state.nextHeartbeatAt) sendHeartbeats(step);
 }
 
 /**
  * Returns the send time of the latest heartbeat that a majority, including this node, acknowledged.
  */
-function heardMajorityAt({ context }: Turn, state: Leader): Millis {
+function heardMajorityAt({ context }: StepContext, state: Leader): Millis {
   const { roster, self, now } = context;
   const times = roster.voters
     .map((voter) => (voter === self ? now : (state.acks.get(voter)?.sentAt ?? state.electedAt)))
@@ -150,73 +159,73 @@ function heardMajorityAt({ context }: Turn, state: Leader): Millis {
 /**
  * Treats newly promoted voters as just heard from, since they could not answer earlier heartbeats.
  */
-export function welcomeVoters(turn: Turn, state: Leader): Leader {
-  const { roster, self, now } = turn.context;
+export function trackNewVoters(step: StepContext, state: Leader): Leader {
+  const { roster, self, now } = step.context;
   const acks = new Map(state.acks);
   for (const voter of roster.voters) {
     if (voter === self || acks.has(voter)) continue;
-    acks.set(voter, { round: 0, sentAt: now, epoch: 0 as Ack['epoch'], offered: 0 });
+    acks.set(voter, { round: 0, sentAt: now, epoch: 0 as Ack['epoch'], entriesSentRound: 0 });
   }
   return { ...state, acks };
 }
 
 /** Starts a leadership transfer. Refuses the request if the target could not win the election. */
-export function onTransfer(turn: Turn, input: Input<'transfer'>): void {
-  const { state, context } = turn;
+export function onTransfer(step: StepContext, input: Input<'transfer'>): void {
+  const { state, context } = step;
   const { id, force } = input;
   if (state.role !== 'leader') {
-    refuse(turn, id, notLeading());
+    refuse(step, id, notLeaderError());
     return;
   }
-  const error = transferObstacle(turn, state) ?? tooEarly(turn, state, force);
+  const error = transferError(step, state) ?? minTermError(step, state, force);
   if (error !== undefined) {
-    refuse(turn, id, error);
+    refuse(step, id, error);
     return;
   }
-  const to = input.to ?? bestSuccessor(turn, state);
-  if (to === undefined || !isReady(turn, state, to)) {
-    refuse(turn, id, unfitTarget(turn, to));
+  const to = input.to ?? bestSuccessor(step, state);
+  if (to === undefined || !isReady(step, state, to)) {
+    refuse(step, id, invalidTargetError(step, to));
     return;
   }
-  turn.state = { ...state, transfer: { id, to, until: timeIn(turn, context.timing.timeoutMs) } };
-  send(turn, to, { type: 'stand', term: state.hard.term });
+  step.state = { ...state, transfer: { id, to, until: timeAfter(step, context.timing.timeoutMs) } };
+  send(step, to, { type: 'stand', term: state.hard.term });
 }
 
 /** Steps down without choosing a successor. */
-export function onStepDown(turn: Turn, id: string): void {
-  const { state, context } = turn;
+export function onStepDown(step: StepContext, id: string): void {
+  const { state, context } = step;
   if (state.role !== 'leader') {
-    refuse(turn, id, notLeading());
+    refuse(step, id, notLeaderError());
     return;
   }
-  const error = transferObstacle(turn, state);
+  const error = transferError(step, state);
   if (error !== undefined) {
-    refuse(turn, id, error);
+    refuse(step, id, error);
     return;
   }
-  depose(turn, state, 'manual');
-  standLast(turn);
-  turn.effects.push({ type: 'done', id, epoch: context.roster.epoch });
+  depose(step, state, 'manual');
+  campaignLast(step);
+  step.effects.push({ type: 'done', id, epoch: context.roster.epoch });
 }
 
 /** Delays this node's next campaign until all other voters have had a chance to win. */
-export function standLast(turn: Turn): void {
-  turn.state = { ...turn.state, candidacyAt: timeIn(turn, 2 * turn.context.timing.timeoutMs) };
+export function campaignLast(step: StepContext): void {
+  step.state = { ...step.state, campaignAt: timeAfter(step, 2 * step.context.timing.timeoutMs) };
 }
 
 /** Sends a heartbeat to a newly connected member, so that it learns the leader immediately. */
-export function sendHeartbeatTo(turn: Turn, peer: PeerId): void {
-  const { state } = turn;
+export function sendHeartbeatTo(step: StepContext, peer: PeerId): void {
+  const { state } = step;
   if (state.role !== 'leader') return;
   const { round } = state;
-  send(turn, peer, { type: 'beat', term: state.hard.term, round, ...ownPosition(turn) });
+  send(step, peer, { type: 'beat', term: state.hard.term, round, ...ownPosition(step) });
 }
 
-const notLeading = (): BzzzError => new BzzzError('NOT_LEADER', 'this host does not lead');
+const notLeaderError = (): BzzzError => new BzzzError('NOT_LEADER', 'this host does not lead');
 
 /** Returns the error that prevents a transfer or step-down right now, if any. */
-function transferObstacle(turn: Turn, state: Leader): BzzzError | undefined {
-  if (isOnlyVoter(turn)) {
+function transferError(step: StepContext, state: Leader): BzzzError | undefined {
+  if (isOnlyVoter(step)) {
     return new BzzzError('REFUSED_BY_POLICY', 'this host is the only voter', {
       hint: 'promote another member first: `bzzz roster promote PEER`',
     });
@@ -227,7 +236,11 @@ function transferObstacle(turn: Turn, state: Leader): BzzzError | undefined {
   });
 }
 
-function tooEarly({ context }: Turn, state: Leader, force: boolean): BzzzError | undefined {
+function minTermError(
+  { context }: StepContext,
+  state: Leader,
+  force: boolean,
+): BzzzError | undefined {
   if (force) return undefined;
   const { minTermMs } = context.timing;
   const age = context.now - state.electedAt;
@@ -238,23 +251,23 @@ function tooEarly({ context }: Turn, state: Leader, force: boolean): BzzzError |
   });
 }
 
-const bestSuccessor = (turn: Turn, state: Leader): PeerId | undefined =>
-  turn.context.ranking.find((peer) => isReady(turn, state, peer));
+const bestSuccessor = (step: StepContext, state: Leader): PeerId | undefined =>
+  step.context.ranking.find((peer) => isReady(step, state, peer));
 
 /** A voter can take over if it has recently acknowledged a heartbeat and has the latest roster. */
-function isReady({ context }: Turn, state: Leader, peer: PeerId): boolean {
+function isReady({ context }: StepContext, state: Leader, peer: PeerId): boolean {
   const { roster, self, now, timing } = context;
   const ack = state.acks.get(peer);
   if (peer === self || ack === undefined || !roster.voters.includes(peer)) return false;
   return ack.epoch >= roster.epoch && now - ack.sentAt < timing.timeoutMs;
 }
 
-function unfitTarget(turn: Turn, to: PeerId | undefined): BzzzError {
-  if (to === turn.context.self)
+function invalidTargetError(step: StepContext, to: PeerId | undefined): BzzzError {
+  if (to === step.context.self)
     return new BzzzError('CONFLICT', 'this host leads already', {
       hint: 'nothing to do',
     });
-  if (to !== undefined && !isVoter(turn, to)) {
+  if (to !== undefined && !isVoter(step, to)) {
     return new BzzzError('NOT_A_VOTER', `${to} is not a voter`, {
       hint: '`bzzz roster` lists the voters',
     });

@@ -27,18 +27,18 @@ import {
   startPreVote,
 } from './candidate.ts';
 import {
-  offer,
-  onBeatReply,
+  campaignLast,
+  onHeartbeatReply,
   onLeaderTick,
   onStepDown,
   onTransfer,
+  sendEntries,
   sendHeartbeats,
   sendHeartbeatTo,
-  standLast,
-  welcomeVoters,
+  trackNewVoters,
 } from './leader.ts';
 import {
-  finishRound,
+  finishProposal,
   onAbandon,
   onChangeRequest,
   onPropose,
@@ -57,13 +57,13 @@ import {
   isVoter,
   loseLeader,
   NEVER,
-  nextCandidacy,
+  nextCampaignAt,
   ownPosition,
   rankDelay,
   refuse,
+  type StepContext,
   send,
-  type Turn,
-  timeIn,
+  timeAfter,
 } from './turn.ts';
 import type {
   ElectionContext,
@@ -88,18 +88,18 @@ export function beginElection(hard: HardState, context: ElectionContext): Electi
     lost: null,
     leader: null,
     leaderHeardAt: context.now,
-    candidacyAt: NEVER,
+    campaignAt: NEVER,
     failures: 0,
     seenVotes: new Map(),
   };
-  const turn: Turn = { state, context, effects: [] };
-  turn.state = { ...state, candidacyAt: nextCandidacy(turn) };
-  return { state: turn.state, effects: turn.effects };
+  const step: StepContext = { state, context, effects: [] };
+  step.state = { ...state, campaignAt: nextCampaignAt(step) };
+  return { state: step.state, effects: step.effects };
 }
 
 /** Returns the time at which the caller must feed the next `tick`. */
 export const wakeAt = (state: ElectionState): Millis =>
-  state.role === 'leader' ? state.nextBeat : state.candidacyAt;
+  state.role === 'leader' ? state.nextHeartbeatAt : state.campaignAt;
 
 /** Applies one input. No message from another node can make it throw. */
 export function stepElection(
@@ -107,269 +107,269 @@ export function stepElection(
   input: ElectionInput,
   context: ElectionContext,
 ): ElectionStep {
-  const turn: Turn = { state, context, effects: [] };
-  handleInput(turn, input);
-  return { state: turn.state, effects: turn.effects };
+  const step: StepContext = { state, context, effects: [] };
+  handleInput(step, input);
+  return { state: step.state, effects: step.effects };
 }
 
-function handleInput(turn: Turn, input: ElectionInput): void {
+function handleInput(step: StepContext, input: ElectionInput): void {
   switch (input.type) {
     case 'tick':
-      onTick(turn);
+      onTick(step);
       break;
     case 'message':
-      onMessage(turn, input.from, input.message);
+      onMessage(step, input.from, input.message);
       break;
     case 'act':
-      admitTerm(turn, input.from, input.term);
+      admitTerm(step, input.from, input.term);
       break;
     case 'link':
-      onLink(turn, input.peer, input.live);
+      onLink(step, input.peer, input.live);
       break;
     case 'roster':
-      onRoster(turn);
+      onRoster(step);
       break;
     case 'append-failed':
-      onAppendFailed(turn, input.error);
+      onAppendFailed(step, input.error);
       break;
     case 'propose':
-      onChangeRequest(turn, input);
+      onChangeRequest(step, input);
       break;
     case 'abandon':
-      onAbandon(turn, input.id);
+      onAbandon(step, input.id);
       break;
     case 'transfer':
-      onTransfer(turn, input);
+      onTransfer(step, input);
       break;
     case 'step-down':
-      onStepDown(turn, input.id);
+      onStepDown(step, input.id);
       break;
     case 'votes':
-      recordVotes(turn, input.votes);
+      recordVotes(step, input.votes);
       break;
     case 'proven':
-      onProven(turn, input.term);
+      onProven(step, input.term);
       break;
     case 'campaign':
-      onCampaign(turn, input);
+      onCampaign(step, input);
   }
 }
 
-function onMessage(turn: Turn, from: PeerId, said: Message): void {
-  const message = admitMessage(turn, from, said);
+function onMessage(step: StepContext, from: PeerId, reported: Message): void {
+  const message = admitMessage(step, from, reported);
   if (message === undefined) return;
   switch (message.type) {
     case 'pre-vote':
-      onPreVote(turn, from, message);
+      onPreVote(step, from, message);
       break;
     case 'pre-vote-reply':
-      onPreVoteReply(turn, from, message);
+      onPreVoteReply(step, from, message);
       break;
     case 'vote':
-      onVote(turn, from, message);
+      onVote(step, from, message);
       break;
     case 'vote-reply':
-      onVoteReply(turn, from, message);
+      onVoteReply(step, from, message);
       break;
     case 'beat-reply':
-      onBeatReply(turn, from, message);
+      onHeartbeatReply(step, from, message);
       break;
     case 'propose-reply':
-      onProposeReply(turn, from, message);
+      onProposeReply(step, from, message);
       break;
     default:
-      onAct(turn, from, message);
+      onLeaderMessage(step, from, message);
   }
 }
 
-type Act = Extract<Message, { type: 'beat' | 'propose' | 'entry' | 'stand' }>;
-type Of<T extends Message['type']> = Extract<Message, { type: T }>;
+type LeaderMessage = Extract<Message, { type: 'beat' | 'propose' | 'entry' | 'stand' }>;
+type MessageOf<T extends Message['type']> = Extract<Message, { type: T }>;
 
 /** Handles the messages that only a leader sends, starting with a check of their term. */
-function onAct(turn: Turn, from: PeerId, act: Act): void {
-  if (isStale(act.term, turn.state.hard)) {
-    ignore(turn, from, act.type, `term ${act.term} after ${turn.state.hard.term}`);
-    replyOwnTerm(turn, from, act);
-    if (act.type === 'beat' && isVoter(turn, from) && isInLeaderlessTerm(turn)) {
-      turn.effects.push({ type: 'prove', by: from, term: act.term });
+function onLeaderMessage(step: StepContext, from: PeerId, message: LeaderMessage): void {
+  if (isStale(message.term, step.state.hard)) {
+    ignore(step, from, message.type, `term ${message.term} after ${step.state.hard.term}`);
+    replyOwnTerm(step, from, message);
+    if (message.type === 'beat' && isVoter(step, from) && isInLeaderlessTerm(step)) {
+      step.effects.push({ type: 'prove', by: from, term: message.term });
     }
     return;
   }
-  if (act.type === 'stand') {
-    onStand(turn, from, act);
+  if (message.type === 'stand') {
+    onTimeoutNow(step, from, message);
     return;
   }
-  if (act.type !== 'entry' && !mayLead(turn, from, act)) return;
-  if (act.term > turn.state.hard.term) adoptTerm(turn, act.term, 'split-brain');
-  if (act.type === 'entry') {
-    turn.effects.push({ type: 'append', entry: act.entry });
+  if (message.type !== 'entry' && !mayLead(step, from, message)) return;
+  if (message.term > step.state.hard.term) adoptTerm(step, message.term, 'split-brain');
+  if (message.type === 'entry') {
+    step.effects.push({ type: 'append', entry: message.entry });
     return;
   }
-  followLeader(turn, from);
-  if (act.type === 'propose') onPropose(turn, from, act);
-  else onBeat(turn, from, act);
+  followLeader(step, from);
+  if (message.type === 'propose') onPropose(step, from, message);
+  else onHeartbeat(step, from, message);
 }
 
 /** Whether the sender may be the leader of the term in its message. */
-function mayLead(turn: Turn, from: PeerId, act: Of<'beat' | 'propose'>): boolean {
-  const { state } = turn;
-  if (!isVoter(turn, from)) {
-    ignore(turn, from, act.type, 'it is no voter by the roster here');
+function mayLead(step: StepContext, from: PeerId, message: MessageOf<'beat' | 'propose'>): boolean {
+  const { state } = step;
+  if (!isVoter(step, from)) {
+    ignore(step, from, message.type, 'it is no voter by the roster here');
     // Either side's roster may be outdated. After a sync, the next heartbeat can be accepted.
-    if (act.type === 'beat') exchangeIfDifferent(turn, from, act);
+    if (message.type === 'beat') exchangeIfDifferent(step, from, message);
     return false;
   }
-  const led = state.leader?.term === act.term && state.leader.leader !== from;
-  if (led || (state.role === 'leader' && act.term === state.hard.term)) {
-    ignore(turn, from, act.type, `term ${act.term} has another leader`);
+  const led = state.leader?.term === message.term && state.leader.leader !== from;
+  if (led || (state.role === 'leader' && message.term === state.hard.term)) {
+    ignore(step, from, message.type, `term ${message.term} has another leader`);
     return false;
   }
   return true;
 }
 
-function exchangeIfDifferent(turn: Turn, from: PeerId, theirs: RosterPosition): void {
-  const own = ownPosition(turn);
-  if (!isBehind(theirs, own) && !isBehind(own, theirs)) return;
-  turn.effects.push({ type: 'exchange', with: from });
+function exchangeIfDifferent(step: StepContext, from: PeerId, other: RosterPosition): void {
+  const own = ownPosition(step);
+  if (!isBehind(other, own) && !isBehind(own, other)) return;
+  step.effects.push({ type: 'exchange', with: from });
 }
 
-function onBeat(turn: Turn, from: PeerId, act: Of<'beat'>): void {
-  const { round } = act;
-  const { term } = turn.state.hard;
-  if (act.epoch < turn.context.roster.epoch) offer(turn, from, act.epoch + 1, term);
-  send(turn, from, { type: 'beat-reply', term, round, ...ownPosition(turn) });
+function onHeartbeat(step: StepContext, from: PeerId, message: MessageOf<'beat'>): void {
+  const { round } = message;
+  const { term } = step.state.hard;
+  if (message.epoch < step.context.roster.epoch) sendEntries(step, from, message.epoch + 1, term);
+  send(step, from, { type: 'beat-reply', term, round, ...ownPosition(step) });
 }
 
 /** Replies with this node's term, so that a stale leader learns that it was replaced. */
-function replyOwnTerm(turn: Turn, from: PeerId, act: Act): void {
-  const { term } = turn.state.hard;
-  if (act.type === 'beat') {
-    send(turn, from, { type: 'beat-reply', term, round: act.round, ...ownPosition(turn) });
-  } else if (act.type === 'propose') {
-    const hash = turn.context.seals.hash(act.body);
-    const standing = ownPosition(turn);
-    send(turn, from, { type: 'propose-reply', term, hash, signature: null, standing });
+function replyOwnTerm(step: StepContext, from: PeerId, message: LeaderMessage): void {
+  const { term } = step.state.hard;
+  if (message.type === 'beat') {
+    send(step, from, { type: 'beat-reply', term, round: message.round, ...ownPosition(step) });
+  } else if (message.type === 'propose') {
+    const hash = step.context.crypto.hash(message.body);
+    const position = ownPosition(step);
+    send(step, from, { type: 'propose-reply', term, hash, signature: null, standing: position });
   }
 }
 
 /** Handles Raft's TimeoutNow: the leader is transferring leadership to this node. */
-function onStand(turn: Turn, from: PeerId, act: Of<'stand'>): void {
-  const { state } = turn;
-  const leads = state.leader?.leader === from && state.leader.term === act.term;
+function onTimeoutNow(step: StepContext, from: PeerId, message: MessageOf<'stand'>): void {
+  const { state } = step;
+  const leads = state.leader?.leader === from && state.leader.term === message.term;
   // A leader that was just demoted may not end a term. The voters elect a successor themselves.
-  const theirs = leads && isVoter(turn, from);
-  if (!theirs || !isVoter(turn)) {
-    ignore(turn, from, act.type, theirs ? 'this host is no voter' : 'it does not lead');
+  const other = leads && isVoter(step, from);
+  if (!other || !isVoter(step)) {
+    ignore(step, from, message.type, other ? 'this host is no voter' : 'it does not lead');
     return;
   }
-  loseLeader(turn, 'transfer');
-  startElection(turn, 'transfer', 0, true);
+  loseLeader(step, 'transfer');
+  startElection(step, 'transfer', 0, true);
 }
 
-function onProposeReply(turn: Turn, from: PeerId, reply: Of<'propose-reply'>): void {
-  const { state, context } = turn;
+function onProposeReply(step: StepContext, from: PeerId, reply: MessageOf<'propose-reply'>): void {
+  const { state, context } = step;
   if (reply.term > state.hard.term) {
-    adoptTerm(turn, reply.term, 'split-brain');
+    adoptTerm(step, reply.term, 'split-brain');
     return;
   }
-  onSignature(turn, from, reply);
+  onSignature(step, from, reply);
   const { epoch } = reply.standing;
-  if (turn.state.role === 'leader' && epoch > context.roster.epoch) {
-    turn.effects.push({ type: 'exchange', with: from });
+  if (step.state.role === 'leader' && epoch > context.roster.epoch) {
+    step.effects.push({ type: 'exchange', with: from });
   }
 }
 
-function onTick(turn: Turn): void {
-  const { state, context } = turn;
+function onTick(step: StepContext): void {
+  const { state, context } = step;
   if (state.role === 'leader') {
-    onLeaderTick(turn, state);
+    onLeaderTick(step, state);
     return;
   }
-  if (context.now < state.candidacyAt) return;
+  if (context.now < state.campaignAt) return;
   if (state.role === 'follower') {
-    startPreVote(turn, state.lost ?? silence(turn), 0);
+    startPreVote(step, state.lost ?? timeoutTrigger(step), 0);
     return;
   }
   if (state.role === 'candidate' || !state.refused) {
-    countFailure(turn);
-    turn.effects.push({ type: 'no-winner' });
+    countFailure(step);
+    step.effects.push({ type: 'no-winner' });
   }
-  startPreVote(turn, state.trigger, state.attempts + 1);
+  startPreVote(step, state.trigger, state.attempts + 1);
 }
 
-const silence = ({ state }: Turn): 'start' | 'timeout' =>
+const timeoutTrigger = ({ state }: StepContext): 'start' | 'timeout' =>
   state.leader === null ? 'start' : 'timeout';
 
 /** Handles a connection change. A closed connection reveals a dead leader sooner than a timeout. */
-function onLink(turn: Turn, peer: PeerId, live: boolean): void {
-  const { state } = turn;
+function onLink(step: StepContext, peer: PeerId, live: boolean): void {
+  const { state } = step;
   if (live) {
-    sendHeartbeatTo(turn, peer);
-    if (isVoter(turn, peer)) retryWithVoter(turn);
+    sendHeartbeatTo(step, peer);
+    if (isVoter(step, peer)) retryWithVoter(step);
   } else if (state.role === 'follower' && state.leader?.leader === peer) {
-    const candidacyAt = isVoter(turn) ? timeIn(turn, rankDelay(turn)) : NEVER;
-    loseLeader(turn, 'closed');
-    turn.state = { ...turn.state, candidacyAt };
+    const campaignAt = isVoter(step) ? timeAfter(step, rankDelay(step)) : NEVER;
+    loseLeader(step, 'closed');
+    step.state = { ...step.state, campaignAt };
   }
 }
 
 /** Resets the back-off when a voter connects, because an election may now succeed. */
-function retryWithVoter(turn: Turn): void {
-  if (turn.state.failures === 0) return;
-  turn.state = { ...turn.state, failures: 0 };
-  const soon = timeIn(turn, turn.context.timing.timeoutMs / 2 + rankDelay(turn));
-  turn.state = { ...turn.state, candidacyAt: Math.min(turn.state.candidacyAt, soon) as Millis };
+function retryWithVoter(step: StepContext): void {
+  if (step.state.failures === 0) return;
+  step.state = { ...step.state, failures: 0 };
+  const soon = timeAfter(step, step.context.timing.timeoutMs / 2 + rankDelay(step));
+  step.state = { ...step.state, campaignAt: Math.min(step.state.campaignAt, soon) as Millis };
 }
 
-function onRoster(turn: Turn): void {
-  const { term } = turn.context.roster;
+function onRoster(step: StepContext): void {
+  const { term } = step.context.roster;
   // E1: majorities that are two epochs apart need not overlap, so they could elect two leaders in
   // one term. A node must therefore never campaign in a term below that of its roster.
-  if (term > turn.state.hard.term) adoptTerm(turn, term, 'quorum');
-  const { state } = turn;
+  if (term > step.state.hard.term) adoptTerm(step, term, 'quorum');
+  const { state } = step;
   if (state.role === 'leader') {
-    onLeaderRoster(turn, welcomeVoters(turn, state));
+    onLeaderRoster(step, trackNewVoters(step, state));
     return;
   }
   const { leader } = state;
   // A roster that predates the leader's election may not list it as a voter yet.
   const newer = leader !== null && term >= leader.term;
-  if (newer && !isVoter(turn, leader.leader)) loseLeader(turn, 'quorum');
+  if (newer && !isVoter(step, leader.leader)) loseLeader(step, 'quorum');
   // A roster change cancels any candidacy. A voter without a leader campaigns again soon.
-  const soon = turn.state.lost !== null && isVoter(turn);
-  const standAt = soon ? timeIn(turn, rankDelay(turn)) : nextCandidacy(turn);
-  turn.state = asFollower(turn, standAt);
+  const soon = step.state.lost !== null && isVoter(step);
+  const deadline = soon ? timeAfter(step, rankDelay(step)) : nextCampaignAt(step);
+  step.state = asFollower(step, deadline);
 }
 
-function onLeaderRoster(turn: Turn, state: typeof turn.state & { role: 'leader' }): void {
-  const { context } = turn;
-  const next = finishRound(turn, state);
-  turn.state = next;
+function onLeaderRoster(step: StepContext, state: typeof step.state & { role: 'leader' }): void {
+  const { context } = step;
+  const next = finishProposal(step, state);
+  step.state = next;
   for (const peer of context.roster.members.keys()) {
-    if (peer !== context.self) offer(turn, peer, context.roster.epoch, state.hard.term);
+    if (peer !== context.self) sendEntries(step, peer, context.roster.epoch, state.hard.term);
   }
-  if (!isVoter(turn)) depose(turn, next, 'quorum');
-  sendHeartbeats(turn);
-  proposeNext(turn);
+  if (!isVoter(step)) depose(step, next, 'quorum');
+  sendHeartbeats(step);
+  proposeNext(step);
 }
 
 function onAppendFailed(
-  turn: Turn,
+  step: StepContext,
   error: Extract<ElectionInput, { type: 'append-failed' }>['error'],
 ): void {
-  const { state } = turn;
-  if (state.role !== 'leader' || state.gathering?.certified !== true) return;
-  const { id } = state.gathering;
-  if (id !== undefined) refuse(turn, id, error);
+  const { state } = step;
+  if (state.role !== 'leader' || state.proposal?.certified !== true) return;
+  const { id } = state.proposal;
+  if (id !== undefined) refuse(step, id, error);
   // A leader that cannot store entries steps down, so that a voter with a working disk can take
   // over. A sole voter also waits before it campaigns again.
-  depose(turn, { ...state, gathering: null }, 'manual');
-  standLast(turn);
+  depose(step, { ...state, proposal: null }, 'manual');
+  campaignLast(step);
 }
 
-function onCampaign(turn: Turn, input: Extract<ElectionInput, { type: 'campaign' }>): void {
-  if (turn.state.role !== 'follower' || !isVoter(turn)) return;
-  const { candidacyAt } = turn.state;
-  const soon = Math.min(candidacyAt, timeIn(turn, rankDelay(turn))) as Millis;
-  turn.state = { ...turn.state, lost: input.trigger, candidacyAt: soon };
+function onCampaign(step: StepContext, input: Extract<ElectionInput, { type: 'campaign' }>): void {
+  if (step.state.role !== 'follower' || !isVoter(step)) return;
+  const { campaignAt } = step.state;
+  const soon = Math.min(campaignAt, timeAfter(step, rankDelay(step))) as Millis;
+  step.state = { ...step.state, lost: input.trigger, campaignAt: soon };
 }

@@ -26,7 +26,7 @@ import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { type EntryBody, majority } from '../../roster/entry.ts';
-import { isTaken, nextEpoch } from './rules.ts';
+import { hasAccepted, nextEpoch } from './rules.ts';
 import {
   ignore,
   isMajority,
@@ -34,184 +34,197 @@ import {
   ownPosition,
   persist,
   refuse,
+  type StepContext,
   send,
-  type Turn,
 } from './turn.ts';
-import type { ElectionInput, EntryRound, Leader, Message, PendingChange } from './types.ts';
+import type { ElectionInput, Leader, Message, PendingChange, PendingProposal } from './types.ts';
 
-type Of<T extends Message['type']> = Extract<Message, { type: T }>;
+type MessageOf<T extends Message['type']> = Extract<Message, { type: T }>;
 
 // -- leader (proposer)
 
 /** Queues a requested change. */
 export function onChangeRequest(
-  turn: Turn,
+  step: StepContext,
   input: Extract<ElectionInput, { type: 'propose' }>,
 ): void {
-  const { state } = turn;
+  const { state } = step;
   const { id, change, invitationId, time } = input;
   if (state.role !== 'leader') {
-    refuse(turn, id, new BzzzError('NOT_LEADER', 'this host does not lead'));
+    refuse(step, id, new BzzzError('NOT_LEADER', 'this host does not lead'));
     return;
   }
   if (state.pendingChanges.length >= LIMITS.rosterQueue) {
     const message = `${state.pendingChanges.length} roster changes wait already`;
-    refuse(turn, id, new BzzzError('BUSY', message, { hint: 'try again in a moment' }));
+    refuse(step, id, new BzzzError('BUSY', message, { hint: 'try again in a moment' }));
     return;
   }
-  turn.state = {
+  step.state = {
     ...state,
     pendingChanges: [...state.pendingChanges, { id, change, invitationId, time }],
   };
-  proposeNext(turn);
+  proposeNext(step);
 }
 
 /**
  * Drops a request whose caller has stopped waiting. If already proposed, it may still be certified.
  */
-export function onAbandon(turn: Turn, id: string): void {
-  const { state } = turn;
+export function onAbandon(step: StepContext, id: string): void {
+  const { state } = step;
   if (state.role !== 'leader') return;
-  const { gathering } = state;
-  const open = gathering?.id === id ? { ...gathering, id: undefined } : gathering;
-  const pendingChanges = state.pendingChanges.filter((wish) => wish.id !== id);
-  turn.state = { ...state, gathering: open, pendingChanges };
+  const { proposal } = state;
+  const open = proposal?.id === id ? { ...proposal, id: undefined } : proposal;
+  const pendingChanges = state.pendingChanges.filter((request) => request.id !== id);
+  step.state = { ...state, proposal: open, pendingChanges };
 }
 
 /** Proposes the entry for the next epoch, if one is waiting and it is safe to do so. */
-export function proposeNext(turn: Turn): void {
-  const { context } = turn;
+export function proposeNext(step: StepContext): void {
+  const { context } = step;
   for (;;) {
-    const { state } = turn;
+    const { state } = step;
     if (state.role !== 'leader') return;
     const { term, accepted } = state.hard;
     // The pending proposal must be reported first, even if the roster has reached its epoch.
-    if (state.gathering !== null) return;
+    if (state.proposal !== null) return;
     // During a transfer, a new entry could leave the successor with an old roster (Ongaro 2014,
     // §3.10).
     if (state.transfer !== null) return;
-    if (isTaken(accepted, term, nextEpoch(context.roster.epoch))) return;
-    if (!isEpochSettled(turn, state)) return;
+    if (hasAccepted(accepted, term, nextEpoch(context.roster.epoch))) return;
+    if (!isEpochCommitted(step, state)) return;
     if (state.inherited?.body.epoch === nextEpoch(context.roster.epoch)) {
-      startRound(turn, state, undefined, state.inherited.body);
+      startProposal(step, state, undefined, state.inherited.body);
       return;
     }
-    const [wish, ...pendingChanges] = state.pendingChanges;
-    if (wish === undefined) return;
-    turn.state = { ...state, pendingChanges };
-    const body = buildBody(turn, state, wish);
+    const [request, ...pendingChanges] = state.pendingChanges;
+    if (request === undefined) return;
+    step.state = { ...state, pendingChanges };
+    const body = buildBody(step, state, request);
     if (body !== undefined) {
-      startRound(turn, { ...state, pendingChanges }, wish.id, body);
+      startProposal(step, { ...state, pendingChanges }, request.id, body);
       return;
     }
   }
 }
 
 /** Handles a voter's reply to the pending proposal (Paxos phase 2b). */
-export function onSignature(turn: Turn, from: PeerId, reply: Of<'propose-reply'>): void {
-  const { state, context } = turn;
+export function onSignature(
+  step: StepContext,
+  from: PeerId,
+  reply: MessageOf<'propose-reply'>,
+): void {
+  const { state, context } = step;
   if (state.role !== 'leader' || reply.term !== state.hard.term) return;
-  const { gathering } = state;
-  if (gathering === null || gathering.certified || reply.signature === null) return;
-  if (!equalBytes(reply.hash, gathering.hash)) return;
+  const { proposal } = state;
+  if (proposal === null || proposal.certified || reply.signature === null) return;
+  if (!equalBytes(reply.hash, proposal.hash)) return;
   try {
-    const signer = context.seals.openSignature(gathering.body, state.hard.term, reply.signature);
+    const signer = context.crypto.openSignature(proposal.body, state.hard.term, reply.signature);
     if (signer !== from)
       throw new BzzzError('BAD_MESSAGE', `the answer of ${from} is signed by ${signer}`);
-    if (!isVoter(turn, from))
+    if (!isVoter(step, from))
       throw new BzzzError('BAD_MESSAGE', `${from} signed a change of the roster, but is no voter`);
   } catch (thrown) {
     if (!(thrown instanceof BzzzError)) throw thrown;
-    ignore(turn, from, reply.type, thrown.message);
+    ignore(step, from, reply.type, thrown.message);
     return;
   }
-  const signatures = new Map(gathering.signatures).set(from, reply.signature);
-  completeRound(turn, state, { ...gathering, signatures });
+  const signatures = new Map(proposal.signatures).set(from, reply.signature);
+  recordSignatures(step, state, { ...proposal, signatures });
 }
 
 /** Completes the pending proposal if the roster has reached its epoch. */
-export function finishRound(turn: Turn, state: Leader): Leader {
-  const { gathering } = state;
-  if (gathering === null || gathering.body.epoch > turn.context.roster.epoch) return state;
-  report(turn, gathering);
-  return { ...state, gathering: null };
+export function finishProposal(step: StepContext, state: Leader): Leader {
+  const { proposal } = state;
+  if (proposal === null || proposal.body.epoch > step.context.roster.epoch) return state;
+  report(step, proposal);
+  return { ...state, proposal: null };
 }
 
-function report(turn: Turn, gathering: EntryRound): void {
-  const { epoch, head } = turn.context.roster;
-  if (gathering.id === undefined) return;
-  const { id, body, hash, certified } = gathering;
+function report(step: StepContext, proposal: PendingProposal): void {
+  const { epoch, head } = step.context.roster;
+  if (proposal.id === undefined) return;
+  const { id, body, hash, certified } = proposal;
   // If the head has this epoch, compare hashes. If the roster is further on, the entry was ours
   // only if we certified it.
   const same = body.epoch === epoch ? equalBytes(head, hash) : certified;
   if (same) {
-    turn.effects.push({ type: 'done', id, epoch: body.epoch });
+    step.effects.push({ type: 'done', id, epoch: body.epoch });
     return;
   }
   const message = 'another leader made an entry of this epoch';
-  refuse(turn, id, new BzzzError('LEADERSHIP_LOST', message));
+  refuse(step, id, new BzzzError('LEADERSHIP_LOST', message));
 }
 
 /** Resends the pending proposal to the voters that have not signed. Called with each heartbeat. */
-export function repeatProposal(turn: Turn, state: Leader): void {
-  const { roster, self } = turn.context;
-  const { gathering } = state;
-  if (gathering === null || gathering.certified) return;
-  const { body } = gathering;
+export function resendProposal(step: StepContext, state: Leader): void {
+  const { roster, self } = step.context;
+  const { proposal } = state;
+  if (proposal === null || proposal.certified) return;
+  const { body } = proposal;
   for (const voter of roster.voters) {
-    if (voter === self || gathering.signatures.has(voter)) continue;
-    send(turn, voter, { type: 'propose', term: state.hard.term, body });
+    if (voter === self || proposal.signatures.has(voter)) continue;
+    send(step, voter, { type: 'propose', term: state.hard.term, body });
   }
 }
 
 /** Whether a majority of the voters has acknowledged the leader's epoch in the current term. */
-function isEpochSettled({ context }: Turn, state: Leader): boolean {
+function isEpochCommitted({ context }: StepContext, state: Leader): boolean {
   const { roster, self } = context;
-  const there = roster.voters.filter(
+  const upToDate = roster.voters.filter(
     (voter) => voter === self || (state.acks.get(voter)?.epoch ?? -1) >= roster.epoch,
   );
-  return there.length >= majority(roster.voters.length);
+  return upToDate.length >= majority(roster.voters.length);
 }
 
-function startRound(turn: Turn, state: Leader, id: string | undefined, body: EntryBody): void {
-  const { seals, self } = turn.context;
+function startProposal(
+  step: StepContext,
+  state: Leader,
+  id: string | undefined,
+  body: EntryBody,
+): void {
+  const { crypto, self } = step.context;
   const { term } = state.hard;
-  persist(turn, { ...state.hard, accepted: { ballot: term, body } });
-  const signature = seals.signEntry(body, term);
-  const gathering: EntryRound = {
+  persist(step, { ...state.hard, accepted: { ballot: term, body } });
+  const signature = crypto.signEntry(body, term);
+  const proposal: PendingProposal = {
     id,
     body,
-    hash: seals.hash(body),
+    hash: crypto.hash(body),
     certified: false,
     signatures: new Map([[self, signature]]),
   };
-  const next: Leader = { ...state, hard: turn.state.hard, gathering };
-  repeatProposal(turn, next);
-  completeRound(turn, next, gathering);
+  const next: Leader = { ...state, hard: step.state.hard, proposal };
+  resendProposal(step, next);
+  recordSignatures(step, next, proposal);
 }
 
 /** Records the collected signatures, and appends the entry once a majority has signed. */
-function completeRound(turn: Turn, state: Leader, round: EntryRound): void {
+function recordSignatures(step: StepContext, state: Leader, round: PendingProposal): void {
   const { body, signatures } = round;
-  const certified = isMajority(turn, signatures.size);
-  turn.state = { ...state, gathering: { ...round, certified } };
+  const certified = isMajority(step, signatures.size);
+  step.state = { ...state, proposal: { ...round, certified } };
   if (!certified) return;
-  const { seals } = turn.context;
-  const entry = seals.assemble(body, state.hard.term, [...signatures.values()]);
-  turn.effects.push({ type: 'append', entry });
+  const { crypto } = step.context;
+  const entry = crypto.assemble(body, state.hard.term, [...signatures.values()]);
+  step.effects.push({ type: 'append', entry });
 }
 
 /**
  * Builds the entry for a request. If the membership rules forbid it, refuses the request instead.
  */
-function buildBody(turn: Turn, state: Leader, wish: PendingChange): EntryBody | undefined {
-  const { roster } = turn.context;
-  const { id, change, invitationId, time } = wish;
+function buildBody(
+  step: StepContext,
+  state: Leader,
+  request: PendingChange,
+): EntryBody | undefined {
+  const { roster } = step.context;
+  const { id, change, invitationId, time } = request;
   try {
     roster.check(change, invitationId);
   } catch (thrown) {
     if (!(thrown instanceof BzzzError)) throw thrown;
-    refuse(turn, id, thrown);
+    refuse(step, id, thrown);
     return undefined;
   }
   const { term } = state.hard;
@@ -222,30 +235,30 @@ function buildBody(turn: Turn, state: Leader, wish: PendingChange): EntryBody | 
 // -- voter (acceptor)
 
 /** Signs a valid proposal and replies. The caller has checked that `from` is the current leader. */
-export function onPropose(turn: Turn, from: PeerId, ask: Of<'propose'>): void {
-  const { seals } = turn.context;
-  const { body, term } = ask;
-  const hash = seals.hash(body);
-  const reason = reasonNotToSign(turn, hash, body);
-  if (reason !== undefined) ignore(turn, from, ask.type, reason);
-  const { hard } = turn.state;
-  const known = isTaken(hard.accepted, term, body.epoch);
-  if (reason === undefined && !known) persist(turn, { ...hard, accepted: { ballot: term, body } });
-  const signature = reason === undefined ? seals.signEntry(body, term) : null;
-  const standing = ownPosition(turn);
-  send(turn, from, { type: 'propose-reply', term, hash, signature, standing });
+export function onPropose(step: StepContext, from: PeerId, request: MessageOf<'propose'>): void {
+  const { crypto } = step.context;
+  const { body, term } = request;
+  const hash = crypto.hash(body);
+  const reason = reasonNotToSign(step, hash, body);
+  if (reason !== undefined) ignore(step, from, request.type, reason);
+  const { hard } = step.state;
+  const known = hasAccepted(hard.accepted, term, body.epoch);
+  if (reason === undefined && !known) persist(step, { ...hard, accepted: { ballot: term, body } });
+  const signature = reason === undefined ? crypto.signEntry(body, term) : null;
+  const position = ownPosition(step);
+  send(step, from, { type: 'propose-reply', term, hash, signature, standing: position });
 }
 
-function reasonNotToSign(turn: Turn, hash: Uint8Array, body: EntryBody): string | undefined {
-  const { context, state } = turn;
-  const { roster, seals } = context;
+function reasonNotToSign(step: StepContext, hash: Uint8Array, body: EntryBody): string | undefined {
+  const { context, state } = step;
+  const { roster, crypto } = context;
   const { accepted, term } = state.hard;
-  if (!isVoter(turn)) return 'this host is no voter';
+  if (!isVoter(step)) return 'this host is no voter';
   if (body.epoch !== nextEpoch(roster.epoch)) return `epoch ${body.epoch} after ${roster.epoch}`;
   if (!equalBytes(body.prev, roster.head)) return 'it does not follow the head';
   if (body.term > term) return `term ${body.term} in term ${term}`;
-  const other = accepted !== null && isTaken(accepted, term, body.epoch);
-  if (other && !equalBytes(seals.hash(accepted.body), hash)) return 'another one is signed';
+  const other = accepted !== null && hasAccepted(accepted, term, body.epoch);
+  if (other && !equalBytes(crypto.hash(accepted.body), hash)) return 'another one is signed';
   try {
     roster.check(body.change, body.invitationId);
     return undefined;

@@ -14,14 +14,14 @@ export const isStale = (term: Term, hard: HardState): boolean => term < hard.ter
  * Whether a term is at most slightly above the known one, as after a few missed elections. An
  * attacker would need 2^43 messages to exhaust the terms in steps of this size.
  */
-export const isNear = (term: Term, known: Term): boolean => term <= known + LIMITS.termStep;
+export const isNearTerm = (term: Term, known: Term): boolean => term <= known + LIMITS.termStep;
 
 /** Whether a term is too high for real elections to reach, unless `known` is that high as well. */
-export const isUnreached = (term: Term, known: Term): boolean =>
+export const isImpossibleTerm = (term: Term, known: Term): boolean =>
   term >= LIMITS.term && known < LIMITS.term;
 
 /** Whether a correct voter could have accepted this entry before voting in `term`. */
-export const isSignable = ({ ballot, body }: Accepted, term: Term): boolean =>
+export const isPlausibleAccepted = ({ ballot, body }: Accepted, term: Term): boolean =>
   body.term <= ballot && ballot <= term;
 
 /** The higher of this node's term and its roster's term. */
@@ -32,12 +32,12 @@ export const knownTerm = (hard: HardState, roster: Pick<RosterFacts, 'term'>): T
  * Raft's election restriction: a candidate whose roster is older than the voter's must not win,
  * because it could certify a second entry for an epoch.
  */
-export const isBehind = (candidate: RosterPosition, elector: RosterPosition): boolean =>
-  candidate.rosterTerm < elector.rosterTerm ||
-  (candidate.rosterTerm === elector.rosterTerm && candidate.epoch < elector.epoch);
+export const isBehind = (candidate: RosterPosition, voter: RosterPosition): boolean =>
+  candidate.rosterTerm < voter.rosterTerm ||
+  (candidate.rosterTerm === voter.rosterTerm && candidate.epoch < voter.epoch);
 
 /** Whether this node has accepted an entry for `epoch` at this ballot or a higher one (E8). */
-export const isTaken = (accepted: Accepted | null, ballot: Term, epoch: number): boolean =>
+export const hasAccepted = (accepted: Accepted | null, ballot: Term, epoch: number): boolean =>
   accepted !== null && accepted.body.epoch === epoch && accepted.ballot >= ballot;
 
 /**

@@ -59,7 +59,7 @@ const FULL_SCORE_TERMS = 5;
  * Returns the score components, each in [0, 1].
  * @param known what this version supports.
  */
-export function partsOf(seen: Observation, known: Capabilities): Weights {
+export function scoreComponents(seen: Observation, known: Capabilities): Weights {
   return {
     uptime: unit(seen.connectedMs / FULL_SCORE_UPTIME_MS),
     capabilities: seen.capabilities === null ? 0 : knownFraction(seen.capabilities, known),
@@ -78,13 +78,13 @@ export function scoreOf(
   known: Capabilities,
   weights: Weights = DEFAULT_WEIGHTS,
 ): number {
-  const parts = partsOf(seen, known);
+  const parts = scoreComponents(seen, known);
   const observed =
     parts.uptime * weights.uptime +
     parts.network * weights.network +
     parts.experience * weights.experience;
-  const said = parts.capabilities * weights.capabilities + parts.resources * weights.resources;
-  return observed + Math.min(said, SELF_REPORTED_CAP);
+  const reported = parts.capabilities * weights.capabilities + parts.resources * weights.resources;
+  return observed + Math.min(reported, SELF_REPORTED_CAP);
 }
 
 /** Scores are rounded to this many steps, so that small differences do not change the order. */
@@ -102,12 +102,12 @@ export function rank(
   term: Term,
 ): readonly PeerId[] {
   return voters
-    .map((peer) => ({ peer, step: stepOf(scores.get(peer) ?? 0), lot: lotOf(term, peer) }))
+    .map((peer) => ({ peer, step: stepOf(scores.get(peer) ?? 0), lot: tieBreaker(term, peer) }))
     .sort((a, b) => b.step - a.step || compareBytes(a.lot, b.lot))
     .map(({ peer }) => peer);
 }
 
-const lotOf = (term: Term, peer: PeerId): Uint8Array =>
+const tieBreaker = (term: Term, peer: PeerId): Uint8Array =>
   taggedHash('bzzz/rank/1', utf8Bytes(String(term)), utf8Bytes(peer));
 
 /** A leader transfers leadership only to a voter whose score exceeds its own by more than this. */
@@ -148,17 +148,17 @@ export function transferTarget(before: TransferWatch, input: TransferInput): Tra
     ([peer, score]) => peer !== self && score - own > CLEARLY_BETTER + TOLERANCE,
   );
   const watch = new Map(better.map(([peer]) => [peer, before.get(peer) ?? now]));
-  const ripe = [...watch].filter(([, since]) => now - since > minTermMs).map(([peer]) => peer);
-  return { watch, target: rank(ripe, scores, term)[0] };
+  const due = [...watch].filter(([, since]) => now - since > minTermMs).map(([peer]) => peer);
+  return { watch, target: rank(due, scores, term)[0] };
 }
 
 const unit = (n: number): number => (n > 0 ? Math.min(1, n) : 0);
 
 /** Unknown suites and protocols do not count, so a long list gives no advantage. */
-function knownFraction(said: Capabilities, known: Capabilities): number {
+function knownFraction(reported: Capabilities, known: Capabilities): number {
   const words = [
-    ...known.suites.map((word) => said.suites.includes(word)),
-    ...known.protocols.map((word) => said.protocols.includes(word)),
+    ...known.suites.map((word) => reported.suites.includes(word)),
+    ...known.protocols.map((word) => reported.protocols.includes(word)),
   ];
   return words.length === 0 ? 1 : words.filter(Boolean).length / words.length;
 }

@@ -29,26 +29,30 @@
  */
 import type { PeerId, Term } from '../../base/brands.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { isBehind, isNear, isUnreached, knownTerm } from './rules.ts';
+import { isBehind, isImpossibleTerm, isNearTerm, knownTerm } from './rules.ts';
 import {
   adoptTerm,
-  DOUBT_AFTER_FAILURES,
   ignore,
   isVoter,
   NON_VOTER_TIMEOUTS,
   ownPosition,
   persist,
-  type Turn,
+  STUCK_AFTER_FAILURES,
+  type StepContext,
 } from './turn.ts';
 import type { Message } from './types.ts';
 
 /** Returns the message with its term adjusted as above, or undefined if it must be ignored. */
-export function admitMessage(turn: Turn, from: PeerId, message: Message): Message | undefined {
-  const term = effectiveTerm(turn, from, message.type, message.term);
+export function admitMessage(
+  step: StepContext,
+  from: PeerId,
+  message: Message,
+): Message | undefined {
+  const term = effectiveTerm(step, from, message.type, message.term);
   if (term === undefined) {
     // A newer roster may be needed to verify the proof.
-    if ('epoch' in message && isBehind(ownPosition(turn), message) && isVoter(turn, from)) {
-      turn.effects.push({ type: 'exchange', with: from });
+    if ('epoch' in message && isBehind(ownPosition(step), message) && isVoter(step, from)) {
+      step.effects.push({ type: 'exchange', with: from });
     }
     return undefined;
   }
@@ -56,10 +60,10 @@ export function admitMessage(turn: Turn, from: PeerId, message: Message): Messag
 }
 
 /** Adopts `term` after a certificate has proved that a leader was elected in it. */
-export function onProven(turn: Turn, term: Term): void {
-  const { hard } = turn.state;
-  if (term > hard.term) adoptTerm(turn, term, 'split-brain');
-  else if (isInLeaderlessTerm(turn)) persist(turn, { ...hard, term, votedFor: null });
+export function onProven(step: StepContext, term: Term): void {
+  const { hard } = step.state;
+  if (term > hard.term) adoptTerm(step, term, 'split-brain');
+  else if (isInLeaderlessTerm(step)) persist(step, { ...hard, term, votedFor: null });
 }
 
 /**
@@ -69,44 +73,44 @@ export function onProven(turn: Turn, term: Term): void {
  * only one can elect a leader. This requires that it has every roster for which it voted. A voter
  * never lowers its term and must be demoted first.
  */
-export function isInLeaderlessTerm(turn: Turn): boolean {
-  const { leader, leaderHeardAt, hard } = turn.state;
-  const { now, timing, roster } = turn.context;
+export function isInLeaderlessTerm(step: StepContext): boolean {
+  const { leader, leaderHeardAt, hard } = step.state;
+  const { now, timing, roster } = step.context;
   const silent = leader === null && now - leaderHeardAt > NON_VOTER_TIMEOUTS * timing.timeoutMs;
-  return silent && !isVoter(turn) && (hard.ahead ?? 0) <= roster.epoch;
+  return silent && !isVoter(step) && (hard.ahead ?? 0) <= roster.epoch;
 }
 
 /** Treats the term of a leader's message on another topic like the term of a heartbeat. */
-export function admitTerm(turn: Turn, from: PeerId, named: Term): void {
-  const term = effectiveTerm(turn, from, 'beat', named);
-  if (term !== undefined && term > turn.state.hard.term) adoptTerm(turn, term, 'split-brain');
+export function admitTerm(step: StepContext, from: PeerId, claimed: Term): void {
+  const term = effectiveTerm(step, from, 'beat', claimed);
+  if (term !== undefined && term > step.state.hard.term) adoptTerm(step, term, 'split-brain');
 }
 
 function effectiveTerm(
-  turn: Turn,
+  step: StepContext,
   from: PeerId,
   what: Message['type'],
   term: Term,
 ): Term | undefined {
-  const { roster } = turn.context;
-  const { hard } = turn.state;
+  const { roster } = step.context;
+  const { hard } = step.state;
   const known = knownTerm(hard, roster);
   if (!roster.members.has(from)) {
-    ignore(turn, from, what, 'not a member');
+    ignore(step, from, what, 'not a member');
     return undefined;
   }
-  if (isUnreached(term, known)) {
-    ignore(turn, from, what, `no election came to term ${term}`);
+  if (isImpossibleTerm(term, known)) {
+    ignore(step, from, what, `no election came to term ${term}`);
     return undefined;
   }
   if (term <= hard.term || what === 'pre-vote') return term;
-  if (!isVoter(turn, from)) return hard.term;
-  if (isNear(term, known) || isStuck(turn, term)) return term;
-  ignore(turn, from, what, `term ${term} is far ahead of ${hard.term}`);
-  turn.effects.push({ type: 'prove', by: from, term });
+  if (!isVoter(step, from)) return hard.term;
+  if (isNearTerm(term, known) || isStuck(step, term)) return term;
+  ignore(step, from, what, `term ${term} is far ahead of ${hard.term}`);
+  step.effects.push({ type: 'prove', by: from, term });
   return undefined;
 }
 
 /** Whether elections keep failing, perhaps because a voter needed for the quorum is in `term`. */
-const isStuck = ({ state }: Turn, term: Term): boolean =>
-  state.failures >= DOUBT_AFTER_FAILURES && term <= LIMITS.unprovenTerm;
+const isStuck = ({ state }: StepContext, term: Term): boolean =>
+  state.failures >= STUCK_AFTER_FAILURES && term <= LIMITS.unprovenTerm;

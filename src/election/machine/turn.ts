@@ -20,7 +20,7 @@ import type {
   Trigger,
 } from './types.ts';
 
-export interface Turn {
+export interface StepContext {
   readonly context: ElectionContext;
   readonly effects: ElectionEffect[];
   state: ElectionState;
@@ -29,72 +29,77 @@ export interface Turn {
 /** The `campaignAt` of a node that will not campaign. */
 export const NEVER = Number.POSITIVE_INFINITY as Millis;
 
-export const send = (turn: Turn, to: PeerId, message: Message): void =>
-  void turn.effects.push({ type: 'send', to, message });
+export const send = (step: StepContext, to: PeerId, message: Message): void =>
+  void step.effects.push({ type: 'send', to, message });
 
 /** Sends to all other voters. */
-export function sendVoters(turn: Turn, message: Message): void {
-  for (const voter of turn.context.roster.voters) {
-    if (voter !== turn.context.self) send(turn, voter, message);
+export function sendVoters(step: StepContext, message: Message): void {
+  for (const voter of step.context.roster.voters) {
+    if (voter !== step.context.self) send(step, voter, message);
   }
 }
 
 /** Persists the hard state. The caller runs later effects only after the write is durable. */
-export function persist(turn: Turn, known: HardState): void {
+export function persist(step: StepContext, known: HardState): void {
   const { ahead = 0, ...settled } = known;
-  const hard = ahead > turn.context.roster.epoch ? known : settled;
-  turn.state = { ...turn.state, hard };
-  turn.effects.push({ type: 'persist', hard });
+  const hard = ahead > step.context.roster.epoch ? known : settled;
+  step.state = { ...step.state, hard };
+  step.effects.push({ type: 'persist', hard });
 }
 
-export const ignore = (turn: Turn, from: PeerId, what: Message['type'], reason: string): void =>
-  void turn.effects.push({ type: 'ignored', from, what, reason });
+export const ignore = (
+  step: StepContext,
+  from: PeerId,
+  what: Message['type'],
+  reason: string,
+): void => void step.effects.push({ type: 'ignored', from, what, reason });
 
-export const refuse = (turn: Turn, id: string, error: BzzzError): void =>
-  void turn.effects.push({ type: 'refused', id, error });
+export const refuse = (step: StepContext, id: string, error: BzzzError): void =>
+  void step.effects.push({ type: 'refused', id, error });
 
-export const ownPosition = ({ context: { roster } }: Turn): RosterPosition => ({
+export const ownPosition = ({ context: { roster } }: StepContext): RosterPosition => ({
   rosterTerm: roster.term,
   epoch: roster.epoch,
 });
 
-export const isVoter = ({ context }: Turn, peer: PeerId = context.self): boolean =>
+export const isVoter = ({ context }: StepContext, peer: PeerId = context.self): boolean =>
   context.roster.voters.includes(peer);
 
-export const isOnlyVoter = ({ context: { roster, self } }: Turn): boolean =>
+export const isOnlyVoter = ({ context: { roster, self } }: StepContext): boolean =>
   roster.voters.length === 1 && roster.voters[0] === self;
 
 /** Whether `count` voters are a majority. */
-export const isMajority = ({ context }: Turn, count: number): boolean =>
+export const isMajority = ({ context }: StepContext, count: number): boolean =>
   count >= majority(context.roster.voters.length);
 
 /** Returns this node's zero-based rank among the voters, not counting the known leader. */
-export function rankOf({ context, state }: Turn): number {
-  const gone = state.leader?.leader;
+export function rankOf({ context, state }: StepContext): number {
+  const leader = state.leader?.leader;
   const left = context.ranking.filter(
-    (peer) => peer !== gone && context.roster.voters.includes(peer),
+    (peer) => peer !== leader && context.roster.voters.includes(peer),
   );
-  const place = left.indexOf(context.self);
-  return place < 0 ? left.length : place;
+  const index = left.indexOf(context.self);
+  return index < 0 ? left.length : index;
 }
 
-export const timeIn = ({ context }: Turn, ms: number): Millis => (context.now + ms) as Millis;
+export const timeAfter = ({ context }: StepContext, ms: number): Millis =>
+  (context.now + ms) as Millis;
 
 /** Non-voters get fewer heartbeats, so they wait this many election timeouts for the leader. */
 export const NON_VOTER_TIMEOUTS = 3;
 
 /** Returns the election deadline, at which a voter campaigns and a non-voter forgets its leader. */
-export function nextCandidacy(turn: Turn): Millis {
-  const { timeoutMs } = turn.context.timing;
-  if (isOnlyVoter(turn)) return turn.context.now;
-  if (isVoter(turn)) return timeIn(turn, timeoutMs + rankDelay(turn));
-  return turn.state.leader === null ? NEVER : timeIn(turn, NON_VOTER_TIMEOUTS * timeoutMs);
+export function nextCampaignAt(step: StepContext): Millis {
+  const { timeoutMs } = step.context.timing;
+  if (isOnlyVoter(step)) return step.context.now;
+  if (isVoter(step)) return timeAfter(step, timeoutMs + rankDelay(step));
+  return step.state.leader === null ? NEVER : timeAfter(step, NON_VOTER_TIMEOUTS * timeoutMs);
 }
 
 /** Returns the delay in ms that staggers campaigns by rank, with jitter. */
-export function rankDelay(turn: Turn): number {
-  const { staggerMs } = turn.context.timing;
-  return staggerMs * (rankOf(turn) + turn.context.chance() / 2);
+export function rankDelay(step: StepContext): number {
+  const { staggerMs } = step.context.timing;
+  return staggerMs * (rankOf(step) + step.context.random() / 2);
 }
 
 /** The reply timeout doubles with each consecutive failed election, at most this many times. */
@@ -104,81 +109,85 @@ const MAX_DOUBLINGS = 3;
  * Returns how long to wait for replies to a vote request, in ms. It is at least twice the measured
  * round-trip time and doubles after each failure, so that elections succeed on slow networks.
  */
-export function answerTime({ context, state }: Turn): number {
+export function replyTimeout({ context, state }: StepContext): number {
   const { timing, roundTripMs } = context;
-  const grown = (timing.timeoutMs / 4) * 2 ** Math.min(state.failures, MAX_DOUBLINGS);
-  return Math.max(grown, 2 * roundTripMs);
+  const backedOff = (timing.timeoutMs / 4) * 2 ** Math.min(state.failures, MAX_DOUBLINGS);
+  return Math.max(backedOff, 2 * roundTripMs);
 }
 
 /**
  * After this many consecutive failed elections, a node stops yielding to other candidates and
  * accepts higher terms without proof.
  */
-export const DOUBT_AFTER_FAILURES = 2;
+export const STUCK_AFTER_FAILURES = 2;
 
-export function countFailure(turn: Turn): void {
-  turn.state = { ...turn.state, failures: turn.state.failures + 1 };
+export function countFailure(step: StepContext): void {
+  step.state = { ...step.state, failures: step.state.failures + 1 };
 }
 
 /** Sets the known leader, and emits a `leader` effect if it changed. */
-export function setLeader(turn: Turn, leadership: Leadership | null, trigger: Trigger): void {
-  const known = turn.state.leader;
+export function setLeader(
+  step: StepContext,
+  leadership: Leadership | null,
+  trigger: Trigger,
+): void {
+  const known = step.state.leader;
   if (known?.leader === leadership?.leader && known?.term === leadership?.term) return;
-  turn.state = { ...turn.state, leader: leadership };
-  turn.effects.push({ type: 'leader', leadership, trigger });
+  step.state = { ...step.state, leader: leadership };
+  step.effects.push({ type: 'leader', leadership, trigger });
 }
 
 /** Returns the current state converted to a follower's. Emits no effects. */
-export function asFollower(turn: Turn, candidacyAt: Millis): Follower {
-  const { hard, lost, leader, leaderHeardAt, failures, seenVotes } = turn.state;
-  return { role: 'follower', hard, lost, leader, leaderHeardAt, candidacyAt, failures, seenVotes };
+export function asFollower(step: StepContext, campaignAt: Millis): Follower {
+  const { hard, lost, leader, leaderHeardAt, failures, seenVotes } = step.state;
+  return { role: 'follower', hard, lost, leader, leaderHeardAt, campaignAt, failures, seenVotes };
 }
 
 /** Forgets the leader, which allows this node to vote for another candidate. */
-export function loseLeader(turn: Turn, trigger: Trigger): void {
-  turn.state = { ...turn.state, lost: trigger };
-  setLeader(turn, null, trigger);
+export function loseLeader(step: StepContext, trigger: Trigger): void {
+  step.state = { ...step.state, lost: trigger };
+  setLeader(step, null, trigger);
 }
 
 /** Ends this node's leadership. Refuses all pending requests, so that callers retry elsewhere. */
-export function depose(turn: Turn, leader: Leader, trigger: Trigger): void {
-  const { gathering, pendingChanges, transfer, hard } = leader;
-  if (gathering?.id !== undefined) {
+export function depose(step: StepContext, leader: Leader, trigger: Trigger): void {
+  const { proposal, pendingChanges, transfer, hard } = leader;
+  if (proposal?.id !== undefined) {
     const message = 'leadership was lost before the change was certified';
-    refuse(turn, gathering.id, new BzzzError('LEADERSHIP_LOST', message));
+    refuse(step, proposal.id, new BzzzError('LEADERSHIP_LOST', message));
   }
   for (const { id } of pendingChanges) {
-    refuse(turn, id, new BzzzError('NOT_LEADER', 'this host does not lead any more'));
+    refuse(step, id, new BzzzError('NOT_LEADER', 'this host does not lead any more'));
   }
   if (transfer !== null) {
     const message = `leadership was lost before ${transfer.to} took it`;
-    refuse(turn, transfer.id, new BzzzError('LEADERSHIP_LOST', message));
+    refuse(step, transfer.id, new BzzzError('LEADERSHIP_LOST', message));
   }
-  turn.state = asFollower(turn, NEVER);
-  turn.effects.push({ type: 'deposed', term: hard.term, trigger });
-  loseLeader(turn, trigger);
-  turn.state = { ...turn.state, candidacyAt: nextCandidacy(turn) };
+  step.state = asFollower(step, NEVER);
+  step.effects.push({ type: 'deposed', term: hard.term, trigger });
+  loseLeader(step, trigger);
+  step.state = { ...step.state, campaignAt: nextCampaignAt(step) };
 }
 
 /** Adopts and persists a higher term, and becomes a follower. */
 export function adoptTerm(
-  turn: Turn,
+  step: StepContext,
   term: Term,
   trigger: Trigger,
   votedFor: PeerId | null = null,
 ): void {
-  const { state } = turn;
-  if (state.role === 'leader') depose(turn, state, trigger);
-  else if (state.role !== 'follower') turn.state = asFollower(turn, nextCandidacy(turn));
-  turn.state = { ...turn.state, seenVotes: new Map() };
-  persist(turn, { ...turn.state.hard, term, votedFor });
+  const { state } = step;
+  if (state.role === 'leader') depose(step, state, trigger);
+  else if (state.role !== 'follower') step.state = asFollower(step, nextCampaignAt(step));
+  step.state = { ...step.state, seenVotes: new Map() };
+  persist(step, { ...step.state.hard, term, votedFor });
 }
 
 /** Follows `from` after a valid message from it as leader of the current term. */
-export function followLeader(turn: Turn, from: PeerId): void {
-  const { hard, lost } = turn.state;
-  const { now } = turn.context;
-  turn.state = { ...asFollower(turn, NEVER), leaderHeardAt: now, lost: null, failures: 0 };
-  setLeader(turn, { leader: from, term: hard.term }, lost ?? 'start');
-  turn.state = { ...turn.state, candidacyAt: nextCandidacy(turn) };
+export function followLeader(step: StepContext, from: PeerId): void {
+  const { hard, lost } = step.state;
+  const { now } = step.context;
+  step.state = { ...asFollower(step, NEVER), leaderHeardAt: now, lost: null, failures: 0 };
+  setLeader(step, { leader: from, term: hard.term }, lost ?? 'start');
+  step.state = { ...step.state, campaignAt: nextCampaignAt(step) };
 }

@@ -82,8 +82,8 @@ export interface Vote {
  * Signing and verification. The simulator substitutes a fast fake. Each `open` method verifies a
  * signature and throws BAD_MESSAGE if it is invalid.
  */
-export interface Seals {
-  sealVote(vote: Vote): Uint8Array;
+export interface ElectionCrypto {
+  signVote(vote: Vote): Uint8Array;
   openVote(bytes: Uint8Array): Vote & { readonly voter: PeerId };
   /** Signs an entry under a ballot with this node's key. */
   signEntry(body: EntryBody, ballot: Term): Uint8Array;
@@ -99,10 +99,10 @@ export interface ElectionContext {
   /** Monotonic clock of this node. */
   readonly now: Millis;
   /** Returns a random number in [0, 1). Used only for jitter. */
-  readonly chance: () => number;
+  readonly random: () => number;
   readonly timing: Timing;
   readonly roster: RosterFacts;
-  readonly seals: Seals;
+  readonly crypto: ElectionCrypto;
   /**
    * The voters in the order in which they should campaign (score.ts). Safety does not depend on it.
    */
@@ -287,7 +287,7 @@ interface Common {
   /** When the leader was last heard from, or when this node started. */
   readonly leaderHeardAt: Millis;
   /** The election deadline: a voter campaigns at this time unless it hears from a leader first. */
-  readonly candidacyAt: Millis;
+  readonly campaignAt: Millis;
   /** Consecutive failed elections since a leader was last heard. Timeouts grow with this count. */
   readonly failures: number;
   /** Signed votes of the current term that this node has seen, to detect double votes. */
@@ -303,7 +303,7 @@ export interface PendingChange {
 }
 
 /** The entry for which the leader is collecting signatures. */
-export interface EntryRound {
+export interface PendingProposal {
   /**
    * The request id. undefined for an earlier leader's entry, or if the caller has stopped waiting.
    */
@@ -323,7 +323,7 @@ export interface Ack {
   /** Epoch of the member's roster. */
   readonly epoch: Epoch;
   /** The last round in which missing entries were sent to the member, or 0. */
-  readonly offered: number;
+  readonly entriesSentRound: number;
 }
 
 export interface Follower extends Common {
@@ -352,7 +352,7 @@ export interface Candidate extends Common {
    * Voters whose reply showed that they have this epoch. Their votes double as acknowledgements of
    * the first heartbeat, which saves one round trip per failover.
    */
-  readonly current: ReadonlySet<PeerId>;
+  readonly upToDate: ReadonlySet<PeerId>;
   /** The highest-ballot entry for the next epoch among those that the voters have accepted. */
   readonly inherited: Accepted | null;
   readonly transfer: boolean;
@@ -364,9 +364,9 @@ export interface Leader extends Common {
   readonly round: number;
   /** Send times of recent heartbeat rounds. */
   readonly sent: ReadonlyMap<number, Millis>;
-  readonly nextBeat: Millis;
+  readonly nextHeartbeatAt: Millis;
   readonly acks: ReadonlyMap<PeerId, Ack>;
-  readonly gathering: EntryRound | null;
+  readonly proposal: PendingProposal | null;
   /** An entry that voters accepted from an earlier leader. It must be proposed before any other. */
   readonly inherited: Accepted | null;
   readonly pendingChanges: readonly PendingChange[];

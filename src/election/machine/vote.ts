@@ -29,7 +29,7 @@ const domain = (clusterId: ClusterId): string => `bzzz/${clusterId}/vote/1`;
  * Signs this node's vote, which must already be on disk (E3).
  * @throws BAD_MESSAGE if the term is below 1 or the candidate is not a peer id.
  */
-export function sealVote(clusterId: ClusterId, signer: Signer, vote: Vote): Uint8Array {
+export function signVote(clusterId: ClusterId, signer: Signer, vote: Vote): Uint8Array {
   const { term, epoch, candidate } = check('vote', schema, vote);
   return signer.seal(domain(clusterId), encode({ term, epoch, candidate }));
 }

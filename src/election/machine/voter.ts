@@ -19,101 +19,101 @@ import { compareText } from '../../base/bytes.ts';
 import { isBehind, isStale } from './rules.ts';
 import {
   adoptTerm,
-  answerTime,
   asFollower,
   countFailure,
-  DOUBT_AFTER_FAILURES,
   isVoter,
-  nextCandidacy,
+  nextCampaignAt,
   ownPosition,
   persist,
+  replyTimeout,
+  STUCK_AFTER_FAILURES,
+  type StepContext,
   send,
-  type Turn,
-  timeIn,
+  timeAfter,
 } from './turn.ts';
 import type { Message, Refusal, RosterPosition } from './types.ts';
 
-type Ask<T extends Message['type']> = Extract<Message, { type: T }>;
+type Request<T extends Message['type']> = Extract<Message, { type: T }>;
 
 /** Replies whether this node would vote for the candidate. */
-export function onPreVote(turn: Turn, from: PeerId, ask: Ask<'pre-vote'>): void {
-  const { hard } = turn.state;
+export function onPreVote(step: StepContext, from: PeerId, request: Request<'pre-vote'>): void {
+  const { hard } = step.state;
   const refusal =
-    ask.term <= hard.term
+    request.term <= hard.term
       ? 'term'
-      : (ineligibility(turn, from, ask) ?? competingLeader(turn, from, ask));
-  if (refusal === null && !standsOn(turn, from, ask)) makeWay(turn);
-  const term = refusal === null ? ask.term : hard.term;
-  send(turn, from, { type: 'pre-vote-reply', term, refusal, ...ownPosition(turn) });
+      : (ineligibility(step, from, request) ?? competingLeader(step, from, request));
+  if (refusal === null && !keepsCampaigning(step, from, request)) yieldToCandidate(step);
+  const term = refusal === null ? request.term : hard.term;
+  send(step, from, { type: 'pre-vote-reply', term, refusal, ...ownPosition(step) });
 }
 
 /** Grants or refuses a vote. A granted vote is persisted before the reply is sent. */
-export function onVote(turn: Turn, from: PeerId, ask: Ask<'vote'>): void {
-  const refusal = judge(turn, from, ask);
+export function onVote(step: StepContext, from: PeerId, request: Request<'vote'>): void {
+  const refusal = voteRefusal(step, from, request);
   if (refusal !== null) {
-    const { term } = turn.state.hard;
+    const { term } = step.state.hard;
     const nothing = { vote: null, accepted: null };
-    send(turn, from, { type: 'vote-reply', term, refusal, ...nothing, ...ownPosition(turn) });
+    send(step, from, { type: 'vote-reply', term, refusal, ...nothing, ...ownPosition(step) });
     return;
   }
-  const { hard } = turn.state;
+  const { hard } = step.state;
   // The new `ahead` is persisted below, together with the vote.
-  const ahead = Math.max(ask.epoch, hard.ahead ?? 0) as Epoch;
-  turn.state = { ...turn.state, hard: { ...hard, ahead } };
-  if (ask.term > hard.term) handOver(turn, from, ask);
-  grant(turn, from, ask);
+  const ahead = Math.max(request.epoch, hard.ahead ?? 0) as Epoch;
+  step.state = { ...step.state, hard: { ...hard, ahead } };
+  if (request.term > hard.term) adoptCandidateTerm(step, from, request);
+  grant(step, from, request);
 }
 
-function judge(turn: Turn, from: PeerId, ask: Ask<'vote'>): Refusal | null {
-  const { hard } = turn.state;
-  if (isStale(ask.term, hard)) return 'term';
-  const refusal = ineligibility(turn, from, ask);
+function voteRefusal(step: StepContext, from: PeerId, request: Request<'vote'>): Refusal | null {
+  const { hard } = step.state;
+  if (isStale(request.term, hard)) return 'term';
+  const refusal = ineligibility(step, from, request);
   if (refusal !== null) return refusal;
-  if (ask.term > hard.term) return isLed(turn) && !ask.transfer ? 'led' : null;
+  if (request.term > hard.term) return hasLiveLeader(step) && !request.transfer ? 'led' : null;
   return hard.votedFor === null || hard.votedFor === from ? null : 'term';
 }
 
-function grant(turn: Turn, from: PeerId, ask: Ask<'vote'>): void {
-  const { hard } = turn.state;
-  if (hard.votedFor !== from) persist(turn, { ...hard, votedFor: from });
-  const { term } = ask;
-  const vote = turn.context.seals.sealVote({ term, epoch: ask.epoch, candidate: from });
-  turn.state = { ...turn.state, candidacyAt: nextCandidacy(turn) };
-  send(turn, from, {
+function grant(step: StepContext, from: PeerId, request: Request<'vote'>): void {
+  const { hard } = step.state;
+  if (hard.votedFor !== from) persist(step, { ...hard, votedFor: from });
+  const { term } = request;
+  const vote = step.context.crypto.signVote({ term, epoch: request.epoch, candidate: from });
+  step.state = { ...step.state, campaignAt: nextCampaignAt(step) };
+  send(step, from, {
     type: 'vote-reply',
     term,
     refusal: null,
     vote,
-    accepted: turn.state.hard.accepted,
-    ...ownPosition(turn),
+    accepted: step.state.hard.accepted,
+    ...ownPosition(step),
   });
 }
 
 /** Adopts the higher term of a vote request, and completes any transfer to that candidate. */
-function handOver(turn: Turn, from: PeerId, ask: Ask<'vote'>): void {
-  const { state } = turn;
+function adoptCandidateTerm(step: StepContext, from: PeerId, request: Request<'vote'>): void {
+  const { state } = step;
   if (state.role === 'leader' && state.transfer?.to === from) {
-    turn.effects.push({ type: 'done', id: state.transfer.id, epoch: turn.context.roster.epoch });
-    turn.state = { ...state, transfer: null };
+    step.effects.push({ type: 'done', id: state.transfer.id, epoch: step.context.roster.epoch });
+    step.state = { ...state, transfer: null };
   }
   // Term and vote go into a single write, because every failover waits for it.
-  adoptTerm(turn, ask.term, ask.transfer ? 'transfer' : (state.lost ?? 'timeout'), from);
+  adoptTerm(step, request.term, request.transfer ? 'transfer' : (state.lost ?? 'timeout'), from);
 }
 
 /** Returns the refusal that applies to this candidate regardless of the term, if any. */
-function ineligibility(turn: Turn, from: PeerId, candidate: RosterPosition): Refusal | null {
-  const own = ownPosition(turn);
-  const eligible = isVoter(turn) && isVoter(turn, from);
-  if (!eligible && isBehind(own, candidate)) turn.effects.push({ type: 'exchange', with: from });
+function ineligibility(step: StepContext, from: PeerId, candidate: RosterPosition): Refusal | null {
+  const own = ownPosition(step);
+  const eligible = isVoter(step) && isVoter(step, from);
+  if (!eligible && isBehind(own, candidate)) step.effects.push({ type: 'exchange', with: from });
   if (!eligible) return 'ineligible';
   return isBehind(candidate, own) ? 'behind' : null;
 }
 
-function competingLeader(turn: Turn, from: PeerId, ask: RosterPosition): Refusal | null {
-  if (isLed(turn)) return 'led';
-  const { role } = turn.state;
+function competingLeader(step: StepContext, from: PeerId, request: RosterPosition): Refusal | null {
+  if (hasLiveLeader(step)) return 'led';
+  const { role } = step.state;
   if (role === 'candidate') return 'led';
-  return role === 'pre-candidate' && goesFirst(turn, from, ask) ? 'led' : null;
+  return role === 'pre-candidate' && claimsPrecedence(step, from, request) ? 'led' : null;
 }
 
 /**
@@ -122,21 +122,28 @@ function competingLeader(turn: Turn, from: PeerId, ask: RosterPosition): Refusal
  * failed elections a node stops claiming precedence, because it may be connected to too few voters
  * to ever win.
  */
-const goesFirst = (turn: Turn, other: PeerId, theirs: RosterPosition): boolean =>
-  turn.state.failures < DOUBT_AFTER_FAILURES && hasPrecedence(turn, other, theirs);
+const claimsPrecedence = (
+  step: StepContext,
+  other: PeerId,
+  otherPosition: RosterPosition,
+): boolean =>
+  step.state.failures < STUCK_AFTER_FAILURES && hasPrecedence(step, other, otherPosition);
 
-const hasPrecedence = (turn: Turn, other: PeerId, theirs: RosterPosition): boolean =>
-  !isBehind(ownPosition(turn), theirs) && compareText(turn.context.self, other) < 0;
+const hasPrecedence = (step: StepContext, other: PeerId, otherPosition: RosterPosition): boolean =>
+  !isBehind(ownPosition(step), otherPosition) && compareText(step.context.self, other) < 0;
 
 /**
  * Whether this node keeps campaigning although it grants the pre-vote. After several failed
  * elections both pre-candidates grant, and if both also yielded, neither would be elected.
  */
-const standsOn = (turn: Turn, other: PeerId, theirs: RosterPosition): boolean =>
-  turn.state.role === 'pre-candidate' && hasPrecedence(turn, other, theirs);
+const keepsCampaigning = (
+  step: StepContext,
+  other: PeerId,
+  otherPosition: RosterPosition,
+): boolean => step.state.role === 'pre-candidate' && hasPrecedence(step, other, otherPosition);
 
 /** Whether this node still has a leader, and so must not help to replace it (E4). */
-function isLed({ state, context }: Turn): boolean {
+function hasLiveLeader({ state, context }: StepContext): boolean {
   if (state.role === 'leader') return true;
   return state.lost === null && context.now - state.leaderHeardAt < context.timing.timeoutMs;
 }
@@ -147,11 +154,10 @@ function isLed({ state, context }: Turn): boolean {
  * substitute for {@link claimsPrecedence}: at a 40 ms round trip, elections take six times as long
  * without the tie-break.
  */
-function makeWay(turn: Turn): void {
-  const { role, candidacyAt, failures } = turn.state;
-  const until = timeIn(turn, answerTime(turn) * (1 + turn.context.chance()));
-  countFailure(turn);
-  const waits =
-    role === 'pre-candidate' || (failures < DOUBT_AFTER_FAILURES && candidacyAt < until);
-  turn.state = asFollower(turn, waits ? until : candidacyAt);
+function yieldToCandidate(step: StepContext): void {
+  const { role, campaignAt, failures } = step.state;
+  const until = timeAfter(step, replyTimeout(step) * (1 + step.context.random()));
+  countFailure(step);
+  const waits = role === 'pre-candidate' || (failures < STUCK_AFTER_FAILURES && campaignAt < until);
+  step.state = asFollower(step, waits ? until : campaignAt);
 }

@@ -56,8 +56,8 @@ const TARGET_VOTERS = 5;
 /** Returns the next change to propose, or undefined if none is needed or possible. */
 export function planVoters(facts: VoterFacts): Change | undefined {
   const { self, voters, maxVoters, target = TARGET_VOTERS } = facts;
-  const here = voters.filter((peer) => isHere(facts, peer)).length;
-  if (!voters.includes(self) || here < majority(voters.length)) return undefined;
+  const connectedCount = voters.filter((peer) => isConnected(facts, peer)).length;
+  if (!voters.includes(self) || connectedCount < majority(voters.length)) return undefined;
   const goal = oddUpTo(Math.min(target, maxVoters));
   const [spare, second] = sparesOf(facts);
   const lost = longestLost(facts);
@@ -74,7 +74,7 @@ export function planVoters(facts: VoterFacts): Change | undefined {
     : { kind: 'demote', peer: lost };
 }
 
-const isHere = ({ self, connected }: VoterFacts, peer: PeerId): boolean =>
+const isConnected = ({ self, connected }: VoterFacts, peer: PeerId): boolean =>
   peer === self || connected.has(peer);
 
 const oddUpTo = (n: number): number => (n % 2 === 0 ? n - 1 : n);
@@ -93,6 +93,6 @@ function sparesOf(facts: VoterFacts): readonly PeerId[] {
 function longestLost(facts: VoterFacts): PeerId | undefined {
   const { voters, absentMs, graceMs = GRACE_MS } = facts;
   return voters
-    .filter((peer) => !isHere(facts, peer) && absentMs(peer) > graceMs)
+    .filter((peer) => !isConnected(facts, peer) && absentMs(peer) > graceMs)
     .sort((a, b) => absentMs(b) - absentMs(a))[0];
 }

@@ -116,7 +116,7 @@ export function decodeLeaderCertificate(bytes: Uint8Array): LeaderCertificate {
   try {
     return decode('the proof of who leads', schema, bytes, LIMITS.leaderCertificateBytes);
   } catch (thrown) {
-    throw violated('form', toBzzzError(thrown).message, {}, thrown);
+    throw violationError('form', toBzzzError(thrown).message, {}, thrown);
   }
 }
 
@@ -130,24 +130,24 @@ export function verifyLeaderCertificate(bytes: Uint8Array, chain: Chain): Verifi
   const electorate = votersAt(chain, epoch);
   if (electorate === undefined) {
     const have = chain.view.epoch;
-    throw violated(
+    throw violationError(
       'epoch-unknown',
       `${leader} claims to lead from epoch ${epoch}, and the roster here ends at ${have}`,
       { epoch, have },
     );
   }
   if (!electorate.includes(leader)) {
-    throw violated('leader', `${leader} claims to lead, but was no voter in epoch ${epoch}`);
+    throw violationError('leader', `${leader} claims to lead, but was no voter in epoch ${epoch}`);
   }
   const voters: PeerId[] = [];
-  for (const sealed of certificate.votes) {
-    const vote = openedVote(chain.genesis.clusterId, sealed, leader);
+  for (const signed of certificate.votes) {
+    const vote = openedVote(chain.genesis.clusterId, signed, leader);
     checkVote(certificate, electorate, vote, voters.at(-1));
     voters.push(vote.voter);
   }
   const need = majority(electorate.length);
   if (voters.length < need) {
-    throw violated(
+    throw violationError(
       'too-few',
       `${leader} claims to lead with ${voters.length} votes, and needs ${need}`,
       { have: voters.length, need },
@@ -156,12 +156,17 @@ export function verifyLeaderCertificate(bytes: Uint8Array, chain: Chain): Verifi
   return { ...certificate, voters };
 }
 
-function openedVote(clusterId: ClusterId, sealed: Uint8Array, leader: PeerId): OpenedVote {
+function openedVote(clusterId: ClusterId, signed: Uint8Array, leader: PeerId): OpenedVote {
   try {
-    return openVote(clusterId, sealed);
+    return openVote(clusterId, signed);
   } catch (thrown) {
     const { message } = toBzzzError(thrown);
-    throw violated('seal', `${leader} claims to lead with a bad vote: ${message}`, {}, thrown);
+    throw violationError(
+      'seal',
+      `${leader} claims to lead with a bad vote: ${message}`,
+      {},
+      thrown,
+    );
   }
 }
 
@@ -169,40 +174,43 @@ function checkVote(
   certificate: LeaderCertificate,
   electorate: readonly PeerId[],
   { voter, term, epoch, candidate }: OpenedVote,
-  before: PeerId | undefined,
+  previous: PeerId | undefined,
 ): void {
   const { leader } = certificate;
   if (!electorate.includes(voter)) {
-    throw violated(
+    throw violationError(
       'voter',
       `${voter} voted for ${leader}, but was no voter in epoch ${certificate.epoch}`,
     );
   }
   // Strictly ascending order also rules out duplicate voters.
-  if (before !== undefined && compareText(before, voter) >= 0) {
-    throw violated(
+  if (previous !== undefined && compareText(previous, voter) >= 0) {
+    throw violationError(
       'order',
       `the vote of ${voter} for ${leader} is there twice, or not in its place`,
     );
   }
   if (term !== certificate.term) {
-    throw violated('term', `${voter} voted for ${leader} in term ${term}, not ${certificate.term}`);
+    throw violationError(
+      'term',
+      `${voter} voted for ${leader} in term ${term}, not ${certificate.term}`,
+    );
   }
   if (epoch !== certificate.epoch) {
-    throw violated(
+    throw violationError(
       'epoch',
       `${voter} voted for ${leader} in epoch ${epoch}, not ${certificate.epoch}`,
     );
   }
   if (candidate !== leader) {
-    throw violated(
+    throw violationError(
       'candidate',
       `${leader} claims to lead with a vote of ${voter} for ${candidate}`,
     );
   }
 }
 
-const violated = (
+const violationError = (
   violation: Violation,
   message: string,
   details: object = {},

@@ -49,7 +49,7 @@ export interface VerifiedHead extends LeaderHead {
 const domain = (clusterId: ClusterId): string => `bzzz/${clusterId}/leader-head/1`;
 
 /** Signs a head. @param signer must be the leader that the certificate names. */
-export function sealLeaderHead(
+export function signLeaderHead(
   clusterId: ClusterId,
   signer: Signer,
   { certificate, seq, time }: LeaderHead,
@@ -93,10 +93,10 @@ const decodePayload = (payload: Uint8Array) =>
   decode('the record of who leads', schema, payload, LIMITS.headBytes);
 
 function assertSize(bytes: Uint8Array): void {
-  const atMost = LIMITS.headBytes;
-  if (bytes.length <= atMost) return;
+  const limit = LIMITS.headBytes;
+  if (bytes.length <= limit) return;
   throw new BzzzError(
     'BAD_MESSAGE',
-    `the record of who leads is too long: ${bytes.length} bytes, at most ${atMost}`,
+    `the record of who leads is too long: ${bytes.length} bytes, at most ${limit}`,
   );
 }

@@ -23,11 +23,11 @@ export interface LeaderKindDeps {
   /** Returns the current roster; called for each check. */
   readonly chain: () => Chain;
   /** Called when a record is rejected because the local roster has not reached its epoch. */
-  readonly ahead: (epoch: Epoch) => void;
+  readonly onUnknownEpoch: (epoch: Epoch) => void;
 }
 
 /** @param cluster the cluster's name. */
-export function leaderKind(cluster: string, { chain, ahead }: LeaderKindDeps): HeadKind {
+export function leaderKind(cluster: string, { chain, onUnknownEpoch }: LeaderKindDeps): HeadKind {
   return {
     name: 'leader',
     copies: 'newest',
@@ -44,7 +44,7 @@ export function leaderKind(cluster: string, { chain, ahead }: LeaderKindDeps): H
           `${series(address)} is not the address of the record of who leads`,
         );
       }
-      const { verified, time } = opened(bytes, chain(), ahead);
+      const { verified, time } = verifyHead(bytes, chain(), onUnknownEpoch);
       return {
         writer: verified.leader,
         type: LEADER_TYPE,
@@ -56,12 +56,16 @@ export function leaderKind(cluster: string, { chain, ahead }: LeaderKindDeps): H
   };
 }
 
-function opened(bytes: Uint8Array, chain: Chain, ahead: LeaderKindDeps['ahead']): VerifiedHead {
+function verifyHead(
+  bytes: Uint8Array,
+  chain: Chain,
+  onUnknownEpoch: LeaderKindDeps['onUnknownEpoch'],
+): VerifiedHead {
   try {
     return openLeaderHead(bytes, chain);
   } catch (thrown) {
     if (thrown instanceof BzzzError && thrown.details.violation === 'epoch-unknown') {
-      ahead(thrown.details.epoch as Epoch);
+      onUnknownEpoch(thrown.details.epoch as Epoch);
     }
     throw thrown;
   }

@@ -13,7 +13,7 @@ import type { Chain } from '../../roster/chain.ts';
 import { leaderAddress } from '../../ucxl/protocol-addresses.ts';
 import type { Resolver } from '../../ucxl/resolver.ts';
 import { certifyElection } from './certificate.ts';
-import { sealLeaderHead } from './head.ts';
+import { signLeaderHead } from './head.ts';
 
 /** The fields of the election machine's `elected` effect. */
 export interface Election {
@@ -39,7 +39,7 @@ export interface LeaderPublisherDeps {
 }
 
 /** The leadership that is being published. */
-interface Reign extends Election {
+interface Tenure extends Election {
   readonly certificate: Uint8Array;
   seq: number;
 }
@@ -48,7 +48,7 @@ interface Reign extends Election {
 export class LeaderPublisher {
   readonly #options: Required<LeaderPublisherOptions>;
   readonly #deps: LeaderPublisherDeps;
-  #reign: Reign | undefined;
+  #tenure: Tenure | undefined;
   #timer: Cancel | undefined;
 
   constructor(options: LeaderPublisherOptions, deps: LeaderPublisherDeps) {
@@ -64,7 +64,7 @@ export class LeaderPublisher {
       const { term, epoch, votes } = election;
       const { chain, signer } = this.#deps;
       const certificate = certifyElection(chain(), { term, epoch, leader: signer.peerId, votes });
-      this.#reign = { ...election, certificate, seq: 0 };
+      this.#tenure = { ...election, certificate, seq: 0 };
     } catch (thrown) {
       // The votes were already verified, so this is a bug. The leader can work without the record.
       const error = String(thrown);
@@ -74,28 +74,28 @@ export class LeaderPublisher {
       );
       return;
     }
-    void this.#publish(this.#reign);
+    void this.#publish(this.#tenure);
   }
 
   /** Stops publishing. The last record remains until a new leader replaces it. */
   deposed(): void {
     this.#timer?.();
     this.#timer = undefined;
-    this.#reign = undefined;
+    this.#tenure = undefined;
   }
 
-  async #publish(reign: Reign): Promise<void> {
+  async #publish(tenure: Tenure): Promise<void> {
     const { resolver, chain, signer, clock, log } = this.#deps;
     const { clusterId, name } = chain().genesis;
-    const { term, certificate } = reign;
+    const { term, certificate } = tenure;
     // A failed attempt may have reached some replicas, so every attempt gets a new number.
-    reign.seq++;
-    const head = { certificate, seq: reign.seq, time: clock.wallMs() };
+    tenure.seq++;
+    const head = { certificate, seq: tenure.seq, time: clock.wallMs() };
     let nextMs = this.#options.renewMs;
     try {
-      const bytes = sealLeaderHead(clusterId, signer, head);
+      const bytes = signLeaderHead(clusterId, signer, head);
       const { ack } = await resolver.publish(leaderAddress(name), bytes);
-      log.debug({ term, seq: reign.seq, ack }, 'published the leader');
+      log.debug({ term, seq: tenure.seq, ack }, 'published the leader');
     } catch (thrown) {
       nextMs = this.#options.retryMs;
       log.warn(
@@ -103,7 +103,7 @@ export class LeaderPublisher {
         'the record of who leads could not be renewed; it is tried again',
       );
     }
-    if (this.#reign !== reign) return;
-    this.#timer = clock.after(nextMs, () => void this.#publish(reign));
+    if (this.#tenure !== tenure) return;
+    this.#timer = clock.after(nextMs, () => void this.#publish(tenure));
   }
 }

@@ -25,7 +25,7 @@ export function executorsOf(
   repairs: () => Repairs,
 ): Executors {
   const repair = async (address: string): Promise<string> => {
-    if (Repairs.isAbout(address)) return repairs().run(address);
+    if (Repairs.listsHosts(address)) return repairs().run(address);
     const { ack, holders } = await records.resolver.repair(address);
     return `${ack}: ${counted(holders.length, 'holder')}`;
   };

@@ -10,7 +10,7 @@ import { BzzzError, errorText } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel, Clock, KeyValue, Logger, Random, Signer } from '../../base/ports.ts';
 import type { Config } from '../../config/config.ts';
-import { type DutyHealth, DutyRunner } from '../../election/duty.ts';
+import { type LeaderTaskHealth, LeaderTaskRunner } from '../../election/duty.ts';
 import { JobService } from '../../election/jobs/service.ts';
 import { LeaderPublisher } from '../../election/record/publisher.ts';
 import { ElectionService } from '../../election/service.ts';
@@ -24,10 +24,10 @@ import { nextTurn } from '../../system/system.ts';
 import type { Abstention } from '../backup/abstention.ts';
 import type { Records } from '../records/records.ts';
 import { executorsOf } from './executors.ts';
-import { checkSubmission, refreshDuty } from './refreshes.ts';
+import { checkSubmission, refreshTask } from './refreshes.ts';
 import { Repairs } from './repairs.ts';
 import { VoterRanking } from './voter-ranking.ts';
-import { votersDuty } from './voters-duty.ts';
+import { votersTask } from './voters-duty.ts';
 
 export interface LeadershipDeps {
   readonly config: Config;
@@ -67,7 +67,7 @@ const HAND_OVER_MS = 1_000;
 /**
  * A new leader delays its tasks, so that roster changes that were waiting for a leader go first.
  */
-const DUTIES_AFTER_MS = 300;
+const TASKS_DELAY_MS = 300;
 /**
  * A former leader delays its shutdown, so that closing its connections does not slow its successor.
  */
@@ -77,19 +77,19 @@ const WARM_UP_AFTER_MS = 2_000;
 /** Number of simulated failovers. Together they take a third of a second on one core. */
 const WARM_UP_RUNS = 12;
 /** A leader that is disconnected for this long counts as lost, even before the election timeout. */
-const GONE_MS = 2_000;
+const LEADER_LOST_MS = 2_000;
 
 /** `open` registers all handlers, but nothing runs before `start`. */
 export class Leadership {
   readonly recovery: RecoveryService;
   readonly #election: ElectionService | undefined;
   readonly #jobs: JobService | undefined;
-  readonly #voters: DutyRunner | undefined;
-  readonly #keys: DutyRunner | undefined;
+  readonly #voters: LeaderTaskRunner | undefined;
+  readonly #keys: LeaderTaskRunner | undefined;
   readonly #publisher: LeaderPublisher;
   readonly #deps: LeadershipDeps;
-  #searching: Cancel | undefined;
-  #beginning: Cancel | undefined;
+  #leaderCheck: Cancel | undefined;
+  #taskStart: Cancel | undefined;
   #warmingUp: Cancel | undefined;
   #stopped = false;
 
@@ -115,7 +115,7 @@ export class Leadership {
     const jobs = jobsOf(election, deps);
     this.#jobs = jobs;
     const { config, settings } = deps;
-    const duty = votersDuty(
+    const task = votersTask(
       { autoPromote: () => settings().autoPromote, minTermMs: config.minTerm },
       {
         roster,
@@ -124,17 +124,17 @@ export class Leadership {
         ranking,
         clock,
         logger: log,
-        settled: () => jobs.settled,
+        jobsReplicated: () => jobs.isReplicated,
       },
     );
-    this.#voters = new DutyRunner(duty, { clock, logger: log });
-    const refreshes = refreshDuty(() => settings().keyRefresh, {
+    this.#voters = new LeaderTaskRunner(task, { clock, logger: log });
+    const refreshes = refreshTask(() => settings().keyRefresh, {
       keys: () => deps.party().keyAges(),
       submit: (subject, id) => jobs.submit('refresh', subject, id),
       clock,
       logger: log,
     });
-    this.#keys = new DutyRunner(refreshes, { clock, logger: log });
+    this.#keys = new LeaderTaskRunner(refreshes, { clock, logger: log });
   }
 
   /** @throws DISK_FAILED or SCHEMA_TOO_NEW if the election's stored state cannot be loaded. */
@@ -177,7 +177,7 @@ export class Leadership {
 
   /** @throws NO_LEADER if elections are disabled or this voter was restored from a backup. */
   get election(): ElectionService {
-    return this.#election ?? switchedOff(this.#deps.silence);
+    return this.#election ?? throwDisabled(this.#deps.silence);
   }
 
   get isEnabled(): boolean {
@@ -187,19 +187,19 @@ export class Leadership {
   /**
    * Returns the reason, if any, why the election has stopped on this host until the next restart.
    */
-  ended(): readonly string[] {
+  failures(): readonly string[] {
     const { status, reason } = this.#election?.health() ?? {};
     return status === 'failed' ? [`the election on this host ${reason}`] : [];
   }
 
   get jobs(): JobService {
-    return this.#jobs ?? switchedOff(this.#deps.silence);
+    return this.#jobs ?? throwDisabled(this.#deps.silence);
   }
 
   /** Returns the health of each leader task. Empty if elections are disabled. */
-  duties(): readonly DutyHealth[] {
-    const duties = [this.#voters, this.#keys, this.#jobs];
-    return duties.flatMap((duty) => duty?.health() ?? []);
+  taskHealth(): readonly LeaderTaskHealth[] {
+    const tasks = [this.#voters, this.#keys, this.#jobs];
+    return tasks.flatMap((task) => task?.health() ?? []);
   }
 
   async start(): Promise<void> {
@@ -208,31 +208,31 @@ export class Leadership {
     if (election === undefined || jobs === undefined || voters === undefined) return;
     await jobs.start();
     const { clock } = this.#deps;
-    election.onDuty({
+    election.addLeadershipHooks({
       start: (term, won) => {
-        this.#beginning = clock.after(DUTIES_AFTER_MS, () => {
+        this.#taskStart = clock.after(TASKS_DELAY_MS, () => {
           this.#publisher.elected(won);
-          jobs.onDuty.start(term);
+          jobs.leadershipHooks.start(term);
           voters.promote(term);
           this.#keys?.promote(term);
         });
       },
       stop: (term) => {
-        this.#beginning?.();
+        this.#taskStart?.();
         this.#publisher.deposed();
-        void jobs.onDuty.stop(term);
+        void jobs.leadershipHooks.stop(term);
         void voters.demote(term);
         void this.#keys?.demote(term);
       },
     });
     await election.start();
-    this.#search(election);
+    this.#checkLeader(election);
     this.#warmUp();
   }
 
   #warmUp(): void {
     const { clock, random, logOf } = this.#deps;
-    const options = { random, nextTurn, isOver: () => this.#stopped };
+    const options = { random, nextTurn, isCancelled: () => this.#stopped };
     this.#warmingUp = clock.after(WARM_UP_AFTER_MS, () => {
       warmUp(WARM_UP_RUNS, options).catch((error: unknown) => {
         logOf('election').warn(
@@ -246,13 +246,13 @@ export class Leadership {
   /**
    * Periodically checks the connection to the leader, and campaigns if it has been down too long.
    */
-  #search(election: ElectionService): void {
+  #checkLeader(election: ElectionService): void {
     const { clock, network, roster } = this.#deps;
     const leader = election.leader()?.peerId;
     const known = leader !== undefined && leader !== roster.self;
-    const gone = known && network.presence.absentMs(leader) > GONE_MS;
-    if (gone) election.campaign('discovery');
-    this.#searching = clock.after(GONE_MS, () => this.#search(election));
+    const lost = known && network.presence.absentMs(leader) > LEADER_LOST_MS;
+    if (lost) election.campaign('discovery');
+    this.#leaderCheck = clock.after(LEADER_LOST_MS, () => this.#checkLeader(election));
   }
 
   /** Calls `listener` whenever the leader changes or is lost. */
@@ -270,15 +270,15 @@ export class Leadership {
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#warmingUp?.();
-    this.#searching?.();
-    this.#beginning?.();
+    this.#leaderCheck?.();
+    this.#taskStart?.();
     await this.#election?.stop();
     await this.#jobs?.stop();
     await this.recovery.stop();
   }
 }
 
-function switchedOff(silence: Abstention | undefined): never {
+function throwDisabled(silence: Abstention | undefined): never {
   if (silence !== undefined) throw silence.error('NO_LEADER');
   throw new BzzzError('NO_LEADER', 'the election is switched off on this host', {
     why: 'BZZZ_ELECTION_ENABLED is false',
@@ -328,7 +328,7 @@ function jobsOf(election: ElectionService, deps: LeadershipDeps): JobService {
     leader: () => election.leader()?.peerId,
     submit: (subject) => jobs.submit('repair', subject),
     log: logOf('dht'),
-    async isOrdered(from, subject) {
+    async ownsJob(from, subject) {
       const leader = election.leader()?.peerId;
       // A leader running an older version cannot say who owns the job.
       if (leader !== undefined && !network.tags.supports(leader, 'jobs/2')) return true;

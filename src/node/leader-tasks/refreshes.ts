@@ -15,7 +15,7 @@
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
-import { type Duty, rest } from '../../election/duty.ts';
+import { type LeaderTask, sleepInTask } from '../../election/duty.ts';
 import { LONGEST_SUBMIT_MS } from '../../election/jobs/ports.ts';
 import type { Submission } from '../../election/jobs/table.ts';
 import type { KeyDocument } from '../../mpc/api/documents.ts';
@@ -31,34 +31,34 @@ export interface RefreshDeps {
 }
 
 /** Maximum interval between checks of the keys' ages. */
-const LOOK_MS = 60_000;
+const CHECK_INTERVAL_MS = 60_000;
 /** Number of time slots per `BZZZ_KEY_REFRESH` period. */
 const SLOTS = 4;
 
 /** @param maxAgeMs returns the maximum age of a share, or undefined if refresh is disabled. */
-export function refreshDuty(largestAge: () => number | undefined, deps: RefreshDeps): Duty {
+export function refreshTask(maxAgeMs: () => number | undefined, deps: RefreshDeps): LeaderTask {
   const { clock } = deps;
   return {
     name: 'keys',
     async run(_term, signal, progress) {
       while (!signal.aborted) {
-        const everyMs = largestAge();
+        const everyMs = maxAgeMs();
         if (everyMs !== undefined) {
           for (const key of dueKeys(deps.keys(), everyMs)) {
             if (signal.aborted) return;
             progress(LONGEST_SUBMIT_MS);
-            await order(key, everyMs, deps);
+            await submitRefresh(key, everyMs, deps);
           }
         }
-        const soon = Math.max(1_000, (everyMs ?? LOOK_MS * SLOTS) / SLOTS);
-        await rest(clock, Math.min(LOOK_MS, soon), signal, progress);
+        const slotMs = Math.max(1_000, (everyMs ?? CHECK_INTERVAL_MS * SLOTS) / SLOTS);
+        await sleepInTask(clock, Math.min(CHECK_INTERVAL_MS, slotMs), signal, progress);
       }
     },
   };
 }
 
 /** Matches the ids of the jobs that `submitRefresh` submits. */
-const ORDERED = /^refresh-[0-9a-f]{16}-\d+-\d+$/;
+const SCHEDULED_JOB_ID = /^refresh-[0-9a-f]{16}-\d+-\d+$/;
 
 /**
  * Authorizes a job that another member submits to the leader.
@@ -70,7 +70,7 @@ export function checkSubmission(
   from: PeerId,
   { id, kind, subject }: Submission,
 ): void {
-  if (ORDERED.test(id)) {
+  if (SCHEDULED_JOB_ID.test(id)) {
     throw new BzzzError('REFUSED_BY_POLICY', `the leader itself gives out job ${id}`, {
       hint: 'leave --id away, or choose another one',
     });
@@ -78,7 +78,7 @@ export function checkSubmission(
   if (kind === 'refresh') checkRefresher(party, from, subject);
 }
 
-async function order(key: KeyAge, everyMs: number, deps: RefreshDeps): Promise<void> {
+async function submitRefresh(key: KeyAge, everyMs: number, deps: RefreshDeps): Promise<void> {
   const { keyId, name, epoch, ageMs } = key;
   const slot = Math.floor((ageMs * SLOTS) / everyMs);
   try {
@@ -96,18 +96,21 @@ async function order(key: KeyAge, everyMs: number, deps: RefreshDeps): Promise<v
  */
 export function checkRefresher(
   party: { key(name: string): Pick<KeyDocument, 'name' | 'parties' | 'requesters'> },
-  asker: PeerId,
+  requester: PeerId,
   subject: string,
 ): void {
-  const { name, parties, requesters } = party.key(keyOf(subject).name);
-  if (requesters.includes(asker) || parties.some(({ peerId }) => peerId === asker)) return;
-  throw new BzzzError('REFUSED_BY_POLICY', `${asker} has no part in key ${name}`, {
+  const { name, parties, requesters } = party.key(parseSubject(subject).name);
+  if (requesters.includes(requester) || parties.some(({ peerId }) => peerId === requester)) return;
+  throw new BzzzError('REFUSED_BY_POLICY', `${requester} has no part in key ${name}`, {
     why: 'only its holders and requesters have it refreshed',
     details: { rule: 'requester' },
   });
 }
 
-function keyOf(subject: string): { readonly name: string; readonly epoch: string | undefined } {
+function parseSubject(subject: string): {
+  readonly name: string;
+  readonly epoch: string | undefined;
+} {
   const [name = '', epoch] = subject.split('@');
   return { name, epoch };
 }
@@ -121,7 +124,7 @@ export async function refreshByJob(
   party: Party,
   signal: AbortSignal,
 ): Promise<string> {
-  const { name, epoch } = keyOf(subject);
+  const { name, epoch } = parseSubject(subject);
   const key = party.key(name);
   if (epoch !== undefined && key.epoch !== Number(epoch)) return `epoch ${key.epoch} already`;
   return `epoch ${(await party.changeKey({ key: key.keyId }, signal)).epoch}`;

@@ -22,7 +22,7 @@ const MAX_CHANGED = Math.floor((LIMITS.jobSubjectBytes - SUBJECT.length) / 53);
 /** Timeout for one member's pass over its records. */
 const PASS_MS = 300_000;
 /** Stop waiting for the report of a member that has been disconnected for this long. */
-const AWAY_MS = 10_000;
+const DISCONNECTED_MS = 10_000;
 const FRAME_BYTES = 4_096;
 /** Errors that a submission gets during an ordinary leader change. */
 const LEADER_CHANGED: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
@@ -52,7 +52,7 @@ export interface RepairsDeps {
    * Asks the leader whether `from` owns this job.
    * @throws if the leader cannot be reached.
    */
-  readonly isOrdered: (from: PeerId, subject: string) => Promise<boolean>;
+  readonly ownsJob: (from: PeerId, subject: string) => Promise<boolean>;
 }
 
 /** Submits repair jobs while this node leads, executes them, and obeys other members' orders. */
@@ -65,7 +65,7 @@ export class Repairs {
     const { self, direct, repairer, leader } = deps;
     direct.handle(REPAIR_TOPIC, async (from, body) => {
       const { changed } = decode('repair order', orderSchema, body, FRAME_BYTES);
-      if (!(await deps.isOrdered(from, subjectOf(changed)))) {
+      if (!(await deps.ownsJob(from, subjectOf(changed)))) {
         throw new BzzzError('REFUSED_BY_POLICY', `${from} wants copies of records repaired`, {
           why: 'the leader did not order that',
           hint: 'nothing to do: the leader has them repaired',
@@ -84,7 +84,7 @@ export class Repairs {
   }
 
   /** Whether a `repair` job's subject lists hosts rather than naming an address. */
-  static isAbout(subject: string): boolean {
+  static listsHosts(subject: string): boolean {
     return subject.startsWith(SUBJECT);
   }
 
@@ -97,7 +97,7 @@ export class Repairs {
     const named = subject.slice(SUBJECT.length).split(',');
     const changed = check('repair subject', changedSchema, named);
     const body = encode({ v: 1, changed });
-    const asked = direct.connected().map((peer) => this.#ask(peer, body));
+    const asked = direct.connected().map((peer) => this.#sendOrder(peer, body));
     const done = await Promise.allSettled<RepairReport>([repairer.ordered(changed), ...asked]);
     const reports = done.flatMap((d) => (d.status === 'fulfilled' ? [d.value] : []));
     const sum = (of: (report: RepairReport) => number): number =>
@@ -107,23 +107,28 @@ export class Repairs {
   }
 
   /** @throws PEER_UNREACHABLE if the peer stays disconnected; TIMEOUT; or the peer's own error. */
-  async #ask(peer: PeerId, body: Uint8Array): Promise<RepairReport> {
+  async #sendOrder(peer: PeerId, body: Uint8Array): Promise<RepairReport> {
     const { direct, clock } = this.#deps;
-    let gone: Cancel | undefined;
+    let cancelTimeout: Cancel | undefined;
     let stop: Cancel | undefined;
-    const away = new Promise<never>((_resolve, reject) => {
+    const disconnected = new Promise<never>((_resolve, reject) => {
       stop = direct.onPeer((who, live) => {
         if (who !== peer) return;
-        gone?.();
-        gone = live ? undefined : clock.after(AWAY_MS, () => reject(wentAway(peer)));
+        cancelTimeout?.();
+        cancelTimeout = live
+          ? undefined
+          : clock.after(DISCONNECTED_MS, () => reject(disconnectedError(peer)));
       });
     });
     try {
-      const answer = await Promise.race([direct.request(peer, REPAIR_TOPIC, body, PASS_MS), away]);
-      return decode('repair report', reportSchema, answer, FRAME_BYTES);
+      const response = await Promise.race([
+        direct.request(peer, REPAIR_TOPIC, body, PASS_MS),
+        disconnected,
+      ]);
+      return decode('repair report', reportSchema, response, FRAME_BYTES);
     } finally {
       stop?.();
-      gone?.();
+      cancelTimeout?.();
     }
   }
 
@@ -150,5 +155,5 @@ export class Repairs {
 
 const subjectOf = (changed: readonly PeerId[]): string => SUBJECT + changed.join(',');
 
-const wentAway = (peer: PeerId): BzzzError =>
+const disconnectedError = (peer: PeerId): BzzzError =>
   new BzzzError('PEER_UNREACHABLE', `${peer} went away during a repair of copies`);

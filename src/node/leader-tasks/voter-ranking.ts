@@ -33,15 +33,15 @@ export interface VoterRankingDeps {
 }
 
 /** How long a ranking is cached. Every heartbeat reads it, but it changes slowly. */
-const FRESH_MS = 2_000;
+const CACHE_MS = 2_000;
 
 /** Computes scores on demand, and caches the resulting order for {@link CACHE_MS}. */
 export class VoterRanking {
   readonly #deps: VoterRankingDeps;
   #roundTripMs = 0;
   #order: readonly PeerId[] = [];
-  #orderAt = Number.NEGATIVE_INFINITY;
-  #orderOf: readonly PeerId[] | undefined;
+  #rankedAt = Number.NEGATIVE_INFINITY;
+  #rankedVoters: readonly PeerId[] | undefined;
 
   constructor(deps: VoterRankingDeps) {
     this.#deps = deps;
@@ -49,7 +49,7 @@ export class VoterRanking {
 
   /** Returns the voters, best first. */
   order(): readonly PeerId[] {
-    this.#look();
+    this.#refresh();
     return this.#order;
   }
 
@@ -58,19 +58,19 @@ export class VoterRanking {
    * unknown.
    */
   roundTripMs(): number {
-    this.#look();
+    this.#refresh();
     return this.#roundTripMs;
   }
 
-  #look(): void {
+  #refresh(): void {
     const { clock, roster, term, network } = this.#deps;
     const { voters } = roster();
     const now = clock.now();
-    if (voters === this.#orderOf && now - this.#orderAt <= FRESH_MS) return;
+    if (voters === this.#rankedVoters && now - this.#rankedAt <= CACHE_MS) return;
     this.#order = rank(voters, this.scores(), term());
-    this.#roundTripMs = answerOf(voters, network.peers());
-    this.#orderOf = voters;
-    this.#orderAt = now;
+    this.#roundTripMs = quorumRoundTrip(voters, network.peers());
+    this.#rankedVoters = voters;
+    this.#rankedAt = now;
   }
 
   /**
@@ -80,7 +80,7 @@ export class VoterRanking {
   scores(): ReadonlyMap<PeerId, number> {
     const { self, network, roster, known, weights } = this.#deps;
     const peers = network.peers();
-    const led = wellLed(this.#deps.history());
+    const led = cleanTerms(this.#deps.history());
     const scores = new Map<PeerId, number>();
     for (const voter of roster().voters) {
       const peer = peers.find(({ peerId }) => peerId === voter);
@@ -124,7 +124,7 @@ export class VoterRanking {
 
 const ascending = (a: number, b: number): number => a - b;
 
-function answerOf(voters: readonly PeerId[], peers: readonly PeerStatus[]): number {
+function quorumRoundTrip(voters: readonly PeerId[], peers: readonly PeerStatus[]): number {
   const rtts = peers
     .filter(({ peerId, connected }) => connected && voters.includes(peerId))
     .flatMap(({ rttMs }) => rttMs ?? [])
@@ -134,7 +134,7 @@ function answerOf(voters: readonly PeerId[], peers: readonly PeerStatus[]): numb
 }
 
 /** Counts, per leader, the terms that ended in a transfer or step-down rather than a failure. */
-function wellLed(history: readonly TermRecord[]): ReadonlyMap<PeerId, number> {
+function cleanTerms(history: readonly TermRecord[]): ReadonlyMap<PeerId, number> {
   const led = new Map<PeerId, number>();
   for (const [i, { leader }] of history.entries()) {
     const next = history[i - 1]; // the history is newest first

@@ -7,7 +7,7 @@
 import { millis, type Term } from '../../base/brands.ts';
 import { toBzzzError } from '../../base/errors.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
-import { type Duty, type Progress, rest } from '../../election/duty.ts';
+import { type LeaderTask, type Progress, sleepInTask } from '../../election/duty.ts';
 import { type TransferWatch, transferTarget } from '../../election/machine/score.ts';
 import { planVoters } from '../../election/machine/voters.ts';
 import type { ElectionService } from '../../election/service.ts';
@@ -15,50 +15,55 @@ import type { Network } from '../../net/network.ts';
 import type { RosterService } from '../../roster/service.ts';
 import type { VoterRanking } from './voter-ranking.ts';
 
-export interface VotersDutyOptions {
+export interface VotersTaskOptions {
   readonly autoPromote: () => boolean;
   readonly minTermMs: number;
 }
 
-export interface VotersDutyDeps {
+export interface VotersTaskDeps {
   readonly roster: RosterService;
   readonly network: Network;
   readonly election: ElectionService;
   readonly ranking: VoterRanking;
   /** Whether a majority of the current voters has the job table. Voters may change only then. */
-  readonly settled: () => boolean;
+  readonly jobsReplicated: () => boolean;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 /** Interval between checks. */
-const EVERY_MS = 500;
+const INTERVAL_MS = 500;
 /** A shorter interval right after a change, so that an even number of voters lasts only briefly. */
-const SOON_MS = 25;
+const FAST_INTERVAL_MS = 25;
 /** How long the shorter interval applies. */
-const HURRY_MS = 2_000;
+const FAST_PERIOD_MS = 2_000;
 
 /** The task runs until its signal aborts, which happens when this node stops leading. */
-export function votersDuty(options: VotersDutyOptions, deps: VotersDutyDeps): Duty {
+export function votersTask(options: VotersTaskOptions, deps: VotersTaskDeps): LeaderTask {
   const { clock } = deps;
   return {
     name: 'voters',
     async run(term, signal, progress) {
       let watch: TransferWatch = new Map();
-      let hurryUntil = clock.now();
+      let fastUntil = clock.now();
       while (!signal.aborted) {
         const changed =
-          options.autoPromote() && deps.settled() && (await arrangeVoters(deps, progress));
-        if (changed) hurryUntil = millis(clock.now() + HURRY_MS);
+          options.autoPromote() && deps.jobsReplicated() && (await adjustVoters(deps, progress));
+        if (changed) fastUntil = millis(clock.now() + FAST_PERIOD_MS);
         watch = await considerTransfer(watch, term, options.minTermMs, deps, progress);
-        await rest(clock, clock.now() < hurryUntil ? SOON_MS : EVERY_MS, signal, progress);
+        await sleepInTask(
+          clock,
+          clock.now() < fastUntil ? FAST_INTERVAL_MS : INTERVAL_MS,
+          signal,
+          progress,
+        );
       }
     },
   };
 }
 
 /** Proposes the next voter change, if one is needed. Returns whether the voters changed. */
-async function arrangeVoters(deps: VotersDutyDeps, progress: Progress): Promise<boolean> {
+async function adjustVoters(deps: VotersTaskDeps, progress: Progress): Promise<boolean> {
   const { roster, network, election, logger } = deps;
   const { view, chain } = roster;
   const peers = new Map(network.peers().map((peer) => [peer.peerId, peer]));
@@ -91,7 +96,7 @@ async function considerTransfer(
   watch: TransferWatch,
   term: Term,
   minTermMs: number,
-  deps: VotersDutyDeps,
+  deps: VotersTaskDeps,
   progress: Progress,
 ): Promise<TransferWatch> {
   const { roster, clock, ranking, election, logger } = deps;

@@ -9,13 +9,13 @@ import type { Network } from '../../net/network.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { DiskProbe } from '../../storage/disk-probe.ts';
 import type { Store } from '../../storage/store.ts';
-import { isCutOff, isSlow, type Links, type Trouble, troublesOf } from './troubles.ts';
+import { type FailedCheck, failedChecks, isIsolated, isSlow, type Links } from './troubles.ts';
 
 const TICK_MS = 1_000;
 /** If the process was suspended for longer than this, its connections get time to reopen. */
-const PAUSE_MS = 5_000;
+const SUSPENDED_MS = 5_000;
 
-export interface FitnessDeps {
+export interface ReadinessDeps {
   readonly store: Pick<Store, 'root' | 'refusal' | 'freeBytes'>;
   readonly network: Pick<Network, 'peers' | 'clockSkew'>;
   readonly roster: Pick<RosterService, 'view'>;
@@ -25,16 +25,16 @@ export interface FitnessDeps {
   readonly changed: () => void;
 }
 
-export class Fitness {
-  readonly #deps: FitnessDeps;
+export class ReadinessMonitor {
+  readonly #deps: ReadinessDeps;
   readonly #disk: DiskProbe;
   /** The last time at which this host was not isolated, or resumed from a suspension. */
   #linkedAt: number;
   #tickedAt: number;
-  #known = '';
+  #lastFailed = '';
   #timer: Cancel | undefined;
 
-  constructor(deps: FitnessDeps) {
+  constructor(deps: ReadinessDeps) {
     this.#deps = deps;
     this.#disk = new DiskProbe(deps.store, deps.clock);
     this.#linkedAt = deps.clock.now();
@@ -55,16 +55,16 @@ export class Fitness {
     return Number.isFinite(freeBytes) ? freeBytes : undefined;
   }
 
-  troubles(): readonly Trouble[] {
-    return this.#troublesWith(this.#links());
+  failedChecks(): readonly FailedCheck[] {
+    return this.#check(this.#links());
   }
 
-  #troublesWith(links: Omit<Links, 'cutOffMs'>): readonly Trouble[] {
+  #check(links: Omit<Links, 'isolatedMs'>): readonly FailedCheck[] {
     const { store, network, clock } = this.#deps;
-    return troublesOf({
+    return failedChecks({
       disk: { ...this.#disk.state, refusal: store.refusal() },
       clockErrorMs: network.clockSkew.ownErrorMs(),
-      links: { ...links, cutOffMs: clock.now() - this.#linkedAt },
+      links: { ...links, isolatedMs: clock.now() - this.#linkedAt },
     });
   }
 
@@ -72,32 +72,32 @@ export class Fitness {
     const { store, clock, log, changed } = this.#deps;
     const now = clock.now();
     const links = this.#links();
-    if (!isCutOff(links) || now - this.#tickedAt > PAUSE_MS) this.#linkedAt = now;
+    if (!isIsolated(links) || now - this.#tickedAt > SUSPENDED_MS) this.#linkedAt = now;
     this.#tickedAt = now;
     this.#disk.tick(store.refusal() !== undefined || isSlow(this.#disk.state));
-    const troubles = this.#troublesWith(links);
-    const kinds = troubles.map((trouble) => trouble.with).join();
-    if (kinds !== this.#known) {
-      this.#known = kinds;
-      for (const { reason } of troubles)
+    const failures = this.#check(links);
+    const kinds = failures.map((failure) => failure.with).join();
+    if (kinds !== this.#lastFailed) {
+      this.#lastFailed = kinds;
+      for (const { reason } of failures)
         log.warn({ hint: '`bzzz status` says whether it is over' }, `not ready: ${reason}`);
-      if (troubles.length === 0) log.info({}, 'disk, clock and network are in order again');
+      if (failures.length === 0) log.info({}, 'disk, clock and network are in order again');
       changed();
     }
     this.#timer = clock.after(TICK_MS, () => this.#tick());
   }
 
-  #links(): Omit<Links, 'cutOffMs'> {
+  #links(): Omit<Links, 'isolatedMs'> {
     const { network, roster } = this.#deps;
     const { members } = roster.view;
     const peers = network.peers();
     const isLinked = peers.some((peer) => peer.connected);
     const parties = peers.filter(({ peerId }) => members.get(peerId)?.role === 'persistent');
-    const heard = parties.filter(
+    const live = parties.filter(
       ({ connected, fresh, announcement }) =>
         connected || (fresh && announcement?.draining === false),
     );
     const connected = parties.filter((peer) => peer.connected).length;
-    return { parties: parties.length, connected, isLinked, heard: heard.length };
+    return { parties: parties.length, connected, isLinked, live: live.length };
   }
 }

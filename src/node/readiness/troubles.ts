@@ -26,7 +26,7 @@ import type { DiskState } from '../../storage/disk-probe.ts';
 import { ROOM_BYTES } from '../../storage/reopen-after-failure.ts';
 
 /** The measurements on which the checks are based. */
-export interface Findings {
+export interface Measurements {
   readonly disk: DiskState & {
     /** The reason why the store rejects writes, if it does. */
     readonly refusal: string | undefined;
@@ -44,50 +44,51 @@ export interface Links {
   /** Whether any other member is connected, including observers. */
   readonly isLinked: boolean;
   /** Number of parties that are connected or whose announcement has recently arrived via others. */
-  readonly heard: number;
+  readonly live: number;
   /** How long {@link isIsolated} has been true, in ms. */
-  readonly cutOffMs: number;
+  readonly isolatedMs: number;
 }
 
-export interface Trouble {
+export interface FailedCheck {
   readonly with: 'disk' | 'slow' | 'network' | 'clock';
   /** An explanation for operators. */
   readonly reason: string;
 }
 
 /** Whether other members may still select a host that fails this check, as a last resort. */
-export const isBearable = ({ with: what }: Trouble): boolean => what === 'clock' || what === 'slow';
+export const isSoftFailure = ({ with: what }: FailedCheck): boolean =>
+  what === 'clock' || what === 'slow';
 
 const MIB = 1_048_576;
 const HANGING_MS = 10_000;
 const SLOW_MS = 3_000;
 /** Longer than the time for which a dead host's last announcement still counts as recent. */
-const CUT_OFF_MS = LIMITS.announceAgeMs + 15_000;
+const ISOLATED_MS = LIMITS.announceAgeMs + 15_000;
 
 /** Whether the last write was slow enough that the disk should be probed again soon. */
 export const isSlow = ({ lastMs }: Pick<DiskState, 'lastMs'>): boolean =>
   (lastMs[0] ?? 0) >= SLOW_MS;
 
 /** Whether this host is connected to too few of the live parties. */
-export const isCutOff = ({
+export const isIsolated = ({
   parties,
   connected,
-  heard,
+  live,
   isLinked,
-}: Omit<Links, 'cutOffMs'>): boolean => parties > 0 && (!isLinked || 2 * connected < heard);
+}: Omit<Links, 'isolatedMs'>): boolean => parties > 0 && (!isLinked || 2 * connected < live);
 
 /** Returns all failed checks. The host is ready if there are none. */
-export function troublesOf({ disk, clockErrorMs, links }: Findings): readonly Trouble[] {
-  const found: readonly [Trouble['with'], string | undefined][] = [
-    ['disk', diskTrouble(disk)],
-    ['slow', slowness(disk)],
-    ['network', linkTrouble(links)],
-    ['clock', clockTrouble(clockErrorMs)],
+export function failedChecks({ disk, clockErrorMs, links }: Measurements): readonly FailedCheck[] {
+  const found: readonly [FailedCheck['with'], string | undefined][] = [
+    ['disk', checkDisk(disk)],
+    ['slow', checkDiskSpeed(disk)],
+    ['network', checkLinks(links)],
+    ['clock', checkClock(clockErrorMs)],
   ];
   return found.flatMap(([what, reason]) => (reason === undefined ? [] : [{ with: what, reason }]));
 }
 
-function diskTrouble({ refusal, freeBytes, waitingMs }: Findings['disk']): string | undefined {
+function checkDisk({ refusal, freeBytes, waitingMs }: Measurements['disk']): string | undefined {
   const what = 'nothing can be written to the data directory';
   if (refusal !== undefined) return `${what}: ${refusal}; with room it goes on by itself`;
   if (freeBytes < ROOM_BYTES) {
@@ -99,21 +100,21 @@ function diskTrouble({ refusal, freeBytes, waitingMs }: Findings['disk']): strin
   return undefined;
 }
 
-function slowness({ lastMs }: Findings['disk']): string | undefined {
-  const quicker = Math.min(...lastMs);
-  if (lastMs.length < 2 || quicker < SLOW_MS) return undefined;
-  return `the disk of the data directory is too slow: a write takes ${durationText(quicker)}`;
+function checkDiskSpeed({ lastMs }: Measurements['disk']): string | undefined {
+  const fastest = Math.min(...lastMs);
+  if (lastMs.length < 2 || fastest < SLOW_MS) return undefined;
+  return `the disk of the data directory is too slow: a write takes ${durationText(fastest)}`;
 }
 
-function linkTrouble(links: Links): string | undefined {
-  const { parties, connected, heard, cutOffMs } = links;
-  if (!isCutOff(links) || cutOffMs < CUT_OFF_MS) return undefined;
-  const since = `for ${durationText(cutOffMs)}`;
+function checkLinks(links: Links): string | undefined {
+  const { parties, connected, live, isolatedMs } = links;
+  if (!isIsolated(links) || isolatedMs < ISOLATED_MS) return undefined;
+  const since = `for ${durationText(isolatedMs)}`;
   if (!links.isLinked) return `no connection to any of the ${parties} other parties ${since}`;
-  return `connected to ${connected} of ${heard} other parties that are up ${since}`;
+  return `connected to ${connected} of ${live} other parties that are up ${since}`;
 }
 
-function clockTrouble(errorMs: number): string | undefined {
+function checkClock(errorMs: number): string | undefined {
   if (errorMs === 0) return undefined;
   return `the clock of this host is ${clockOffsetText(errorMs)} those of most members`;
 }

@@ -314,7 +314,10 @@ function rulesOf({ roster, acceptedCertificate }: RecordsDeps, counters: Counter
       eventsKind(clusterId, clusterName),
       resultKind(clusterName, clusterId),
       rosterKind(clusterName, (epoch, bytes) => verifyEntryRecord(roster.chain, epoch, bytes)),
-      leaderKind(clusterName, { chain: () => roster.chain, ahead: () => counters.add('ahead') }),
+      leaderKind(clusterName, {
+        chain: () => roster.chain,
+        onUnknownEpoch: () => counters.add('ahead'),
+      }),
     ],
     isKnown: (peer) => roster.view.standing(peer) !== 'stranger',
   };

@@ -12,7 +12,7 @@ import type { BackendMetrics } from '../../base/backend-meter.ts';
 import type { Choice } from '../../base/switch.ts';
 import type { SettingChange } from '../../config/change.ts';
 import type { HealthStatus } from '../../dht/health.ts';
-import type { JobDocument } from '../../election/jobs/types.ts';
+import type { JobView } from '../../election/jobs/types.ts';
 import type { Party } from '../../mpc/service/party.ts';
 import type { SessionBook } from '../../mpc/service/session-book.ts';
 import type { EventLog } from '../../system/log/events.ts';
@@ -289,8 +289,8 @@ export interface NodeServices extends AddressServices {
   transferLeadership(to?: string): Promise<TransferDocument>;
   /** Makes the leader give up leadership. @returns the term that ended. @throws NO_LEADER. */
   stepDown(): Promise<StepDownDocument>;
-  jobs(): readonly JobDocument[];
-  submitJob(request: JobRequest): Promise<JobDocument>;
+  jobs(): readonly JobView[];
+  submitJob(request: JobRequest): Promise<JobView>;
   invite(request: InviteRequest): Promise<InvitedDocument>;
   invitations(): Promise<readonly InvitationDocument[]>;
   revokeInvitation(id: string): Promise<void>;

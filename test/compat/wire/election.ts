@@ -1,14 +1,14 @@
 /** Samples of leader election and of the leader's jobs. */
-import { openChunk, openManifest, sealSnapshot } from '../../../src/election/jobs/snapshot.ts';
+import { openChunk, openManifest, signSnapshot } from '../../../src/election/jobs/snapshot.ts';
 import type { Job } from '../../../src/election/jobs/types.ts';
 import { wire as jobs } from '../../../src/election/jobs/wire.ts';
 import { leaderWire } from '../../../src/election/leader-wire.ts';
-import { openVote, sealVote } from '../../../src/election/machine/vote.ts';
+import { openVote, signVote } from '../../../src/election/machine/vote.ts';
 import {
   certifyElection,
   verifyLeaderCertificate,
 } from '../../../src/election/record/certificate.ts';
-import { openLeaderHead, sealLeaderHead } from '../../../src/election/record/head.ts';
+import { openLeaderHead, signLeaderHead } from '../../../src/election/record/head.ts';
 import { decodeMessage, encodeMessage } from '../../../src/election/wire.ts';
 import { ada, bodyAfter } from '../../roster/support.ts';
 import {
@@ -127,7 +127,7 @@ export const topics: Record<string, Samples> = {
 };
 
 const vote = { term, epoch, candidate: self };
-const election = { term, epoch, leader: self, votes: [sealVote(clusterId, ada, vote)] };
+const election = { term, epoch, leader: self, votes: [signVote(clusterId, ada, vote)] };
 const job: Job = {
   ...attempt,
   ...work,
@@ -145,14 +145,14 @@ const job: Job = {
   doneBy: peer,
   result: 'refreshed',
 };
-const snapshot = sealSnapshot({ version: 4, jobs: new Map([[id, job]]) }, term, ada, clusterId);
+const snapshot = signSnapshot({ version: 4, jobs: new Map([[id, job]]) }, term, ada, clusterId);
 const [chunkHash] = snapshot.signed.manifest.chunks;
 
 export const payloads: Record<string, Samples> = {
   leader: {
     vote: sample(
       vote,
-      (value) => sealVote(clusterId, ada, value),
+      (value) => signVote(clusterId, ada, value),
       (sealed) => openVote(clusterId, sealed),
     ),
     certificate: sample(
@@ -162,7 +162,7 @@ export const payloads: Record<string, Samples> = {
     ),
     record: sample(
       { certificate: certifyElection(chain, election), seq: 3, time: timeMs },
-      (head) => sealLeaderHead(clusterId, ada, head),
+      (head) => signLeaderHead(clusterId, ada, head),
       (sealed) => openLeaderHead(sealed, chain),
     ),
   },

@@ -4,7 +4,7 @@ import { BzzzError } from '../../../src/base/errors.ts';
 import type { KeyValue, Signer } from '../../../src/base/ports.ts';
 import type { Executor, JobDeps, JobOptions } from '../../../src/election/jobs/ports.ts';
 import { JobService } from '../../../src/election/jobs/service.ts';
-import { JOB_KINDS, type JobDocument } from '../../../src/election/jobs/types.ts';
+import { JOB_KINDS, type JobView } from '../../../src/election/jobs/types.ts';
 import { MemoryNet } from '../../support/memory-net.ts';
 import { steadyClock, steadySleep } from '../../support/steady-clock.ts';
 import { memoryKeyValue, quietLogger, testRandom, testSigner } from '../../support/world.ts';
@@ -154,7 +154,7 @@ export class JobCluster {
   /** Makes this node the leader. Nodes that are cut off do not learn of it. */
   promote(node: TestNode, term: number, hear: readonly TestNode[] = this.nodes): void {
     for (const one of hear) one.leader = { peerId: node.peerId, term: term as Term };
-    node.service.onDuty.start(term as Term);
+    node.service.leadershipHooks.start(term as Term);
   }
 
   /** SIGKILL: the node has no effect on others any more. */
@@ -170,7 +170,7 @@ export class JobCluster {
     );
   }
 
-  jobsAt(node: TestNode): ReadonlyMap<string, JobDocument> {
+  jobsAt(node: TestNode): ReadonlyMap<string, JobView> {
     return new Map(node.service.list().map((job) => [job.id, job]));
   }
 

@@ -180,7 +180,7 @@ describe('jobs', () => {
       const outcome = await Promise.race([late.catch(() => 'refused'), sleep(200)]);
       expect(outcome).not.toMatchObject({ id: 'late' });
       expect(cluster.jobsAt(cluster.node(0)).has('late')).toBe(false);
-      await cluster.node(0).service.onDuty.stop(1 as Term);
+      await cluster.node(0).service.leadershipHooks.stop(1 as Term);
       await expect(late).rejects.toMatchObject({ code: expect.stringMatching(/LEADER/) });
     });
   });
@@ -290,7 +290,7 @@ describe('a leader without connection to the others', () => {
       for (const node of cluster.nodes.slice(1)) cluster.net.cut(old.peerId, node.peerId, false);
       await until('it sees that it is over', () => old.service.health().status === 'degraded');
       old.leader = { peerId: next.peerId, term: 2 as Term };
-      await old.service.onDuty.stop(1 as Term);
+      await old.service.leadershipHooks.stop(1 as Term);
       expect(await lost).toMatchObject({ id: 'alone' });
       await until('the submission arrived', allDone(cluster, 1, [...jobs, 'alone']));
       await until('everybody agrees', allDone(cluster, 0, [...jobs, 'alone']));
@@ -319,7 +319,7 @@ describe('owners of jobs', () => {
       cluster.kill(cluster.node(3));
       await until('adopted', () => cluster.begun.length === 40 + orphans.length);
       cluster.promote(cluster.node(1), 2);
-      await cluster.node(0).service.onDuty.stop(1 as Term);
+      await cluster.node(0).service.leadershipHooks.stop(1 as Term);
       await until('taken over', () => cluster.eventsOf('state.transferred').length === 2);
       await sleep(150);
       expect(cluster.begun).toHaveLength(40 + orphans.length);
@@ -405,10 +405,10 @@ describe('new voters', () => {
     await withCluster(5, { voters: 1 }, async (cluster) => {
       cluster.promote(cluster.node(0), 1);
       await cluster.node(4).service.submit('repair', '', 'a');
-      expect(cluster.node(0).service.settled).toBe(true);
+      expect(cluster.node(0).service.isReplicated).toBe(true);
       cluster.voters = cluster.nodes.slice(0, 3).map(({ peerId }) => peerId);
-      expect(cluster.node(0).service.settled).toBe(false);
-      await until('spread', () => cluster.node(0).service.settled);
+      expect(cluster.node(0).service.isReplicated).toBe(false);
+      await until('spread', () => cluster.node(0).service.isReplicated);
       await until('done', () => allDone(cluster, 1, ['a'])() && allDone(cluster, 2, ['a'])());
       cluster.kill(cluster.node(0));
       cluster.promote(cluster.node(2), 2, cluster.nodes.slice(1));

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { millis, type PeerId, type Term } from '../../../src/base/brands.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
 import { nextByRank, type PlanFacts, planJobs } from '../../../src/election/jobs/plan.ts';
-import { type JobChange, TableDraft } from '../../../src/election/jobs/table.ts';
+import { type JobChange, TableBatch } from '../../../src/election/jobs/table.ts';
 import { EMPTY_TABLE, type JobTable } from '../../../src/election/jobs/types.ts';
 
 const peers = ['A', 'B', 'C', 'D'] as PeerId[];
@@ -11,7 +11,7 @@ const [A, B, C] = peers as [PeerId, PeerId, PeerId];
 const stamp = { term: 1 as Term, time: 0 };
 
 const apply = (table: JobTable, ...changes: readonly JobChange[]): JobTable => {
-  const draft = new TableDraft(table, stamp);
+  const draft = new TableBatch(table, stamp);
   for (const change of changes) draft.apply(change);
   return draft.table;
 };
@@ -29,9 +29,9 @@ const facts = (more: Partial<PlanFacts> = {}): PlanFacts => ({
   present: new Set(peers),
   members: new Set(peers),
   seenAt: () => millis(1_000),
-  heardAt: () => millis(1_000),
+  confirmedAt: () => millis(1_000),
   isReady: () => true,
-  unfit: () => false,
+  isUnsupported: () => false,
   orphanMs: 50,
   submitter: () => 'leader',
   ...more,
@@ -85,7 +85,7 @@ describe('the plan of the leader', () => {
     const table = submitted('j');
     expect(planJobs(table, facts({ present: new Set() }))).toEqual([]);
     expect(planJobs(table, facts({ members: new Set() }))).toEqual([]);
-    const only = planJobs(table, facts({ unfit: (peer) => peer !== C }));
+    const only = planJobs(table, facts({ isUnsupported: (peer) => peer !== C }));
     expect(only).toEqual([{ type: 'assign', id: 'j', owner: C }]);
   });
 
@@ -110,7 +110,7 @@ describe('the plan of the leader', () => {
   });
 
   it('takes back a job from a connected owner whose lease has expired', () => {
-    const at = (ms: number) => facts({ heardAt: () => millis(ms) });
+    const at = (ms: number) => facts({ confirmedAt: () => millis(ms) });
     expect(planJobs(begun, at(901))).toEqual([]);
     expect(planJobs(begun, at(900))[0]).toEqual(released);
     const next = planJobs(begun, at(900))[1];
@@ -128,8 +128,8 @@ describe('the plan of the leader', () => {
       );
     }
     const plan = planJobs(table, facts({ members: away }));
-    const draft = new TableDraft(table, stamp);
-    for (const change of plan) expect(draft.apply(change).verdict).toBe('changed');
+    const draft = new TableBatch(table, stamp);
+    for (const change of plan) expect(draft.apply(change).result).toBe('changed');
     expect(draft.table.jobs.get('j')?.state).toBe('failed');
   });
 });

@@ -14,9 +14,9 @@ import {
   openManifest,
   openTable,
   type Snapshot,
-  sealSnapshot,
+  signSnapshot,
 } from '../../../src/election/jobs/snapshot.ts';
-import { TableDraft } from '../../../src/election/jobs/table.ts';
+import { TableBatch } from '../../../src/election/jobs/table.ts';
 import { EMPTY_TABLE, type JobTable } from '../../../src/election/jobs/types.ts';
 import { wire } from '../../../src/election/jobs/wire.ts';
 import { memoryKeyValue, quietLogger, testSigner } from '../../support/world.ts';
@@ -32,7 +32,7 @@ beforeAll(async () => {
 
 /** @param marks other subjects make another table of the same version. */
 function tableOf(count: number, marks = ''): JobTable {
-  const draft = new TableDraft(EMPTY_TABLE, { term: term(1), time: 5 });
+  const draft = new TableBatch(EMPTY_TABLE, { term: term(1), time: 5 });
   for (let i = 0; i < count; i++) {
     const subject = `${marks}${'x'.repeat(900)}`;
     draft.apply({ type: 'submit', id: `job-${i}`, kind: 'repair', subject, leaseMs: 1_000 });
@@ -41,7 +41,7 @@ function tableOf(count: number, marks = ''): JobTable {
 }
 
 const seal = (table: JobTable, t = 1, signer = leader): Snapshot =>
-  sealSnapshot(table, term(t), signer, clusterId);
+  signSnapshot(table, term(t), signer, clusterId);
 
 const code = (expected: string) => expect.objectContaining({ code: expected });
 
@@ -81,7 +81,7 @@ describe('a snapshot', () => {
   });
 
   it('of a full table with the largest jobs stays within its limits', () => {
-    const draft = new TableDraft(EMPTY_TABLE, { term: term(1), time: 5 });
+    const draft = new TableBatch(EMPTY_TABLE, { term: term(1), time: 5 });
     for (let i = 0; i < LIMITS.jobs; i++) {
       const id = `${i}`.padStart(128, 'x');
       const subject = '\u{1f41d}'.repeat(LIMITS.jobSubjectBytes / 4);
@@ -96,7 +96,7 @@ describe('a snapshot', () => {
 
   it('differs in one chunk after a change of one job', () => {
     const before = tableOf(200);
-    const draft = new TableDraft(before, { term: term(1), time: 5 });
+    const draft = new TableBatch(before, { term: term(1), time: 5 });
     draft.apply({ type: 'assign', id: 'job-17', owner: leader.peerId });
     const [a, b] = [seal(before), seal(draft.table)];
     expect(missingChunks(b.signed.manifest, a.chunks)).toHaveLength(1);

@@ -4,7 +4,7 @@ import { millis, type PeerId, type Term } from '../../../src/base/brands.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
 import { planJobs } from '../../../src/election/jobs/plan.ts';
 import { Submitters } from '../../../src/election/jobs/submitters.ts';
-import { TableDraft } from '../../../src/election/jobs/table.ts';
+import { TableBatch } from '../../../src/election/jobs/table.ts';
 import { EMPTY_TABLE } from '../../../src/election/jobs/types.ts';
 
 const peers = ['leader', 'flood', 'other', 'third'] as PeerId[];
@@ -12,7 +12,7 @@ const [leader, flood, other] = peers as [PeerId, PeerId, PeerId];
 
 function scene() {
   const submitters = new Submitters(leader);
-  const draft = new TableDraft(EMPTY_TABLE, { term: 1 as Term, time: 0 });
+  const draft = new TableBatch(EMPTY_TABLE, { term: 1 as Term, time: 0 });
   /** @returns how many of `count` jobs were taken. */
   const submit = (from: PeerId, count: number): number => {
     for (let i = 0; i < count; i++) {
@@ -32,9 +32,9 @@ function scene() {
       present: new Set(present),
       members: new Set(peers),
       seenAt: () => millis(0),
-      heardAt: () => millis(0),
+      confirmedAt: () => millis(0),
       isReady: () => true,
-      unfit: () => false,
+      isUnsupported: () => false,
       orphanMs: 50,
       submitter: (id) => submitters.of(id),
     }).map(({ id }) => id);

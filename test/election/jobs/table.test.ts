@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { PeerId, Term } from '../../../src/base/brands.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
-import { type JobChange, TableDraft, type Verdict } from '../../../src/election/jobs/table.ts';
+import { type ChangeResult, type JobChange, TableBatch } from '../../../src/election/jobs/table.ts';
 import { EMPTY_TABLE, isEnded, type Job, type JobTable } from '../../../src/election/jobs/types.ts';
 
 const A = 'A' as PeerId;
@@ -32,21 +32,25 @@ const ended = (
 const release = (attempt: number, id = 'j'): JobChange => ({ type: 'release', id, attempt });
 
 function changeTable(table: JobTable, change: JobChange) {
-  const draft = new TableDraft(table, stamp);
+  const draft = new TableBatch(table, stamp);
   const step = draft.apply(change);
   return { ...step, table: draft.table };
 }
 
-function walk(...changes: readonly JobChange[]): { table: JobTable; job: Job; verdict: Verdict } {
+function walk(...changes: readonly JobChange[]): {
+  table: JobTable;
+  job: Job;
+  result: ChangeResult;
+} {
   let table = EMPTY_TABLE;
-  let verdict: Verdict = 'unknown';
-  for (const change of changes) ({ table, verdict } = changeTable(table, change));
+  let result: ChangeResult = 'unknown';
+  for (const change of changes) ({ table, result } = changeTable(table, change));
   const job = table.jobs.get('j');
   if (job === undefined) throw new Error('no job');
-  return { table, job, verdict };
+  return { table, job, result };
 }
 
-const STALE: readonly (readonly [string, readonly JobChange[], Verdict])[] = [
+const STALE: readonly (readonly [string, readonly JobChange[], ChangeResult])[] = [
   ['submitted again', [submit(), submit()], 'same'],
   ['submitted again when done', [submit(), assign(A), ended(A, 1), submit()], 'same'],
   ['assigned twice', [submit(), assign(A), assign(B)], 'superseded'],
@@ -82,10 +86,10 @@ const STALE: readonly (readonly [string, readonly JobChange[], Verdict])[] = [
 ];
 
 describe('the job table', () => {
-  it.each(STALE)('does not change if a job is %s', (_name, changes, verdict) => {
+  it.each(STALE)('does not change if a job is %s', (_name, changes, result) => {
     const before = walk(...changes.slice(0, -1));
     const now = walk(...changes);
-    expect(now.verdict).toBe(verdict);
+    expect(now.result).toBe(result);
     expect(now.table).toEqual(before.table);
   });
 
@@ -93,7 +97,7 @@ describe('the job table', () => {
     for (const change of [assign(A), begin(A, 1), ended(A, 1), release(1)]) {
       expect(changeTable(EMPTY_TABLE, change)).toEqual({
         table: EMPTY_TABLE,
-        verdict: 'unknown',
+        result: 'unknown',
         job: undefined,
       });
     }
@@ -121,7 +125,7 @@ describe('the job table', () => {
     expect(open.job).toMatchObject({ state: 'done', doneBy: A });
     const given = walk(submit(), assign(A), begin(A, 1), release(1), assign(B), ended(A, 1));
     expect(given.job).toMatchObject({ state: 'done', doneBy: A, owner: null });
-    expect(changeTable(given.table, begin(B, 2)).verdict).toBe('superseded');
+    expect(changeTable(given.table, begin(B, 2)).result).toBe('superseded');
   });
 
   it('counts failed attempts, and gives up at the limit', () => {
@@ -143,7 +147,7 @@ describe('the job table', () => {
   });
 
   it('evicts the job that ended first when it is full, and is busy if none has ended', () => {
-    const draft = new TableDraft(EMPTY_TABLE, stamp);
+    const draft = new TableBatch(EMPTY_TABLE, stamp);
     const feed = (change: JobChange) => void draft.apply(change);
     for (let i = 0; i < LIMITS.jobs; i++) feed(submit(`j${i}`));
     expect(() => feed(submit('more'))).toThrow(expect.objectContaining({ code: 'BUSY' }));
@@ -192,7 +196,7 @@ describe('the job table', () => {
           const next = changeFor(table, w);
           const was = table.jobs.get(next.id);
           const step = changeTable(table, next);
-          const changed = step.verdict === 'changed';
+          const changed = step.result === 'changed';
           expect(step.table.version).toBe(table.version + (changed ? 1 : 0));
           expect(step.table === table).toBe(!changed);
           const { job } = step;

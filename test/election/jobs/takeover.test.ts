@@ -4,8 +4,8 @@ import type { ClusterId, PeerId, Term } from '../../../src/base/brands.ts';
 import { encode } from '../../../src/base/codec.ts';
 import { BzzzError, type ErrorCode } from '../../../src/base/errors.ts';
 import type { Signer } from '../../../src/base/ports.ts';
-import { type Snapshot, sealSnapshot } from '../../../src/election/jobs/snapshot.ts';
-import { TableDraft } from '../../../src/election/jobs/table.ts';
+import { type Snapshot, signSnapshot } from '../../../src/election/jobs/snapshot.ts';
+import { TableBatch } from '../../../src/election/jobs/table.ts';
 import { takeOver } from '../../../src/election/jobs/takeover.ts';
 import { EMPTY_TABLE, type JobTable } from '../../../src/election/jobs/types.ts';
 import { TOPICS, wire } from '../../../src/election/jobs/wire.ts';
@@ -19,7 +19,7 @@ beforeAll(async () => {
 });
 
 function tableOf(count: number): JobTable {
-  const draft = new TableDraft(EMPTY_TABLE, { term: 1 as Term, time: 5 });
+  const draft = new TableBatch(EMPTY_TABLE, { term: 1 as Term, time: 5 });
   for (let i = 0; i < count; i++) {
     const subject = 'x'.repeat(900);
     draft.apply({ type: 'submit', id: `job-${i}`, kind: 'repair', subject, leaseMs: 1_000 });
@@ -28,7 +28,7 @@ function tableOf(count: number): JobTable {
 }
 
 const seal = (count: number, term: number): Snapshot =>
-  sealSnapshot(tableOf(count), term as Term, leader, clusterId);
+  signSnapshot(tableOf(count), term as Term, leader, clusterId);
 
 /** What a voter answers. */
 interface Fake {
@@ -137,9 +137,9 @@ describe('a new leader that takes over the jobs', () => {
   );
 
   it('also gets chunks from members with an older copy', async () => {
-    const draft = new TableDraft(tableOf(200), { term: 1 as Term, time: 5 });
+    const draft = new TableBatch(tableOf(200), { term: 1 as Term, time: 5 });
     draft.apply({ type: 'assign', id: 'job-5', owner: leader.peerId });
-    const newer = sealSnapshot(draft.table, 3 as Term, leader, clusterId);
+    const newer = signSnapshot(draft.table, 3 as Term, leader, clusterId);
     const known = fakes([A, { snapshot: newer, chunks: 'bent' }], [B, { snapshot: seal(200, 3) }]);
     // The damaged chunk is the first that is asked for; only if B has it, the state is complete.
     const outcome = await run([A, B, C], known);

@@ -5,9 +5,9 @@ import { millis, type PeerId } from '../../../src/base/brands.ts';
 import { formatWeights, weights } from '../../../src/config/weights.ts';
 import {
   type Observation,
-  partsOf,
   rank,
   SELF_REPORTED_CAP,
+  scoreComponents,
   scoreOf,
   type TransferInput,
   type TransferWatch,
@@ -63,11 +63,11 @@ describe('the parts of a score', () => {
     ['two terms', { termsLed: 2 }, { experience: 0.4 }],
     ['a hundred terms', { termsLed: 100 }, { experience: 1 }],
   ])('%s', (_what, extra, expected) => {
-    expect(partsOf({ ...worst, ...extra }, known)).toMatchObject(expected);
+    expect(scoreComponents({ ...worst, ...extra }, known)).toMatchObject(expected);
   });
 
   it('give full marks for capabilities if this host has none to compare with', () => {
-    expect(partsOf(worst, { suites: [], protocols: [] }).capabilities).toBe(1);
+    expect(scoreComponents(worst, { suites: [], protocols: [] }).capabilities).toBe(1);
   });
 
   it('are between 0 and 1 for any measurements and reports, and so is the score', () => {
@@ -82,7 +82,7 @@ describe('the parts of a score', () => {
     });
     fc.assert(
       fc.property(observation, (seen) => {
-        for (const part of Object.values(partsOf(seen, known))) {
+        for (const part of Object.values(scoreComponents(seen, known))) {
           expect(part).toBeGreaterThanOrEqual(0);
           expect(part).toBeLessThanOrEqual(1);
         }

@@ -5,7 +5,7 @@ import type { PeerId } from '../../../src/base/brands.ts';
 import { compareText } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
-import { openVote, sealVote } from '../../../src/election/machine/vote.ts';
+import { openVote, signVote } from '../../../src/election/machine/vote.ts';
 import {
   decodeLeaderCertificate,
   encodeLeaderCertificate,
@@ -44,13 +44,13 @@ const sorted = (peers: readonly PeerId[]) => [...peers].sort(compareText);
 
 describe('a signed vote', () => {
   it('is verified with its content and voter', () => {
-    const sealed = sealVote(CLUSTER_ID, ben, vote());
+    const sealed = signVote(CLUSTER_ID, ben, vote());
     expect(openVote(CLUSTER_ID, sealed)).toEqual({ ...vote(), voter: ben.peerId });
     expect(sealed.length).toBeLessThanOrEqual(LIMITS.voteBytes);
   });
 
   it('is invalid in another cluster, for another purpose, or if altered', () => {
-    const sealed = sealVote(CLUSTER_ID, ben, vote());
+    const sealed = signVote(CLUSTER_ID, ben, vote());
     expect(() => openVote(OTHER_ID, sealed)).toThrow(/signature/);
     const other = ben.seal(`bzzz/${CLUSTER_ID}/announce/1`, encode({ ...vote() }));
     expect(() => openVote(CLUSTER_ID, other)).toThrow(/signature/);
@@ -78,7 +78,7 @@ describe('a signed vote', () => {
     ];
     for (const value of bad) expect(() => openVote(CLUSTER_ID, seal(value))).toThrow(/^vote/);
     expect(() => openVote(CLUSTER_ID, new Uint8Array(LIMITS.voteBytes + 1))).toThrow(/at most 512/);
-    expect(() => sealVote(CLUSTER_ID, ben, vote({ term: 0 }))).toThrow(/at least 1/);
+    expect(() => signVote(CLUSTER_ID, ben, vote({ term: 0 }))).toThrow(/at least 1/);
   });
 });
 

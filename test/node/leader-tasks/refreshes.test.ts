@@ -6,7 +6,7 @@ import type { KeyAge } from '../../../src/mpc/keys/key-age.ts';
 import {
   checkRefresher,
   checkSubmission,
-  refreshDuty,
+  refreshTask,
 } from '../../../src/node/leader-tasks/refreshes.ts';
 import { quietLogger } from '../../support/world.ts';
 
@@ -51,7 +51,7 @@ function world(failing = false) {
       if (failing) throw new Error('no leader');
     },
   };
-  const run = () => refreshDuty(() => EVERY, deps).run(1 as Term, stop.signal, () => undefined);
+  const run = () => refreshTask(() => EVERY, deps).run(1 as Term, stop.signal, () => undefined);
   return { ids, subjects, run };
 }
 

@@ -35,7 +35,7 @@ function scene() {
     repairer: { ordered: async () => report, useOrders: () => {} },
     leader: () => self,
     submit: async () => {},
-    isOrdered: async (from, subject) => from === faithful && subject === `holders:${doomed}`,
+    ownsJob: async (from, subject) => from === faithful && subject === `holders:${doomed}`,
   });
   const order = async (from: PeerId, changed: PeerId) =>
     handler?.(from, encode({ v: 1, changed: [changed] }));

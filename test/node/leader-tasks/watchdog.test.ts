@@ -5,14 +5,14 @@ import { BzzzError, type ErrorCode } from '../../../src/base/errors.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
 import { pause } from '../../../src/base/pause.ts';
 import type { Clock } from '../../../src/base/ports.ts';
-import { type Duty, DutyRunner } from '../../../src/election/duty.ts';
+import { type LeaderTask, LeaderTaskRunner } from '../../../src/election/duty.ts';
 import type { Call } from '../../../src/election/jobs/calls.ts';
 import { JobLeader } from '../../../src/election/jobs/leader.ts';
 import { JOB_DEFAULTS } from '../../../src/election/jobs/ports.ts';
 import { TOPICS, wire } from '../../../src/election/jobs/wire.ts';
 import type { KeyAge } from '../../../src/mpc/keys/key-age.ts';
-import { refreshDuty } from '../../../src/node/leader-tasks/refreshes.ts';
-import { type VotersDutyDeps, votersDuty } from '../../../src/node/leader-tasks/voters-duty.ts';
+import { refreshTask } from '../../../src/node/leader-tasks/refreshes.ts';
+import { type VotersTaskDeps, votersTask } from '../../../src/node/leader-tasks/voters-duty.ts';
 import { quietLogger, type TestClock, testClock, testSigner } from '../../support/world.ts';
 
 const MINUTE = 60_000;
@@ -26,11 +26,11 @@ async function failAfter(clock: Clock, ms: number, code: ErrorCode = 'TIMEOUT'):
 
 /** Runs a duty for three minutes. @returns the faults that it was reported for. */
 async function faultsOf(
-  dutyOn: (clock: Clock) => Duty,
+  dutyOn: (clock: Clock) => LeaderTask,
   clock: TestClock = testClock(),
-  eachStep: (ms: number, runner: DutyRunner) => void = () => {},
+  eachStep: (ms: number, runner: LeaderTaskRunner) => void = () => {},
 ): Promise<readonly string[]> {
-  const runner = new DutyRunner(dutyOn(clock), { clock, logger: quietLogger });
+  const runner = new LeaderTaskRunner(dutyOn(clock), { clock, logger: quietLogger });
   const faults = new Set<string>();
   runner.promote(1 as Term);
   for (let ms = 0; ms < 3 * MINUTE; ms += 250) {
@@ -61,7 +61,7 @@ describe('the duty that refreshes keys', () => {
   const keys = () => ['a', 'b', 'c'].map(due);
   const duty = (everyMs: number | undefined, submit: (clock: Clock) => Promise<unknown>) => {
     return (clock: Clock) =>
-      refreshDuty(() => everyMs, { keys, submit: () => submit(clock), clock, logger: quietLogger });
+      refreshTask(() => everyMs, { keys, submit: () => submit(clock), clock, logger: quietLogger });
   };
 
   it('is healthy while it sleeps between two checks', async () => {
@@ -97,7 +97,7 @@ describe('the duty that arranges voters', () => {
     const deps = {
       clock,
       logger: quietLogger,
-      settled: () => true,
+      jobsReplicated: () => true,
       ranking: { scores: () => new Map() },
       election: { longestRequestMs: 15_000 },
       roster: {
@@ -113,7 +113,7 @@ describe('the duty that arranges voters', () => {
         presence: { absentMs: () => 0 },
       },
     };
-    return votersDuty({ autoPromote: () => true, minTermMs: 0 }, deps as unknown as VotersDutyDeps);
+    return votersTask({ autoPromote: () => true, minTermMs: 0 }, deps as unknown as VotersTaskDeps);
   };
 
   it('is healthy while a change of the roster runs into its timeout', async () => {
@@ -121,7 +121,7 @@ describe('the duty that arranges voters', () => {
   });
 
   it('is late to stop after a demotion only if it outlasts that timeout', async () => {
-    const demote = (ms: number, runner: DutyRunner): void => {
+    const demote = (ms: number, runner: LeaderTaskRunner): void => {
       if (ms === 1_000) void runner.demote(1 as Term);
     };
     const timesOut = duty((clock) => failAfter(clock, 15_000));
@@ -158,7 +158,7 @@ describe('the duty that hands out jobs', async () => {
         members: () => [A, B, C],
         isReady: () => true,
       } as unknown as ConstructorParameters<typeof JobLeader>[1];
-      const run: Duty['run'] = (term, signal, progress) =>
+      const run: LeaderTask['run'] = (term, signal, progress) =>
         new JobLeader(JOB_DEFAULTS, deps, term, signal).run(progress);
       return { name: 'jobs', run };
     };
@@ -168,7 +168,7 @@ describe('the duty that hands out jobs', async () => {
   });
 
   it('is healthy when a voter names a newer term just before the demotion', async () => {
-    const demote = (ms: number, runner: DutyRunner): void => {
+    const demote = (ms: number, runner: LeaderTaskRunner): void => {
       if (ms === 1_000) void runner.demote(1 as Term);
     };
     expect(await faultsOf(duty([C], 100, 'STALE_TERM'), testClock(), demote)).toEqual([]);

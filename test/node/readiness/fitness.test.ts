@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import type { KeyValue } from '../../../src/base/ports.ts';
-import { Fitness, type FitnessDeps } from '../../../src/node/readiness/fitness.ts';
+import { type ReadinessDeps, ReadinessMonitor } from '../../../src/node/readiness/fitness.ts';
 import { memoryKeyValue, quietLogger, testClock } from '../../support/world.ts';
 
 /** One of three persistent members. */
@@ -25,7 +25,7 @@ function host() {
   const peers = () =>
     ['ben', 'cyd'].map((peerId) => ({ peerId, connected: connected.has(peerId), fresh: false }));
   const members = new Map(['ada', 'ben', 'cyd'].map((peer) => [peer, { role: 'persistent' }]));
-  const fitness = new Fitness({
+  const fitness = new ReadinessMonitor({
     store: { root, refusal: () => undefined, freeBytes: async () => room.bytes },
     network: { peers, clocks: { ownErrorMs: () => 0 } },
     roster: { view: { members } },
@@ -34,11 +34,11 @@ function host() {
     changed: () =>
       void kinds.push(
         fitness
-          .troubles()
+          .failedChecks()
           .map((trouble) => trouble.with)
           .join(),
       ),
-  } as unknown as FitnessDeps);
+  } as unknown as ReadinessDeps);
   fitness.start();
   return {
     connected,
