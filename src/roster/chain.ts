@@ -1,20 +1,21 @@
 /**
- * The roster as a chain: the genesis, and the entries that follow it. It decides which entries are
- * accepted; an entry that breaks a rule must never get into a chain. Pure: extending a chain
- * returns a new one.
+ * The roster is the cluster's membership log: a hash chain of signed entries that starts at the
+ * genesis. Entry n begins epoch n. This file verifies and appends entries with pure functions, so
+ * extending a chain returns a new one. An entry that breaks a rule never enters a chain.
  *
- * | given entry                    | outcome                                              |
- * | ------------------------------ | ---------------------------------------------------- |
- * | known (same epoch, same hash)  | skipped                                              |
- * | epoch = head + 1, valid        | appended                                             |
- * | epoch = head + 1, a rule broken| BAD_MESSAGE, the whole batch has no effect           |
- * | epoch > head + 1               | BAD_MESSAGE: entries before it are missing           |
- * | epoch <= head, other hash, certified by the same voters after the same entry | ROSTER_FORK |
- * | epoch <= head, other hash, not certified | BAD_MESSAGE: anybody can invent those      |
- * | at the checkpoint, other hash  | ROSTER_FORK                                          |
- * | a recovery at head + 1 without consent of this host's operator | RECOVERY_UNCONFIRMED |
+ * | entry                                                 | outcome                               |
+ * | ----------------------------------------------------- | ------------------------------------- |
+ * | already in the chain (same epoch and hash)            | skipped                               |
+ * | next epoch, valid                                     | appended                              |
+ * | next epoch, breaks a rule                             | BAD_MESSAGE; the batch has no effect  |
+ * | beyond the next epoch                                 | BAD_MESSAGE: entries are missing      |
+ * | known epoch and parent, different hash, certified     | ROSTER_FORK                           |
+ * | known epoch, different hash, not certified            | BAD_MESSAGE: anyone can forge this    |
+ * | the checkpoint's epoch, different hash                | ROSTER_FORK                           |
+ * | a recovery without the local operator's consent       | RECOVERY_UNCONFIRMED                  |
  *
- * Entries with the same body have the same hash, whatever their ballot and signatures.
+ * An entry's hash covers only its body, not its ballot or signatures. A recovery is an entry by
+ * which operators replace the voters after a majority of them is lost.
  * @module
  */
 
@@ -40,11 +41,13 @@ import type { RosterView } from './types.ts';
 /** An entry with the voters that had to certify it. */
 interface Link {
   readonly entry: Entry;
-  /** The voters of the epoch before. */
+  /** The voters of the previous epoch. */
   readonly voters: readonly PeerId[];
 }
 
-/** An entry that the chain has to contain, named by the invitation of this host. */
+/**
+ * An entry that the chain must contain. It is pinned by the invitation with which this host joined.
+ */
 export interface Checkpoint {
   readonly epoch: Epoch;
   readonly head: Uint8Array;
@@ -59,34 +62,37 @@ export interface Chain {
   readonly checkpoint: Checkpoint | undefined;
 }
 
-/** A chain without entries. @throws ROSTER_FORK: a checkpoint at epoch 0 of another genesis. */
+/**
+ * Creates a chain without entries.
+ * @throws ROSTER_FORK if the checkpoint pins another genesis.
+ */
 export function createChain(genesis: Genesis, checkpoint?: Checkpoint): Chain {
   if (checkpoint?.epoch === 0) assertCheckpoint(checkpoint, genesis.hash);
   return chainOf(genesis, [], membershipOf(genesis), checkpoint);
 }
 
-/** The hash of the entry of an epoch. @returns undefined beyond the head. */
+/** Returns the hash of the entry at `epoch`, or undefined if the chain is shorter. */
 export function hashAt(chain: Chain, epoch: number): Uint8Array | undefined {
   return epoch === 0 ? chain.genesis.hash : chain.links[epoch - 1]?.entry.hash;
 }
 
-/** Whether the chain is long enough to contain the checkpoint; true if there is none. */
+/** Whether the chain has reached the checkpoint's epoch. True if there is no checkpoint. */
 export const isCheckpointReached = (chain: Chain): boolean =>
   chain.checkpoint === undefined || chain.view.epoch >= chain.checkpoint.epoch;
 
-/** The entry that removed a former member. */
+/** Returns the entry that removed a former member. */
 export function removalOf(chain: Chain, peer: PeerId): Entry | undefined {
   const epoch = chain.membership.removed.get(peer);
   return epoch === undefined ? undefined : chain.links[epoch - 1]?.entry;
 }
 
-/** Generous estimates for the CBOR around all entries of a frame, and around each of them. */
+/** Generous estimates of the CBOR overhead per frame and per entry. */
 const FRAME_OVERHEAD_BYTES = 1_024;
 const ENTRY_OVERHEAD_BYTES = 8;
 
 /**
- * The encoded entries from `epoch` on (at least 1), as many as fit into one frame. Empty only if
- * the chain has no entry of that epoch.
+ * Returns as many encoded entries from `epoch` (at least 1) on as fit into one frame. The result is
+ * empty only if the chain has no entry at that epoch.
  */
 export function entriesFrom(
   chain: Chain,
@@ -108,13 +114,13 @@ export interface Extended {
   readonly added: readonly Entry[];
 }
 
-/** Tells whether the operator of this node consented to a recovery; see recovery.ts. */
+/** Returns whether this node's operator has consented to a recovery (see recovery-rules.ts). */
 export type ConsentCheck = (body: EntryBody) => boolean;
 
 /**
- * Verifies `entries` in the order of their epochs and appends the new ones; all of them or none.
- * @param consented called for recoveries after the checkpoint; by default they are refused.
- * @throws see the table above.
+ * Verifies `entries` in epoch order and appends the new ones, either all or none.
+ * @param consented called for each recovery after the checkpoint. By default, all are rejected.
+ * @throws the errors in the table above.
  */
 export function extendChain(
   chain: Chain,
@@ -126,7 +132,7 @@ export function extendChain(
   const sorted = [...entries].sort((a, b) => a.body.epoch - b.body.epoch);
   const fresh = sorted.filter((entry) => entry.body.epoch > chain.links.length);
   for (const entry of sorted.slice(0, sorted.length - fresh.length)) assertKnown(chain, entry);
-  // Known entries are verified often, as records of the DHT, so this path copies nothing.
+  // Known entries are re-verified often as DHT records, so this path avoids copying the chain.
   if (fresh.length === 0) return { chain, added: [] };
   const links = [...chain.links];
   const draft = draftOf(chain.membership);
@@ -142,8 +148,8 @@ export function extendChain(
     verifyCertified(clusterId, entry, draft.voters);
     assertAllowed(before, draft, entry);
     if (checkpoint?.epoch === epoch) assertCheckpoint(checkpoint, entry.hash);
-    // Any member can certify a recovery that names only itself. It needs the consent of the
-    // operator here, or an invitation that was issued after it.
+    // Any member can sign a recovery that names only itself. So a recovery needs either the local
+    // operator's consent or an invitation that was issued after it.
     const vouched = checkpoint !== undefined && epoch <= checkpoint.epoch;
     if (change.kind === 'recover' && !vouched && !consented(entry.body)) {
       throw unconfirmed(epoch, change);
@@ -156,16 +162,16 @@ export function extendChain(
 }
 
 export interface Grown extends Extended {
-  /** Epochs of entries that were removed from the chain, oldest first; almost always empty. */
+  /** Epochs of the entries that were rolled back, oldest first. Almost always empty. */
   readonly dropped: readonly Epoch[];
 }
 
 /**
- * As {@link extendChain}, for the stored roster of this node. A joining host accepts recoveries
- * before its checkpoint without consent, so it may first get a roster with a false one. If other
- * entries contradict that roster, they replace it from its first recovery on. Only the true roster
- * can reach the checkpoint.
- * @throws as {@link extendChain}; the chain is unchanged then.
+ * Like {@link extendChain}, but may roll back the chain of a host that is still joining. Such a
+ * host accepts recoveries before its checkpoint without consent, so a peer can feed it a forged
+ * one. If later entries conflict, they replace the chain from its first recovery on. Only the
+ * genuine roster can reach the checkpoint.
+ * @throws the same errors as {@link extendChain}.
  */
 export function growChain(chain: Chain, entries: readonly Entry[], consented: ConsentCheck): Grown {
   try {
@@ -200,7 +206,10 @@ function assertAllowed(before: Chain, draft: Draft, entry: Entry): void {
   }
 }
 
-/** For an entry of an epoch that the chain has: it must be the same one, or it proves a fork. */
+/**
+ * Checks an entry for an epoch that the chain already has. A different, certified one proves a
+ * fork.
+ */
 function assertKnown(chain: Chain, entry: Entry): void {
   const { epoch, prev } = entry.body;
   const link = chain.links[epoch - 1];
@@ -217,7 +226,7 @@ function assertKnown(chain: Chain, entry: Entry): void {
   throw fork(link.entry, entry);
 }
 
-/** A recovery names its own signers, so it proves a fork only if all of them were members. */
+/** A recovery names its own signers, so it proves a fork only if they have all been members. */
 function assertSignersKnown(chain: Chain, { body }: Entry): void {
   if (body.change.kind !== 'recover') return;
   const { members, removed } = chain.membership;
@@ -271,7 +280,9 @@ function assertCheckpoint(checkpoint: Checkpoint, hash: Uint8Array): void {
   });
 }
 
-/** The error for two certified entries of one epoch. It says so if one of them is a recovery. */
+/**
+ * Returns the error for two certified entries in one epoch, and mentions any recovery among them.
+ */
 function fork(ours: Entry, theirs: Entry): BzzzError {
   const why = ([whose, { body }]: readonly [string, Entry]): string | undefined =>
     body.change.kind === 'recover'

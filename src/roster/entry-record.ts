@@ -1,7 +1,7 @@
 /**
- * Roster entries as records of the DHT, at `ucxl://roster:chain@<cluster>:membership/<epoch>`; the
- * record of epoch 0 is the genesis. A member verifies one with its own roster, which must reach the
- * epoch before.
+ * Roster entries as DHT records, stored at `ucxl://roster:chain@<cluster>:membership/<epoch>`. The
+ * record for epoch 0 is the genesis. A member verifies a record against its own roster, which must
+ * have reached the previous epoch.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -12,20 +12,20 @@ import { decodeEntry, verifyCertified } from './entry.ts';
 
 /** Metadata of a verified record. */
 export interface EntryFacts {
-  /** The first of the voters that certified the entry; for the genesis, the founder. */
+  /** The first voter that signed the entry. For the genesis, the founder. */
   readonly writer: PeerId;
-  /** Wall clock of the proposer in ms; absent for the genesis. */
+  /** The proposer's wall-clock time in ms. The genesis has none. */
   readonly time?: number;
 }
 
-/** The record of an epoch. @returns undefined beyond the head. */
+/** Returns the record for `epoch`, or undefined if the chain is shorter. */
 export const entryRecord = (chain: Chain, epoch: number): Uint8Array | undefined =>
   epoch === 0 ? chain.genesis.bytes : chain.links[epoch - 1]?.entry.bytes;
 
 /**
- * Checks that `bytes` are the record of `epoch` in `chain`, or a valid next entry.
- * @throws BAD_MESSAGE: another record, not certified, or too far ahead of this chain to verify.
- * ROSTER_FORK: a certified entry that contradicts the chain.
+ * Checks that `bytes` are the chain's entry at `epoch`, or a valid next entry.
+ * @throws BAD_MESSAGE if the record is for another epoch, is not certified, or is too far ahead to
+ * verify; ROSTER_FORK if it is certified and conflicts with the chain.
  */
 export function verifyEntryRecord(chain: Chain, epoch: number, bytes: Uint8Array): EntryFacts {
   const { clusterId, bytes: genesisBytes, founder } = chain.genesis;
@@ -40,7 +40,7 @@ export function verifyEntryRecord(chain: Chain, epoch: number, bytes: Uint8Array
   if (link === undefined || hash === undefined || !equalBytes(hash, entry.hash)) {
     throw new BzzzError('BAD_MESSAGE', `the record is not entry ${epoch} of the roster`);
   }
-  // Extending does not check the signatures of a known body, which may differ from those stored.
+  // `extendChain` skips the signatures of a known body, and these may differ from the stored ones.
   const writer = verifyCertified(clusterId, entry, link.voters)[0];
   if (writer === undefined) {
     throw new BzzzError('BAD_MESSAGE', `entry ${epoch} of the roster has no signature`);

@@ -1,15 +1,15 @@
 /**
- * One entry of the roster: a body with one change, and the signatures that certify it. The voters
- * of one epoch certify the entry of the next. An entry counts only after {@link verifyCertified}.
+ * An entry of the roster, the cluster's membership log. It consists of a body with one change, and
+ * a quorum certificate: signatures from a majority of the previous epoch's voters. Do not trust an
+ * entry before {@link verifyCertified} has accepted it.
  *
- * The hash of an entry covers only its body, because two hosts may have the same entry with
- * signatures of different majorities. Any valid set of signatures will do.
+ * Each epoch is one instance of single-decree Paxos (Lamport 2001), with those voters as acceptors.
+ * The ballot is the term of the proposing leader. A later leader that has to finish an entry
+ * proposes the same body under its own, higher term. All signatures in an entry must be for the
+ * same ballot, because acceptances in different ballots do not form a quorum.
  *
- * Each epoch is one single-decree Paxos instance (Lamport 2001), with the voters of the epoch
- * before as acceptors. The *ballot* is the term of the leader that proposed the body. If a later
- * leader has to finish an entry, it proposes the same body under its own, higher term. All
- * signatures of an entry must be for the same ballot, because acceptances of different ballots are
- * not a majority.
+ * An entry's hash covers only its body, so two hosts may hold the same entry with signatures from
+ * different majorities.
  * @module
  */
 import { z } from 'zod';
@@ -24,8 +24,8 @@ import { rosterField } from './fields.ts';
 import type { Role } from './types.ts';
 
 /**
- * The change that an entry makes: one member or one voter, never more (Schultz et al. 2021, §3). A
- * recovery, which operators decide on outside the protocol, replaces all voters at once.
+ * An entry changes exactly one member or voter (Schultz et al. 2021, §3). The exception is a
+ * recovery, which operators agree on out of band and which replaces all voters at once.
  */
 export type Change =
   | {
@@ -40,25 +40,25 @@ export type Change =
   | { readonly kind: 'demote'; readonly peer: PeerId }
   | RecoverChange;
 
-/** Made by `bzzz roster recover`: from now on these members are the voters; see recovery.ts. */
+/** Created by `bzzz roster recover`. Makes the listed members the only voters. */
 export interface RecoverChange {
   readonly kind: 'recover';
-  /** Sorted by peer id, distinct. All of them must sign. */
+  /** Distinct and sorted by peer id. All of them must sign the entry. */
   readonly voters: readonly PeerId[];
 }
 
 /** The part of an entry that the voters sign. */
 export interface EntryBody {
   readonly v: 1;
-  /** At least 1; the genesis has epoch 0. */
+  /** At least 1, since the genesis is epoch 0. */
   readonly epoch: Epoch;
   readonly term: Term;
-  /** Hash of the entry before, or of the genesis. */
+  /** Hash of the previous entry, or of the genesis. */
   readonly prev: Uint8Array;
   readonly change: Change;
-  /** 16 bytes, only with `admit`. Each invitation is used in at most one entry of a roster. */
+  /** 16 bytes, only with `admit`. An invitation can appear in at most one entry. */
   readonly invitationId?: Uint8Array;
-  /** Wall clock of the proposer in ms, only for display. */
+  /** The proposer's wall-clock time in ms, for display only. */
   readonly time: number;
 }
 
@@ -67,14 +67,14 @@ export interface Entry {
   readonly body: EntryBody;
   readonly bodyBytes: Uint8Array;
   readonly hash: Uint8Array;
-  /** Term in which the voters signed; at least `body.term`. */
+  /** The term in which the voters signed. At least `body.term`. */
   readonly ballot: Term;
-  /** Envelopes around hash and ballot, sorted by the peer ids of the signers. */
+  /** Signed envelopes containing the hash and the ballot, sorted by signer. */
   readonly signatures: readonly Uint8Array[];
   readonly bytes: Uint8Array;
 }
 
-/** The schema of a {@link Change}; also part of messages. */
+/** The schema of a {@link Change}, which messages also use. */
 export const changeSchema = z.discriminatedUnion('kind', [
   z.strictObject({
     kind: z.literal('admit'),
@@ -100,7 +100,7 @@ export const changeSchema = z.discriminatedUnion('kind', [
   }),
 ]);
 
-/** The schema of an {@link EntryBody}; also part of messages and stored records. */
+/** The schema of an {@link EntryBody}, which messages and stored records also use. */
 export const bodySchema = z
   .strictObject({
     v: z.literal(1),
@@ -133,7 +133,9 @@ const signatureDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/ros
 const encodeBody = (body: EntryBody): Uint8Array =>
   encode(check('roster entry body', bodySchema, body));
 
-/** The hash of an encoded body, which `prev` refers to and the voters sign. */
+/**
+ * Returns the hash of an encoded body. Voters sign it, and the next entry's `prev` refers to it.
+ */
 function hashBytes(clusterId: ClusterId, bodyBytes: Uint8Array): Uint8Array {
   const cluster = fromHex(clusterId);
   assert(cluster !== undefined, 'a cluster id is hex');
@@ -141,16 +143,16 @@ function hashBytes(clusterId: ClusterId, bodyBytes: Uint8Array): Uint8Array {
 }
 
 /**
- * The hash of the entry with this body, 32 bytes. It does not depend on ballot and signatures.
- * @throws BAD_MESSAGE: the body does not match the schema.
+ * Returns the 32-byte hash of the entry with this body, whatever its ballot and signatures.
+ * @throws BAD_MESSAGE if the body does not match the schema.
  */
 export const hashBody = (clusterId: ClusterId, body: EntryBody): Uint8Array =>
   hashBytes(clusterId, encodeBody(body));
 
 /**
- * Signs a body under a ballot. The caller must make sure that this node signs only one body for
- * each epoch and ballot, and none for a ballot below its own term (E8).
- * @throws BAD_MESSAGE: the body does not match the schema.
+ * Signs a body under a ballot. The caller must ensure that this node signs at most one body per
+ * epoch and ballot, and none for a ballot below its own term (E8).
+ * @throws BAD_MESSAGE if the body does not match the schema.
  */
 export function signBody(
   clusterId: ClusterId,
@@ -163,8 +165,8 @@ export function signBody(
 }
 
 /**
- * @returns the peer that signed exactly this body under this ballot. It need not be a voter.
- * @throws BAD_MESSAGE: not a valid signature, or for another body or ballot.
+ * Verifies a signature and returns its signer, without checking that the signer is a voter.
+ * @throws BAD_MESSAGE if the signature is invalid, or is for another body or ballot.
  */
 export const openSignature = (
   clusterId: ClusterId,
@@ -185,9 +187,8 @@ function openOver(clusterId: ClusterId, hash: Uint8Array, ballot: Term, bytes: U
 }
 
 /**
- * Builds an entry from a body and signatures in any order. Does not check whether these are enough;
- * see {@link verifyCertified}.
- * @throws BAD_MESSAGE: the body does not match the schema, or a signature is not a valid envelope.
+ * Builds an entry from a body and signatures in any order. It does not check for a quorum.
+ * @throws BAD_MESSAGE if the body does not match the schema or a signature is invalid.
  */
 export function assembleEntry(
   clusterId: ClusterId,
@@ -212,15 +213,15 @@ export function decodeEntry(clusterId: ClusterId, bytes: Uint8Array): Entry {
   return { body, bodyBytes, hash, ballot, signatures, bytes: new Uint8Array(bytes) };
 }
 
-/** The number of votes that is a majority of `voters`. */
+/** Returns the quorum size for this number of voters. */
 export const majority = (voters: number): number => Math.floor(voters / 2) + 1;
 
 /**
- * Checks that an entry is certified: a majority of `voters`, the voters of the epoch before, signed
- * it under one ballot that is at least the body's term. Nobody else and nobody twice. A recovery
- * must instead be signed by all voters that it names, under the body's own term.
+ * Checks that a majority of `voters`, the voters of the previous epoch, signed the entry under one
+ * ballot that is at least the body's term. A recovery must instead be signed by all the voters that
+ * it names, under the body's own term.
  * @returns the signers, sorted.
- * @throws BAD_MESSAGE: too few, foreign, repeated, unsorted or invalid signatures.
+ * @throws BAD_MESSAGE if signatures are too few, invalid, duplicated, unsorted or from non-voters.
  */
 export function verifyCertified(
   clusterId: ClusterId,
@@ -239,7 +240,7 @@ export function verifyCertified(
     const before = signers.at(-1);
     if (!entitled.includes(signer))
       fail(`entry ${body.epoch} of the roster is signed by ${signer}, which was no voter`);
-    // Ascending order also excludes repetition, and gives a set of signatures only one encoding.
+    // Strictly ascending order rules out duplicates and makes the encoding canonical.
     if (before !== undefined && compareText(before, signer) >= 0) {
       fail(`entry ${body.epoch} of the roster has a signature twice, or not in its place`);
     }

@@ -1,5 +1,7 @@
 /**
- * Runs the roster exchange (exchange.ts) over a stream, on both sides of a new connection.
+ * Runs the roster exchange over a stream. In the exchange, two newly connected hosts bring their
+ * membership logs up to date and then decide whether the other is a member. This file performs the
+ * I/O for the state machine in exchange.ts.
  * @module
  */
 import type { Epoch, PeerId } from '../base/brands.ts';
@@ -19,7 +21,7 @@ import type { FrameStream, Standing } from './types.ts';
 export interface ExchangeDeps {
   readonly roster: RosterService;
   readonly clock: Clock;
-  /** The peer that Noise authenticated. */
+  /** The remote peer, as authenticated by Noise. */
   readonly remote: PeerId;
   /** After this time the exchange fails with TIMEOUT. @default LIMITS.nonMemberMs */
   readonly timeoutMs?: number;
@@ -27,26 +29,26 @@ export interface ExchangeDeps {
 
 export interface ExchangeOutcome {
   /**
-   * What the peer is by the newest roster. Always `stranger` while this node's roster has not
-   * reached the checkpoint of its invitation.
+   * The peer's status in the updated local roster. It is always `stranger` (non-member) until the
+   * local roster has reached the checkpoint pinned by this host's invitation.
    */
   readonly standing: Standing;
-  /** What this node is by the peer's roster. */
+  /** This node's status in the peer's roster. */
   readonly judgedAs: Standing;
-  /** Epoch of this node's chain at the end. */
+  /** The local epoch after the exchange. */
   readonly epoch: Epoch;
 }
 
 type Verdict = NonNullable<ExchangeState['verdict']>;
 
-/** With this many unsent frames, nothing more is read from a peer that does not read itself. */
+/** Backpressure: stop reading from a peer that has left this many frames unread. */
 const MAX_UNSENT_FRAMES = 4;
 
 /**
- * Called by both sides. The caller has to close the stream, also after an error, to end a read that
- * may still be waiting.
- * @throws BAD_MESSAGE: the peer broke the protocol or refused. ROSTER_FORK: with both hashes.
- * TIMEOUT. DISK_FAILED. PEER_UNREACHABLE: the stream ended.
+ * Runs one side of the exchange. The caller must close the stream afterwards, even after an error,
+ * to end any pending read.
+ * @throws BAD_MESSAGE if the peer broke the protocol or refused; PEER_UNREACHABLE if the stream
+ * ended; ROSTER_FORK, TIMEOUT or DISK_FAILED.
  */
 export async function runExchange(
   stream: FrameStream,
@@ -62,7 +64,7 @@ export async function runExchange(
     });
   });
   const talk = exchangeFrames(stream, deps, () => abandoned);
-  // After a time-out it still fails later on its own; the caller already has an error.
+  // After a timeout this promise rejects too, but the caller already has an error.
   talk.catch(() => {});
   try {
     return await Promise.race([talk, late]);
@@ -89,7 +91,7 @@ async function exchangeFrames(
       if (effect.type === 'send') outbox.push(effect.frame);
       else if (effect.type === 'extend') inputs.push(await extend(roster, effect));
       else if (effect.type === 'fail') {
-        // Send the refusal if possible. If the peer is gone, the original error matters.
+        // Try to deliver the refusal. If the peer is gone, report the original error instead.
         await outbox.flushed().catch(() => {});
         throw effect.error;
       } else {
@@ -123,8 +125,8 @@ async function extend(
 }
 
 /**
- * Appends the entry that removed this node, if the peer learnt of it after its hello. If entries
- * before it are missing, the next exchange fetches them.
+ * Appends the entry that removed this node, which the peer may have learned of after its hello. If
+ * earlier entries are missing, the next exchange fetches them.
  */
 async function appendRemoval(roster: RosterService, verdict: Verdict | undefined): Promise<void> {
   if (verdict?.removal === undefined || roster.standing !== 'member') return;
@@ -141,7 +143,7 @@ function outcome(deps: ExchangeDeps, verdict: Verdict | undefined): ExchangeOutc
   };
 }
 
-/** Writes frames one by one in the background. If both sides only wrote, they would deadlock. */
+/** Writes frames in order in the background. If both sides awaited writes, they could deadlock. */
 class Outbox {
   readonly #stream: FrameStream;
   #tail: Promise<void> = Promise.resolve();
@@ -158,7 +160,7 @@ class Outbox {
     const drop = () => {
       this.#waiting = this.#waiting.filter((other) => other !== written);
     };
-    // `below` and `flushed` report a failure, which stays in `#tail`.
+    // A failure stays in `#tail`, where `below` and `flushed` report it.
     written.then(drop, drop);
   }
 

@@ -1,14 +1,14 @@
 /**
- * Messages of the roster exchange; see exchange.ts.
+ * Wire format of the roster exchange, in which two hosts sync their membership logs (exchange.ts).
  *
- * ```
- * hello    the head of the sender's roster, and hashes of earlier entries: 1, 3, 7, ... before it
- * want     requests the entries from an epoch on
- * entries  some of these, oldest first, in one frame
- * done     the sender has all entries that the receiver announced; `standing` says what the
- *          receiver is by them, `removal` is the entry that removed it
- * refuse   ends the exchange with an error; for a fork, with an entry that contradicts the receiver
- * ```
+ * | message | content                                                                          |
+ * | ------- | -------------------------------------------------------------------------------- |
+ * | hello   | the sender's head, plus the hashes of the entries 1, 3, 7, ... epochs before it  |
+ * | want    | a request for the entries from an epoch on                                       |
+ * | entries | as many of those entries as fit into one frame, oldest first                     |
+ * | done    | the sender has caught up. `standing` is the receiver's membership status, and    |
+ * |         | `removal` is the entry that removed the receiver, if any                         |
+ * | refuse  | ends the exchange with an error. For a fork, it includes the conflicting entry   |
  * @module
  */
 import { z } from 'zod';
@@ -59,7 +59,7 @@ const messageSchema = z.discriminatedUnion('type', [
 export type ExchangeMessage = z.infer<typeof messageSchema>;
 export type Hello = Extract<ExchangeMessage, { type: 'hello' }>;
 
-/** Messages after the hello. `error` is the result of `errorForWire`. */
+/** The messages that follow the hello. `error` is the result of `errorForWire`. */
 export type Outgoing =
   | { readonly type: 'want'; readonly from: number }
   | { readonly type: 'entries'; readonly entries: readonly Uint8Array[] }
@@ -72,7 +72,7 @@ export const decodeMessage = (frame: Uint8Array): ExchangeMessage =>
 
 export const encodeMessage = (message: Outgoing): Uint8Array => encode({ v: 1, ...message });
 
-/** The hello message for a roster. */
+/** Encodes the hello message for a chain. */
 export function helloOf(chain: Chain): Uint8Array {
   const { clusterId, epoch, head } = chain.view;
   const samples: { epoch: number; hash: Uint8Array }[] = [];

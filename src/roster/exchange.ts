@@ -1,25 +1,25 @@
 /**
- * The roster exchange: two hosts compare their rosters, and the one that is behind fetches the
- * missing entries. This is the state machine without I/O that both sides run; exchange-driver.ts
- * runs it. Each side first gets all entries that the other has announced, and only then decides
- * whether the other is a member. Any host may start an exchange, so that a member that was away for
- * long is not taken for a stranger.
+ * The roster exchange: anti-entropy for the membership log. Two hosts compare their heads, and the
+ * one that is behind fetches the missing entries. Both run this pure state machine, which
+ * run-exchange.ts connects to a stream. Each side catches up before it decides whether the other is
+ * a member. Even non-members may start an exchange, since a host that was offline for long does not
+ * know the newer members.
  *
- * | state    | input                         | next       | effects                             |
- * | -------- | ----------------------------- | ---------- | ----------------------------------- |
- * | greeting | hello, its head is known here | finishing  | done                                |
- * | greeting | hello, its head is not known  | fetching   | want                                |
- * | fetching | the requested entries         | extending  | extend                              |
- * | extending| extended, below its head      | fetching   | want                                |
- * | extending| extended, at its head         | finishing  | done                                |
- * | extending| refused (not appended)        | ended      | refuse, fail                        |
- * | any      | want, after hello before done | same       | entries                             |
- * | any      | done                          | same       | end, once both are done             |
- * | any      | refuse                        | ended      | fail, or extend the evidence first  |
- * | any      | anything else                 | ended      | refuse, fail BAD_MESSAGE            |
+ * | state     | input                          | next state | effects                            |
+ * | --------- | ------------------------------ | ---------- | ---------------------------------- |
+ * | greeting  | hello with a known head        | finishing  | send done                          |
+ * | greeting  | hello with an unknown head     | fetching   | send want                          |
+ * | fetching  | the requested entries          | extending  | extend the chain                   |
+ * | extending | extended, still behind         | fetching   | send want                          |
+ * | extending | extended, caught up            | finishing  | send done                          |
+ * | extending | the entries were rejected      | ended      | send refuse, fail                  |
+ * | any       | want, between hello and done   | unchanged  | send entries                       |
+ * | any       | done                           | unchanged  | end, once both sides are done      |
+ * | any       | refuse                         | ended      | fail, after checking any evidence  |
+ * | any       | anything else                  | ended      | send refuse, fail with BAD_MESSAGE |
  *
- * Each side has at most one open `want`, an answer is one frame, and the number of frames is
- * limited. So neither side can exhaust the memory or the time of the other.
+ * Each side has at most one `want` outstanding, each response is one frame, and the number of
+ * frames is bounded. Neither side can therefore exhaust the other's memory or time.
  * @module
  */
 
@@ -41,16 +41,16 @@ import { errorForWire } from './wire-error.ts';
 
 export interface ExchangeState {
   readonly phase: 'greeting' | 'fetching' | 'extending' | 'finishing' | 'proving' | 'ended';
-  /** The roster that the other side announced; undefined before its hello. */
+  /** The head that the peer announced, or undefined before its hello. */
   readonly theirs: { readonly epoch: Epoch; readonly head: Uint8Array } | undefined;
-  /** First epoch of the open or next `want`. */
+  /** The first epoch of the outstanding or next `want`. */
   readonly next: number;
-  /** Frames of entries requested, and sent. */
+  /** The number of `entries` frames requested from the peer, and sent to it. */
   readonly asked: number;
   readonly given: number;
-  /** What this node is by the roster of the other side; set by its `done`. */
+  /** This node's status in the peer's roster, from its `done`. `standing` is the wire name. */
   readonly verdict: { readonly standing: Standing; readonly removal?: Uint8Array } | undefined;
-  /** Why the other side ended the exchange, while its evidence is being verified. */
+  /** The peer's reason for ending the exchange, kept while its evidence is verified. */
   readonly refusal: ErrorShape | undefined;
 }
 
@@ -63,15 +63,14 @@ export type ExchangeInput =
 
 export type ExchangeEffect =
   | { readonly type: 'send'; readonly frame: Uint8Array }
-  /** `from`: the expected epoch of the first entry. */
+  /** `from` is the expected epoch of the first entry. */
   | { readonly type: 'extend'; readonly entries: readonly Uint8Array[]; readonly from?: number }
   | { readonly type: 'end' }
   | { readonly type: 'fail'; readonly error: BzzzError };
 
 export interface ExchangeContext {
-  /** The current roster of this node. */
   readonly chain: Chain;
-  /** The peer that Noise authenticated. */
+  /** The remote peer, as authenticated by Noise. */
   readonly remote: PeerId;
 }
 
@@ -87,7 +86,7 @@ export const exchangeBegin: ExchangeState = {
   refusal: undefined,
 };
 
-/** One step of the table above. Never throws, whatever the other side sent. */
+/** Applies one input according to the table above. No input from the peer can make it throw. */
 export function stepExchange(
   state: ExchangeState,
   input: ExchangeInput,
@@ -140,7 +139,7 @@ function onHello(state: ExchangeState, hello: Hello, context: ExchangeContext): 
     );
   }
   const { epoch, head } = hello;
-  // Samples only determine the first request. False ones do no harm, since each entry is verified.
+  // The samples only choose where to start. False ones are harmless, since entries are verified.
   const shared = hello.samples
     .filter((sample) => isAt(chain, sample.epoch, sample.hash))
     .map((sample) => sample.epoch);
@@ -183,7 +182,9 @@ function onRefused(state: ExchangeState, error: BzzzError, context: ExchangeCont
   return failed(state, error.code === 'ROSTER_FORK' ? error : refusedBy(state.refusal));
 }
 
-/** A claim that the rosters have forked counts only with an entry that proves it. */
+/**
+ * Handles the peer's refusal. A claimed fork counts only if it comes with an entry that proves it.
+ */
 function onRefuse(
   state: ExchangeState,
   refusal: ErrorShape,
@@ -224,7 +225,10 @@ function endIfBothDone(state: ExchangeState, effects: readonly ExchangeEffect[])
   return { state: { ...state, phase: 'ended' }, effects: [...effects, { type: 'end' }] };
 }
 
-/** Fails, and tells the other side why. For a fork, with our entry that contradicts its roster. */
+/**
+ * Fails and tells the peer why. For a fork, includes the local entry that conflicts with the
+ * peer's.
+ */
 function refuseAndFail(
   state: ExchangeState,
   error: BzzzError,

@@ -1,7 +1,7 @@
 /**
- * The genesis document, the root of a cluster's roster; `bzzz init` creates it. Its hash is the
- * cluster id. Every protocol id, topic, mDNS tag and signature domain contains it, so that messages
- * and signatures of one cluster are never valid in another.
+ * The genesis: the root of a cluster's membership log, created by `bzzz init`. Its hash is the
+ * cluster id. Every protocol id, topic, mDNS tag and signature domain contains that id, so one
+ * cluster's messages and signatures are never valid in another (domain separation).
  * @module
  */
 import { z } from 'zod';
@@ -13,8 +13,8 @@ import { LIMITS } from '../base/limits.ts';
 import { isClusterName, MEMBER_NAME, rosterField } from './fields.ts';
 
 /**
- * Limits that all nodes must apply alike, or their rosters would diverge. They are part of the
- * genesis, because the constants in `limits.ts` may differ between versions of the program.
+ * Limits that all nodes must apply identically, or their rosters would diverge. They are fixed in
+ * the genesis because the constants in `LIMITS` may differ between software versions.
  */
 export interface Policy {
   readonly maxMembers: number;
@@ -31,7 +31,7 @@ export interface Genesis {
   readonly founderName?: string;
   readonly policy: Policy;
   readonly bytes: Uint8Array;
-  /** 32 bytes. Also the head of a roster without entries. */
+  /** 32 bytes. It is also the head of a roster that has no entries. */
   readonly hash: Uint8Array;
   readonly clusterId: ClusterId;
   /** Base32 of the first 15 bytes of the hash: 24 characters. */
@@ -61,7 +61,7 @@ export interface GenesisOptions {
   readonly founderName?: string;
 }
 
-/** @throws BAD_USAGE: the cluster name is not allowed in addresses, or the node name is invalid. */
+/** @throws BAD_USAGE if the cluster name or the founder's name is invalid. */
 export function createGenesis(options: GenesisOptions): Genesis {
   if (!isClusterName(options.name)) {
     throw new BzzzError('BAD_USAGE', `cluster name "${options.name}" is not allowed`, {

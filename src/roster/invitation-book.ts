@@ -1,7 +1,8 @@
 /**
- * The invitations that this node issued: `bzzz invite` creates, lists and revokes them here.
- * Secrets must not be stored; an invitation string is printed only once. Whether an invitation was
- * used is recorded in the roster.
+ * Stores the invitations that this node has issued, for `bzzz invite` to create, list and revoke.
+ * Secrets are never stored, so an invitation string is shown only once. The roster, not this store,
+ * records whether an invitation was used. One string can admit several hosts: it then holds a
+ * series of invitations, one per host.
  * @module
  */
 import { z } from 'zod';
@@ -22,11 +23,11 @@ import type { Role } from './types.ts';
 type InvitationState = 'open' | 'used' | 'expired' | 'revoked';
 
 export interface IssuedInvitation {
-  /** Hex of the token's id. */
+  /** The token's id in hex. */
   readonly id: string;
   readonly role: Role;
   readonly noVoter: boolean;
-  /** Wall clock in ms. */
+  /** Unix time in ms. */
   readonly expiresAt: number;
   readonly state: InvitationState;
   readonly usedBy?: PeerId;
@@ -36,14 +37,14 @@ export interface IssueOptions {
   readonly role: Role;
   readonly noVoter: boolean;
   readonly ttlMs: number;
-  /** How many hosts the string admits. */
+  /** The number of hosts that the string admits. */
   readonly hosts: number;
   /** Multiaddrs where this node can be reached, best first. */
   readonly addresses: readonly string[];
 }
 
 export interface BookDeps {
-  /** A namespace that nothing else uses. */
+  /** A namespace dedicated to invitations. */
   readonly store: KeyValue;
   readonly roster: RosterService;
   readonly signer: Signer;
@@ -63,11 +64,11 @@ type StoredInvitation = z.infer<typeof storedSchema>;
 const STORED_BYTES = 256;
 const ID_BYTES = 16;
 const MIN_TTL_MS = 1_000;
-/** How long an invitation is listed after its expiry, in ms. */
+/** How long an invitation stays listed after it expires, in ms. */
 const KEEP_CLOSED_MS = 30 * 24 * 3_600_000;
 
 /**
- * Errors after which an admission is certain not to happen. After any other error, a leader may
+ * Errors after which the admission will definitely not happen. After any other error, a leader may
  * still certify it.
  */
 const FINAL_REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
@@ -83,12 +84,11 @@ const FINAL_REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'INVITATION_USED',
 ]);
 
-/** See the head of this file. */
 export class InvitationBook {
   readonly #deps: BookDeps;
-  /** Unfinished admissions by the id of their invitation. */
+  /** Admissions in progress, by invitation id. */
   readonly #running = new Map<string, Set<Promise<unknown>>>();
-  /** Invitations with an admission that may still be certified, though it ended with an error. */
+  /** Invitations whose admission failed with an ambiguous error and may still be certified. */
   readonly #unsettled = new Set<string>();
 
   constructor(deps: BookDeps) {
@@ -96,10 +96,10 @@ export class InvitationBook {
   }
 
   /**
-   * Creates an invitation for each of `hosts`, and one string for all of them. They are on disk
-   * before the string is returned.
-   * @returns the first one.
-   * @throws NOT_A_VOTER; BAD_USAGE: invalid time to live; CONFLICT: too many invitations.
+   * Creates one invitation per host, and a single string for all of them. They are on disk before
+   * the string is returned.
+   * @returns the first invitation and the string.
+   * @throws NOT_A_VOTER; BAD_USAGE if the TTL is out of range; CONFLICT if the store is full.
    */
   async issue(options: IssueOptions): Promise<IssuedInvitation & { readonly text: string }> {
     const { roster, signer, random, clock } = this.#deps;
@@ -131,20 +131,19 @@ export class InvitationBook {
     });
   }
 
-  /** All stored invitations, in the order of their expiry. */
+  /** Returns all stored invitations, ordered by expiry. */
   async list(): Promise<readonly IssuedInvitation[]> {
     const issued = await this.#all();
     return issued.sort((a, b) => a.expiresAt - b.expiresAt || compareText(a.id, b.id));
   }
 
   /**
-   * Revokes an invitation for good, and all others of its string that are not used yet; revoking it
-   * again is allowed. Waits for admissions with them that are already running, so that none happens
-   * after this returns.
-   * @param idOrPrefix the first hex digits of the id, enough to identify the string.
-   * @returns the id, of the first one if there are several.
-   * @throws NOT_FOUND; CONFLICT: the prefix matches several strings, or all hosts have joined.
-   * LEADERSHIP_LOST: it is revoked, but an earlier admission may still be certified.
+   * Permanently revokes all unused invitations of a series. Idempotent. Waits for admissions that
+   * are already in progress, so that none succeeds after this returns.
+   * @param idOrPrefix an invitation id in hex, or a prefix that identifies one series.
+   * @returns the id of the series' first invitation.
+   * @throws NOT_FOUND; CONFLICT if the prefix is ambiguous or all invitations are used;
+   * LEADERSHIP_LOST if the revocation is stored but an earlier admission may still be certified.
    */
   async revoke(idOrPrefix: string): Promise<string> {
     const { roster } = this.#deps;
@@ -160,8 +159,8 @@ export class InvitationBook {
       return series.map(({ id }) => id);
     });
     const [first = ''] = ids;
-    // New admissions find it revoked. This wait is outside `exclusive`, because running ones need
-    // to append their entry.
+    // New admissions now see the revocation. Wait for running ones outside `exclusive`, because
+    // they need the roster's write queue to append their entry.
     await Promise.allSettled(ids.flatMap((id) => [...(this.#running.get(id) ?? [])]));
     const series = await this.#find(first);
     assertUnused(series);
@@ -174,14 +173,14 @@ export class InvitationBook {
   }
 
   /**
-   * Runs an admission with one of these invitations, so that {@link revoke} waits for it.
-   * @param work gets the status of the invitation.
+   * Runs an admission that uses one of these invitations, so that {@link revoke} can wait for it.
+   * @param work receives the invitation's status.
    */
   async using<T>(id: Uint8Array, work: (standing: TokenStatus) => Promise<T>): Promise<T> {
     const key = toHex(id);
     const running = this.#running.get(key) ?? new Set();
     this.#running.set(key, running);
-    // Registered before the status is read, so that a concurrent `revoke` waits for it.
+    // Register in the same tick as the read, so that a concurrent `revoke` waits for this run.
     const run = this.statusOf(id).then(work);
     running.add(run);
     try {
@@ -197,14 +196,14 @@ export class InvitationBook {
     }
   }
 
-  /** The status of an invitation by the id of its token. */
+  /** Returns the status of the invitation with this token id. */
   async statusOf(id: Uint8Array): Promise<TokenStatus> {
     const note = await this.#note(toHex(id));
     if (note === undefined) return 'unknown';
     return note.revoked ? 'revoked' : 'issued';
   }
 
-  /** @returns all invitations of the one string that the prefix identifies, by id. */
+  /** Returns all invitations of the series that the prefix identifies, ordered by id. */
   async #find(prefix: string): Promise<readonly IssuedInvitation[]> {
     const all = await this.#all();
     const found = all.filter(({ id }) => prefix !== '' && id.startsWith(prefix));
@@ -248,7 +247,10 @@ export class InvitationBook {
     return out;
   }
 
-  /** Deletes invitations that expired long ago. @throws CONFLICT if too many remain. */
+  /**
+   * Deletes invitations that expired long ago.
+   * @throws CONFLICT if `wanted` more still do not fit.
+   */
   async #makeRoom(wanted: number): Promise<void> {
     const { store, clock } = this.#deps;
     const all = await this.#all();
@@ -266,7 +268,7 @@ export class InvitationBook {
   }
 }
 
-/** @throws CONFLICT if every host of the string has joined. */
+/** @throws CONFLICT if all invitations of the series are used. */
 function assertUnused(series: readonly IssuedInvitation[]): void {
   if (series.some(({ state }) => state !== 'used')) return;
   throw new BzzzError('CONFLICT', `invitation ${series[0]?.id} was used already`, {

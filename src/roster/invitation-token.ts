@@ -1,8 +1,8 @@
 /**
- * The token in an invitation, signed by the voter that issued it. It contains a one-time public
- * key; the secret key is only in the invitation string. The joining host signs its request with the
- * secret, so a member that forwards the request cannot use it to admit another host. With an HMAC
- * under a shared secret, each member that checks a request would learn the secret.
+ * The token inside an invitation, signed by the voter that issued it. It contains a one-time public
+ * key, whose secret key exists only in the invitation string. The joining host signs its request
+ * with that secret, so a member that forwards the request cannot reuse it to admit another host. An
+ * HMAC would not do, because every member that verifies it would learn the secret.
  *
  * Only voters issue invitations, because only they may change the roster.
  * @module
@@ -19,7 +19,7 @@ import type { Signer } from '../base/ports.ts';
 import { rosterField } from './fields.ts';
 import type { Role } from './types.ts';
 
-/** Permission for the host that has the secret of `publicKey` to join with these properties. */
+/** Authorizes the holder of the secret key for `publicKey` to join with these properties. */
 export interface Token {
   readonly v: 1;
   readonly clusterId: ClusterId;
@@ -27,7 +27,7 @@ export interface Token {
   readonly id: Uint8Array;
   readonly role: Role;
   readonly noVoter: boolean;
-  /** Wall clock in ms. Checked by the voter that decides, never by the joining host. */
+  /** Unix time in ms. The deciding voter checks it, never the joining host. */
   readonly expiresAt: number;
   /** Ed25519, 32 bytes. */
   readonly publicKey: Uint8Array;
@@ -35,7 +35,7 @@ export interface Token {
 
 export interface OpenedToken {
   readonly token: Token;
-  /** The peer that signed it. The caller has to check that it is a voter. */
+  /** The peer that signed the token. The caller must check that it is a voter. */
   readonly issuer: PeerId;
 }
 
@@ -51,14 +51,13 @@ const tokenSchema = z.strictObject({
 
 const tokenDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/invitation/1`;
 
-/** @returns the signed token. */
 export const sealToken = (issuer: Signer, token: Token): Uint8Array =>
   issuer.seal(tokenDomain(token.clusterId), encode(token));
 
-/** @throws BAD_MESSAGE: malformed, not validly signed, or for another cluster. */
+/** @throws BAD_MESSAGE if the token is malformed, badly signed or for another cluster. */
 export function openToken(clusterId: ClusterId, envelope: Uint8Array): OpenedToken {
   const { signer, payload } = openEnvelope(tokenDomain(clusterId), envelope);
-  // The domain contains the cluster id as well; the field makes a token readable on its own.
+  // The signature domain also binds the cluster id. The field makes the token self-describing.
   const schema = tokenSchema.refine((token) => token.clusterId === clusterId, {
     message: 'names another cluster',
   });
@@ -66,17 +65,23 @@ export function openToken(clusterId: ClusterId, envelope: Uint8Array): OpenedTok
   return { token, issuer: signer };
 }
 
-/** The public key of a one-time secret. @param secret Ed25519 seed, 32 bytes. */
+/**
+ * Returns the public key of a one-time secret.
+ * @param secret a 32-byte Ed25519 seed.
+ */
 export const publicKeyOf = (secret: Uint8Array): Uint8Array => ed25519.getPublicKey(secret);
 
-/** Signs with a one-time secret. @param secret Ed25519 seed, 32 bytes. */
+/**
+ * Returns a signer for a one-time secret.
+ * @param secret a 32-byte Ed25519 seed.
+ */
 export function signerOfSecret(secret: Uint8Array): Signer {
-  // libp2p's raw form is the seed followed by the public key.
+  // libp2p's raw key format is the seed followed by the public key.
   const key = privateKeyFromRaw(new Uint8Array(Buffer.concat([secret, publicKeyOf(secret)])));
   assert(key.type === 'Ed25519', '64 raw bytes are an Ed25519 key');
   return createSigner(key);
 }
 
-/** The token's public key as the peer id that an envelope signed with its secret has. */
+/** Returns the token's public key as a peer id, which is how envelopes identify their signer. */
 export const invitationKeyId = (token: Token): PeerId =>
   publicKeyFromRaw(token.publicKey).toString() as PeerId;

@@ -1,19 +1,14 @@
 /**
- * The messages with which the leader asks the voter that issued an invitation whether it was
- * revoked. Only that voter knows; in the roster, all members would have to keep revocations
- * forever.
- *
- * ```
- * query  {v, id}
- * reply  {v, standing}
- * ```
+ * The RPC with which the leader asks the issuer of an invitation whether it has been revoked. Only
+ * the issuer knows. Putting revocations into the roster would make all members keep them forever.
+ * The response field `standing` is the wire name for the token's status.
  * @module
  */
 import { z } from 'zod';
 import { decode, encode, wireObject } from '../base/codec.ts';
 import { rosterField } from './fields.ts';
 
-/** `unknown`: the issuer has no record of it, for example after it restored an older backup. */
+/** `unknown` means that the issuer has no record of the token, for example after a restore. */
 const TOKEN_STATUSES = ['issued', 'revoked', 'unknown'] as const;
 export type TokenStatus = (typeof TOKEN_STATUSES)[number];
 

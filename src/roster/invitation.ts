@@ -1,15 +1,11 @@
 /**
- * An invitation as a string: `bzzz invite` prints it, and `bzzz join` on another host needs nothing
- * else. It contains a secret and must never be logged.
+ * The invitation string, which `bzzz invite` prints and which is all that `bzzz join` needs on
+ * another host. It contains a secret and must never be logged.
  *
- * ```
- * "bzzz1" base32( DAG-CBOR{v, genesis, token, secret, checkpoint, addresses, further?}
- *                  || checksum )
- * ```
- * `further` has a signature for each host after the first (tickets.ts).
- *
- * Base32 has no characters that end a selection by double click, and it ignores case. The checksum
- * (first 4 bytes of a tagged SHA-256) detects strings that were cut off or altered.
+ * The format is `"bzzz1" + base32(payload || checksum)`. The payload is the DAG-CBOR map `{v,
+ * genesis, token, secret, checkpoint, addresses, further?}`, where `further` holds one signature
+ * for each additional host (see tickets.ts). The checksum, the first 4 bytes of a tagged SHA-256,
+ * detects truncation and typos. Base32 is case-insensitive and can be selected with a double click.
  * @module
  */
 import { multiaddr } from '@multiformats/multiaddr';
@@ -26,15 +22,17 @@ import { decodeGenesis, type Genesis } from './genesis.ts';
 import { openToken, publicKeyOf } from './invitation-token.ts';
 import { openFurther, type Ticket, ticketSignature } from './tickets.ts';
 
-/** The decoded string. Its parts were checked to belong together. It is the first host's ticket. */
+/**
+ * A decoded invitation whose parts are known to be consistent. It is also the first host's ticket.
+ */
 export interface Invitation extends Ticket {
   readonly genesis: Genesis;
   readonly issuer: PeerId;
-  /** For further hosts; the same but for id and secret. */
+  /** Tickets for additional hosts. They differ from the first only in id and secret. */
   readonly further: readonly Ticket[];
   /** The head of the issuer's roster. A joining host accepts only a roster that contains it. */
   readonly checkpoint: Checkpoint;
-  /** Multiaddrs of the host that issued it, best first. */
+  /** The issuer's multiaddrs, best first. */
   readonly addresses: readonly string[];
 }
 
@@ -60,9 +58,8 @@ const checksum = (bytes: Uint8Array): Uint8Array =>
   taggedHash('bzzz/invitation-checksum/1', bytes).subarray(0, CHECKSUM_BYTES);
 
 /**
- * @param parts of `addresses`, only the first {@link LIMITS.invitationAddresses} different ones are
- * included.
- * @throws BAD_USAGE: not a valid address.
+ * Encodes an invitation, with at most {@link LIMITS.invitationAddresses} distinct addresses.
+ * @throws BAD_USAGE if an address is invalid.
  */
 export function encodeInvitation(
   parts: Pick<Invitation, 'genesis' | 'sealedToken' | 'secret' | 'checkpoint' | 'addresses'>,
@@ -86,7 +83,7 @@ function addressBytes(address: string): Uint8Array {
     const { bytes } = multiaddr(address);
     if (bytes.length <= ADDRESS_BYTES) return bytes;
   } catch {
-    // the error below names the address, which explains enough
+    // Fall through to the error below, which names the address.
   }
   throw new BzzzError('BAD_USAGE', `"${address}" is not an address to invite to`, {
     hint: 'correct BZZZ_ANNOUNCE_ADDRS or BZZZ_LISTEN, e.g. /ip4/192.168.1.10/tcp/4750',
@@ -94,8 +91,8 @@ function addressBytes(address: string): Uint8Array {
 }
 
 /**
- * Reads a string that an operator pasted. Spaces and line breaks in it are ignored.
- * @throws INVALID_INVITATION with the reason, which never contains the secret.
+ * Parses a string that an operator pasted, ignoring whitespace.
+ * @throws INVALID_INVITATION with a reason that never contains the secret.
  */
 export function parseInvitation(text: string): Invitation {
   const bytes = unwrap(text);
@@ -107,7 +104,7 @@ export function parseInvitation(text: string): Invitation {
   }
 }
 
-/** @returns the DAG-CBOR inside the string. */
+/** Verifies the prefix and checksum, and returns the DAG-CBOR payload. */
 function unwrap(text: string): Uint8Array {
   const packed = text.replace(/\s+/g, '').toLowerCase();
   if (packed === '') throw invalid('it is empty');
@@ -125,7 +122,7 @@ function unwrap(text: string): Uint8Array {
   try {
     all = base32.baseDecode(body);
   } catch {
-    throw invalid('it is cut off'); // no sequence of bytes has an encoding of this length
+    throw invalid('it is cut off'); // not a valid base32 length
   }
   const bytes = all.subarray(0, -CHECKSUM_BYTES);
   const damaged =

@@ -1,6 +1,7 @@
 /**
- * Decides petitions on the leader or only voter: asks the issuer of the invitation, applies the
- * rules of join-rules.ts and proposes the change.
+ * Decides requests to join or leave the cluster, on the leader or the sole voter. It asks the
+ * invitation's issuer whether it was revoked, applies the rules in join-rules.ts, and proposes the
+ * roster change.
  * @module
  */
 import type { Epoch, PeerId } from '../base/brands.ts';
@@ -19,20 +20,19 @@ export interface DeciderDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   /**
-   * Asks the issuer of an invitation, which calls `serveQuery`. Rejects as `forward` does. Absent
-   * without an election; then this node accepts only its own invitations.
+   * Sends a status query to an invitation's issuer, and rejects if it is unreachable. Absent when
+   * elections are disabled, in which case this node accepts only its own invitations.
    */
   readonly askIssuer?: (issuer: PeerId, query: Uint8Array) => Promise<Uint8Array>;
 }
 
-/** Errors of a proposal that may mean that the same petition was already granted. */
+/** Proposal errors that may mean that the same request has already been granted. */
 const MAY_BE_DONE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'CONFLICT',
   'NOT_FOUND',
   'INVITATION_USED',
 ]);
 
-/** See the head of this file. */
 export class PetitionDecider {
   readonly #deps: DeciderDeps;
 
@@ -41,8 +41,8 @@ export class PetitionDecider {
   }
 
   /**
-   * Decides a petition. Only to be called if `roster.canCertify`.
-   * @throws the refusal; what the proposal throws.
+   * Decides a request. Call it only if `roster.canCertify`.
+   * @throws the reason for a refusal, or the error of the proposal.
    */
   async decide(petition: Petition): Promise<Answer> {
     const { roster, invitations } = this.#deps;
@@ -52,7 +52,7 @@ export class PetitionDecider {
     } else if (petition.issuer === roster.self) {
       epoch = await invitations.using(petition.token.id, (book) => this.#admit(petition, book));
     } else {
-      // Decide without the issuer if its answer makes no difference.
+      // Skip the query if the outcome does not depend on the issuer's response.
       const ruling = this.#judge(petition, 'issued');
       if (ruling.kind === 'already') epoch = ruling.epoch;
       else epoch = await this.#admit(petition, await this.#askIssuer(petition));
@@ -70,8 +70,8 @@ export class PetitionDecider {
   }
 
   /**
-   * Proposes the change that was decided. If the proposal is refused, the same petition may have
-   * been granted in the meantime, so it is decided again.
+   * Proposes the decided change. If the proposal is refused, decides again, because a duplicate of
+   * the request may have been granted in the meantime.
    */
   async #make(judge: () => Decision): Promise<Epoch> {
     const { roster, logger } = this.#deps;

@@ -1,20 +1,20 @@
 /**
- * The rules by which a voter decides on a request to join or to leave. Pure. For a request to join,
- * the first matching line counts:
+ * The rules for granting a request to join or leave the cluster, as pure functions. For a join, the
+ * first matching row applies:
  *
- * | join                                          | decision                      |
- * | --------------------------------------------- | ----------------------------- |
- * | used by this peer, which is a member          | `already`                     |
- * | its issuer is not a voter now                 | INVALID_INVITATION            |
- * | used, or this peer came with the same string  | INVITATION_USED               |
- * | revoked                                       | INVITATION_REVOKED            |
- * | expired by this voter's clock                 | INVITATION_EXPIRED            |
- * | its issuer has no record of it (old backup)   | INVALID_INVITATION            |
- * | its issuer does not answer                    | PEER_UNREACHABLE, not final   |
- * | otherwise                                     | admit, if membership.ts allows |
+ * | the invitation                                     | decision                          |
+ * | -------------------------------------------------- | --------------------------------- |
+ * | admitted this peer, which is still a member        | `already`                         |
+ * | was issued by a host that is no longer a voter     | INVALID_INVITATION                |
+ * | is used, or its string admitted this peer before   | INVITATION_USED                   |
+ * | is revoked                                         | INVITATION_REVOKED                |
+ * | has expired by this voter's clock                  | INVITATION_EXPIRED                |
+ * | is unknown to its issuer (restored from a backup)  | INVALID_INVITATION                |
+ * | has an issuer that does not respond                | PEER_UNREACHABLE (retryable)      |
+ * | passes all checks                                  | admit, if membership.ts allows it |
  *
- * The first line allows a host whose answer was lost to ask again at any time, even after the
- * invitation expired or its issuer was demoted. All invitations of a demoted voter become invalid.
+ * The first row makes joining idempotent. A host whose response was lost can retry at any time,
+ * even after the invitation has expired or its issuer was demoted.
  * @module
  */
 import type { Epoch } from '../base/brands.ts';
@@ -31,13 +31,15 @@ export type Decision =
   | { readonly kind: 'change'; readonly change: Change; readonly invitationId?: Uint8Array };
 
 export interface JoinContext {
-  /** Wall clock in ms of the voter that decides. */
+  /** The deciding voter's wall-clock time in ms. */
   readonly nowMs: number;
-  /** What the issuer knows of the invitation; `silent` if it does not answer. */
+  /**
+   * The invitation's status according to its issuer, or `silent` if the issuer does not respond.
+   */
   readonly book: TokenStatus | 'silent';
 }
 
-/** @throws the refusals of the table. */
+/** @throws the errors in the table above. */
 export function decideJoin(chain: Chain, petition: JoinPetition, context: JoinContext): Decision {
   const { members, voters, invitations } = chain.membership;
   const { token, issuer, peer, name } = petition;
@@ -89,7 +91,7 @@ export function decideJoin(chain: Chain, petition: JoinPetition, context: JoinCo
   };
 }
 
-/** @throws NOT_A_MEMBER; CONFLICT: a request from an earlier membership. */
+/** @throws NOT_A_MEMBER; CONFLICT if the request dates from an earlier membership of the peer. */
 export function decideLeave(chain: Chain, petition: LeavePetition): Decision {
   const { peer, since } = petition;
   const member = chain.membership.members.get(peer);

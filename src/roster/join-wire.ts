@@ -1,15 +1,17 @@
 /**
- * Messages with which a host asks to join or to leave the cluster, and their answer.
+ * Wire format of membership requests, with which a host asks to join or leave the cluster.
+ * `petition` is the wire name for such a request, and `sealed` for its signed envelope.
  *
- * ```
- * petition  {v, clusterId, sealed}          signed with the identity of the requesting host:
- *   join    {kind, token, proof, have}      proof signed with the invitation's one-time key:
- *     proof {v, id, peer, name?}
- *   leave   {kind, since, have}
- * answer    {v, ok: true, epoch, entries} | {v, ok: false, error}
- * ```
- * Both signatures are forwarded to the voter that decides, so it need not trust the member in
- * between: the proof names the peer that may join, and that peer must have signed the petition.
+ * | message  | fields                                            | signed by                     |
+ * | -------- | ------------------------------------------------- | ----------------------------- |
+ * | request  | {v, clusterId, sealed}, wrapping a join or leave  |                               |
+ * | join     | {kind, token, proof, have}                        | the requesting host           |
+ * | leave    | {kind, since, have}                               | the requesting host           |
+ * | proof    | {v, id, peer, name?}                              | the invitation's one-time key |
+ * | response | {v, ok: true, epoch, entries} or {v, ok, error}   |                               |
+ *
+ * Both signatures reach the deciding voter, so it need not trust a member that forwards the
+ * request. The proof names the peer that may join, and that peer must have signed the request.
  * @module
  */
 import { z } from 'zod';
@@ -31,20 +33,20 @@ import {
 import type { Ticket } from './tickets.ts';
 import { errorForWire, wireErrorSchema } from './wire-error.ts';
 
-/** A join request with valid signatures. A voter still has to decide on it. */
+/** A join request whose signatures are verified. A voter has yet to decide on it. */
 export interface JoinPetition extends OpenedToken {
   readonly kind: 'join';
   readonly peer: PeerId;
   readonly name?: string;
-  /** Epoch of the requesting host's roster; the answer contains the entries after it. */
+  /** The epoch of the requester's roster. The response contains the entries after it. */
   readonly have: Epoch;
 }
 
-/** A request of a member to be removed. */
+/** A member's request to be removed. */
 export interface LeavePetition {
   readonly kind: 'leave';
   readonly peer: PeerId;
-  /** Epoch that admitted it, so that an old request is not valid after it joined again. */
+  /** The epoch that admitted the peer. It prevents replay after the peer has joined again. */
   readonly since: Epoch;
   readonly have: Epoch;
 }
@@ -55,7 +57,7 @@ export type Answer =
   | { readonly ok: true; readonly epoch: Epoch; readonly entries: readonly Uint8Array[] }
   | { readonly ok: false; readonly error: ErrorShape };
 
-/** Largest signed part of a petition. */
+/** Maximum size of the signed part of a request. */
 const SEALED_BYTES = 4_096;
 
 const outerSchema = wireObject({
@@ -100,7 +102,7 @@ const proofDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/join/1`
 
 /**
  * @param signer the identity of the joining host.
- * @throws BAD_USAGE: `name` is no host name.
+ * @throws BAD_USAGE if `name` is not a valid host name.
  */
 export function encodeJoin(
   { token, sealedToken, secret }: Ticket,
@@ -132,9 +134,9 @@ function encodePetition(clusterId: ClusterId, signer: Signer, petition: object):
 }
 
 /**
- * Decodes a petition and checks its signatures.
- * @throws BAD_MESSAGE; INVITATION_FOREIGN: for another cluster; INVALID_INVITATION: token or proof
- * are not valid.
+ * Decodes a request and verifies its signatures.
+ * @throws BAD_MESSAGE; INVITATION_FOREIGN if it is for another cluster; INVALID_INVITATION if the
+ * token or the proof is invalid.
  */
 export function decodePetition(clusterId: ClusterId, bytes: Uint8Array): Petition {
   const outer = decode('petition', outerSchema, bytes, LIMITS.rosterFrameBytes);
@@ -169,7 +171,7 @@ function openJoin(
   return proof.name === undefined ? petition : { ...petition, name: proof.name };
 }
 
-/** An error is reduced by {@link errorForWire}. */
+/** Errors are sanitized with {@link errorForWire}. */
 export function encodeAnswer(answer: Answer): Uint8Array {
   if (answer.ok) return encode({ v: 1, ...answer });
   return encode({ v: 1, ok: false, error: errorForWire(answer.error) });

@@ -1,8 +1,8 @@
 /**
- * Handles requests to join or leave the cluster ("petitions"). Every member accepts them. The
- * leader, or the only voter, decides; any other member forwards the request unchanged, first to the
- * leader, then to the other voters. During a change of leadership it waits and tries again. So a
- * request may be decided twice; the second decision finds that it is already done.
+ * Serves membership requests, with which hosts ask to join or leave the cluster. Any member accepts
+ * them, but only the leader (or the sole voter) decides. Other members forward the request
+ * unchanged, first to the leader and then to the other voters, and retry during a leader change. A
+ * request may therefore be decided twice, and the second decision finds it already granted.
  * @module
  */
 import type { Epoch, PeerId } from '../base/brands.ts';
@@ -25,33 +25,35 @@ export interface JoinDeps extends DeciderDeps {
   /** The identity of this node. */
   readonly signer: Signer;
   /**
-   * Sends a petition to another member, which calls `serveForwarded`. Rejects if the peer cannot be
-   * reached. Must have a time-out of its own.
+   * Forwards a request to another member's `serveForwarded`. It must have its own timeout, and
+   * rejects if the peer is unreachable.
    */
   readonly forward: (to: PeerId, petition: Uint8Array) => Promise<Uint8Array>;
-  /** The leader as far as this node knows; absent without an election. */
+  /** Returns the current leader, if known. Absent when elections are disabled. */
   readonly leader?: () => PeerId | undefined;
-  /** Transfers leadership to another voter if possible; does not reject. */
+  /** Transfers leadership to another voter if possible. Never rejects. */
   readonly handOver?: () => Promise<void>;
 }
 
-/** Topic of a forwarded petition, a request over the direct streams. */
+/** The topic for forwarded membership requests. `petition` is their wire name. */
 export const PETITION_TOPIC = 'roster/petition';
-/** Topic of the question whether an invitation was revoked, sent to its issuer. */
+/** The topic on which an issuer is asked whether it has revoked an invitation. */
 export const INVITATION_TOPIC = 'roster/invitation';
 
-/** Time to wait for a leader. The requesting host waits 8 s, of which one answer may take 5 s. */
+/** How long to wait for a leader. The requester waits 8 s in all, and one response may take 5 s. */
 const LEADER_WAIT_MS = 3_000;
 const POLL_MS = 200;
 
-/** Errors of a host that was just removed, and how long it then waits for the entry, in ms. */
+/**
+ * The errors that a host sees right after its removal, and how long it then waits for the entry.
+ */
 const REMOVED_ERRORS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'PEER_UNREACHABLE',
   'NOT_A_MEMBER',
 ]);
 const REMOVAL_ENTRY_MS = 2_000;
 
-/** Refusals during a change of leadership, after which the petition is tried again. */
+/** Errors that indicate a leader change, after which the request is retried. */
 const RETRY_REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'NOT_LEADER',
   'LEADERSHIP_LOST',
@@ -59,8 +61,9 @@ const RETRY_REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 ]);
 
 /**
- * Refusals that no other member and no later attempt would change. CONFLICT is not one of them: it
- * is temporary, or means that the host is a member already, which it learns by the roster exchange.
+ * Errors that neither another member nor a later attempt would change. CONFLICT is not among them.
+ * It is either temporary or means that the host is already a member, which the roster exchange will
+ * tell it.
  */
 const FINAL_REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'INVALID_INVITATION',
@@ -74,7 +77,6 @@ const FINAL_REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 /** Whether a joining host should give up, rather than ask another member or try again later. */
 export const isFinalRefusal = (code: ErrorCode): boolean => FINAL_REFUSALS.has(code);
 
-/** See the head of this file. */
 export class Petitions {
   readonly #deps: JoinDeps;
   readonly #judge: PetitionDecider;
@@ -85,9 +87,9 @@ export class Petitions {
   }
 
   /**
-   * Answers a petition that its author sent to this node.
-   * @param remote the peer that Noise authenticated.
-   * @returns an encoded answer, also for a refusal; never rejects.
+   * Serves a request that came directly from its author.
+   * @param remote the peer, as authenticated by Noise.
+   * @returns the encoded response, which may be a refusal. Never rejects.
    */
   serveJoin(bytes: Uint8Array, remote: PeerId): Promise<Uint8Array> {
     return this.#answer(remote, undefined, bytes, async (petition) => {
@@ -102,8 +104,8 @@ export class Petitions {
   }
 
   /**
-   * Answers a petition that another member forwarded. It must not be forwarded again.
-   * @param from the member, authenticated.
+   * Serves a request that another member has forwarded. It is never forwarded a second time.
+   * @param from the authenticated forwarding member.
    */
   serveForwarded(bytes: Uint8Array, from: PeerId): Promise<Uint8Array> {
     return this.#answer(undefined, from, bytes, async (petition) => {
@@ -119,8 +121,7 @@ export class Petitions {
 
   /**
    * Tells another member the status of an invitation that this node issued.
-   * @param from the member, authenticated.
-   * @throws BAD_MESSAGE, NOT_A_MEMBER.
+   * @throws BAD_MESSAGE or NOT_A_MEMBER.
    */
   async serveQuery(bytes: Uint8Array, from: PeerId): Promise<Uint8Array> {
     const { roster, invitations } = this.#deps;
@@ -131,10 +132,10 @@ export class Petitions {
   }
 
   /**
-   * Removes this node from the roster. A leader first transfers its leadership and lets the new
-   * leader certify the entry, so that the cluster is not without a leader afterwards.
-   * @returns the epoch that removed it.
-   * @throws REFUSED_BY_POLICY: it is the only voter; NOT_A_MEMBER; PEER_UNREACHABLE; NO_LEADER.
+   * Removes this node from the roster. A leader first transfers leadership and lets its successor
+   * certify the entry, so that the cluster is not left without a leader.
+   * @returns the epoch of the removal.
+   * @throws REFUSED_BY_POLICY if it is the only voter; NOT_A_MEMBER, PEER_UNREACHABLE or NO_LEADER.
    */
   async leave(): Promise<Epoch> {
     const { roster, signer, handOver } = this.#deps;
@@ -156,8 +157,8 @@ export class Petitions {
   }
 
   /**
-   * Members disconnect a host as soon as they know that it left, so the answer may be lost. The
-   * entry with the removal still arrives and counts as the answer.
+   * Members disconnect a host as soon as they learn that it has left, so the response may be lost.
+   * The removal entry still arrives, and counts as the response.
    */
   async #untilLeft(ask: () => Promise<Epoch>): Promise<Epoch> {
     const { roster, clock } = this.#deps;
@@ -173,8 +174,8 @@ export class Petitions {
   }
 
   /**
-   * Decides a petition, or forwards it until another member does.
-   * @param petition undefined if this node must not decide it.
+   * Decides a request, or forwards it until another member does.
+   * @param request undefined if this node must not decide it.
    */
   async #settle(bytes: Uint8Array, petition: Petition | undefined): Promise<Answer> {
     const { roster, clock, logger } = this.#deps;
@@ -205,14 +206,14 @@ export class Petitions {
     }
   }
 
-  /** Asks the leader, then the other voters one by one, until one decides. */
+  /** Asks the leader, then each other voter in turn, until one decides. */
   async #passOn(petition: Uint8Array): Promise<Answer | 'electing' | 'silence'> {
     const { roster, forward, leader } = this.#deps;
     const known = leader?.();
     const asked = new Set(known === undefined ? [] : [known]);
     for (const voter of roster.view.voters) asked.add(voter);
     asked.delete(roster.self);
-    // The only voter may not be elected yet; then there is nobody else to ask, only to wait.
+    // A sole voter may not have elected itself yet. It has nobody to ask and can only wait.
     let electing = roster.hasCertifier && asked.size === 0;
     for (const voter of asked) {
       const answer = await this.#ask(voter, petition, forward);
@@ -243,7 +244,10 @@ export class Petitions {
     }
   }
 
-  /** The entries start after the requester's roster, so they may not fit this node's. */
+  /**
+   * Appends a response's entries if possible. They follow the requester's head, which may not be
+   * ours.
+   */
   async #adopt(entries: readonly Uint8Array[]): Promise<void> {
     try {
       await this.#deps.roster.extend(entries);
@@ -277,10 +281,10 @@ export class Petitions {
 }
 
 /**
- * Appends the entries of the answer that a joining host received.
- * @returns whether this host is now a member by a roster that contains the invitation's checkpoint.
- * If not, the roster exchange fetches the missing entries.
- * @throws the refusal; BAD_MESSAGE, ROSTER_FORK: the entries are not valid.
+ * Appends the entries in the response to this host's join request.
+ * @returns whether this host is now a member and its roster has reached the invitation's
+ * checkpoint. If not, the roster exchange fetches the missing entries.
+ * @throws the voter's refusal; BAD_MESSAGE or ROSTER_FORK if the entries are invalid.
  */
 export async function acceptAnswer(roster: RosterService, bytes: Uint8Array): Promise<boolean> {
   const answer = decodeAnswer(bytes);

@@ -1,7 +1,7 @@
 /**
- * Certifies roster entries without an election, for a cluster with a single voter, whose signature
- * alone is a majority. With several voters, the elected leader collects the signatures
- * (src/election); without a leader the roster cannot change. Pure.
+ * Pure functions that let a cluster's sole voter build roster entries without an election, since
+ * its own signature is a majority. With several voters, the elected leader collects the signatures
+ * (src/election), and the roster cannot change without a leader.
  * @module
  */
 import type { Epoch, PeerId, Term } from '../base/brands.ts';
@@ -15,21 +15,22 @@ import { applyChange, checkChange, draftOf } from './membership.ts';
 export const mayCertifyAlone = (voters: readonly PeerId[], self: PeerId): boolean =>
   voters.includes(self) && majority(voters.length) === 1;
 
-/** The requested change. */
 export interface ChangeRequest {
   readonly change: Change;
   readonly invitationId: Uint8Array | undefined;
-  /** Wall clock in ms. */
+  /** Wall-clock time in ms. */
   readonly time: number;
-  /** The error to throw if other voters would have to sign. @default the election is off */
+  /**
+   * Creates the error to throw if other voters would have to sign. @default "the election is off"
+   */
   readonly refusal?: (() => BzzzError) | undefined;
 }
 
 /**
- * Builds the entry body that the only voter signs next.
- * @param last the body that it signed last, as stored on disk.
- * @throws CONFLICT, NOT_FOUND, INVITATION_USED, REFUSED_BY_POLICY: see membership.ts;
- * NOT_SUPPORTED: other voters would have to sign this entry or the next one.
+ * Builds the body of the next entry for the sole voter to sign.
+ * @param last the body that this node signed last, as stored on disk.
+ * @throws the errors of {@link checkChange}; NOT_SUPPORTED if other voters would have to sign this
+ * entry or the next one.
  */
 export function loneBody(
   chain: Chain,
@@ -55,8 +56,8 @@ export function loneBody(
 }
 
 /**
- * Refuses a change that this node cannot certify alone, and one after which it could certify no
- * further change, because without an election nobody collects the signatures of other voters.
+ * Rejects a change that this node cannot certify alone, or after which it could certify no further
+ * change. Without an election, nobody would collect the other voters' signatures.
  */
 function assertStaysCertifiable(
   { membership, view }: Chain,
@@ -77,8 +78,8 @@ function assertStaysCertifiable(
 }
 
 /**
- * A voter signs one entry for each epoch and term, and none of an older term (E8). To know that, it
- * needs only the last body that it signed, which is on disk before the signature leaves the node.
+ * Enforces that a voter signs at most one entry per epoch and term, and none in an older term (E8).
+ * The last signed body is enough to check this, because it is on disk before its signature is sent.
  * @throws CONFLICT.
  */
 export function assertMaySign(last: EntryBody | undefined, next: EntryBody): void {

@@ -1,16 +1,18 @@
 /**
- * The members and voters that result from the roster's entries, and the rules for a change. Leaders
- * check a change before they propose it, and every node when it appends the entry. Pure.
+ * The membership state that results from applying the roster's entries, and the rules for changing
+ * it, as pure functions. The leader checks a change before proposing it, and every node checks it
+ * again when appending the entry.
  *
- * | change  | allowed when                                                                  |
- * | ------- | ----------------------------------------------------------------------------- |
- * | admit   | not a member, room for one more, its invitation was never used                |
- * | remove  | a member, and not the last voter                                              |
- * | promote | a persistent member that is not a voter and did not opt out, room for a voter  |
- * | demote  | a voter, and not the last one                                                 |
- * | recover | names persistent members, at most as many as may vote; never proposed         |
+ * | change | allowed if |
+ * | ------- | ------------------------------------------------------------------------------------
+ * |
+ * | admit | the peer is not a member, the roster is not full, and the invitation is unused |
+ * | remove | the peer is a member and not the last voter |
+ * | promote | the peer is a persistent non-voter that has not opted out, and a voter slot is free |
+ * | demote | the peer is a voter and not the last one |
+ * | recover | it names at most `maxVoters` persistent members; a leader can never propose it |
  *
- * A removed peer may be admitted again, with a new invitation.
+ * A removed peer can be admitted again with a new invitation.
  * @module
  */
 import type { Epoch, PeerId } from '../base/brands.ts';
@@ -26,13 +28,15 @@ export interface Membership {
   readonly voters: readonly PeerId[];
   /** Former members, with the epoch that removed them. */
   readonly removed: ReadonlyMap<PeerId, Epoch>;
-  /** Used invitations by the hex of their id, with the peer that each admitted. */
+  /** Maps the hex id of each used invitation to the peer that it admitted. */
   readonly invitations: ReadonlyMap<string, PeerId>;
   /** Epochs at which an operator replaced the voters, oldest first. */
   readonly recoveries: readonly Epoch[];
 }
 
-/** A mutable copy for one batch of entries. It must not be visible to others before it is done. */
+/**
+ * A mutable copy for applying a batch of entries. Do not expose it before the batch is complete.
+ */
 export interface Draft {
   readonly members: Map<PeerId, Member>;
   voters: readonly PeerId[];
@@ -41,7 +45,7 @@ export interface Draft {
   recoveries: readonly Epoch[];
 }
 
-/** The membership at epoch 0: only the founder, which is a voter. */
+/** Returns the membership at epoch 0, in which the founder is the only member and voter. */
 export function membershipOf(genesis: Genesis): Membership {
   const founder: Member = {
     peerId: genesis.founder,
@@ -69,9 +73,10 @@ export const draftOf = (from: Membership): Draft => ({
 });
 
 /**
- * Checks whether a change is allowed in an entry that the voters certify.
- * @throws CONFLICT: nothing to change. NOT_FOUND: no such member. INVITATION_USED.
- * REFUSED_BY_POLICY: the last voter, a full roster, a member that cannot vote, or a recovery.
+ * Checks that the voters may certify this change.
+ * @throws CONFLICT if it would change nothing; NOT_FOUND if the peer is not a member;
+ * INVITATION_USED; REFUSED_BY_POLICY for the last voter, a full roster, a member that cannot vote,
+ * or a recovery.
  */
 export function checkChange(
   state: Membership,
@@ -99,9 +104,10 @@ export function checkChange(
 }
 
 /**
- * Checks whether the members that a recovery names can be voters. It ignores that a member opted
- * out, because operators name them.
- * @throws NOT_FOUND: not a member. REFUSED_BY_POLICY: not persistent, or more than may vote.
+ * Checks that the members named in a recovery can be voters. Operators choose them explicitly, so a
+ * member's opt-out is ignored.
+ * @throws NOT_FOUND for a non-member; REFUSED_BY_POLICY if one is not persistent or there are too
+ * many.
  */
 export function checkRecover(state: Membership, policy: Policy, change: RecoverChange): void {
   for (const peer of change.voters) {
@@ -152,7 +158,7 @@ export function applyChange(
   }
 }
 
-/** All other members lose their vote but stay members. */
+/** Voters that the recovery does not name become ordinary members. */
 function applyRecover(draft: Draft, epoch: Epoch, change: RecoverChange): void {
   for (const [peer, member] of draft.members) {
     const voter = change.voters.includes(peer);

@@ -1,16 +1,17 @@
 /**
- * The rules of a recovery. When a majority of the voters is lost for good, no entry can be
- * certified any more. Then the operator of each remaining host names the new voters (`bzzz roster
- * recover --voters P,...`), and all new voters sign the entry. Pure.
+ * The rules of a recovery (forced reconfiguration), as pure functions. Once a majority of the
+ * voters is permanently lost, no roster entry can be certified. The operator of each surviving host
+ * then names the new voters with `bzzz roster recover --voters P,...`, and all new voters sign the
+ * entry.
  *
- * The lost voters did not agree to this, so a recovery is a deliberate fork: if they come back,
- * their roster and this one contradict each other. A host therefore accepts a recovery only
+ * The lost voters never agreed to this, so a recovery is a deliberate fork: if they return, their
+ * roster conflicts with this one. A host therefore accepts a recovery only in three cases:
  *
- * - from its own disk,
- * - before the checkpoint of its invitation, which was then issued after the recovery,
- * - or if its operator consented to exactly these voters at exactly this head.
+ * - It is loaded from the host's own disk.
+ * - It is covered by the checkpoint in the host's invitation, which was thus issued after it.
+ * - The host's operator has consented to exactly these voters at exactly this head.
  *
- * The entry body depends only on the head and the voters, so that all hosts sign the same one.
+ * The entry's body depends only on the head and the voters, so all hosts sign the same bytes.
  * @module
  */
 import type { Epoch, PeerId, Term } from '../base/brands.ts';
@@ -19,17 +20,17 @@ import { BzzzError } from '../base/errors.ts';
 import type { EntryBody, RecoverChange } from './entry.ts';
 import type { RosterView } from './types.ts';
 
-/** The recovery that the operator of this node consented to; stored on disk. */
+/** The recovery to which this node's operator has consented. It is stored on disk. */
 export interface Consent {
-  /** Sorted by peer id, distinct. */
+  /** Distinct and sorted by peer id. */
   readonly voters: readonly PeerId[];
   /** Hash of the entry that the recovery follows. */
   readonly prev: Uint8Array;
 }
 
 /**
- * The entry body of a recovery after the head of `view`.
- * @param time the time of the newest entry; 0 after the genesis.
+ * Returns the body of a recovery that follows the head of `view`.
+ * @param time the timestamp of the head entry, or 0 if the head is the genesis.
  */
 export function recoveryBody(
   view: Pick<RosterView, 'epoch' | 'term' | 'head'>,
@@ -47,7 +48,7 @@ export function recoveryBody(
   };
 }
 
-/** @throws BAD_MESSAGE unless term and time are derived from the entry before. */
+/** @throws BAD_MESSAGE unless the term and time are derived from the previous entry. */
 export function assertRecoveryFollows(before: EntryBody | undefined, body: EntryBody): void {
   const { term, time } = before ?? { term: 0, time: 0 };
   if (body.term === term + 1 && body.time === time) return;
@@ -67,7 +68,7 @@ export const isConsented = (consent: Consent | undefined, body: EntryBody): bool
   equalBytes(consent.prev, body.prev) &&
   consent.voters.join() === body.change.voters.join();
 
-/** The refusal of a recovery without consent, with the command to consent to it. */
+/** Returns the error for a recovery without consent, including the command that gives consent. */
 export function unconfirmed(epoch: Epoch, change: RecoverChange): BzzzError {
   const voters = change.voters.join(',');
   return new BzzzError('RECOVERY_UNCONFIRMED', `epoch ${epoch} is a recovery`, {

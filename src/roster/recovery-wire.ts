@@ -1,11 +1,7 @@
 /**
- * Messages with which hosts collect the signatures of a recovery, over the direct streams.
- *
- * ```
- * ask     {v, voters, prev, signatures}   the recovery, and the signatures that the sender has
- * answer  {v, signatures}                 the signatures that the receiver has
- * ```
- * They are signatures of a roster entry (entry.ts), and the receiver verifies each of them.
+ * The RPC with which hosts collect the signatures for a recovery, the roster entry that replaces a
+ * lost majority of voters. The request identifies the recovery and carries the sender's signatures.
+ * The response carries the receiver's. Each side verifies every signature that it receives.
  * @module
  */
 import { z } from 'zod';
@@ -14,7 +10,6 @@ import { LIMITS } from '../base/limits.ts';
 import { rosterField } from './fields.ts';
 import type { Consent } from './recovery-rules.ts';
 
-/** Topic of the request. */
 export const RECOVER_TOPIC = 'roster/recover';
 
 const SIGNATURE_BYTES = 512;
@@ -28,7 +23,7 @@ const askSchema = wireObject({
 const answerSchema = wireObject({ v: z.literal(1), signatures });
 const MESSAGE_BYTES = 16_384;
 
-/** A recovery, and the signatures that the sender has for it. */
+/** A recovery, and the signatures that the sender has collected for it. */
 export type RecoveryAsk = Consent & { readonly signatures: readonly Uint8Array[] };
 
 export const encodeAsk = ({ voters, prev, signatures: known }: RecoveryAsk): Uint8Array =>

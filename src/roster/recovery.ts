@@ -1,11 +1,12 @@
 /**
- * `bzzz roster recover`: replaces the voters after a majority of them is lost for good. The
- * operator of each remaining host names the same new voters; see recovery-rules.ts for why.
+ * Implements `bzzz roster recover`, which replaces the voters after a majority of them is
+ * permanently lost. The operator of each surviving host must name the same new voters (see
+ * recovery-rules.ts).
  *
- * This host stores the consent of its operator. If it is one of the new voters, it signs the entry.
- * It then collects the signatures of the other new voters, sending along those that it has. The
- * first host with all signatures appends the entry, and the others get it from there. A node must
- * never sign a recovery that its operator did not consent to.
+ * This host stores its operator's consent and, if it is a new voter, signs the entry. It then
+ * exchanges signatures with the other new voters. The first host that has them all appends the
+ * entry, and the others fetch it from there. A node never signs a recovery without its own
+ * operator's consent.
  * @module
  */
 import type { Epoch, PeerId } from '../base/brands.ts';
@@ -37,31 +38,30 @@ export interface RecoveryDeps {
 export interface RecoveryState {
   /** Sorted by peer id. */
   readonly voters: readonly PeerId[];
-  /** Epoch of the recovery. */
+  /** The epoch that the recovery entry will have. */
   readonly epoch: Epoch;
-  /** New voters whose signature this node does not have. */
+  /** The new voters whose signatures this node lacks. */
   readonly waitingFor: readonly PeerId[];
 }
 
 export interface RecoveryResult extends RecoveryState {
   readonly state: 'done' | 'waiting';
   /**
-   * True if a majority of the old voters, including this node, is connected. Then no recovery is
-   * needed, and it splits the cluster unless all of them follow.
+   * True if a majority of the old voters, counting this node, is connected. The recovery is then
+   * unnecessary, and splits the cluster unless all of them consent.
    */
   readonly needless: boolean;
 }
 
-/** Pause between two rounds of collecting signatures. */
+/** Delay between rounds of signature collection. */
 const RETRY_MS = 2_000;
-/** Time-out for the answer of one new voter. */
+/** Timeout for one request to a new voter. */
 const ASK_MS = 3_000;
 
-/** Continues a recovery after a restart; see the head of this file. */
 export class RecoveryService {
   readonly name = 'roster-recovery';
   readonly #deps: RecoveryDeps;
-  /** Signatures by signer, for the recovery whose `prev` and voters are in `#for`. */
+  /** Signatures by signer, for the recovery that `#signaturesKey` identifies. */
   #signatures = new Map<PeerId, Uint8Array>();
   #for = '';
   #round: Promise<void> | undefined;
@@ -75,7 +75,7 @@ export class RecoveryService {
     deps.direct.handle(RECOVER_TOPIC, (from, bytes) => this.#serve(from, bytes));
   }
 
-  /** Continues a recovery that was pending when the process ended. */
+  /** Resumes any recovery that was pending when the process ended. */
   async start(): Promise<void> {
     this.#unsubscribe = this.#deps.direct.onPeer((_, live) => {
       if (live) this.#goOn();
@@ -92,16 +92,16 @@ export class RecoveryService {
 
   /**
    * Stores the operator's consent to `voters` and collects the available signatures. If some are
-   * missing, the recovery completes later, when the operators of the other hosts consent.
-   * @param reason is only logged.
-   * @throws NOT_A_MEMBER; NOT_FOUND, REFUSED_BY_POLICY: see checkRecover; DISK_FAILED.
+   * missing, the recovery completes later, once the other operators have consented.
+   * @param reason only used for the log.
+   * @throws NOT_A_MEMBER, DISK_FAILED, or the errors of `checkRecover`.
    */
   async recover(voters: readonly PeerId[], reason?: string): Promise<RecoveryResult> {
     const { roster, logger } = this.#deps;
     const { view } = roster;
     const needless = this.#isMajorityHere();
     const wanted = recoveryBody(view, 0, voters).change.voters;
-    // Repeated after the recovery was made. A second one would only split the cluster.
+    // The command was repeated after the recovery. A second one would only split the cluster.
     if (wanted.join() === view.voters.join()) {
       return { state: 'done', voters: wanted, epoch: view.epoch, waitingFor: [], needless: false };
     }
@@ -125,7 +125,7 @@ export class RecoveryService {
     });
   }
 
-  /** The recovery that waits for other hosts, if any. */
+  /** Returns the recovery that is waiting for other hosts, if any. */
   pending(): RecoveryState | undefined {
     const { roster } = this.#deps;
     const { consent } = roster;
@@ -137,7 +137,7 @@ export class RecoveryService {
 
   // -- collecting signatures
 
-  /** Asks all new voters once. If that is already running, does it once more afterwards. */
+  /** Runs one round of signature collection. If one is in progress, another follows it. */
   #gather(): Promise<void> {
     if (this.#round !== undefined) {
       this.#again = true;
@@ -205,7 +205,7 @@ export class RecoveryService {
 
   // -- signatures
 
-  /** The known signatures for a consent, including that of this node if it is a new voter. */
+  /** Returns the signatures collected for a consent, including this node's if it is a new voter. */
   #known(consent: Consent): ReadonlyMap<PeerId, Uint8Array> {
     const { roster, signer } = this.#deps;
     const key = `${toHex(consent.prev)} ${consent.voters.join()}`;
@@ -214,7 +214,7 @@ export class RecoveryService {
       this.#signatures = new Map();
     }
     if (consent.voters.includes(roster.self) && !this.#signatures.has(roster.self)) {
-      // The consent is on disk, and from it this signature can be made again at any time.
+      // The signature need not be stored: it can be recreated from the consent on disk.
       const body = entryBodyOf(roster.chain, consent);
       const own = signBody(roster.view.clusterId, signer, body, body.term);
       this.#signatures.set(roster.self, own);
@@ -225,7 +225,7 @@ export class RecoveryService {
   /** Verifies and keeps signatures from other hosts. @throws BAD_MESSAGE. */
   #keep(consent: Consent, signatures: readonly Uint8Array[]): void {
     const { roster } = this.#deps;
-    // The roster may have changed while the answer was on its way.
+    // The roster may have changed while the response was in flight.
     if (roster.consent !== consent) return;
     this.#known(consent);
     const body = entryBodyOf(roster.chain, consent);
@@ -235,9 +235,9 @@ export class RecoveryService {
     }
   }
 
-  // -- answering other hosts
+  // -- serving other hosts
 
-  /** @throws RECOVERY_UNCONFIRMED: the operator here did not consent to the same. CONFLICT. */
+  /** @throws RECOVERY_UNCONFIRMED unless the local operator gave the same consent; CONFLICT. */
   async #serve(from: PeerId, bytes: Uint8Array): Promise<Uint8Array> {
     const { roster, logger } = this.#deps;
     const ask = decodeAsk(bytes);
@@ -279,13 +279,13 @@ export class RecoveryService {
   }
 }
 
-/** The entry body for a consent at the head of `chain`. */
+/** Returns the entry body for a consent at the head of `chain`. */
 function entryBodyOf(chain: Chain, consent: Consent): EntryBody {
   const time = chain.links.at(-1)?.entry.body.time ?? 0;
   return recoveryBody(chain.view, time, consent.voters);
 }
 
-/** The signatures of the requested recovery, if the chain already contains it. */
+/** Returns the signatures of the requested recovery if the chain already contains it. */
 function recoveryAfter(chain: Chain, ask: Consent): readonly Uint8Array[] | undefined {
   const epoch = chain.view.recoveries.find((at) => {
     const prev = hashAt(chain, at - 1);

@@ -1,7 +1,8 @@
 /**
- * The roster of this node, used by all other parts: it holds the chain in memory and on disk,
- * appends entries, makes changes and notifies listeners. Writes run one at a time, and an entry is
- * on disk before anybody sees it. `view` and `chain` are immutable snapshots.
+ * This node's roster: the signed log of the cluster's members and voters, which all other
+ * components read. The service keeps the chain in memory and on disk, appends entries, proposes
+ * changes and notifies listeners. Writes are serialized, and an entry is durable before it becomes
+ * visible. `view` and `chain` are immutable snapshots.
  * @module
  */
 
@@ -27,7 +28,7 @@ import { type LoadedRoster, loadRoster, type RosterSource, saveRoster } from './
 import type { Role, RosterView, Standing } from './types.ts';
 
 export interface RosterDeps {
-  /** A namespace that nothing else uses. */
+  /** A namespace dedicated to the roster. */
   readonly store: KeyValue;
   /** The identity of this node. */
   readonly signer: Signer;
@@ -35,22 +36,21 @@ export interface RosterDeps {
   readonly logger: Logger;
 }
 
-/** Called after a change is on disk. `added` are the new entries, oldest first. */
+/** Called once a change is on disk. `added` holds the new entries, oldest first. */
 export type RosterListener = (view: RosterView, added: readonly Entry[]) => void;
 
-/** Has changes certified by a majority of the voters; implemented by the election. */
+/** Gets changes certified by a majority of the voters. The election service implements it. */
 export interface Certifier {
-  /** Whether this node is the leader, and decides on changes itself. */
+  /** Whether this node is the leader and therefore decides on changes itself. */
   readonly isLeader: boolean;
   /**
-   * Has the leader certify a change. Resolves with its epoch once this node has appended the entry.
-   * @throws NO_LEADER, LEADERSHIP_LOST, TIMEOUT: the change may still be made; or the refusal by
-   * the rules of membership.
+   * Asks the leader to certify a change. Resolves to its epoch once this node has the entry.
+   * @throws NO_LEADER, LEADERSHIP_LOST or TIMEOUT, after which the change may still be applied; or
+   * an error of the membership rules.
    */
   propose(change: Change, invitationId?: Uint8Array): Promise<Epoch>;
 }
 
-/** See the head of this file. */
 export class RosterService {
   readonly #deps: RosterDeps;
   readonly #listeners = new Set<RosterListener>();
@@ -71,7 +71,10 @@ export class RosterService {
     this.#deps = deps;
   }
 
-  /** Loads and verifies what is stored. @throws see {@link loadRoster}. */
+  /**
+   * Loads and verifies the stored roster.
+   * @throws the errors of {@link loadRoster}.
+   */
   static async open(begin: RosterSource, deps: RosterDeps): Promise<RosterService> {
     const service = new RosterService(await loadRoster(deps.store, begin), deps);
     await service.#finishSigned();
@@ -90,12 +93,15 @@ export class RosterService {
     return this.#chain;
   }
 
-  /** Whether this node is a member, by its own roster. */
+  /** This node's status according to its own roster. */
   get standing(): Standing {
     return this.view.standing(this.self);
   }
 
-  /** Whether the roster has reached the checkpoint of the invitation. Do not rely on it before. */
+  /**
+   * Whether the roster has reached the invitation's checkpoint. Do not trust the roster before
+   * that.
+   */
   get checkpointReached(): boolean {
     return isCheckpointReached(this.#chain);
   }
@@ -112,37 +118,38 @@ export class RosterService {
   }
 
   /**
-   * Sets who certifies changes from now on; undefined: this node, if it is the only voter.
-   * @param refusal explains why there is no certifier. @default the election is off
+   * Sets the certifier. Without one, this node certifies changes itself if it is the sole voter.
+   * @param refusal creates the error that explains why there is none. @default "the election is
+   * off"
    */
   useCertifier(certifier: Certifier | undefined, refusal?: () => BzzzError): void {
     this.#certifier = certifier;
     this.#refusal = refusal;
   }
 
-  /** The recovery that the operator consented to, until it is made; see recovery.ts. */
+  /** The pending recovery to which the operator has consented, if any (see recovery.ts). */
   get consent(): Consent | undefined {
     return this.#consent;
   }
 
-  /** The refusal of a recovery that other hosts made and the operator here did not confirm. */
+  /** The error for a recovery that other hosts made and the local operator has not confirmed. */
   get refusedRecovery(): BzzzError | undefined {
     return this.#refused;
   }
 
-  /** Exceptions of listeners are logged. @returns a function that ends the subscription. */
+  /** Subscribes to changes. If a listener throws, the error is logged. */
   onChange(listener: RosterListener): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }
 
   /**
-   * Verifies and appends entries from other hosts; all of them or none.
-   * @param from the expected epoch of the first one, if known. With it, entries that are already
-   * here are not decoded again: a joining host gets the whole roster from several members at once.
+   * Verifies and appends entries from other hosts, either all or none.
+   * @param from the expected epoch of the first entry, if known. It lets known entries skip
+   * decoding, which matters when a joining host gets the whole roster from several members at once.
    * @returns the number of new entries.
-   * @throws BAD_MESSAGE, ROSTER_FORK (see chain.ts), DISK_FAILED. RECOVERY_UNCONFIRMED: a recovery
-   * without consent; the entries before it were appended.
+   * @throws BAD_MESSAGE, ROSTER_FORK or DISK_FAILED; RECOVERY_UNCONFIRMED for a recovery without
+   * consent, in which case the entries before it are still appended.
    */
   extend(entries: readonly Uint8Array[], from?: number): Promise<number> {
     return this.#enqueue(async () => {
@@ -160,9 +167,9 @@ export class RosterService {
   }
 
   /**
-   * Stores the operator's consent to a recovery that makes exactly `voters` the voters after the
-   * current head. It replaces an earlier consent, and expires when another entry is appended.
-   * @throws NOT_A_MEMBER; NOT_FOUND, REFUSED_BY_POLICY: see checkRecover; DISK_FAILED.
+   * Stores the operator's consent to a recovery that follows the current head and installs exactly
+   * `voters`. It replaces any earlier consent and expires when another entry is appended.
+   * @throws NOT_A_MEMBER, DISK_FAILED, or the errors of {@link checkRecover}.
    */
   consentTo(voters: readonly PeerId[]): Promise<Consent> {
     return this.#enqueue(async () => {
@@ -180,17 +187,17 @@ export class RosterService {
     });
   }
 
-  /** Runs `work` while no write runs. It must not change the roster, which would wait forever. */
+  /** Runs `work` while holding the write lock. It must not change the roster, or it deadlocks. */
   exclusive<T>(work: (chain: Chain) => Promise<T>): Promise<T> {
     return this.#enqueue(() => work(this.#chain));
   }
 
   /**
-   * Makes a change, through the leader or by this node's own signature. Its rules are checked at
-   * the moment of the write, because another change may come first.
-   * @throws NOT_A_VOTER; CONFLICT, NOT_FOUND, INVITATION_USED, REFUSED_BY_POLICY: see
-   * membership.ts; what {@link Certifier.propose} throws; without a certifier NOT_SUPPORTED: other
-   * voters would have to sign; DISK_FAILED: nothing changed.
+   * Applies a change, through the leader or with this node's own signature. The rules are checked
+   * at write time, because another change may come first.
+   * @throws NOT_A_VOTER; the errors of `checkChange` and {@link Certifier.propose}; NOT_SUPPORTED
+   * if there is no certifier and other voters would have to sign; DISK_FAILED, with nothing
+   * changed.
    */
   async propose(change: Change, invitationId?: Uint8Array): Promise<Entry> {
     const { voters } = this.view;
@@ -201,14 +208,17 @@ export class RosterService {
     }
     const certifier = this.#certifier;
     if (certifier === undefined) return this.#enqueue(() => this.#certify(change, invitationId));
-    // Not in the queue, because appending the certified entry needs the queue.
+    // This runs outside the write queue, because appending the certified entry needs the queue.
     const epoch = await certifier.propose(change, invitationId);
     const entry = this.#chain.links[epoch - 1]?.entry;
     assert(entry !== undefined, `epoch ${epoch} was certified and is not in the roster`);
     return entry;
   }
 
-  /** Admits without an invitation. @throws see {@link propose}. */
+  /**
+   * Admits a peer without an invitation.
+   * @throws the errors of {@link propose}.
+   */
   admit(
     peer: PeerId,
     options: { readonly role: Role; readonly noVoter?: boolean; readonly name?: string },
@@ -218,22 +228,22 @@ export class RosterService {
     return this.propose(name === undefined ? change : { ...change, name });
   }
 
-  /** @throws see {@link propose}; REFUSED_BY_POLICY for the only voter. */
+  /** @throws the errors of {@link propose}; REFUSED_BY_POLICY for the sole voter. */
   remove(peer: PeerId): Promise<Entry> {
     return this.propose({ kind: 'remove', peer, reason: 'removed' });
   }
 
-  /** @throws see {@link propose}. */
+  /** @throws the errors of {@link propose}. */
   promote(peer: PeerId): Promise<Entry> {
     return this.propose({ kind: 'promote', peer });
   }
 
-  /** @throws see {@link propose}; REFUSED_BY_POLICY for the only voter. */
+  /** @throws the errors of {@link propose}; REFUSED_BY_POLICY for the sole voter. */
   demote(peer: PeerId): Promise<Entry> {
     return this.propose({ kind: 'demote', peer });
   }
 
-  /** Refuses further writes and waits for running ones. After that the store may be closed. */
+  /** Rejects further writes and waits for pending ones. The store may then be closed. */
   async close(): Promise<void> {
     this.#closed = true;
     await this.#tail;
@@ -263,7 +273,7 @@ export class RosterService {
     return run;
   }
 
-  /** Logged once per recovery: each peer offers it again at every exchange. */
+  /** Logs only once per recovery, because peers offer it again in every exchange. */
   #refuse(epoch: number, refusal: BzzzError): void {
     if (this.#refused?.details.epoch === epoch) return;
     this.#refused = refusal;
@@ -301,7 +311,7 @@ export class RosterService {
     return added;
   }
 
-  /** Logs replaced voters and abandoned entries, which an operator has to be able to trace. */
+  /** Logs recoveries and rolled-back entries, which operators must be able to trace. */
   #audit(
     before: Chain,
     added: readonly Entry[],
@@ -340,7 +350,7 @@ export class RosterService {
     return entry;
   }
 
-  /** Appends an entry that was signed and stored, but not appended before the process ended. */
+  /** Crash recovery: appends an entry that this node signed and stored but did not append. */
   async #finishSigned(): Promise<void> {
     const signed = this.#signed;
     if (signed === undefined || signed.body.epoch !== this.view.epoch + 1) return;
@@ -353,7 +363,7 @@ export class RosterService {
   }
 }
 
-/** @throws BAD_MESSAGE: malformed, or not consecutive from epoch `from`. */
+/** @throws BAD_MESSAGE if an entry is malformed or the epochs are not consecutive from `from`. */
 function readEntries(
   { links, view }: Chain,
   entries: readonly Uint8Array[],

@@ -1,14 +1,14 @@
 /**
- * The roster on disk, used by the roster service. Every write must be synced, so that a node never
- * forgets an entry that it has signed or told others about.
+ * Persists the roster, the cluster's signed membership log. Every write is synced, so a node never
+ * forgets an entry that it has signed or sent to others.
  *
- * ```
- * genesis          the genesis document
- * checkpoint       the entry that the chain must contain, from the invitation
- * entry/<epoch>    an entry; the epoch has ten digits, so that keys sort like epochs
- * signed           the last entry that this node signed as the only voter
- * consent          the recovery that the operator of this node consented to: {voters, prev}
- * ```
+ * | key           | value                                                               |
+ * | ------------- | ------------------------------------------------------------------- |
+ * | genesis       | the genesis                                                         |
+ * | checkpoint    | the entry that the chain must contain, as pinned by the invitation  |
+ * | entry/<epoch> | an entry; the epoch is padded to ten digits so that keys sort       |
+ * | signed        | the last entry that this node signed as the sole voter              |
+ * | consent       | the recovery to which the operator has consented: {voters, prev}    |
  * @module
  */
 import { z } from 'zod';
@@ -30,15 +30,13 @@ const consentSchema = z.strictObject({
   prev: rosterField.hash,
 });
 const CONSENT_BYTES = 2_048;
-/** Number of entries verified together while loading, which limits memory for a long roster. */
+/** Entries are verified in batches of this size while loading, to bound memory use. */
 const LOAD_BATCH = 256;
 
 const entryKey = (epoch: number): string => `entry/${String(epoch).padStart(10, '0')}`;
 
 export interface RosterSource {
-  /**
-   * Required at the first start of a node. Later it may be absent, or must equal the stored one.
-   */
+  /** Required at a node's first start. Later it is optional, but must match the stored genesis. */
   readonly genesis?: Uint8Array;
   readonly checkpoint?: Checkpoint;
 }
@@ -62,10 +60,10 @@ export interface RosterWrite {
 }
 
 /**
- * Reads the roster and verifies every entry again, because the disk may be damaged.
- * @throws NOT_INITIALISED: nothing stored and no genesis given. ALREADY_INITIALISED: another
- * genesis is stored. DISK_FAILED: the stored chain does not verify. ROSTER_FORK: it does not
- * contain the checkpoint.
+ * Loads the roster and re-verifies every entry, because the disk may be corrupted.
+ * @throws NOT_INITIALISED if no genesis is stored or given; ALREADY_INITIALISED if a different one
+ * is stored; DISK_FAILED if the chain does not verify; ROSTER_FORK if it conflicts with the
+ * checkpoint.
  */
 export async function loadRoster(store: KeyValue, begin: RosterSource): Promise<LoadedRoster> {
   const genesis = await loadGenesis(store, begin.genesis);
@@ -80,7 +78,7 @@ export async function loadRoster(store: KeyValue, begin: RosterSource): Promise<
     batch = [];
   }
   chain = append(chain, batch);
-  // Stored only after the chain was verified: the invitation may be for another roster.
+  // Store it only after the chain is verified, since the invitation may be for a forked roster.
   if (checkpoint !== undefined && checkpoint !== known) {
     await store.put('checkpoint', encode(checkpoint), { sync: true });
   }
@@ -89,7 +87,10 @@ export async function loadRoster(store: KeyValue, begin: RosterSource): Promise<
   return { chain, signed, consent: await storedConsent(store) };
 }
 
-/** @throws DISK_FAILED: nothing was written. */
+/**
+ * Writes atomically.
+ * @throws DISK_FAILED, in which case nothing was written.
+ */
 export async function saveRoster(store: KeyValue, write: RosterWrite): Promise<void> {
   const { entries, signed, drop = [], consent } = write;
   const ops: KeyValueOp[] = drop.map((epoch) => ({ type: 'del', key: entryKey(epoch) }));
@@ -134,13 +135,15 @@ async function storedConsent(store: KeyValue): Promise<Consent | undefined> {
   return stored('consent', () => decode('consent', consentSchema, bytes, CONSENT_BYTES));
 }
 
-/** A newer invitation of the same cluster replaces an older checkpoint. */
+/**
+ * Returns the checkpoint with the higher epoch, so that a newer invitation replaces an older one.
+ */
 const newer = (a: Checkpoint | undefined, b: Checkpoint | undefined): Checkpoint | undefined =>
   b === undefined || (a !== undefined && a.epoch >= b.epoch) ? a : b;
 
 function append(chain: Chain, batch: readonly Entry[]): Chain {
   try {
-    // Recoveries were consented to before they were stored.
+    // Any stored recovery was accepted before it was written.
     return extendChain(chain, batch, () => true).chain;
   } catch (thrown) {
     if (thrown instanceof BzzzError && thrown.code === 'ROSTER_FORK') throw thrown;

@@ -1,8 +1,8 @@
 /**
- * The tokens of one invitation, each with its secret. An invitation for several hosts has as many
- * ordinary tokens, so that voters of every version take them. They differ in id and key, which
- * follow from the first token and its secret: the string needs only a signature for each further
- * host.
+ * Tickets for multi-host invitations. A ticket is a signed token plus its secret, and admits one
+ * host. Each host gets an ordinary single-use token, so that voters running any version accept it.
+ * The ids and keys of additional tickets are derived from the first one, so the invitation string
+ * needs only one extra signature per host.
  * @module
  */
 import type { ClusterId, PeerId } from '../base/brands.ts';
@@ -12,16 +12,15 @@ import { assembleEnvelope, signatureOf } from '../base/envelope.ts';
 import type { Signer } from '../base/ports.ts';
 import { openToken, publicKeyOf, sealToken, type Token } from './invitation-token.ts';
 
-/** Admits one host. */
 export interface Ticket {
   readonly token: Token;
-  /** `token` as the issuer signed it, for the join request. */
+  /** The token in the issuer's signed envelope, as sent in the join request. */
   readonly sealedToken: Uint8Array;
-  /** Ed25519 seed, 32 bytes. Anybody who has it can use the token. */
+  /** A 32-byte Ed25519 seed. Anyone who has it can use the token. */
   readonly secret: Uint8Array;
 }
 
-/** @param place 0 for the first host. */
+/** Derives the token and secret of the ticket at `index`, which is 0 for the first host. */
 function ticketParts(first: Token, secret: Uint8Array, place: number) {
   if (place === 0) return { token: first, secret };
   const own = taggedHash('bzzz/invitation-secret/1', secret, Uint8Array.of(place));
@@ -30,8 +29,9 @@ function ticketParts(first: Token, secret: Uint8Array, place: number) {
 }
 
 /**
- * @param common what the tokens have in common.
- * @param id 16 random bytes. The last one numbers the hosts if there are several.
+ * Creates and signs one ticket per host.
+ * @param common the fields that all tokens share.
+ * @param id 16 random bytes. With several hosts, the last byte is replaced by the ticket's index.
  * @param secret 32 random bytes.
  */
 export function sealTickets(
@@ -48,10 +48,13 @@ export function sealTickets(
   return [seal(0), ...Array.from({ length: hosts - 1 }, (_, i) => seal(i + 1))];
 }
 
-/** What the string has of a further ticket. */
+/** Returns a ticket's signature, the only part of an additional ticket that the string stores. */
 export const ticketSignature = ({ sealedToken }: Ticket): Uint8Array => signatureOf(sealedToken);
 
-/** @throws BAD_MESSAGE: a signature is not the issuer's for the token of its place. */
+/**
+ * Reconstructs and verifies the additional tickets.
+ * @throws BAD_MESSAGE if a signature is not the issuer's for the token at that index.
+ */
 export const openFurther = (
   clusterId: ClusterId,
   first: Ticket,
@@ -63,10 +66,10 @@ export const openFurther = (
     return { token: openToken(clusterId, sealedToken).token, sealedToken, secret };
   });
 
-/** The invitations of one string have this in common, as hex. */
+/** Returns the hex id prefix that all invitations of one string share. */
 export const seriesOf = (id: string): string => id.slice(0, -2);
 
-/** Where a host begins, so that hosts with the same string seldom try the same token. */
+/** Returns the ticket that a host tries first, so that hosts sharing a string rarely collide. */
 export const firstPlace = (peer: PeerId, tickets: number): number =>
   Number.parseInt(toHex(taggedHash('bzzz/invitation-place/1', utf8Bytes(peer))).slice(0, 8), 16) %
   tickets;

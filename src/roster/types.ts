@@ -1,31 +1,32 @@
 /**
- * The roster's types for the rest of the program. All other layers find out from a
- * {@link RosterView} who belongs to the cluster and who may vote.
+ * Public types of the roster, the cluster's signed membership log. All other layers use a
+ * {@link RosterView} to find out who is a member and who may vote.
  * @module
  */
 import type { ClusterId, Epoch, PeerId, Term } from '../base/brands.ts';
 
-/** Observers hold no key shares; they are bootstrap nodes or only watch. */
+/** Observers hold no key shares. They serve as bootstrap peers or only monitor the cluster. */
 export const ROLES = ['persistent', 'delegate', 'temporary', 'observer'] as const;
 export type Role = (typeof ROLES)[number];
 
-/** Whether a word is a role. */
 export const isRole = (word: string): word is Role => (ROLES as readonly string[]).includes(word);
 
 export interface Member {
   readonly peerId: PeerId;
   readonly role: Role;
   readonly voter: boolean;
-  /** The member must not become a voter (`invite --no-voter`). */
+  /** If true, the member must not become a voter (`invite --no-voter`). */
   readonly noVoter: boolean;
-  /** The member voted until a demotion. Absent if it never was promoted or demoted. */
+  /** Whether the member's last voter change was a demotion. Absent if it has had none. */
   readonly wasDemoted?: boolean;
   readonly name?: string;
-  /** Epoch of the entry that admitted it; 0 for the founder. */
+  /** The epoch that admitted the member, or 0 for the founder. */
   readonly since: Epoch;
 }
 
-/** What a peer is by the roster. A `stranger` never was a member. */
+/**
+ * A peer's status in the roster. `stranger` is the wire value for a peer that was never a member.
+ */
 export type Standing = 'member' | 'removed' | 'stranger';
 
 /** An immutable snapshot of the roster. A new view replaces it when the roster changes. */
@@ -38,7 +39,7 @@ export interface RosterView {
   /** Number of entries since the genesis. */
   readonly epoch: Epoch;
   readonly term: Term;
-  /** Hash of the newest entry (of the genesis at epoch 0). */
+  /** Hash of the latest entry, or of the genesis at epoch 0. */
   readonly head: Uint8Array;
   readonly members: ReadonlyMap<PeerId, Member>;
   readonly voters: readonly PeerId[];
@@ -47,7 +48,7 @@ export interface RosterView {
   standing(peer: PeerId): Standing;
 }
 
-/** A stream of frames to one peer. `read` rejects after the peer closed it. */
+/** A stream of frames to one peer. `read` rejects once the peer has closed it. */
 export interface FrameStream {
   read(): Promise<Uint8Array>;
   write(frame: Uint8Array): Promise<void>;

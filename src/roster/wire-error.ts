@@ -1,5 +1,6 @@
 /**
- * Errors in messages to other hosts: only code and texts, and no internals of this host.
+ * Sanitizes errors that are sent to other hosts. Only the code and the texts are sent, and never
+ * this host's internal details.
  * @module
  */
 import { z } from 'zod';
@@ -8,13 +9,13 @@ import { ERRORS, type ErrorShape } from '../base/errors.ts';
 
 const TEXT_CHARACTERS = 512;
 
-/** Text from another host may be printed to a terminal, so control characters are refused. */
+/** Text from another host may be printed to a terminal, so control characters are rejected. */
 const printable = z
   .string()
   .max(TEXT_CHARACTERS)
   .regex(/^[^\p{Cc}\p{Cf}]*$/u, 'expected printable text');
 
-/** An error in a message; `BzzzError.fromShape` converts it back. */
+/** An error on the wire. `BzzzError.fromShape` converts it back. */
 export const wireErrorSchema = wireObject({
   code: printable,
   message: printable,
@@ -23,8 +24,8 @@ export const wireErrorSchema = wireObject({
 });
 
 /**
- * Converts an error for {@link wireErrorSchema}. For internal errors (exit code 1), such as a
- * failed disk, other hosts get only the code; the details are in the log of this host.
+ * Converts an error to match {@link wireErrorSchema}. For internal errors (exit code 1), such as a
+ * disk failure, peers get only the code. The details stay in this host's log.
  */
 export function errorForWire(error: ErrorShape): object {
   if (ERRORS[error.code].exit === 1 && error.code !== 'ROSTER_FORK') {
