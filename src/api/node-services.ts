@@ -155,7 +155,7 @@ export function nodeServices(
     shutdown,
   } satisfies NodeServices & { roster: unknown };
 
-  function requireMember({ roster: { standing }, joinRefusal }: Node): void {
+  function requireMember({ roster: { status: standing }, joinRefusal }: Node): void {
     if (standing === 'member') return;
     const { clusterName } = roster.view;
     if (standing === 'removed') throw removedError(clusterName);
@@ -229,7 +229,7 @@ const termOf = (record: TermRecord, self: PeerId): ReturnType<NodeServices['term
 
 /** A disconnected host must not be promoted: it would count against the majority at once. */
 function requireConnected({ roster, network }: Node, peer: PeerId): void {
-  const isMember = roster.view.standing(peer) === 'member';
+  const isMember = roster.view.statusOf(peer) === 'member';
   if (!isMember || peer === roster.self || network.direct.connected().includes(peer)) return;
   throw new BzzzError('PEER_UNREACHABLE', `${peer} is not connected`, {
     why: 'with a voter that is away the roster could lose its majority',

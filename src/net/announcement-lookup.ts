@@ -159,7 +159,7 @@ export class AnnouncementLookup {
   }
 
   #isMember(peer: PeerId): boolean {
-    return this.#deps.roster().standing(peer) === 'member';
+    return this.#deps.roster().statusOf(peer) === 'member';
   }
 }
 

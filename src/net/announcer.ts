@@ -443,7 +443,7 @@ export class Announcer {
   }
 
   #isMember(peer: PeerId): boolean {
-    return this.#deps.roster().standing(peer) === 'member';
+    return this.#deps.roster().statusOf(peer) === 'member';
   }
 
   #now(): number {

@@ -9,7 +9,7 @@ import type { BzzzError } from '../base/errors.ts';
 import type { Clock, KeyValue, Logger, Random, Signer } from '../base/ports.ts';
 import type { Backend } from '../base/switch.ts';
 import type { Invitation } from '../roster/invitation.ts';
-import type { InvitationBook } from '../roster/invitation-book.ts';
+import type { InvitationStore } from '../roster/invitation-book.ts';
 import type { JoinDeps } from '../roster/join.ts';
 import type { RosterService } from '../roster/service.ts';
 import type { SelfState } from './announcer.ts';
@@ -51,7 +51,7 @@ export interface NetworkOptions {
 
 export interface NetworkDeps {
   readonly roster: RosterService;
-  readonly invitations: InvitationBook;
+  readonly invitations: InvitationStore;
   readonly signer: Signer;
   readonly clock: Clock;
   readonly random: Random;

@@ -12,7 +12,7 @@ import type { Topic } from '../base/budgets.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { Cancel, Service } from '../base/ports.ts';
 import { type TagSupport, tagSupport } from '../base/tags.ts';
-import { INVITATION_TOPIC, PETITION_TOPIC, Petitions } from '../roster/join.ts';
+import { INVITATION_TOPIC, MEMBERSHIP_REQUEST_TOPIC, MembershipRequests } from '../roster/join.ts';
 import { PeerDispatcher } from '../system/limits/peer-dispatcher.ts';
 import { chanceOf } from '../system/system.ts';
 import type { Announcement } from './announcement.ts';
@@ -69,7 +69,7 @@ export class Network implements Service {
   readonly clockSkew: ClockSkew;
   readonly duplicateIdentities: DuplicateIdentities;
   /** Handles requests to join and leave the cluster. */
-  readonly petitions: Petitions;
+  readonly petitions: MembershipRequests;
   readonly #joining: Joining;
   readonly #services: Services;
   readonly #unread: UnreadStreams;
@@ -138,14 +138,16 @@ export class Network implements Service {
         }
       },
     });
-    this.petitions = new Petitions({
+    this.petitions = new MembershipRequests({
       ...deps,
       logger: log,
       ...deps.election,
-      forward: (to, petition) => this.#request(to, PETITION_TOPIC, petition),
+      forward: (to, petition) => this.#request(to, MEMBERSHIP_REQUEST_TOPIC, petition),
       askIssuer: (issuer, query) => this.#request(issuer, INVITATION_TOPIC, query),
     });
-    this.direct.handle(PETITION_TOPIC, (from, bytes) => this.petitions.serveForwarded(bytes, from));
+    this.direct.handle(MEMBERSHIP_REQUEST_TOPIC, (from, bytes) =>
+      this.petitions.serveForwarded(bytes, from),
+    );
     this.direct.handle(INVITATION_TOPIC, (from, query) => this.petitions.serveQuery(query, from));
     const port = rosterPort(roster, this.petitions, clock);
     this.admission = new Admission(
@@ -414,7 +416,7 @@ export class Network implements Service {
   }
 
   #isMember(peer: PeerId): boolean {
-    return this.#deps.roster.view.standing(peer) === 'member';
+    return this.#deps.roster.view.statusOf(peer) === 'member';
   }
 
   /** Subscribes to libp2p's events. Must run before the first connection. */

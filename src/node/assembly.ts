@@ -25,7 +25,7 @@ import { Party } from '../mpc/service/party.ts';
 import { SessionStore } from '../mpc/sessions/store.ts';
 import { SUITE_TABLE } from '../mpc/suites/index.ts';
 import { Network } from '../net/network.ts';
-import { InvitationBook } from '../roster/invitation-book.ts';
+import { InvitationStore } from '../roster/invitation-book.ts';
 import { RosterService } from '../roster/service.ts';
 import { dropInvitation, type NodeFiles } from '../storage/cluster.ts';
 import { beginRun, formatFile } from '../storage/format.ts';
@@ -65,7 +65,7 @@ export interface NodeDeps {
 export interface NodeComponents {
   readonly store: Store;
   readonly roster: RosterService;
-  readonly invitations: InvitationBook;
+  readonly invitations: InvitationStore;
   readonly records: Records;
   readonly party: Party;
   readonly network: Network;
@@ -105,7 +105,7 @@ export async function assemble<N extends Assembled>(
   });
   const { config } = deps.effective;
   const isElecting = config.electionEnabled && abstention === undefined;
-  const invitations = new InvitationBook({
+  const invitations = new InvitationStore({
     store: store.root.sub('invitations'),
     roster,
     signer,
@@ -325,7 +325,7 @@ async function openRoster(store: Store, files: NodeFiles, deps: NodeDeps): Promi
     clock: deps.clock,
     logger: deps.log.child({ component: 'roster' }),
   });
-  if (roster.standing === 'stranger' && invitation === undefined) {
+  if (roster.status === 'stranger' && invitation === undefined) {
     throw new BzzzError('NOT_INITIALISED', 'this host is no member and has no invitation', {
       hint: 'ask a voter for `bzzz invite`, then run `bzzz join STRING`',
     });
@@ -343,7 +343,7 @@ function forgetInvitationOnceAdmitted(
 ): void {
   if (invitation === undefined) return;
   const forget = (): void => {
-    if (roster.standing !== 'member' || !roster.checkpointReached) return;
+    if (roster.status !== 'member' || !roster.checkpointReached) return;
     stop();
     dropInvitation(paths).catch((error: unknown) => {
       log.warn(

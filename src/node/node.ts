@@ -12,7 +12,7 @@ import type { Cancel } from '../base/ports.ts';
 import type { Party } from '../mpc/service/party.ts';
 import { DialBack } from '../net/diagnostics/dial-back.ts';
 import type { Network } from '../net/network.ts';
-import type { InvitationBook } from '../roster/invitation-book.ts';
+import type { InvitationStore } from '../roster/invitation-book.ts';
 import type { RosterService } from '../roster/service.ts';
 import type { NodeFiles } from '../storage/cluster.ts';
 import { openNodeStore } from '../storage/creation.ts';
@@ -45,7 +45,7 @@ export class Node {
   readonly startedAt: number;
   readonly store: Store;
   readonly roster: RosterService;
-  readonly invitations: InvitationBook;
+  readonly invitations: InvitationStore;
   readonly records: Records;
   readonly party: Party;
   readonly network: Network;
@@ -142,8 +142,8 @@ export class Node {
     const ask = 'ask a voter for `bzzz invite`, then `bzzz join STRING`';
     if (this.joinRefusal !== undefined) {
       reasons.push(`not admitted: ${this.joinRefusal.message}; ${ask}`);
-    } else if (this.roster.standing === 'removed') reasons.push(`removed from the roster; ${ask}`);
-    else if (this.roster.standing !== 'member') reasons.push('not admitted yet');
+    } else if (this.roster.status === 'removed') reasons.push(`removed from the roster; ${ask}`);
+    else if (this.roster.status !== 'member') reasons.push('not admitted yet');
     return reasons;
   }
 
@@ -171,7 +171,7 @@ export class Node {
         deps.events.emit('roster.changed', { epoch: view.epoch, members: view.members.size });
         this.#announce();
         this.#probeSoon();
-        if (roster.standing === 'removed') this.#removed();
+        if (roster.status === 'removed') this.#removed();
       }),
       network.direct.onPeer((peer, live) => {
         if (live) party.peerConnected(peer);

@@ -30,10 +30,10 @@ import {
   applyChange,
   checkChange,
   checkRecover,
-  type Draft,
-  draftOf,
   type Membership,
+  type MutableMembership,
   membershipOf,
+  mutableCopy,
 } from './membership.ts';
 import { assertRecoveryFollows, unconfirmed } from './recovery-rules.ts';
 import type { RosterView } from './types.ts';
@@ -100,10 +100,10 @@ export function entriesFrom(
   maxEntries: number = LIMITS.rosterEntriesPerFrame,
 ): readonly Uint8Array[] {
   const out: Uint8Array[] = [];
-  let room = LIMITS.rosterFrameBytes - FRAME_OVERHEAD_BYTES;
+  let freeBytes = LIMITS.rosterFrameBytes - FRAME_OVERHEAD_BYTES;
   for (const { entry } of chain.links.slice(epoch - 1, epoch - 1 + maxEntries)) {
-    room -= entry.bytes.length + ENTRY_OVERHEAD_BYTES;
-    if (room < 0) break;
+    freeBytes -= entry.bytes.length + ENTRY_OVERHEAD_BYTES;
+    if (freeBytes < 0) break;
     out.push(entry.bytes);
   }
   return out;
@@ -135,7 +135,7 @@ export function extendChain(
   // Known entries are re-verified often as DHT records, so this path avoids copying the chain.
   if (fresh.length === 0) return { chain, added: [] };
   const links = [...chain.links];
-  const draft = draftOf(chain.membership);
+  const membership = mutableCopy(chain.membership);
   const added: Entry[] = [];
   for (const entry of fresh) {
     const { epoch, change, invitationId } = entry.body;
@@ -145,23 +145,23 @@ export function extendChain(
       continue;
     }
     assertFollows(before, entry);
-    verifyCertified(clusterId, entry, draft.voters);
-    assertAllowed(before, draft, entry);
+    verifyCertified(clusterId, entry, membership.voters);
+    assertAllowed(before, membership, entry);
     if (checkpoint?.epoch === epoch) assertCheckpoint(checkpoint, entry.hash);
     // Any member can sign a recovery that names only itself. So a recovery needs either the local
     // operator's consent or an invitation that was issued after it.
-    const vouched = checkpoint !== undefined && epoch <= checkpoint.epoch;
-    if (change.kind === 'recover' && !vouched && !consented(entry.body)) {
+    const pinned = checkpoint !== undefined && epoch <= checkpoint.epoch;
+    if (change.kind === 'recover' && !pinned && !consented(entry.body)) {
       throw unconfirmed(epoch, change);
     }
-    links.push({ entry, voters: draft.voters });
-    applyChange(draft, epoch, change, invitationId);
+    links.push({ entry, voters: membership.voters });
+    applyChange(membership, epoch, change, invitationId);
     added.push(entry);
   }
-  return { chain: chainOf(genesis, links, draft, checkpoint), added };
+  return { chain: chainOf(genesis, links, membership, checkpoint), added };
 }
 
-export interface Grown extends Extended {
+export interface ExtendedWithRollback extends Extended {
   /** Epochs of the entries that were rolled back, oldest first. Almost always empty. */
   readonly dropped: readonly Epoch[];
 }
@@ -173,7 +173,11 @@ export interface Grown extends Extended {
  * genuine roster can reach the checkpoint.
  * @throws the same errors as {@link extendChain}.
  */
-export function growChain(chain: Chain, entries: readonly Entry[], consented: ConsentCheck): Grown {
+export function extendWithRollback(
+  chain: Chain,
+  entries: readonly Entry[],
+  consented: ConsentCheck,
+): ExtendedWithRollback {
   try {
     return { ...extendChain(chain, entries, consented), dropped: [] };
   } catch (thrown) {
@@ -182,21 +186,21 @@ export function growChain(chain: Chain, entries: readonly Entry[], consented: Co
     if (!isFork || first === undefined || isCheckpointReached(chain)) throw thrown;
     const kept = chain.links.slice(0, first - 1).map((link) => link.entry);
     const base = extendChain(createChain(chain.genesis, chain.checkpoint), kept).chain;
-    const grown = extendChain(base, entries, consented);
+    const extended = extendChain(base, entries, consented);
     const dropped = chain.links.slice(first - 1).map((link) => link.entry.body.epoch);
-    return { ...grown, dropped };
+    return { ...extended, dropped };
   }
 }
 
-function assertAllowed(before: Chain, draft: Draft, entry: Entry): void {
+function assertAllowed(before: Chain, membership: MutableMembership, entry: Entry): void {
   const { policy } = before.genesis;
   const { epoch, change, invitationId } = entry.body;
   try {
     if (change.kind === 'recover') {
       assertRecoveryFollows(before.links.at(-1)?.entry.body, entry.body);
-      checkRecover(draft, policy, change);
+      checkRecover(membership, policy, change);
     } else {
-      checkChange(draft, policy, change, invitationId);
+      checkChange(membership, policy, change, invitationId);
     }
   } catch (thrown) {
     const { message } = toBzzzError(thrown);
@@ -230,11 +234,11 @@ function assertKnown(chain: Chain, entry: Entry): void {
 function assertSignersKnown(chain: Chain, { body }: Entry): void {
   if (body.change.kind !== 'recover') return;
   const { members, removed } = chain.membership;
-  const stranger = body.change.voters.find((peer) => !members.has(peer) && !removed.has(peer));
-  if (stranger === undefined) return;
+  const nonMember = body.change.voters.find((peer) => !members.has(peer) && !removed.has(peer));
+  if (nonMember === undefined) return;
   throw new BzzzError(
     'BAD_MESSAGE',
-    `entry ${body.epoch} of the roster names ${stranger}, which never was a member`,
+    `entry ${body.epoch} of the roster names ${nonMember}, which never was a member`,
   );
 }
 
@@ -322,7 +326,7 @@ function chainOf(
     members,
     voters,
     recoveries,
-    standing: (peer) => (members.has(peer) ? 'member' : removed.has(peer) ? 'removed' : 'stranger'),
+    statusOf: (peer) => (members.has(peer) ? 'member' : removed.has(peer) ? 'removed' : 'stranger'),
   };
   return { genesis, links, membership, view, checkpoint };
 }

@@ -12,11 +12,11 @@ import {
   type ExchangeEffect,
   type ExchangeInput,
   type ExchangeState,
-  exchangeBegin,
+  INITIAL_EXCHANGE_STATE,
   stepExchange,
 } from './exchange.ts';
 import type { RosterService } from './service.ts';
-import type { FrameStream, Standing } from './types.ts';
+import type { FrameStream, MemberStatus } from './types.ts';
 
 export interface ExchangeDeps {
   readonly roster: RosterService;
@@ -32,14 +32,14 @@ export interface ExchangeOutcome {
    * The peer's status in the updated local roster. It is always `stranger` (non-member) until the
    * local roster has reached the checkpoint pinned by this host's invitation.
    */
-  readonly standing: Standing;
+  readonly status: MemberStatus;
   /** This node's status in the peer's roster. */
-  readonly judgedAs: Standing;
+  readonly statusAtPeer: MemberStatus;
   /** The local epoch after the exchange. */
   readonly epoch: Epoch;
 }
 
-type Verdict = NonNullable<ExchangeState['verdict']>;
+type PeerDecision = NonNullable<ExchangeState['decision']>;
 
 /** Backpressure: stop reading from a peer that has left this many frames unread. */
 const MAX_UNSENT_FRAMES = 4;
@@ -57,17 +57,17 @@ export async function runExchange(
   const { clock, timeoutMs = LIMITS.nonMemberMs } = deps;
   let abandoned = false;
   let stopTimer = () => {};
-  const late = new Promise<never>((_, reject) => {
+  const timeout = new Promise<never>((_, reject) => {
     stopTimer = clock.after(timeoutMs, () => {
       abandoned = true;
       reject(new BzzzError('TIMEOUT', `the roster exchange with ${deps.remote} took too long`));
     });
   });
-  const talk = exchangeFrames(stream, deps, () => abandoned);
+  const exchange = exchangeFrames(stream, deps, () => abandoned);
   // After a timeout this promise rejects too, but the caller already has an error.
-  talk.catch(() => {});
+  exchange.catch(() => {});
   try {
-    return await Promise.race([talk, late]);
+    return await Promise.race([exchange, timeout]);
   } finally {
     stopTimer();
   }
@@ -80,7 +80,7 @@ async function exchangeFrames(
 ): Promise<ExchangeOutcome> {
   const { roster, remote } = deps;
   const outbox = new Outbox(stream);
-  let state = exchangeBegin;
+  let state = INITIAL_EXCHANGE_STATE;
   const inputs: ExchangeInput[] = [{ type: 'start' }];
   for (;;) {
     if (abandoned()) throw new BzzzError('TIMEOUT', 'the list of members was not fetched in time');
@@ -96,8 +96,8 @@ async function exchangeFrames(
         throw effect.error;
       } else {
         await outbox.flushed();
-        await appendRemoval(roster, state.verdict);
-        return outcome(deps, state.verdict);
+        await appendRemoval(roster, state.decision);
+        return outcome(deps, state.decision);
       }
     }
   }
@@ -128,17 +128,20 @@ async function extend(
  * Appends the entry that removed this node, which the peer may have learned of after its hello. If
  * earlier entries are missing, the next exchange fetches them.
  */
-async function appendRemoval(roster: RosterService, verdict: Verdict | undefined): Promise<void> {
-  if (verdict?.removal === undefined || roster.standing !== 'member') return;
-  const result = await extend(roster, { type: 'extend', entries: [verdict.removal] });
+async function appendRemoval(
+  roster: RosterService,
+  decision: PeerDecision | undefined,
+): Promise<void> {
+  if (decision?.removal === undefined || roster.status !== 'member') return;
+  const result = await extend(roster, { type: 'extend', entries: [decision.removal] });
   if (result.type === 'refused' && result.error.code !== 'BAD_MESSAGE') throw result.error;
 }
 
-function outcome(deps: ExchangeDeps, verdict: Verdict | undefined): ExchangeOutcome {
+function outcome(deps: ExchangeDeps, decision: PeerDecision | undefined): ExchangeOutcome {
   const { roster, remote } = deps;
   return {
-    standing: roster.checkpointReached ? roster.view.standing(remote) : 'stranger',
-    judgedAs: verdict?.standing ?? 'stranger',
+    status: roster.checkpointReached ? roster.view.statusOf(remote) : 'stranger',
+    statusAtPeer: decision?.standing ?? 'stranger',
     epoch: roster.view.epoch,
   };
 }

@@ -17,7 +17,7 @@ import { decode, encode, field, wireObject } from '../base/codec.ts';
 import { LIMITS } from '../base/limits.ts';
 import { type Chain, hashAt } from './chain.ts';
 import { rosterField } from './fields.ts';
-import type { Standing } from './types.ts';
+import type { MemberStatus } from './types.ts';
 import { wireErrorSchema } from './wire-error.ts';
 
 const entryField = field.bytesUpTo(LIMITS.rosterEntryBytes);
@@ -63,7 +63,7 @@ export type Hello = Extract<ExchangeMessage, { type: 'hello' }>;
 export type Outgoing =
   | { readonly type: 'want'; readonly from: number }
   | { readonly type: 'entries'; readonly entries: readonly Uint8Array[] }
-  | { readonly type: 'done'; readonly standing: Standing; readonly removal?: Uint8Array }
+  | { readonly type: 'done'; readonly standing: MemberStatus; readonly removal?: Uint8Array }
   | { readonly type: 'refuse'; readonly error: object; readonly evidence?: Uint8Array };
 
 /** @throws BAD_MESSAGE. */

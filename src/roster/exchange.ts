@@ -36,20 +36,20 @@ import {
   type Hello,
   helloOf,
 } from './exchange-wire.ts';
-import type { Standing } from './types.ts';
+import type { MemberStatus } from './types.ts';
 import { errorForWire } from './wire-error.ts';
 
 export interface ExchangeState {
   readonly phase: 'greeting' | 'fetching' | 'extending' | 'finishing' | 'proving' | 'ended';
   /** The head that the peer announced, or undefined before its hello. */
-  readonly theirs: { readonly epoch: Epoch; readonly head: Uint8Array } | undefined;
+  readonly peerHead: { readonly epoch: Epoch; readonly head: Uint8Array } | undefined;
   /** The first epoch of the outstanding or next `want`. */
   readonly next: number;
   /** The number of `entries` frames requested from the peer, and sent to it. */
-  readonly asked: number;
-  readonly given: number;
+  readonly requested: number;
+  readonly served: number;
   /** This node's status in the peer's roster, from its `done`. `standing` is the wire name. */
-  readonly verdict: { readonly standing: Standing; readonly removal?: Uint8Array } | undefined;
+  readonly decision: { readonly standing: MemberStatus; readonly removal?: Uint8Array } | undefined;
   /** The peer's reason for ending the exchange, kept while its evidence is verified. */
   readonly refusal: ErrorShape | undefined;
 }
@@ -76,13 +76,13 @@ export interface ExchangeContext {
 
 export type ExchangeStep = Step<ExchangeState, ExchangeEffect>;
 
-export const exchangeBegin: ExchangeState = {
+export const INITIAL_EXCHANGE_STATE: ExchangeState = {
   phase: 'greeting',
-  theirs: undefined,
+  peerHead: undefined,
   next: 1,
-  asked: 0,
-  given: 0,
-  verdict: undefined,
+  requested: 0,
+  served: 0,
+  decision: undefined,
   refusal: undefined,
 };
 
@@ -116,10 +116,10 @@ function onMessage(
     case 'entries':
       return onEntries(state, message.entries);
     case 'done': {
-      if (state.theirs === undefined || state.verdict !== undefined) throw unexpected('done');
+      if (state.peerHead === undefined || state.decision !== undefined) throw unexpected('done');
       const { standing, removal } = message;
-      const verdict = removal === undefined ? { standing } : { standing, removal };
-      return endIfBothDone({ ...state, verdict }, []);
+      const decision = removal === undefined ? { standing } : { standing, removal };
+      return endIfBothDone({ ...state, decision }, []);
     }
     case 'refuse':
       return onRefuse(state, BzzzError.fromShape(message.error).toShape(), message.evidence);
@@ -128,7 +128,7 @@ function onMessage(
 
 function onHello(state: ExchangeState, hello: Hello, context: ExchangeContext): ExchangeStep {
   const { chain } = context;
-  if (state.theirs !== undefined) throw unexpected('second hello');
+  if (state.peerHead !== undefined) throw unexpected('second hello');
   if (hello.clusterId !== chain.view.clusterId) {
     throw new BzzzError(
       'BAD_MESSAGE',
@@ -144,16 +144,17 @@ function onHello(state: ExchangeState, hello: Hello, context: ExchangeContext): 
     .filter((sample) => isAt(chain, sample.epoch, sample.hash))
     .map((sample) => sample.epoch);
   const next = Math.min(Math.max(0, ...shared), chain.view.epoch) + 1;
-  return fetchOrFinish({ ...state, theirs: { epoch, head }, next }, context);
+  return fetchOrFinish({ ...state, peerHead: { epoch, head }, next }, context);
 }
 
 function onWant(state: ExchangeState, from: number, context: ExchangeContext): ExchangeStep {
-  const given = state.given + 1;
-  const early = state.theirs === undefined;
-  if (early || state.verdict !== undefined || given > LIMITS.rosterRounds) throw unexpected('want');
+  const served = state.served + 1;
+  const early = state.peerHead === undefined;
+  if (early || state.decision !== undefined || served > LIMITS.rosterRounds)
+    throw unexpected('want');
   const entries = entriesFrom(context.chain, from);
   const frame = encodeMessage({ type: 'entries', entries });
-  return { state: { ...state, given }, effects: [send(frame)] };
+  return { state: { ...state, served }, effects: [send(frame)] };
 }
 
 function onEntries(state: ExchangeState, entries: readonly Uint8Array[]): ExchangeStep {
@@ -201,27 +202,27 @@ function onRefuse(
 
 function fetchOrFinish(state: ExchangeState, context: ExchangeContext): ExchangeStep {
   const { chain, remote } = context;
-  const { theirs, next } = state;
-  if (theirs === undefined) throw unexpected('step before hello');
-  if (isAt(chain, theirs.epoch, theirs.head)) {
-    const standing = chain.view.standing(remote);
+  const { peerHead, next } = state;
+  if (peerHead === undefined) throw unexpected('step before hello');
+  if (isAt(chain, peerHead.epoch, peerHead.head)) {
+    const standing = chain.view.statusOf(remote);
     const removal = removalOf(chain, remote)?.bytes;
     const done = { type: 'done', standing } as const;
     const frame = encodeMessage(removal === undefined ? done : { ...done, removal });
     return endIfBothDone({ ...state, phase: 'finishing' }, [send(frame)]);
   }
-  if (next > theirs.epoch) {
+  if (next > peerHead.epoch) {
     throw new BzzzError('BAD_MESSAGE', `${remote} sent another roster than it had announced`);
   }
-  const asked = state.asked + 1;
-  if (asked > LIMITS.rosterRounds) throw unexpected('chain of that length');
+  const requested = state.requested + 1;
+  if (requested > LIMITS.rosterRounds) throw unexpected('chain of that length');
   const want = encodeMessage({ type: 'want', from: next });
-  return { state: { ...state, phase: 'fetching', asked }, effects: [send(want)] };
+  return { state: { ...state, phase: 'fetching', requested }, effects: [send(want)] };
 }
 
 /** Ends the exchange after both sides have sent `done`. */
 function endIfBothDone(state: ExchangeState, effects: readonly ExchangeEffect[]): ExchangeStep {
-  if (state.phase !== 'finishing' || state.verdict === undefined) return { state, effects };
+  if (state.phase !== 'finishing' || state.decision === undefined) return { state, effects };
   return { state: { ...state, phase: 'ended' }, effects: [...effects, { type: 'end' }] };
 }
 

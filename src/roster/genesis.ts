@@ -71,16 +71,16 @@ export function createGenesis(options: GenesisOptions): Genesis {
   }
   assertMemberName(options.founderName);
   const { name, salt, founder, founderName } = options;
-  const document = { v: 1, name, salt, founder, policy: DEFAULT_POLICY };
-  return decodeGenesis(encode(founderName === undefined ? document : { ...document, founderName }));
+  const fields = { v: 1, name, salt, founder, policy: DEFAULT_POLICY };
+  return decodeGenesis(encode(founderName === undefined ? fields : { ...fields, founderName }));
 }
 
 /** @throws BAD_MESSAGE. */
 export function decodeGenesis(bytes: Uint8Array): Genesis {
-  const { v: _, ...document } = decode('genesis', genesisSchema, bytes, LIMITS.genesisBytes);
+  const { v: _, ...fields } = decode('genesis', genesisSchema, bytes, LIMITS.genesisBytes);
   const hash = taggedHash('bzzz/genesis/1', bytes);
   return {
-    ...document,
+    ...fields,
     bytes: new Uint8Array(bytes),
     hash,
     clusterId: toHex(hash) as ClusterId,

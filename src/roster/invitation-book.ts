@@ -17,7 +17,7 @@ import { rosterField } from './fields.ts';
 import { encodeInvitation } from './invitation.ts';
 import type { TokenStatus } from './invitation-wire.ts';
 import type { RosterService } from './service.ts';
-import { sealTickets, seriesOf } from './tickets.ts';
+import { issueTickets, seriesOf } from './tickets.ts';
 import type { Role } from './types.ts';
 
 type InvitationState = 'open' | 'used' | 'expired' | 'revoked';
@@ -43,7 +43,7 @@ export interface IssueOptions {
   readonly addresses: readonly string[];
 }
 
-export interface BookDeps {
+export interface InvitationStoreDeps {
   /** A namespace dedicated to invitations. */
   readonly store: KeyValue;
   readonly roster: RosterService;
@@ -84,14 +84,14 @@ const FINAL_REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'INVITATION_USED',
 ]);
 
-export class InvitationBook {
-  readonly #deps: BookDeps;
+export class InvitationStore {
+  readonly #deps: InvitationStoreDeps;
   /** Admissions in progress, by invitation id. */
   readonly #running = new Map<string, Set<Promise<unknown>>>();
   /** Invitations whose admission failed with an ambiguous error and may still be certified. */
   readonly #unsettled = new Set<string>();
 
-  constructor(deps: BookDeps) {
+  constructor(deps: InvitationStoreDeps) {
     this.#deps = deps;
   }
 
@@ -115,18 +115,18 @@ export class InvitationBook {
           why: `the voters are ${chain.view.voters.join(', ')}`,
         });
       }
-      await this.#makeRoom(hosts);
+      await this.#ensureCapacity(hosts);
       const { genesis, view } = chain;
       const expiresAt = Math.floor(clock.wallMs() + ttlMs);
-      const [first, ...further] = sealTickets(
+      const [first, ...further] = issueTickets(
         signer,
         { clusterId: view.clusterId, role, noVoter, expiresAt },
         { id: random.bytes(ID_BYTES), secret: random.bytes(32), hosts },
       );
       const checkpoint = { epoch: view.epoch, head: view.head };
       const text = encodeInvitation({ ...first, genesis, checkpoint, addresses }, further);
-      const note: StoredInvitation = { v: 1, role, noVoter, expiresAt, revoked: false };
-      await this.#save([first, ...further].map(({ token }) => [toHex(token.id), note]));
+      const stored: StoredInvitation = { v: 1, role, noVoter, expiresAt, revoked: false };
+      await this.#save([first, ...further].map(({ token }) => [toHex(token.id), stored]));
       return { id: toHex(first.token.id), role, noVoter, expiresAt, state: 'open', text };
     });
   }
@@ -150,12 +150,13 @@ export class InvitationBook {
     const ids = await roster.exclusive(async () => {
       const series = await this.#find(idOrPrefix.toLowerCase());
       assertUnused(series);
-      const notes: [string, StoredInvitation][] = [];
+      const records: [string, StoredInvitation][] = [];
       for (const { id, state } of series) {
-        const note = state === 'used' ? undefined : await this.#note(id);
-        if (note !== undefined && !note.revoked) notes.push([id, { ...note, revoked: true }]);
+        const stored = state === 'used' ? undefined : await this.#read(id);
+        if (stored !== undefined && !stored.revoked)
+          records.push([id, { ...stored, revoked: true }]);
       }
-      await this.#save(notes);
+      await this.#save(records);
       return series.map(({ id }) => id);
     });
     const [first = ''] = ids;
@@ -164,8 +165,10 @@ export class InvitationBook {
     await Promise.allSettled(ids.flatMap((id) => [...(this.#running.get(id) ?? [])]));
     const series = await this.#find(first);
     assertUnused(series);
-    const isLate = series.some(({ id, state }) => state !== 'used' && this.#unsettled.has(id));
-    if (!isLate) return first;
+    const mayBeAdmitted = series.some(
+      ({ id, state }) => state !== 'used' && this.#unsettled.has(id),
+    );
+    if (!mayBeAdmitted) return first;
     throw new BzzzError('LEADERSHIP_LOST', `invitation ${first} was revoked, perhaps too late`, {
       why: 'an admission with it was under way when its leader was lost',
       hint: 'see `bzzz roster` in a moment; to shut a host out: `bzzz roster remove PEER`',
@@ -176,7 +179,7 @@ export class InvitationBook {
    * Runs an admission that uses one of these invitations, so that {@link revoke} can wait for it.
    * @param work receives the invitation's status.
    */
-  async using<T>(id: Uint8Array, work: (standing: TokenStatus) => Promise<T>): Promise<T> {
+  async using<T>(id: Uint8Array, work: (status: TokenStatus) => Promise<T>): Promise<T> {
     const key = toHex(id);
     const running = this.#running.get(key) ?? new Set();
     this.#running.set(key, running);
@@ -198,9 +201,9 @@ export class InvitationBook {
 
   /** Returns the status of the invitation with this token id. */
   async statusOf(id: Uint8Array): Promise<TokenStatus> {
-    const note = await this.#note(toHex(id));
-    if (note === undefined) return 'unknown';
-    return note.revoked ? 'revoked' : 'issued';
+    const stored = await this.#read(toHex(id));
+    if (stored === undefined) return 'unknown';
+    return stored.revoked ? 'revoked' : 'issued';
   }
 
   /** Returns all invitations of the series that the prefix identifies, ordered by id. */
@@ -221,12 +224,14 @@ export class InvitationBook {
     return all.filter(({ id }) => seriesOf(id) === series);
   }
 
-  async #save(notes: readonly (readonly [string, StoredInvitation])[]): Promise<void> {
-    const ops = notes.map(([key, note]) => ({ type: 'put', key, value: encode(note) }) as const);
+  async #save(records: readonly (readonly [string, StoredInvitation])[]): Promise<void> {
+    const ops = records.map(
+      ([key, stored]) => ({ type: 'put', key, value: encode(stored) }) as const,
+    );
     if (ops.length > 0) await this.#deps.store.batch(ops, { sync: true });
   }
 
-  async #note(id: string): Promise<StoredInvitation | undefined> {
+  async #read(id: string): Promise<StoredInvitation | undefined> {
     const bytes = await this.#deps.store.get(id);
     return bytes && decode('issued invitation', storedSchema, bytes, STORED_BYTES);
   }
@@ -236,11 +241,11 @@ export class InvitationBook {
     const { invitations } = roster.chain.membership;
     const out: IssuedInvitation[] = [];
     for await (const [id, bytes] of store.entries()) {
-      const note = decode('issued invitation', storedSchema, bytes, STORED_BYTES);
-      const { role, noVoter, expiresAt, revoked } = note;
+      const stored = decode('issued invitation', storedSchema, bytes, STORED_BYTES);
+      const { role, noVoter, expiresAt, revoked } = stored;
       const usedBy = invitations.get(id);
-      const late = clock.wallMs() > expiresAt;
-      const state = usedBy ? 'used' : revoked ? 'revoked' : late ? 'expired' : 'open';
+      const expired = clock.wallMs() > expiresAt;
+      const state = usedBy ? 'used' : revoked ? 'revoked' : expired ? 'expired' : 'open';
       const issued = { id, role, noVoter, expiresAt, state } as const;
       out.push(usedBy === undefined ? issued : { ...issued, usedBy });
     }
@@ -251,7 +256,7 @@ export class InvitationBook {
    * Deletes invitations that expired long ago.
    * @throws CONFLICT if `wanted` more still do not fit.
    */
-  async #makeRoom(wanted: number): Promise<void> {
+  async #ensureCapacity(wanted: number): Promise<void> {
     const { store, clock } = this.#deps;
     const all = await this.#all();
     const old = all.filter(({ expiresAt }) => expiresAt + KEEP_CLOSED_MS < clock.wallMs());

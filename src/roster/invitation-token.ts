@@ -51,7 +51,7 @@ const tokenSchema = z.strictObject({
 
 const tokenDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/invitation/1`;
 
-export const sealToken = (issuer: Signer, token: Token): Uint8Array =>
+export const signToken = (issuer: Signer, token: Token): Uint8Array =>
   issuer.seal(tokenDomain(token.clusterId), encode(token));
 
 /** @throws BAD_MESSAGE if the token is malformed, badly signed or for another cluster. */

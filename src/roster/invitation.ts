@@ -62,14 +62,14 @@ const checksum = (bytes: Uint8Array): Uint8Array =>
  * @throws BAD_USAGE if an address is invalid.
  */
 export function encodeInvitation(
-  parts: Pick<Invitation, 'genesis' | 'sealedToken' | 'secret' | 'checkpoint' | 'addresses'>,
+  parts: Pick<Invitation, 'genesis' | 'signedToken' | 'secret' | 'checkpoint' | 'addresses'>,
   further: readonly Ticket[] = [],
 ): string {
   const addresses = [...new Set(parts.addresses)].slice(0, LIMITS.invitationAddresses);
   const bytes = encode({
     v: 1,
     genesis: parts.genesis.bytes,
-    token: parts.sealedToken,
+    token: parts.signedToken,
     secret: parts.secret,
     checkpoint: parts.checkpoint,
     addresses: addresses.map(addressBytes),
@@ -116,8 +116,8 @@ function unwrap(text: string): Uint8Array {
   if (body.length > Math.ceil(((LIMITS.invitationBytes + CHECKSUM_BYTES) * 8) / 5)) {
     throw invalid('it is too long');
   }
-  const stranger = /[^a-z2-7]/.exec(body)?.[0];
-  if (stranger !== undefined) throw invalid(`it contains ${JSON.stringify(stranger)}`);
+  const badCharacter = /[^a-z2-7]/.exec(body)?.[0];
+  if (badCharacter !== undefined) throw invalid(`it contains ${JSON.stringify(badCharacter)}`);
   let all: Uint8Array;
   try {
     all = base32.baseDecode(body);
@@ -141,7 +141,7 @@ function readInvitation(bytes: Uint8Array): Invitation {
     throw new BzzzError('INVALID_INVITATION', 'its secret is not the one its token names');
   }
   const { checkpoint, secret } = parts;
-  const ticket = { token, sealedToken: parts.token, secret };
+  const ticket = { token, signedToken: parts.token, secret };
   const further = openFurther(genesis.clusterId, ticket, parts.further ?? []);
   const addresses = parts.addresses.map((address) => multiaddr(address).toString());
   return { ...ticket, genesis, issuer, checkpoint, addresses, further };

@@ -8,15 +8,15 @@ import type { Epoch, PeerId } from '../base/brands.ts';
 import { BzzzError, type ErrorCode, toBzzzError } from '../base/errors.ts';
 import type { Clock, Logger } from '../base/ports.ts';
 import { entriesFrom } from './chain.ts';
-import type { InvitationBook } from './invitation-book.ts';
+import type { InvitationStore } from './invitation-book.ts';
 import { decodeReply, encodeQuery, type TokenStatus } from './invitation-wire.ts';
 import { type Decision, decideJoin, decideLeave } from './join-rules.ts';
-import type { Answer, JoinPetition, Petition } from './join-wire.ts';
+import type { JoinRequest, MembershipRequest, MembershipResponse } from './join-wire.ts';
 import type { RosterService } from './service.ts';
 
 export interface DeciderDeps {
   readonly roster: RosterService;
-  readonly invitations: InvitationBook;
+  readonly invitations: InvitationStore;
   readonly clock: Clock;
   readonly logger: Logger;
   /**
@@ -27,13 +27,13 @@ export interface DeciderDeps {
 }
 
 /** Proposal errors that may mean that the same request has already been granted. */
-const MAY_BE_DONE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+const MAYBE_GRANTED: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'CONFLICT',
   'NOT_FOUND',
   'INVITATION_USED',
 ]);
 
-export class PetitionDecider {
+export class MembershipDecider {
   readonly #deps: DeciderDeps;
 
   constructor(deps: DeciderDeps) {
@@ -44,52 +44,54 @@ export class PetitionDecider {
    * Decides a request. Call it only if `roster.canCertify`.
    * @throws the reason for a refusal, or the error of the proposal.
    */
-  async decide(petition: Petition): Promise<Answer> {
+  async decide(request: MembershipRequest): Promise<MembershipResponse> {
     const { roster, invitations } = this.#deps;
     let epoch: Epoch;
-    if (petition.kind === 'leave') {
-      epoch = await this.#make(() => decideLeave(roster.chain, petition));
-    } else if (petition.issuer === roster.self) {
-      epoch = await invitations.using(petition.token.id, (book) => this.#admit(petition, book));
+    if (request.kind === 'leave') {
+      epoch = await this.#propose(() => decideLeave(roster.chain, request));
+    } else if (request.issuer === roster.self) {
+      epoch = await invitations.using(request.token.id, (tokenStatus) =>
+        this.#admit(request, tokenStatus),
+      );
     } else {
       // Skip the query if the outcome does not depend on the issuer's response.
-      const ruling = this.#judge(petition, 'issued');
-      if (ruling.kind === 'already') epoch = ruling.epoch;
-      else epoch = await this.#admit(petition, await this.#askIssuer(petition));
+      const decision = this.#decideJoin(request, 'issued');
+      if (decision.kind === 'already') epoch = decision.epoch;
+      else epoch = await this.#admit(request, await this.#askIssuer(request));
     }
-    return { ok: true, epoch, entries: entriesFrom(roster.chain, petition.have + 1) };
+    return { ok: true, epoch, entries: entriesFrom(roster.chain, request.have + 1) };
   }
 
-  #admit(petition: JoinPetition, book: TokenStatus | 'silent'): Promise<Epoch> {
-    return this.#make(() => this.#judge(petition, book));
+  #admit(request: JoinRequest, tokenStatus: TokenStatus | 'silent'): Promise<Epoch> {
+    return this.#propose(() => this.#decideJoin(request, tokenStatus));
   }
 
-  #judge(petition: JoinPetition, book: TokenStatus | 'silent'): Decision {
+  #decideJoin(request: JoinRequest, tokenStatus: TokenStatus | 'silent'): Decision {
     const { roster, clock } = this.#deps;
-    return decideJoin(roster.chain, petition, { nowMs: clock.wallMs(), book });
+    return decideJoin(roster.chain, request, { nowMs: clock.wallMs(), tokenStatus });
   }
 
   /**
    * Proposes the decided change. If the proposal is refused, decides again, because a duplicate of
    * the request may have been granted in the meantime.
    */
-  async #make(judge: () => Decision): Promise<Epoch> {
+  async #propose(decide: () => Decision): Promise<Epoch> {
     const { roster, logger } = this.#deps;
-    const ruling = judge();
-    if (ruling.kind === 'already') return ruling.epoch;
+    const decision = decide();
+    if (decision.kind === 'already') return decision.epoch;
     try {
-      const { body } = await roster.propose(ruling.change, ruling.invitationId);
+      const { body } = await roster.propose(decision.change, decision.invitationId);
       logger.info({ epoch: body.epoch, ...body.change }, 'roster changed on request');
       return body.epoch;
     } catch (thrown) {
-      if (!(thrown instanceof BzzzError && MAY_BE_DONE.has(thrown.code))) throw thrown;
-      const now = judge();
+      if (!(thrown instanceof BzzzError && MAYBE_GRANTED.has(thrown.code))) throw thrown;
+      const now = decide();
       if (now.kind === 'already') return now.epoch;
       throw thrown;
     }
   }
 
-  async #askIssuer({ issuer, token }: JoinPetition): Promise<TokenStatus | 'silent'> {
+  async #askIssuer({ issuer, token }: JoinRequest): Promise<TokenStatus | 'silent'> {
     const { askIssuer, logger } = this.#deps;
     if (askIssuer === undefined) return 'silent';
     try {

@@ -23,7 +23,7 @@ import { BzzzError } from '../base/errors.ts';
 import type { Chain } from './chain.ts';
 import type { Change } from './entry.ts';
 import type { TokenStatus } from './invitation-wire.ts';
-import type { JoinPetition, LeavePetition } from './join-wire.ts';
+import type { JoinRequest, LeaveRequest } from './join-wire.ts';
 import { seriesOf } from './tickets.ts';
 
 export type Decision =
@@ -36,13 +36,13 @@ export interface JoinContext {
   /**
    * The invitation's status according to its issuer, or `silent` if the issuer does not respond.
    */
-  readonly book: TokenStatus | 'silent';
+  readonly tokenStatus: TokenStatus | 'silent';
 }
 
 /** @throws the errors in the table above. */
-export function decideJoin(chain: Chain, petition: JoinPetition, context: JoinContext): Decision {
+export function decideJoin(chain: Chain, request: JoinRequest, context: JoinContext): Decision {
   const { members, voters, invitations } = chain.membership;
-  const { token, issuer, peer, name } = petition;
+  const { token, issuer, peer, name } = request;
   const id = toHex(token.id);
   const usedBy = invitations.get(id);
   const member = members.get(peer);
@@ -61,7 +61,7 @@ export function decideJoin(chain: Chain, petition: JoinPetition, context: JoinCo
       why: cameBefore ? 'by this host, which was removed since' : `it admitted ${usedBy}`,
     });
   }
-  if (context.book === 'revoked') {
+  if (context.tokenStatus === 'revoked') {
     throw new BzzzError('INVITATION_REVOKED', 'the invitation was revoked');
   }
   if (context.nowMs > token.expiresAt) {
@@ -70,13 +70,13 @@ export function decideJoin(chain: Chain, petition: JoinPetition, context: JoinCo
       why: `at ${end}; the voter's clock says ${now}`,
     });
   }
-  if (context.book === 'unknown') {
+  if (context.tokenStatus === 'unknown') {
     throw new BzzzError('INVALID_INVITATION', 'the voter that issued it has no record of it', {
       why: 'its data directory may have been restored from an older backup',
       hint: 'ask for a new invitation',
     });
   }
-  if (context.book === 'silent') {
+  if (context.tokenStatus === 'silent') {
     throw new BzzzError('PEER_UNREACHABLE', 'the host that issued the invitation does not answer', {
       why: `only ${issuer} knows whether it was revoked`,
       hint: 'start the daemon of that host, or ask another voter for a new invitation',
@@ -92,8 +92,8 @@ export function decideJoin(chain: Chain, petition: JoinPetition, context: JoinCo
 }
 
 /** @throws NOT_A_MEMBER; CONFLICT if the request dates from an earlier membership of the peer. */
-export function decideLeave(chain: Chain, petition: LeavePetition): Decision {
-  const { peer, since } = petition;
+export function decideLeave(chain: Chain, request: LeaveRequest): Decision {
+  const { peer, since } = request;
   const member = chain.membership.members.get(peer);
   const removedIn = chain.membership.removed.get(peer);
   if (member === undefined && removedIn !== undefined) return { kind: 'already', epoch: removedIn };

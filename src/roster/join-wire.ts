@@ -34,7 +34,7 @@ import type { Ticket } from './tickets.ts';
 import { errorForWire, wireErrorSchema } from './wire-error.ts';
 
 /** A join request whose signatures are verified. A voter has yet to decide on it. */
-export interface JoinPetition extends OpenedToken {
+export interface JoinRequest extends OpenedToken {
   readonly kind: 'join';
   readonly peer: PeerId;
   readonly name?: string;
@@ -43,7 +43,7 @@ export interface JoinPetition extends OpenedToken {
 }
 
 /** A member's request to be removed. */
-export interface LeavePetition {
+export interface LeaveRequest {
   readonly kind: 'leave';
   readonly peer: PeerId;
   /** The epoch that admitted the peer. It prevents replay after the peer has joined again. */
@@ -51,26 +51,26 @@ export interface LeavePetition {
   readonly have: Epoch;
 }
 
-export type Petition = JoinPetition | LeavePetition;
+export type MembershipRequest = JoinRequest | LeaveRequest;
 
-export type Answer =
+export type MembershipResponse =
   | { readonly ok: true; readonly epoch: Epoch; readonly entries: readonly Uint8Array[] }
   | { readonly ok: false; readonly error: ErrorShape };
 
 /** Maximum size of the signed part of a request. */
-const SEALED_BYTES = 4_096;
+const SIGNED_BYTES = 4_096;
 
 const outerSchema = wireObject({
   v: z.literal(1),
   clusterId: field.hash<ClusterId>(),
-  sealed: field.bytesUpTo(SEALED_BYTES),
+  sealed: field.bytesUpTo(SIGNED_BYTES),
 });
 
-const petitionSchema = z.discriminatedUnion('kind', [
+const requestSchema = z.discriminatedUnion('kind', [
   wireObject({
     kind: z.literal('join'),
-    token: field.bytesUpTo(SEALED_BYTES),
-    proof: field.bytesUpTo(SEALED_BYTES),
+    token: field.bytesUpTo(SIGNED_BYTES),
+    proof: field.bytesUpTo(SIGNED_BYTES),
     have: field.epoch,
   }),
   wireObject({ kind: z.literal('leave'), since: field.epoch, have: field.epoch }),
@@ -83,7 +83,7 @@ const proofSchema = z.strictObject({
   name: rosterField.memberName.exactOptional(),
 });
 
-const answerSchema = z.discriminatedUnion('ok', [
+const responseSchema = z.discriminatedUnion('ok', [
   wireObject({
     v: z.literal(1),
     ok: z.literal(true),
@@ -97,7 +97,7 @@ const answerSchema = z.discriminatedUnion('ok', [
   }),
 ]);
 
-const petitionDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/petition/1`;
+const requestDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/petition/1`;
 const proofDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/join/1`;
 
 /**
@@ -105,7 +105,7 @@ const proofDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/join/1`
  * @throws BAD_USAGE if `name` is not a valid host name.
  */
 export function encodeJoin(
-  { token, sealedToken, secret }: Ticket,
+  { token, signedToken, secret }: Ticket,
   signer: Signer,
   options: { readonly name?: string; readonly have: Epoch },
 ): Uint8Array {
@@ -113,12 +113,12 @@ export function encodeJoin(
   const { have, name } = options;
   assertMemberName(name);
   const proof = { v: 1, id: token.id, peer: signer.peerId };
-  const sealedProof = signerOfSecret(secret).seal(
+  const signedProof = signerOfSecret(secret).seal(
     proofDomain(clusterId),
     encode(name === undefined ? proof : { ...proof, name }),
   );
-  const join = { kind: 'join', token: sealedToken, proof: sealedProof, have };
-  return encodePetition(clusterId, signer, join);
+  const join = { kind: 'join', token: signedToken, proof: signedProof, have };
+  return encodeRequest(clusterId, signer, join);
 }
 
 /** @param signer the identity of the leaving member. */
@@ -126,11 +126,11 @@ export const encodeLeave = (
   clusterId: ClusterId,
   signer: Signer,
   leave: { readonly since: Epoch; readonly have: Epoch },
-): Uint8Array => encodePetition(clusterId, signer, { kind: 'leave', ...leave });
+): Uint8Array => encodeRequest(clusterId, signer, { kind: 'leave', ...leave });
 
-function encodePetition(clusterId: ClusterId, signer: Signer, petition: object): Uint8Array {
-  const sealed = signer.seal(petitionDomain(clusterId), encode(petition));
-  return encode({ v: 1, clusterId, sealed });
+function encodeRequest(clusterId: ClusterId, signer: Signer, request: object): Uint8Array {
+  const signed = signer.seal(requestDomain(clusterId), encode(request));
+  return encode({ v: 1, clusterId, sealed: signed });
 }
 
 /**
@@ -138,7 +138,10 @@ function encodePetition(clusterId: ClusterId, signer: Signer, petition: object):
  * @throws BAD_MESSAGE; INVITATION_FOREIGN if it is for another cluster; INVALID_INVITATION if the
  * token or the proof is invalid.
  */
-export function decodePetition(clusterId: ClusterId, bytes: Uint8Array): Petition {
+export function decodeMembershipRequest(
+  clusterId: ClusterId,
+  bytes: Uint8Array,
+): MembershipRequest {
   const outer = decode('petition', outerSchema, bytes, LIMITS.rosterFrameBytes);
   if (outer.clusterId !== clusterId) {
     throw new BzzzError('INVITATION_FOREIGN', 'the invitation is for another cluster', {
@@ -146,42 +149,42 @@ export function decodePetition(clusterId: ClusterId, bytes: Uint8Array): Petitio
       hint: 'ask a host of this cluster for an invitation',
     });
   }
-  const { signer, payload } = openEnvelope(petitionDomain(clusterId), outer.sealed);
-  const petition = decode('petition', petitionSchema, payload, SEALED_BYTES);
-  if (petition.kind === 'leave') return { ...petition, peer: signer };
-  return openJoin(clusterId, signer, petition);
+  const { signer, payload } = openEnvelope(requestDomain(clusterId), outer.sealed);
+  const request = decode('petition', requestSchema, payload, SIGNED_BYTES);
+  if (request.kind === 'leave') return { ...request, peer: signer };
+  return openJoin(clusterId, signer, request);
 }
 
 function openJoin(
   clusterId: ClusterId,
   peer: PeerId,
   join: { token: Uint8Array; proof: Uint8Array; have: Epoch },
-): JoinPetition {
+): JoinRequest {
   const opened = orInvalid('token', () => openToken(clusterId, join.token));
   const { by, proof } = orInvalid('proof', () => {
     const { signer, payload } = openEnvelope(proofDomain(clusterId), join.proof);
-    return { by: signer, proof: decode('join proof', proofSchema, payload, SEALED_BYTES) };
+    return { by: signer, proof: decode('join proof', proofSchema, payload, SIGNED_BYTES) };
   });
   if (by !== invitationKeyId(opened.token)) {
     throw invalid('the proof is not signed with the secret of this invitation');
   }
   if (!equalBytes(proof.id, opened.token.id)) throw invalid('the proof is for another invitation');
   if (proof.peer !== peer) throw invalid(`the proof is for ${proof.peer}, ${peer} presents it`);
-  const petition = { ...opened, kind: 'join', peer, have: join.have } as const;
-  return proof.name === undefined ? petition : { ...petition, name: proof.name };
+  const request = { ...opened, kind: 'join', peer, have: join.have } as const;
+  return proof.name === undefined ? request : { ...request, name: proof.name };
 }
 
 /** Errors are sanitized with {@link errorForWire}. */
-export function encodeAnswer(answer: Answer): Uint8Array {
-  if (answer.ok) return encode({ v: 1, ...answer });
-  return encode({ v: 1, ok: false, error: errorForWire(answer.error) });
+export function encodeMembershipResponse(response: MembershipResponse): Uint8Array {
+  if (response.ok) return encode({ v: 1, ...response });
+  return encode({ v: 1, ok: false, error: errorForWire(response.error) });
 }
 
 /** @throws BAD_MESSAGE. */
-export function decodeAnswer(bytes: Uint8Array): Answer {
-  const answer = decode('answer to a petition', answerSchema, bytes, LIMITS.rosterFrameBytes);
-  if (answer.ok) return { ok: true, epoch: answer.epoch, entries: answer.entries };
-  return { ok: false, error: BzzzError.fromShape(answer.error).toShape() };
+export function decodeMembershipResponse(bytes: Uint8Array): MembershipResponse {
+  const response = decode('answer to a petition', responseSchema, bytes, LIMITS.rosterFrameBytes);
+  if (response.ok) return { ok: true, epoch: response.epoch, entries: response.entries };
+  return { ok: false, error: BzzzError.fromShape(response.error).toShape() };
 }
 
 function orInvalid<T>(what: string, work: () => T): T {

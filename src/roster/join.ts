@@ -10,14 +10,14 @@ import { BzzzError, type ErrorCode, toBzzzError } from '../base/errors.ts';
 import { pause } from '../base/pause.ts';
 import type { Signer } from '../base/ports.ts';
 import { decodeQuery, encodeReply } from './invitation-wire.ts';
-import { type DeciderDeps, PetitionDecider } from './join-judge.ts';
+import { type DeciderDeps, MembershipDecider } from './join-judge.ts';
 import {
-  type Answer,
-  decodeAnswer,
-  decodePetition,
-  encodeAnswer,
+  decodeMembershipRequest,
+  decodeMembershipResponse,
   encodeLeave,
-  type Petition,
+  encodeMembershipResponse,
+  type MembershipRequest,
+  type MembershipResponse,
 } from './join-wire.ts';
 import type { RosterService } from './service.ts';
 
@@ -28,7 +28,7 @@ export interface JoinDeps extends DeciderDeps {
    * Forwards a request to another member's `serveForwarded`. It must have its own timeout, and
    * rejects if the peer is unreachable.
    */
-  readonly forward: (to: PeerId, petition: Uint8Array) => Promise<Uint8Array>;
+  readonly forward: (to: PeerId, request: Uint8Array) => Promise<Uint8Array>;
   /** Returns the current leader, if known. Absent when elections are disabled. */
   readonly leader?: () => PeerId | undefined;
   /** Transfers leadership to another voter if possible. Never rejects. */
@@ -36,7 +36,7 @@ export interface JoinDeps extends DeciderDeps {
 }
 
 /** The topic for forwarded membership requests. `petition` is their wire name. */
-export const PETITION_TOPIC = 'roster/petition';
+export const MEMBERSHIP_REQUEST_TOPIC = 'roster/petition';
 /** The topic on which an issuer is asked whether it has revoked an invitation. */
 export const INVITATION_TOPIC = 'roster/invitation';
 
@@ -77,13 +77,13 @@ const FINAL_REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 /** Whether a joining host should give up, rather than ask another member or try again later. */
 export const isFinalRefusal = (code: ErrorCode): boolean => FINAL_REFUSALS.has(code);
 
-export class Petitions {
+export class MembershipRequests {
   readonly #deps: JoinDeps;
-  readonly #judge: PetitionDecider;
+  readonly #decider: MembershipDecider;
 
   constructor(deps: JoinDeps) {
     this.#deps = deps;
-    this.#judge = new PetitionDecider(deps);
+    this.#decider = new MembershipDecider(deps);
   }
 
   /**
@@ -92,14 +92,14 @@ export class Petitions {
    * @returns the encoded response, which may be a refusal. Never rejects.
    */
   serveJoin(bytes: Uint8Array, remote: PeerId): Promise<Uint8Array> {
-    return this.#answer(remote, undefined, bytes, async (petition) => {
-      if (petition.peer !== remote) {
+    return this.#respond(remote, undefined, bytes, async (request) => {
+      if (request.peer !== remote) {
         throw new BzzzError('INVALID_INVITATION', 'the request is for another host', {
-          why: `${petition.peer} made it, ${remote} presents it`,
+          why: `${request.peer} made it, ${remote} presents it`,
           hint: 'get an invitation for this host: `bzzz invite` on a voter',
         });
       }
-      return this.#settle(bytes, petition);
+      return this.#decideOrForward(bytes, request);
     });
   }
 
@@ -108,12 +108,12 @@ export class Petitions {
    * @param from the authenticated forwarding member.
    */
   serveForwarded(bytes: Uint8Array, from: PeerId): Promise<Uint8Array> {
-    return this.#answer(undefined, from, bytes, async (petition) => {
+    return this.#respond(undefined, from, bytes, async (request) => {
       const { roster } = this.#deps;
-      if (roster.view.standing(from) !== 'member') {
+      if (roster.view.statusOf(from) !== 'member') {
         throw new BzzzError('NOT_A_MEMBER', `${from} is not a member`);
       }
-      if (roster.canCertify) return this.#judge.decide(petition);
+      if (roster.canCertify) return this.#decider.decide(request);
       const electing = roster.hasCertifier && roster.view.voters.includes(roster.self);
       throw new BzzzError(electing ? 'NOT_LEADER' : 'NOT_A_VOTER', `${roster.self} cannot admit`);
     });
@@ -125,7 +125,7 @@ export class Petitions {
    */
   async serveQuery(bytes: Uint8Array, from: PeerId): Promise<Uint8Array> {
     const { roster, invitations } = this.#deps;
-    if (roster.view.standing(from) !== 'member') {
+    if (roster.view.statusOf(from) !== 'member') {
       throw new BzzzError('NOT_A_MEMBER', `${from} is not a member`);
     }
     return encodeReply(await invitations.statusOf(decodeQuery(bytes)));
@@ -148,11 +148,11 @@ export class Petitions {
     }
     if (roster.canCertify) await handOver?.();
     const { since } = member;
-    const petition = encodeLeave(view.clusterId, signer, { since, have: view.epoch });
+    const request = encodeLeave(view.clusterId, signer, { since, have: view.epoch });
     return this.#untilLeft(async () => {
-      const answer = await this.#settle(petition, undefined);
-      if (!answer.ok) throw BzzzError.fromShape(answer.error);
-      return answer.epoch;
+      const response = await this.#decideOrForward(request, undefined);
+      if (!response.ok) throw BzzzError.fromShape(response.error);
+      return response.epoch;
     });
   }
 
@@ -160,38 +160,41 @@ export class Petitions {
    * Members disconnect a host as soon as they learn that it has left, so the response may be lost.
    * The removal entry still arrives, and counts as the response.
    */
-  async #untilLeft(ask: () => Promise<Epoch>): Promise<Epoch> {
+  async #untilLeft(send: () => Promise<Epoch>): Promise<Epoch> {
     const { roster, clock } = this.#deps;
     const removal = Promise.withResolvers<Epoch>();
     const stop = roster.onChange((view) => {
-      if (roster.standing === 'removed') removal.resolve(view.epoch);
+      if (roster.status === 'removed') removal.resolve(view.epoch);
     });
-    const answered = ask().catch(async (thrown: unknown) => {
+    const responded = send().catch(async (thrown: unknown) => {
       if (REMOVED_ERRORS.has(toBzzzError(thrown).code)) await pause(clock, REMOVAL_ENTRY_MS);
       throw thrown;
     });
-    return Promise.race([removal.promise, answered]).finally(stop);
+    return Promise.race([removal.promise, responded]).finally(stop);
   }
 
   /**
    * Decides a request, or forwards it until another member does.
    * @param request undefined if this node must not decide it.
    */
-  async #settle(bytes: Uint8Array, petition: Petition | undefined): Promise<Answer> {
+  async #decideOrForward(
+    bytes: Uint8Array,
+    request: MembershipRequest | undefined,
+  ): Promise<MembershipResponse> {
     const { roster, clock, logger } = this.#deps;
     const until = clock.now() + LEADER_WAIT_MS;
     for (;;) {
-      if (petition !== undefined && roster.canCertify) return this.#judge.decide(petition);
-      if (roster.standing !== 'member') {
+      if (request !== undefined && roster.canCertify) return this.#decider.decide(request);
+      if (roster.status !== 'member') {
         throw new BzzzError('NOT_A_MEMBER', 'this host is not a member itself', {
           hint: 'ask another host of the cluster',
         });
       }
-      const answer = await this.#passOn(bytes);
-      if (typeof answer !== 'string') return answer;
+      const response = await this.#forwardToVoters(bytes);
+      if (typeof response !== 'string') return response;
       const { voters } = roster.view;
       const why = `the voters are ${voters.join(', ')}`;
-      if (answer === 'silence') {
+      if (response === 'silence') {
         logger.warn(
           { voters, hint: 'start the voters that are away; `bzzz roster` lists them' },
           'no voter could decide about a request to join or to leave',
@@ -207,33 +210,35 @@ export class Petitions {
   }
 
   /** Asks the leader, then each other voter in turn, until one decides. */
-  async #passOn(petition: Uint8Array): Promise<Answer | 'electing' | 'silence'> {
+  async #forwardToVoters(
+    request: Uint8Array,
+  ): Promise<MembershipResponse | 'electing' | 'silence'> {
     const { roster, forward, leader } = this.#deps;
     const known = leader?.();
-    const asked = new Set(known === undefined ? [] : [known]);
-    for (const voter of roster.view.voters) asked.add(voter);
-    asked.delete(roster.self);
+    const targets = new Set(known === undefined ? [] : [known]);
+    for (const voter of roster.view.voters) targets.add(voter);
+    targets.delete(roster.self);
     // A sole voter may not have elected itself yet. It has nobody to ask and can only wait.
-    let electing = roster.hasCertifier && asked.size === 0;
-    for (const voter of asked) {
-      const answer = await this.#ask(voter, petition, forward);
-      if (answer === undefined) continue;
-      if (!answer.ok && RETRY_REFUSALS.has(answer.error.code)) electing = true;
-      else if (answer.ok || answer.error.code !== 'NOT_A_VOTER') {
-        if (answer.ok) await this.#adopt(answer.entries);
-        return answer;
+    let electing = roster.hasCertifier && targets.size === 0;
+    for (const voter of targets) {
+      const response = await this.#forwardTo(voter, request, forward);
+      if (response === undefined) continue;
+      if (!response.ok && RETRY_REFUSALS.has(response.error.code)) electing = true;
+      else if (response.ok || response.error.code !== 'NOT_A_VOTER') {
+        if (response.ok) await this.#tryAppend(response.entries);
+        return response;
       }
     }
     return electing ? 'electing' : 'silence';
   }
 
-  async #ask(
+  async #forwardTo(
     voter: PeerId,
-    petition: Uint8Array,
+    request: Uint8Array,
     forward: JoinDeps['forward'],
-  ): Promise<Answer | undefined> {
+  ): Promise<MembershipResponse | undefined> {
     try {
-      return decodeAnswer(await forward(voter, petition));
+      return decodeMembershipResponse(await forward(voter, request));
     } catch (thrown) {
       const error = toBzzzError(thrown, 'PEER_UNREACHABLE').toShape();
       this.#deps.logger.warn(
@@ -248,7 +253,7 @@ export class Petitions {
    * Appends a response's entries if possible. They follow the requester's head, which may not be
    * ours.
    */
-  async #adopt(entries: readonly Uint8Array[]): Promise<void> {
+  async #tryAppend(entries: readonly Uint8Array[]): Promise<void> {
     try {
       await this.#deps.roster.extend(entries);
     } catch (thrown) {
@@ -257,25 +262,28 @@ export class Petitions {
     }
   }
 
-  async #answer(
+  async #respond(
     peer: PeerId | undefined,
     via: PeerId | undefined,
     bytes: Uint8Array,
-    serve: (petition: Petition) => Promise<Answer>,
+    serve: (request: MembershipRequest) => Promise<MembershipResponse>,
   ): Promise<Uint8Array> {
     const { roster, logger } = this.#deps;
     try {
-      const answer = await serve(decodePetition(roster.view.clusterId, bytes));
-      if (!answer.ok)
-        logger.warn({ peer, error: answer.error }, 'a voter refused a request to join or to leave');
-      return encodeAnswer(answer);
+      const response = await serve(decodeMembershipRequest(roster.view.clusterId, bytes));
+      if (!response.ok)
+        logger.warn(
+          { peer, error: response.error },
+          'a voter refused a request to join or to leave',
+        );
+      return encodeMembershipResponse(response);
     } catch (thrown) {
       const error = toBzzzError(thrown);
       logger.warn(
         { peer, via, error: error.toShape() },
         'a request to join or to leave was refused',
       );
-      return encodeAnswer({ ok: false, error: error.toShape() });
+      return encodeMembershipResponse({ ok: false, error: error.toShape() });
     }
   }
 }
@@ -286,9 +294,12 @@ export class Petitions {
  * checkpoint. If not, the roster exchange fetches the missing entries.
  * @throws the voter's refusal; BAD_MESSAGE or ROSTER_FORK if the entries are invalid.
  */
-export async function acceptAnswer(roster: RosterService, bytes: Uint8Array): Promise<boolean> {
-  const answer = decodeAnswer(bytes);
-  if (!answer.ok) throw BzzzError.fromShape(answer.error);
-  await roster.extend(answer.entries);
-  return roster.standing === 'member' && roster.checkpointReached;
+export async function acceptJoinResponse(
+  roster: RosterService,
+  bytes: Uint8Array,
+): Promise<boolean> {
+  const response = decodeMembershipResponse(bytes);
+  if (!response.ok) throw BzzzError.fromShape(response.error);
+  await roster.extend(response.entries);
+  return roster.status === 'member' && roster.checkpointReached;
 }

@@ -9,7 +9,7 @@ import { toHex } from '../base/bytes.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { Chain } from './chain.ts';
 import { type Change, type EntryBody, majority } from './entry.ts';
-import { applyChange, checkChange, draftOf } from './membership.ts';
+import { applyChange, checkChange, mutableCopy } from './membership.ts';
 
 /** Whether the signature of `self` alone certifies an entry. */
 export const mayCertifyAlone = (voters: readonly PeerId[], self: PeerId): boolean =>
@@ -32,16 +32,16 @@ export interface ChangeRequest {
  * @throws the errors of {@link checkChange}; NOT_SUPPORTED if other voters would have to sign this
  * entry or the next one.
  */
-export function loneBody(
+export function soleVoterBody(
   chain: Chain,
   self: PeerId,
   last: EntryBody | undefined,
-  wanted: ChangeRequest,
+  request: ChangeRequest,
 ): EntryBody {
   const { genesis, membership, view } = chain;
-  const { change, invitationId, time } = wanted;
+  const { change, invitationId, time } = request;
   checkChange(membership, genesis.policy, change, invitationId);
-  assertStaysCertifiable(chain, self, wanted);
+  assertStaysCertifiable(chain, self, request);
   const body: EntryBody = {
     v: 1,
     epoch: (view.epoch + 1) as Epoch,
@@ -64,7 +64,7 @@ function assertStaysCertifiable(
   self: PeerId,
   { change, refusal }: ChangeRequest,
 ): void {
-  const after = draftOf(membership);
+  const after = mutableCopy(membership);
   applyChange(after, view.epoch, change, undefined);
   for (const voters of [view.voters, after.voters]) {
     if (mayCertifyAlone(voters, self)) continue;

@@ -37,7 +37,7 @@ export interface Membership {
 /**
  * A mutable copy for applying a batch of entries. Do not expose it before the batch is complete.
  */
-export interface Draft {
+export interface MutableMembership {
   readonly members: Map<PeerId, Member>;
   voters: readonly PeerId[];
   readonly removed: Map<PeerId, Epoch>;
@@ -64,7 +64,7 @@ export function membershipOf(genesis: Genesis): Membership {
   };
 }
 
-export const draftOf = (from: Membership): Draft => ({
+export const mutableCopy = (from: Membership): MutableMembership => ({
   members: new Map(from.members),
   voters: from.voters,
   removed: new Map(from.removed),
@@ -129,43 +129,45 @@ export function checkRecover(state: Membership, policy: Policy, change: RecoverC
 
 /** Applies a change. {@link checkChange} or {@link checkRecover} must have accepted it. */
 export function applyChange(
-  draft: Draft,
+  membership: MutableMembership,
   epoch: Epoch,
   change: Change,
   invitationId: Uint8Array | undefined,
 ): void {
   if (change.kind === 'recover') {
-    applyRecover(draft, epoch, change);
+    applyRecover(membership, epoch, change);
     return;
   }
   const { peer } = change;
   if (change.kind === 'admit') {
     const { role, noVoter, name } = change;
     const member: Member = { peerId: peer, role, voter: false, noVoter, since: epoch };
-    draft.members.set(peer, name === undefined ? member : { ...member, name });
-    draft.removed.delete(peer);
-    if (invitationId !== undefined) draft.invitations.set(toHex(invitationId), peer);
+    membership.members.set(peer, name === undefined ? member : { ...member, name });
+    membership.removed.delete(peer);
+    if (invitationId !== undefined) membership.invitations.set(toHex(invitationId), peer);
   } else if (change.kind === 'remove') {
-    draft.members.delete(peer);
-    draft.removed.set(peer, epoch);
-    draft.voters = draft.voters.filter((voter) => voter !== peer);
+    membership.members.delete(peer);
+    membership.removed.set(peer, epoch);
+    membership.voters = membership.voters.filter((voter) => voter !== peer);
   } else {
     const voter = change.kind === 'promote';
-    const member = draft.members.get(peer);
-    if (member !== undefined) draft.members.set(peer, { ...member, voter, wasDemoted: !voter });
-    const others = draft.voters.filter((other) => other !== peer);
-    draft.voters = voter ? [...others, peer].sort(compareText) : others;
+    const member = membership.members.get(peer);
+    if (member !== undefined)
+      membership.members.set(peer, { ...member, voter, wasDemoted: !voter });
+    const others = membership.voters.filter((other) => other !== peer);
+    membership.voters = voter ? [...others, peer].sort(compareText) : others;
   }
 }
 
 /** Voters that the recovery does not name become ordinary members. */
-function applyRecover(draft: Draft, epoch: Epoch, change: RecoverChange): void {
-  for (const [peer, member] of draft.members) {
+function applyRecover(membership: MutableMembership, epoch: Epoch, change: RecoverChange): void {
+  for (const [peer, member] of membership.members) {
     const voter = change.voters.includes(peer);
-    if (member.voter !== voter) draft.members.set(peer, { ...member, voter, wasDemoted: false });
+    if (member.voter !== voter)
+      membership.members.set(peer, { ...member, voter, wasDemoted: false });
   }
-  draft.voters = [...change.voters];
-  draft.recoveries = [...draft.recoveries, epoch];
+  membership.voters = [...change.voters];
+  membership.recoveries = [...membership.recoveries, epoch];
 }
 
 function notMember(state: Membership, peer: PeerId): BzzzError {

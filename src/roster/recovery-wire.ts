@@ -14,28 +14,28 @@ export const RECOVER_TOPIC = 'roster/recover';
 
 const SIGNATURE_BYTES = 512;
 const signatures = z.array(field.bytesUpTo(SIGNATURE_BYTES)).max(LIMITS.parties);
-const askSchema = wireObject({
+const requestSchema = wireObject({
   v: z.literal(1),
   voters: z.array(rosterField.peerId).min(1).max(LIMITS.parties),
   prev: rosterField.hash,
   signatures,
 });
-const answerSchema = wireObject({ v: z.literal(1), signatures });
+const responseSchema = wireObject({ v: z.literal(1), signatures });
 const MESSAGE_BYTES = 16_384;
 
 /** A recovery, and the signatures that the sender has collected for it. */
-export type RecoveryAsk = Consent & { readonly signatures: readonly Uint8Array[] };
+export type RecoveryRequest = Consent & { readonly signatures: readonly Uint8Array[] };
 
-export const encodeAsk = ({ voters, prev, signatures: known }: RecoveryAsk): Uint8Array =>
+export const encodeAsk = ({ voters, prev, signatures: known }: RecoveryRequest): Uint8Array =>
   encode({ v: 1, voters, prev, signatures: known });
 
 /** @throws BAD_MESSAGE. */
-export const decodeAsk = (bytes: Uint8Array): RecoveryAsk =>
-  decode('question of a recovery', askSchema, bytes, MESSAGE_BYTES);
+export const decodeAsk = (bytes: Uint8Array): RecoveryRequest =>
+  decode('question of a recovery', requestSchema, bytes, MESSAGE_BYTES);
 
 export const encodeSignatures = (known: readonly Uint8Array[]): Uint8Array =>
   encode({ v: 1, signatures: known });
 
 /** @throws BAD_MESSAGE. */
 export const decodeSignatures = (bytes: Uint8Array): readonly Uint8Array[] =>
-  decode('answer of a survivor', answerSchema, bytes, MESSAGE_BYTES).signatures;
+  decode('answer of a survivor', responseSchema, bytes, MESSAGE_BYTES).signatures;

@@ -56,14 +56,14 @@ export interface RecoveryResult extends RecoveryState {
 /** Delay between rounds of signature collection. */
 const RETRY_MS = 2_000;
 /** Timeout for one request to a new voter. */
-const ASK_MS = 3_000;
+const REQUEST_TIMEOUT_MS = 3_000;
 
 export class RecoveryService {
   readonly name = 'roster-recovery';
   readonly #deps: RecoveryDeps;
   /** Signatures by signer, for the recovery that `#signaturesKey` identifies. */
   #signatures = new Map<PeerId, Uint8Array>();
-  #for = '';
+  #signaturesKey = '';
   #round: Promise<void> | undefined;
   #again = false;
   #timer: Cancel | undefined;
@@ -78,9 +78,9 @@ export class RecoveryService {
   /** Resumes any recovery that was pending when the process ended. */
   async start(): Promise<void> {
     this.#unsubscribe = this.#deps.direct.onPeer((_, live) => {
-      if (live) this.#goOn();
+      if (live) this.#resume();
     });
-    this.#goOn();
+    this.#resume();
   }
 
   async stop(): Promise<void> {
@@ -99,7 +99,7 @@ export class RecoveryService {
   async recover(voters: readonly PeerId[], reason?: string): Promise<RecoveryResult> {
     const { roster, logger } = this.#deps;
     const { view } = roster;
-    const needless = this.#isMajorityHere();
+    const needless = this.#hasQuorum();
     const wanted = recoveryBody(view, 0, voters).change.voters;
     // The command was repeated after the recovery. A second one would only split the cluster.
     if (wanted.join() === view.voters.join()) {
@@ -111,7 +111,7 @@ export class RecoveryService {
       'somebody typed `bzzz roster recover` on this host, to replace the voters',
     );
     const consent = await roster.consentTo(wanted);
-    await this.#gather();
+    await this.#collect();
     const open = this.pending();
     const epoch = (view.epoch + 1) as Epoch;
     if (open !== undefined) return { state: 'waiting', ...open, needless };
@@ -130,7 +130,7 @@ export class RecoveryService {
     const { roster } = this.#deps;
     const { consent } = roster;
     if (consent === undefined) return undefined;
-    const known = this.#known(consent);
+    const known = this.#signaturesFor(consent);
     const waitingFor = consent.voters.filter((voter) => !known.has(voter));
     return { voters: consent.voters, epoch: (roster.view.epoch + 1) as Epoch, waitingFor };
   }
@@ -138,7 +138,7 @@ export class RecoveryService {
   // -- collecting signatures
 
   /** Runs one round of signature collection. If one is in progress, another follows it. */
-  #gather(): Promise<void> {
+  #collect(): Promise<void> {
     if (this.#round !== undefined) {
       this.#again = true;
       return this.#round;
@@ -146,7 +146,7 @@ export class RecoveryService {
     this.#round = this.#rounds().finally(() => {
       this.#round = undefined;
       if (this.#stopped || this.#deps.roster.consent === undefined) return;
-      this.#timer = this.#deps.clock.after(RETRY_MS, () => this.#goOn());
+      this.#timer = this.#deps.clock.after(RETRY_MS, () => this.#resume());
     });
     return this.#round;
   }
@@ -155,7 +155,7 @@ export class RecoveryService {
     do {
       this.#again = false;
       try {
-        await this.#askAll();
+        await this.#requestAll();
       } catch (thrown) {
         const error = toBzzzError(thrown).toShape();
         this.#deps.logger.error(
@@ -166,23 +166,26 @@ export class RecoveryService {
     } while (this.#again && !this.#stopped);
   }
 
-  async #askAll(): Promise<void> {
+  async #requestAll(): Promise<void> {
     const { roster, direct } = this.#deps;
     if (await this.#finish()) return;
     const { consent } = roster;
     if (consent === undefined) return;
     const live = new Set(direct.connected());
     const others = consent.voters.filter((voter) => voter !== roster.self && live.has(voter));
-    await Promise.all(others.map((voter) => this.#ask(voter, consent)));
+    await Promise.all(others.map((voter) => this.#request(voter, consent)));
     await this.#finish();
   }
 
-  async #ask(voter: PeerId, consent: Consent): Promise<void> {
+  async #request(voter: PeerId, consent: Consent): Promise<void> {
     const { direct, logger } = this.#deps;
     try {
-      const question = encodeAsk({ ...consent, signatures: [...this.#known(consent).values()] });
-      const answer = await direct.request(voter, RECOVER_TOPIC, question, ASK_MS);
-      this.#keep(consent, decodeSignatures(answer));
+      const question = encodeAsk({
+        ...consent,
+        signatures: [...this.#signaturesFor(consent).values()],
+      });
+      const response = await direct.request(voter, RECOVER_TOPIC, question, REQUEST_TIMEOUT_MS);
+      this.#addSignatures(consent, decodeSignatures(response));
     } catch (thrown) {
       const error = toBzzzError(thrown).toShape();
       logger.info({ voter, error }, 'a new voter does not sign the recovery yet');
@@ -194,7 +197,7 @@ export class RecoveryService {
     const { roster } = this.#deps;
     const { consent } = roster;
     if (consent === undefined) return false;
-    const known = this.#known(consent);
+    const known = this.#signaturesFor(consent);
     if (consent.voters.some((voter) => !known.has(voter))) return false;
     const body = entryBodyOf(roster.chain, consent);
     const { clusterId } = roster.view;
@@ -206,11 +209,11 @@ export class RecoveryService {
   // -- signatures
 
   /** Returns the signatures collected for a consent, including this node's if it is a new voter. */
-  #known(consent: Consent): ReadonlyMap<PeerId, Uint8Array> {
+  #signaturesFor(consent: Consent): ReadonlyMap<PeerId, Uint8Array> {
     const { roster, signer } = this.#deps;
     const key = `${toHex(consent.prev)} ${consent.voters.join()}`;
-    if (this.#for !== key) {
-      this.#for = key;
+    if (this.#signaturesKey !== key) {
+      this.#signaturesKey = key;
       this.#signatures = new Map();
     }
     if (consent.voters.includes(roster.self) && !this.#signatures.has(roster.self)) {
@@ -223,11 +226,11 @@ export class RecoveryService {
   }
 
   /** Verifies and keeps signatures from other hosts. @throws BAD_MESSAGE. */
-  #keep(consent: Consent, signatures: readonly Uint8Array[]): void {
+  #addSignatures(consent: Consent, signatures: readonly Uint8Array[]): void {
     const { roster } = this.#deps;
     // The roster may have changed while the response was in flight.
     if (roster.consent !== consent) return;
-    this.#known(consent);
+    this.#signaturesFor(consent);
     const body = entryBodyOf(roster.chain, consent);
     for (const bytes of signatures) {
       const by = openSignature(roster.view.clusterId, body, body.term, bytes);
@@ -240,38 +243,38 @@ export class RecoveryService {
   /** @throws RECOVERY_UNCONFIRMED unless the local operator gave the same consent; CONFLICT. */
   async #serve(from: PeerId, bytes: Uint8Array): Promise<Uint8Array> {
     const { roster, logger } = this.#deps;
-    const ask = decodeAsk(bytes);
-    const done = recoveryAfter(roster.chain, ask);
+    const request = decodeAsk(bytes);
+    const done = recoveryAfter(roster.chain, request);
     if (done !== undefined) return encodeSignatures(done);
     const { consent, view } = roster;
-    if (!equalBytes(ask.prev, view.head)) {
+    if (!equalBytes(request.prev, view.head)) {
       throw new BzzzError('CONFLICT', `${roster.self} has another roster`, {
         why: `it ends at epoch ${view.epoch}`,
         hint: 'nothing to do at once; if it stays so, compare `bzzz roster` on both hosts',
       });
     }
-    if (consent === undefined || consent.voters.join() !== ask.voters.join()) {
-      const wish = ask.voters.join(',');
-      const hint = `to follow: \`bzzz roster recover --voters ${wish}\` on this host`;
-      logger.warn({ from, voters: ask.voters, hint }, 'another host wants other voters');
+    if (consent === undefined || consent.voters.join() !== request.voters.join()) {
+      const voterList = request.voters.join(',');
+      const hint = `to follow: \`bzzz roster recover --voters ${voterList}\` on this host`;
+      logger.warn({ from, voters: request.voters, hint }, 'another host wants other voters');
       throw new BzzzError('RECOVERY_UNCONFIRMED', `${roster.self} has not confirmed the recovery`, {
         why: consent === undefined ? 'nothing was confirmed' : `other voters: ${consent.voters}`,
-        hint: `run \`bzzz roster recover --voters ${wish}\` there`,
+        hint: `run \`bzzz roster recover --voters ${voterList}\` there`,
       });
     }
-    this.#keep(consent, ask.signatures);
-    const known = [...this.#known(consent).values()];
+    this.#addSignatures(consent, request.signatures);
+    const known = [...this.#signaturesFor(consent).values()];
     if (await this.#finish()) logger.info({ from }, 'the last signature of a recovery arrived');
     return encodeSignatures(known);
   }
 
-  #goOn(): void {
+  #resume(): void {
     if (this.#stopped || this.#deps.roster.consent === undefined) return;
     this.#timer?.();
-    void this.#gather();
+    void this.#collect();
   }
 
-  #isMajorityHere(): boolean {
+  #hasQuorum(): boolean {
     const { roster, direct } = this.#deps;
     const live = new Set([roster.self, ...direct.connected()]);
     const { voters } = roster.view;
@@ -286,11 +289,11 @@ function entryBodyOf(chain: Chain, consent: Consent): EntryBody {
 }
 
 /** Returns the signatures of the requested recovery if the chain already contains it. */
-function recoveryAfter(chain: Chain, ask: Consent): readonly Uint8Array[] | undefined {
+function recoveryAfter(chain: Chain, request: Consent): readonly Uint8Array[] | undefined {
   const epoch = chain.view.recoveries.find((at) => {
     const prev = hashAt(chain, at - 1);
-    return prev !== undefined && equalBytes(prev, ask.prev);
+    return prev !== undefined && equalBytes(prev, request.prev);
   });
   const entry = epoch === undefined ? undefined : chain.links[epoch - 1]?.entry;
-  return entry !== undefined && isConsented(ask, entry.body) ? entry.signatures : undefined;
+  return entry !== undefined && isConsented(request, entry.body) ? entry.signatures : undefined;
 }

@@ -12,7 +12,7 @@ import { assert, BzzzError, toBzzzError } from '../base/errors.ts';
 import { REPORT_IT } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Clock, KeyValue, Logger, Signer } from '../base/ports.ts';
-import { type Chain, growChain, isCheckpointReached } from './chain.ts';
+import { type Chain, extendWithRollback, isCheckpointReached } from './chain.ts';
 import {
   assembleEntry,
   type Change,
@@ -21,11 +21,11 @@ import {
   type EntryBody,
   signBody,
 } from './entry.ts';
-import { type ChangeRequest, loneBody, mayCertifyAlone } from './lone-voter.ts';
+import { type ChangeRequest, mayCertifyAlone, soleVoterBody } from './lone-voter.ts';
 import { checkRecover } from './membership.ts';
 import { type Consent, isConsented, recoveryBody } from './recovery-rules.ts';
 import { type LoadedRoster, loadRoster, type RosterSource, saveRoster } from './store.ts';
-import type { Role, RosterView, Standing } from './types.ts';
+import type { MemberStatus, Role, RosterView } from './types.ts';
 
 export interface RosterDeps {
   /** A namespace dedicated to the roster. */
@@ -75,8 +75,8 @@ export class RosterService {
    * Loads and verifies the stored roster.
    * @throws the errors of {@link loadRoster}.
    */
-  static async open(begin: RosterSource, deps: RosterDeps): Promise<RosterService> {
-    const service = new RosterService(await loadRoster(deps.store, begin), deps);
+  static async open(source: RosterSource, deps: RosterDeps): Promise<RosterService> {
+    const service = new RosterService(await loadRoster(deps.store, source), deps);
     await service.#finishSigned();
     return service;
   }
@@ -94,8 +94,8 @@ export class RosterService {
   }
 
   /** This node's status according to its own roster. */
-  get standing(): Standing {
-    return this.view.standing(this.self);
+  get status(): MemberStatus {
+    return this.view.statusOf(this.self);
   }
 
   /**
@@ -160,7 +160,7 @@ export class RosterService {
         if (!(thrown instanceof BzzzError) || thrown.code !== 'RECOVERY_UNCONFIRMED') throw thrown;
         const recovery = Number(thrown.details.epoch);
         await this.#append(decoded.filter(({ body }) => body.epoch < recovery));
-        this.#refuse(recovery, thrown);
+        this.#refuseRecovery(recovery, thrown);
         throw thrown;
       }
     });
@@ -174,7 +174,7 @@ export class RosterService {
   consentTo(voters: readonly PeerId[]): Promise<Consent> {
     return this.#enqueue(async () => {
       const { genesis, membership, view, links } = this.#chain;
-      if (this.standing !== 'member') {
+      if (this.status !== 'member') {
         throw new BzzzError('NOT_A_MEMBER', 'this host is not a member of the cluster');
       }
       const time = links.at(-1)?.entry.body.time ?? 0;
@@ -274,7 +274,7 @@ export class RosterService {
   }
 
   /** Logs only once per recovery, because peers offer it again in every exchange. */
-  #refuse(epoch: number, refusal: BzzzError): void {
+  #refuseRecovery(epoch: number, refusal: BzzzError): void {
     if (this.#refused?.details.epoch === epoch) return;
     this.#refused = refusal;
     const { message, why, hint } = refusal;
@@ -284,7 +284,7 @@ export class RosterService {
   async #append(entries: readonly Entry[], signed?: Entry): Promise<readonly Entry[]> {
     const before = this.#chain;
     const consented = (body: EntryBody) => isConsented(this.#consent, body);
-    const { chain, added, dropped } = growChain(before, entries, consented);
+    const { chain, added, dropped } = extendWithRollback(before, entries, consented);
     if (added.length === 0) return added;
     await saveRoster(this.#deps.store, {
       entries: added,
@@ -292,12 +292,12 @@ export class RosterService {
       ...(signed === undefined ? {} : { signed }),
       ...(this.#consent === undefined ? {} : { consent: null }),
     });
-    const wish = this.#consent;
+    const consent = this.#consent;
     this.#consent = undefined;
     this.#refused = undefined;
     this.#chain = chain;
     this.#signed = signed ?? this.#signed;
-    this.#audit(before, added, dropped, wish);
+    this.#logNotableChanges(before, added, dropped, consent);
     for (const listener of this.#listeners) {
       try {
         listener(chain.view, added);
@@ -312,7 +312,7 @@ export class RosterService {
   }
 
   /** Logs recoveries and rolled-back entries, which operators must be able to trace. */
-  #audit(
+  #logNotableChanges(
     before: Chain,
     added: readonly Entry[],
     dropped: readonly Epoch[],
@@ -342,8 +342,8 @@ export class RosterService {
     const { signer, clock } = this.#deps;
     const { clusterId } = this.view;
     const refusal = this.#refusal;
-    const wanted: ChangeRequest = { change, invitationId, time: clock.wallMs(), refusal };
-    const body = loneBody(this.#chain, this.self, this.#signed?.body, wanted);
+    const request: ChangeRequest = { change, invitationId, time: clock.wallMs(), refusal };
+    const body = soleVoterBody(this.#chain, this.self, this.#signed?.body, request);
     const signature = signBody(clusterId, signer, body, body.term);
     const entry = assembleEntry(clusterId, body, body.term, [signature]);
     await this.#append([entry], entry);

@@ -65,10 +65,10 @@ export interface RosterWrite {
  * is stored; DISK_FAILED if the chain does not verify; ROSTER_FORK if it conflicts with the
  * checkpoint.
  */
-export async function loadRoster(store: KeyValue, begin: RosterSource): Promise<LoadedRoster> {
-  const genesis = await loadGenesis(store, begin.genesis);
+export async function loadRoster(store: KeyValue, source: RosterSource): Promise<LoadedRoster> {
+  const genesis = await loadGenesis(store, source.genesis);
   const known = await storedCheckpoint(store);
-  const checkpoint = newer(known, begin.checkpoint);
+  const checkpoint = newer(known, source.checkpoint);
   let chain = createChain(genesis, checkpoint);
   let batch: Entry[] = [];
   for await (const [key, bytes] of store.entries('entry/')) {

@@ -10,21 +10,21 @@ import { taggedHash, toHex, utf8Bytes } from '../base/bytes.ts';
 import { encode } from '../base/codec.ts';
 import { assembleEnvelope, signatureOf } from '../base/envelope.ts';
 import type { Signer } from '../base/ports.ts';
-import { openToken, publicKeyOf, sealToken, type Token } from './invitation-token.ts';
+import { openToken, publicKeyOf, signToken, type Token } from './invitation-token.ts';
 
 export interface Ticket {
   readonly token: Token;
   /** The token in the issuer's signed envelope, as sent in the join request. */
-  readonly sealedToken: Uint8Array;
+  readonly signedToken: Uint8Array;
   /** A 32-byte Ed25519 seed. Anyone who has it can use the token. */
   readonly secret: Uint8Array;
 }
 
 /** Derives the token and secret of the ticket at `index`, which is 0 for the first host. */
-function ticketParts(first: Token, secret: Uint8Array, place: number) {
-  if (place === 0) return { token: first, secret };
-  const own = taggedHash('bzzz/invitation-secret/1', secret, Uint8Array.of(place));
-  const id = Uint8Array.of(...first.id.subarray(0, -1), place);
+function ticketParts(first: Token, secret: Uint8Array, index: number) {
+  if (index === 0) return { token: first, secret };
+  const own = taggedHash('bzzz/invitation-secret/1', secret, Uint8Array.of(index));
+  const id = Uint8Array.of(...first.id.subarray(0, -1), index);
   return { token: { ...first, id, publicKey: publicKeyOf(own) }, secret: own };
 }
 
@@ -34,22 +34,22 @@ function ticketParts(first: Token, secret: Uint8Array, place: number) {
  * @param id 16 random bytes. With several hosts, the last byte is replaced by the ticket's index.
  * @param secret 32 random bytes.
  */
-export function sealTickets(
+export function issueTickets(
   issuer: Signer,
   common: Omit<Token, 'v' | 'id' | 'publicKey'>,
   { id, secret, hosts }: { id: Uint8Array; secret: Uint8Array; hosts: number },
 ): readonly [Ticket, ...Ticket[]] {
   const firstId = hosts === 1 ? id : Uint8Array.of(...id.subarray(0, -1), 0);
   const first: Token = { v: 1, ...common, id: firstId, publicKey: publicKeyOf(secret) };
-  const seal = (place: number): Ticket => {
-    const parts = ticketParts(first, secret, place);
-    return { ...parts, sealedToken: sealToken(issuer, parts.token) };
+  const issue = (index: number): Ticket => {
+    const parts = ticketParts(first, secret, index);
+    return { ...parts, signedToken: signToken(issuer, parts.token) };
   };
-  return [seal(0), ...Array.from({ length: hosts - 1 }, (_, i) => seal(i + 1))];
+  return [issue(0), ...Array.from({ length: hosts - 1 }, (_, i) => issue(i + 1))];
 }
 
 /** Returns a ticket's signature, the only part of an additional ticket that the string stores. */
-export const ticketSignature = ({ sealedToken }: Ticket): Uint8Array => signatureOf(sealedToken);
+export const ticketSignature = ({ signedToken }: Ticket): Uint8Array => signatureOf(signedToken);
 
 /**
  * Reconstructs and verifies the additional tickets.
@@ -62,14 +62,14 @@ export const openFurther = (
 ): readonly Ticket[] =>
   signatures.map((signature, i) => {
     const { token, secret } = ticketParts(first.token, first.secret, i + 1);
-    const sealedToken = assembleEnvelope(first.sealedToken, { payload: encode(token), signature });
-    return { token: openToken(clusterId, sealedToken).token, sealedToken, secret };
+    const signedToken = assembleEnvelope(first.signedToken, { payload: encode(token), signature });
+    return { token: openToken(clusterId, signedToken).token, signedToken: signedToken, secret };
   });
 
 /** Returns the hex id prefix that all invitations of one string share. */
 export const seriesOf = (id: string): string => id.slice(0, -2);
 
 /** Returns the ticket that a host tries first, so that hosts sharing a string rarely collide. */
-export const firstPlace = (peer: PeerId, tickets: number): number =>
+export const firstTicketIndex = (peer: PeerId, tickets: number): number =>
   Number.parseInt(toHex(taggedHash('bzzz/invitation-place/1', utf8Bytes(peer))).slice(0, 8), 16) %
   tickets;

@@ -27,7 +27,7 @@ export interface Member {
 /**
  * A peer's status in the roster. `stranger` is the wire value for a peer that was never a member.
  */
-export type Standing = 'member' | 'removed' | 'stranger';
+export type MemberStatus = 'member' | 'removed' | 'stranger';
 
 /** An immutable snapshot of the roster. A new view replaces it when the roster changes. */
 export interface RosterView {
@@ -45,7 +45,7 @@ export interface RosterView {
   readonly voters: readonly PeerId[];
   /** Epochs at which an operator replaced the voters (`roster recover`), oldest first. */
   readonly recoveries: readonly Epoch[];
-  standing(peer: PeerId): Standing;
+  statusOf(peer: PeerId): MemberStatus;
 }
 
 /** A stream of frames to one peer. `read` rejects once the peer has closed it. */

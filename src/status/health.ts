@@ -115,7 +115,7 @@ interface AnnounceView {
 }
 
 function roster(node: Node): Finding {
-  const { standing } = node.roster;
+  const { status: standing } = node.roster;
   if (standing === 'member') return HEALTHY;
   const failed = standing === 'removed' || node.joinRefusal !== undefined;
   return { status: failed ? 'failed' : 'degraded', reason: node.unready().join('; ') };

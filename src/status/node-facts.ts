@@ -28,7 +28,7 @@ export async function nodeFacts(node: Node): Promise<NodeFacts> {
   return {
     peerId: self,
     version: deps.version,
-    standing: roster.standing,
+    standing: roster.status,
     missingAddresses,
     ...(givenName === undefined ? {} : { givenName }),
     isVoter: view.voters.includes(self),
@@ -38,7 +38,7 @@ export async function nodeFacts(node: Node): Promise<NodeFacts> {
     ...(slowDisk === undefined ? {} : { slowDisk }),
     ...(electionStop === undefined ? {} : { electionStop }),
     members: await Promise.all(peers.map((peer) => memberFacts(node, peer))),
-    risks: roster.standing === 'member' ? risksOf(riskFacts(node)) : [],
+    risks: roster.status === 'member' ? risksOf(riskFacts(node)) : [],
     warnings: otherWarnings(node, node.liveSettings.current),
   };
 }

@@ -27,7 +27,7 @@ import { settingWarnings } from './settings-drift.ts';
 /** Returns the warnings that `bzzz doctor` has no dedicated rule for. */
 export function otherWarnings(node: Node, { keyRefresh, keyMaxAge }: Config): readonly string[] {
   const { leadership, roster, records, audit, party } = node;
-  if (roster.standing !== 'member') return [];
+  if (roster.status !== 'member') return [];
   const names = node.network.names.list();
   const nameOf = (peer: PeerId): string => shortNameOf(names, peer);
   return [
@@ -57,7 +57,7 @@ export function warningsOf(
 ): readonly string[] {
   const { leadership, party, roster } = node;
   const out = [...node.unready()];
-  if (roster.standing !== 'member') return out;
+  if (roster.status !== 'member') return out;
   out.push(...risksOf(riskFacts(node)).map(({ text, remedy }) => `${text}: ${remedy}`));
   out.push(...approvalWarnings(pendingApprovals ?? party.questions));
   out.push(...networkWarnings(node.network));

@@ -259,7 +259,7 @@ describe('a change of the roster', () => {
       direct.request(leader.peerId, LEADER_TOPICS.propose, forged),
     ).rejects.toMatchObject({ code: 'NOT_A_VOTER' });
     await eve.election.propose(remove(eve));
-    await until('it is gone', () => leader.roster.view.standing(eve.peerId) === 'removed');
+    await until('it is gone', () => leader.roster.view.statusOf(eve.peerId) === 'removed');
   });
 
   it('is made once by the next leader if the first one dies', async () => {

@@ -117,7 +117,7 @@ describe('a stranger', () => {
     const id = host.peerId.toString() as typeof ada.peerId;
     ada.network.discovery.record('mdns', id, ['/ip4/127.0.0.1/tcp/9']);
     await sleep(300);
-    expect(ada.roster.view.standing(id)).toBe('stranger');
+    expect(ada.roster.view.statusOf(id)).toBe('stranger');
     expect(ada.network.peers().map((p) => p.peerId)).not.toContain(id);
   });
 });
@@ -147,8 +147,8 @@ describe('joining', () => {
     await until('members', () => meshed([ada, ben]));
     const dov = await lab.start('dov', [], { invitation: await invite(ada) });
     await until('dov is in', () => meshed([ada, ben, dov]));
-    expect(dov.roster.standing).toBe('member');
-    expect(ben.roster.view.standing(dov.peerId)).toBe('member');
+    expect(dov.roster.status).toBe('member');
+    expect(ben.roster.view.statusOf(dov.peerId)).toBe('member');
   });
 
   it('of somebody else is known to every connected member soon', async () => {
@@ -157,7 +157,7 @@ describe('joining', () => {
     await until('members', () => meshed([ada, ben]));
     const { peerId } = await lab.make('dov', []);
     await ada.roster.admit(peerId, { role: 'observer' });
-    await until('ben knows', () => ben.roster.view.standing(peerId) === 'member', 5_000);
+    await until('ben knows', () => ben.roster.view.statusOf(peerId) === 'member', 5_000);
   });
 
   it('works through a member that is no voter, which passes the request on', async () => {
@@ -177,7 +177,7 @@ describe('joining', () => {
     await ada.network.stop();
     const dov = await lab.start('dov', [], { invitation });
     await sleep(500);
-    expect(dov.roster.standing).toBe('stranger');
+    expect(dov.roster.status).toBe('stranger');
     const again = await lab.start('ada', [], { store, listen: addr, boot: 2 });
     await until('dov is in', () => meshed([again, dov]));
     expect(dov.refusals).toEqual([]);
@@ -192,7 +192,7 @@ describe('joining', () => {
     await until('eve is refused', () => eve.refusals.length > 0);
     expect(eve.refusals[0]?.code).toBe('INVITATION_USED');
     expect(eve.events.map((e) => e.kind)).toContain('join.refused');
-    expect(ada.roster.view.standing(eve.peerId)).toBe('stranger');
+    expect(ada.roster.view.statusOf(eve.peerId)).toBe('stranger');
   });
 });
 
@@ -211,7 +211,7 @@ describe('a removed member', () => {
     await until('cut', gone);
     // The promise is 2 s; a machine with both cores busy gets as much again before this fails.
     expect(steadyClock.now() - started).toBeLessThan(4_000);
-    expect(cyd.roster.standing).toBe('removed');
+    expect(cyd.roster.status).toBe('removed');
     // It looks for nobody any more, in DNS neither.
     expect(cyd.network.peering.isIncomplete()).toBe(false);
     await expect(ada.network.direct.send(cyd.peerId, 'x', new Uint8Array())).rejects.toMatchObject({

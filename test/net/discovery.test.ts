@@ -26,7 +26,7 @@ function world(inDht: ReadonlyMap<PeerId, string> = new Map()) {
   const view = {
     clusterId: 'ab'.repeat(32),
     members,
-    standing: (peer: PeerId) => (members.has(peer) ? 'member' : 'stranger'),
+    statusOf: (peer: PeerId) => (members.has(peer) ? 'member' : 'stranger'),
   } as unknown as RosterView;
   const store = memoryKeyValue();
   const finder: Finder = {

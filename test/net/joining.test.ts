@@ -88,7 +88,7 @@ describe('a joining host', () => {
     const before = await lab.start('ben', [], { store, invitation: await invite(ada) });
     await until('ben is in', () => meshed([ada, before]));
     await ada.roster.remove(before.peerId);
-    await until('ben knows', () => before.roster.standing === 'removed');
+    await until('ben knows', () => before.roster.status === 'removed');
     await before.network.stop();
     const ben = await lab.start('ben', [], { store, boot: 2, invitation: await invite(ada) });
     await until('ben is in again', () => meshed([ada, ben]), 30_000);

@@ -19,7 +19,7 @@ it('gives a slow way by a third member more time at each attempt', async () => {
         reject(signal.reason);
       });
     });
-  const view = { members: new Map([[far, {}]]), standing: () => 'member' };
+  const view = { members: new Map([[far, {}]]), statusOf: () => 'member' };
   const peering = new Peering({ self: self as PeerId, bootstrapPeers: [] }, {
     host: {
       dial,

@@ -19,7 +19,7 @@ import type { NetworkOptions } from '../../src/net/network-ports.ts';
 import { entriesFrom } from '../../src/roster/chain.ts';
 import { createGenesis, type Genesis } from '../../src/roster/genesis.ts';
 import { type Invitation, parseInvitation } from '../../src/roster/invitation.ts';
-import { InvitationBook } from '../../src/roster/invitation-book.ts';
+import { InvitationStore } from '../../src/roster/invitation-book.ts';
 import { RosterService } from '../../src/roster/service.ts';
 import { systemRandom } from '../../src/system/system.ts';
 import { steadyClock, steadySleep } from '../support/steady-clock.ts';
@@ -30,7 +30,7 @@ export interface Node {
   readonly peerId: PeerId;
   readonly network: Network;
   readonly roster: RosterService;
-  readonly invitations: InvitationBook;
+  readonly invitations: InvitationStore;
   readonly events: { kind: string; data: Readonly<Record<string, unknown>> }[];
   readonly refusals: BzzzError[];
 }
@@ -115,7 +115,7 @@ export class Lab {
     const store = s.store ?? memoryKeyValue();
     const roster = await this.#roster(name, store.sub('roster'), s.invitation);
     if (chain.length > 0) await roster.extend(chain);
-    const invitations = new InvitationBook({
+    const invitations = new InvitationStore({
       store: store.sub('invitations'),
       roster,
       signer,

@@ -163,7 +163,7 @@ describe('a roster with a random history', () => {
         for (const { peerId } of pool) {
           const member = chain.view.members.get(peerId);
           expect(member?.voter ?? false).toBe(model.voters.includes(peerId));
-          expect(chain.view.standing(peerId)).toBe(
+          expect(chain.view.statusOf(peerId)).toBe(
             model.members.has(peerId) ? 'member' : model.gone.has(peerId) ? 'removed' : 'stranger',
           );
         }

@@ -45,23 +45,23 @@ describe('the view of a roster', () => {
       since: 0,
       name: 'host-a',
     });
-    expect(view.standing(ada.peerId)).toBe('member');
-    expect(view.standing(ben.peerId)).toBe('stranger');
+    expect(view.statusOf(ada.peerId)).toBe('member');
+    expect(view.statusOf(ben.peerId)).toBe('stranger');
     expect([view.clusterName, view.tag]).toEqual(['lab', genesis.tag]);
   });
 
   test('distinguishes members, former members and strangers', () => {
     const chain = chainWith([admit(ben), admit(cyd, { role: 'observer' }), remove(ben)]);
-    expect(chain.view.standing(ben.peerId)).toBe('removed');
-    expect(chain.view.standing(cyd.peerId)).toBe('member');
-    expect(chain.view.standing(dov.peerId)).toBe('stranger');
+    expect(chain.view.statusOf(ben.peerId)).toBe('removed');
+    expect(chain.view.statusOf(cyd.peerId)).toBe('member');
+    expect(chain.view.statusOf(dov.peerId)).toBe('stranger');
     expect(removalOf(chain, ben.peerId)?.body.epoch).toBe(3);
     expect(removalOf(chain, cyd.peerId)).toBeUndefined();
   });
 
   test('shows a peer that was admitted again with its new role and epoch', () => {
     const chain = chainWith([admit(ben), remove(ben), admit(ben, { role: 'observer' })]);
-    expect(chain.view.standing(ben.peerId)).toBe('member');
+    expect(chain.view.statusOf(ben.peerId)).toBe('member');
     expect(chain.view.members.get(ben.peerId)).toMatchObject({ role: 'observer', since: 3 });
     expect(removalOf(chain, ben.peerId)).toBeUndefined();
   });
@@ -73,7 +73,7 @@ describe('the view of a roster', () => {
     const { chain: after } = extendChain(before, [entryAfter(before, remove(ben))]);
     expect(after.view.members.has(ben.peerId)).toBe(false);
     expect([...view.members.keys()]).toEqual(members);
-    expect(view.standing(ben.peerId)).toBe('member');
+    expect(view.statusOf(ben.peerId)).toBe('member');
     expect(before.links).toHaveLength(1);
   });
 });
@@ -133,7 +133,7 @@ describe('a roster refuses', () => {
     const bad = entryAfter(next, admit(cyd));
     expect(codeOf(() => extendChain(chain, [good, bad]))).toBe('BAD_MESSAGE');
     expect(chain.view.epoch).toBe(1);
-    expect(chain.view.standing(cyd.peerId)).toBe('stranger');
+    expect(chain.view.statusOf(cyd.peerId)).toBe('stranger');
   });
   test('the entry of another cluster', () => {
     const foreign = chainWith([admit(ben)], genesisOf('other'));
@@ -193,13 +193,13 @@ describe('by the rules of membership', () => {
     );
     const without = extendChain(chain, [entryAfter(chain, remove(ada), { by: [ben, cyd] })]).chain;
     expect(without.view.voters).toEqual([ben.peerId, cyd.peerId].sort());
-    expect(without.view.standing(ada.peerId)).toBe('removed');
+    expect(without.view.statusOf(ada.peerId)).toBe('removed');
     // Two voters: both must sign, the removed founder no longer counts.
     expect(
       codeOf(() => extendChain(without, [entryAfter(without, admit(dov), { by: [ada, ben] })])),
     ).toBe('BAD_MESSAGE');
     const grown = extendChain(without, [entryAfter(without, admit(dov))]).chain;
-    expect(grown.view.standing(dov.peerId)).toBe('member');
+    expect(grown.view.statusOf(dov.peerId)).toBe('member');
   });
 });
 

@@ -84,7 +84,7 @@ describe('the roster exchange', () => {
     const results = await meet(a, b, streams);
     expect(codes(results)).toEqual(['ok', 'ok']);
     expect(results[0]).toMatchObject({
-      value: { standing: 'member', judgedAs: 'member', epoch: 1 },
+      value: { status: 'member', statusAtPeer: 'member', epoch: 1 },
     });
     const kinds = streams.flatMap((s) => s.written.map((frame) => decodeMessage(frame).type));
     expect(kinds.sort()).toEqual(['done', 'done', 'hello', 'hello']);
@@ -103,8 +103,8 @@ describe('the roster exchange', () => {
     const away = await nodeAt(cyd, long, at);
     const pair = part === 'answers' ? ([current, away] as const) : ([away, current] as const);
     const [first, second] = await outcomes(...pair);
-    expect([first!.standing, second!.standing]).toEqual(['member', 'member']);
-    expect([first!.judgedAs, second!.judgedAs]).toEqual(['member', 'member']);
+    expect([first!.status, second!.status]).toEqual(['member', 'member']);
+    expect([first!.statusAtPeer, second!.statusAtPeer]).toEqual(['member', 'member']);
     expect(away.roster.view.head).toEqual(current.roster.view.head);
   });
 
@@ -112,7 +112,7 @@ describe('the roster exchange', () => {
     const ahead = await nodeAt(ben, long, 4);
     const behind = await nodeAt(cyd, long, 2);
     const [a, b] = await outcomes(ahead, behind);
-    expect([a!.standing, b!.standing]).toEqual(['member', 'member']);
+    expect([a!.status, b!.status]).toEqual(['member', 'member']);
     expect(behind.roster.view.epoch).toBe(4);
   });
 
@@ -144,7 +144,7 @@ describe('the roster exchange', () => {
     const member = await nodeAt(ada, long);
     const stranger = await openNode(eve);
     const [a, b] = await outcomes(member, stranger);
-    expect([a!.standing, b!.judgedAs, b!.standing]).toEqual(['stranger', 'stranger', 'member']);
+    expect([a!.status, b!.statusAtPeer, b!.status]).toEqual(['stranger', 'stranger', 'member']);
     expect(stranger.roster.view.epoch).toBe(long.view.epoch);
   });
 
@@ -155,10 +155,10 @@ describe('the roster exchange', () => {
     const streams = streamPair();
     const results = await meet(member, removed, streams);
     expect(results).toMatchObject([
-      { value: { standing: 'removed', judgedAs: 'member' } },
-      { value: { standing: 'member', judgedAs: 'removed' } },
+      { value: { status: 'removed', statusAtPeer: 'member' } },
+      { value: { status: 'member', statusAtPeer: 'removed' } },
     ]);
-    expect(removed.roster.standing).toBe('removed');
+    expect(removed.roster.status).toBe('removed');
     const done = streams[0].written.map(decodeMessage).find((m) => m.type === 'done');
     expect(done).toMatchObject({ removal: bytesOf(chain)[2] });
   });
@@ -172,8 +172,8 @@ describe('the roster exchange', () => {
     expect((await talk.hear()).type).toBe('done');
     const removal = entryAfter(base, remove(ben)).bytes;
     await talk.say({ type: 'done', standing: 'removed', removal });
-    expect(await talk.result).toMatchObject({ judgedAs: 'removed', epoch: 2 });
-    expect(removed.roster.standing).toBe('removed');
+    expect(await talk.result).toMatchObject({ statusAtPeer: 'removed', epoch: 2 });
+    expect(removed.roster.status).toBe('removed');
   });
 
   test('recognises no member before this roster has reached the checkpoint', async () => {
@@ -181,9 +181,9 @@ describe('the roster exchange', () => {
     const joining = await openNode(eve, { checkpoint });
     const stale = await nodeAt(ben, long, 2);
     const [first] = await outcomes(joining, stale);
-    expect([first!.standing, joining.roster.view.epoch]).toEqual(['stranger', 2]);
+    expect([first!.status, joining.roster.view.epoch]).toEqual(['stranger', 2]);
     const [second] = await outcomes(joining, await nodeAt(ada, long));
-    expect(second!.standing).toBe('member');
+    expect(second!.status).toBe('member');
   });
 
   test('makes any two versions of one roster equal', async () => {
@@ -194,8 +194,8 @@ describe('the roster exchange', () => {
         const [one, other] = await outcomes(a, b);
         expect(toHex(a.roster.view.head)).toBe(toHex(b.roster.view.head));
         expect(a.roster.view.epoch).toBe(Math.max(x, y));
-        const isMember = (s: Signer) => a.roster.view.standing(s.peerId);
-        expect([one!.standing, other!.standing]).toEqual([isMember(cyd), isMember(ben)]);
+        const isMember = (s: Signer) => a.roster.view.statusOf(s.peerId);
+        expect([one!.status, other!.status]).toEqual([isMember(cyd), isMember(ben)]);
       }),
       { numRuns: 8 },
     );
@@ -373,7 +373,7 @@ describe('a peer that breaks the exchange protocol', () => {
     expect(error.code).toBe('BAD_MESSAGE');
     if (what === 'another cluster') expect(error.message).toContain('another cluster');
     const learnt = what === LEARNT ? 'member' : 'stranger';
-    expect(node.roster.view.standing(eve.peerId)).toBe(learnt);
+    expect(node.roster.view.statusOf(eve.peerId)).toBe(learnt);
     // It was told why before the stream is closed.
     const heard = talk.stream;
     let last = decodeMessage(await heard.read());

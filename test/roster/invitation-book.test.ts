@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { toHex } from '../../src/base/bytes.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import { parseInvitation } from '../../src/roster/invitation.ts';
-import { InvitationBook, type IssueOptions } from '../../src/roster/invitation-book.ts';
+import { InvitationStore, type IssueOptions } from '../../src/roster/invitation-book.ts';
 import { openToken, publicKeyOf } from '../../src/roster/invitation-token.ts';
 import { testRandom } from '../support/world.ts';
 import {
@@ -25,8 +25,8 @@ const options: IssueOptions = {
   hosts: 1,
   addresses: [],
 };
-const bookOf = (node: TestNode, seed = 'book'): InvitationBook =>
-  new InvitationBook({
+const bookOf = (node: TestNode, seed = 'book'): InvitationStore =>
+  new InvitationStore({
     roster: node.roster,
     signer: node.signer,
     clock: node.clock,
@@ -67,8 +67,8 @@ describe('issuing an invitation', () => {
     expect(text.length).toBeLessThan(5_000);
     const { further, ...first } = parseInvitation(text);
     const tickets = [first, ...further];
-    for (const { token, sealedToken, secret } of tickets) {
-      expect(openToken(token.clusterId, sealedToken)).toEqual({ token, issuer: ada.peerId });
+    for (const { token, signedToken, secret } of tickets) {
+      expect(openToken(token.clusterId, signedToken)).toEqual({ token, issuer: ada.peerId });
       expect(publicKeyOf(secret)).toEqual(token.publicKey);
       expect(await book.statusOf(token.id)).toBe('issued');
     }

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { sha256, toHex, utf8Bytes } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { encodeInvitation, parseInvitation } from '../../src/roster/invitation.ts';
-import { publicKeyOf, sealToken } from '../../src/roster/invitation-token.ts';
+import { publicKeyOf, signToken } from '../../src/roster/invitation-token.ts';
 import { testRandom } from '../support/world.ts';
 import { ada, ben, chainWith, codeOf, epoch, genesisOf } from './support.ts';
 
@@ -25,7 +25,7 @@ const addresses = Array.from(
 );
 const parts = {
   genesis,
-  sealedToken: sealToken(ada, token),
+  signedToken: signToken(ada, token),
   secret,
   checkpoint: { epoch: epoch(0), head },
   addresses,
@@ -97,12 +97,12 @@ describe('an invitation string', () => {
   });
 
   test('with the token of another cluster is refused', () => {
-    const foreign = sealToken(ada, { ...token, clusterId: genesisOf('other').clusterId });
-    expect(whyNot(encodeInvitation({ ...parts, sealedToken: foreign }))).toContain('signature');
+    const foreign = signToken(ada, { ...token, clusterId: genesisOf('other').clusterId });
+    expect(whyNot(encodeInvitation({ ...parts, signedToken: foreign }))).toContain('signature');
   });
 
   test('names the peer that signed it, even if that is not a voter', () => {
-    const byBen = encodeInvitation({ ...parts, sealedToken: sealToken(ben, token) });
+    const byBen = encodeInvitation({ ...parts, signedToken: signToken(ben, token) });
     expect(parseInvitation(byBen).issuer).toBe(ben.peerId);
   });
 

@@ -6,7 +6,7 @@ import type { Signer } from '../../src/base/ports.ts';
 import type { Invitation } from '../../src/roster/invitation.ts';
 import { decodeReply, encodeQuery } from '../../src/roster/invitation-wire.ts';
 import { isFinalRefusal } from '../../src/roster/join.ts';
-import { decodeAnswer } from '../../src/roster/join-wire.ts';
+import { decodeMembershipResponse } from '../../src/roster/join-wire.ts';
 import { testClock } from '../support/world.ts';
 import { PaperElection } from './certifier.ts';
 import { ask, type Host, invite, Net, patiently, verdict } from './join-support.ts';
@@ -42,7 +42,7 @@ describe('a request to join, with an election,', () => {
     expect(verdict(await d.petitions.serveJoin(ask(invitation, eve), eve.peerId))).toBe('ok');
     expect(net.asked).toEqual([cyd.peerId]);
     for (const { roster } of [a, b, c, d]) {
-      expect(roster.view.standing(eve.peerId)).toBe('member');
+      expect(roster.view.statusOf(eve.peerId)).toBe('member');
     }
     // The leader itself asks nobody.
     expect(verdict(await c.petitions.serveJoin(ask(await invite(c), fay), fay.peerId))).toBe('ok');
@@ -68,7 +68,7 @@ describe('a request to join, with an election,', () => {
     expect(verdict(await patiently(d.clock, d.petitions.serveJoin(petition, eve.peerId)))).toBe(
       'ok',
     );
-    expect(b.roster.view.standing(eve.peerId)).toBe('member');
+    expect(b.roster.view.statusOf(eve.peerId)).toBe('member');
     expect(d.clock.now()).toBeLessThan(2_000);
   });
 
@@ -167,7 +167,7 @@ describe('an invitation that another voter issued', () => {
     net.election!.leader = ben.peerId;
     const petition = ask(await invite(a), eve);
     net.cut.add(ada.peerId);
-    const answer = decodeAnswer(await b.petitions.serveJoin(petition, eve.peerId));
+    const answer = decodeMembershipResponse(await b.petitions.serveJoin(petition, eve.peerId));
     expect(answer).toMatchObject({ ok: false, error: { code: 'PEER_UNREACHABLE' } });
     expect(isFinalRefusal('PEER_UNREACHABLE')).toBe(false);
     expect(JSON.stringify(answer)).toContain(ada.peerId);

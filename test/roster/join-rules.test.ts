@@ -4,7 +4,7 @@ import type { Signer } from '../../src/base/ports.ts';
 import { type Chain, extendChain } from '../../src/roster/chain.ts';
 import type { TokenStatus } from '../../src/roster/invitation-wire.ts';
 import { decideJoin, decideLeave } from '../../src/roster/join-rules.ts';
-import type { JoinPetition } from '../../src/roster/join-wire.ts';
+import type { JoinRequest } from '../../src/roster/join-wire.ts';
 import {
   admit,
   ben,
@@ -19,7 +19,7 @@ import {
   remove,
 } from './support.ts';
 
-const petitionBy = (issuer: Signer, peer: PeerId): JoinPetition => ({
+const petitionBy = (issuer: Signer, peer: PeerId): JoinRequest => ({
   kind: 'join',
   issuer: issuer.peerId,
   peer,
@@ -37,7 +37,7 @@ const petitionBy = (issuer: Signer, peer: PeerId): JoinPetition => ({
 
 describe('an invitation of another voter', () => {
   const judge = (chain: Chain, nowMs = 0, book: TokenStatus | 'silent' = 'issued') =>
-    decideJoin(chain, petitionBy(ben, dov.peerId), { nowMs, book });
+    decideJoin(chain, petitionBy(ben, dov.peerId), { nowMs, tokenStatus: book });
   const voting = [admit(ben), promote(ben)];
 
   test('is valid while its issuer is a voter, with the role and opt-out of the token', () => {
@@ -87,7 +87,10 @@ describe('an invitation of another voter', () => {
         why: 'by this host, which was removed since',
       }),
     );
-    const other = decideJoin(chain, petitionBy(ben, cyd.peerId), { nowMs: 0, book: 'issued' });
+    const other = decideJoin(chain, petitionBy(ben, cyd.peerId), {
+      nowMs: 0,
+      tokenStatus: 'issued',
+    });
     expect(other.kind).toBe('change');
   });
 

@@ -3,9 +3,9 @@ import type { PeerId } from '../../src/base/brands.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { Signer } from '../../src/base/ports.ts';
 import { type Invitation, parseInvitation } from '../../src/roster/invitation.ts';
-import { InvitationBook } from '../../src/roster/invitation-book.ts';
-import { type JoinDeps, Petitions } from '../../src/roster/join.ts';
-import { decodeAnswer, encodeJoin } from '../../src/roster/join-wire.ts';
+import { InvitationStore } from '../../src/roster/invitation-book.ts';
+import { type JoinDeps, MembershipRequests } from '../../src/roster/join.ts';
+import { decodeMembershipResponse, encodeJoin } from '../../src/roster/join-wire.ts';
 import { type TestClock, testRandom } from '../support/world.ts';
 import type { PaperElection } from './certifier.ts';
 import { ada, epoch, loggedLines, openNode, type TestNode } from './support.ts';
@@ -14,8 +14,8 @@ export const HOUR = 3_600_000;
 export const addresses = [`/ip4/127.0.0.1/tcp/4750/p2p/${ada.peerId}`];
 
 export interface Host extends TestNode {
-  readonly petitions: Petitions;
-  readonly book: InvitationBook;
+  readonly petitions: MembershipRequests;
+  readonly book: InvitationStore;
   readonly lines: string[];
 }
 
@@ -49,12 +49,12 @@ export class Net {
       ...(entries === undefined ? {} : { entries }),
     });
     const deps = { roster: node.roster, signer, clock: node.clock, logger };
-    const book = new InvitationBook({
+    const book = new InvitationStore({
       ...deps,
       store: node.store.sub('invitations'),
       random: testRandom(signer.peerId),
     });
-    const petitions = new Petitions({
+    const petitions = new MembershipRequests({
       ...deps,
       invitations: book,
       forward: async (to, petition) => {
@@ -97,7 +97,7 @@ export const ask = (
 
 /** The code of a refusal, or `ok`. */
 export const verdict = (answer: Uint8Array): string => {
-  const decoded = decodeAnswer(answer);
+  const decoded = decodeMembershipResponse(answer);
   return decoded.ok ? 'ok' : decoded.error.code;
 };
 

@@ -5,10 +5,10 @@ import { toHex } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import { parseInvitation } from '../../src/roster/invitation.ts';
-import { InvitationBook } from '../../src/roster/invitation-book.ts';
-import { sealToken, signerOfSecret } from '../../src/roster/invitation-token.ts';
-import { acceptAnswer, isFinalRefusal } from '../../src/roster/join.ts';
-import { decodeAnswer, encodeLeave } from '../../src/roster/join-wire.ts';
+import { InvitationStore } from '../../src/roster/invitation-book.ts';
+import { signerOfSecret, signToken } from '../../src/roster/invitation-token.ts';
+import { acceptJoinResponse, isFinalRefusal } from '../../src/roster/join.ts';
+import { decodeMembershipResponse, encodeLeave } from '../../src/roster/join-wire.ts';
 import { testClock, testRandom } from '../support/world.ts';
 import {
   addresses,
@@ -55,7 +55,7 @@ describe('joining the cluster', () => {
       ask(invitation, cyd, { name: 'host-c' }),
       cyd.peerId,
     );
-    expect(await acceptAnswer(joining.roster, answer)).toBe(true);
+    expect(await acceptJoinResponse(joining.roster, answer)).toBe(true);
     const { members, epoch: at } = joining.roster.view;
     expect(at).toBe(1);
     expect(members.get(cyd.peerId)).toEqual({
@@ -76,7 +76,7 @@ describe('joining the cluster', () => {
     const answer = await member.petitions.serveJoin(ask(invitation, cyd), cyd.peerId);
     expect(verdict(answer)).toBe('ok');
     for (const { roster } of [founder, member]) {
-      expect(roster.view.standing(cyd.peerId)).toBe('member');
+      expect(roster.view.statusOf(cyd.peerId)).toBe('member');
     }
   });
 
@@ -84,7 +84,9 @@ describe('joining the cluster', () => {
     const { net, founder, member } = await pair();
     const invitation = await invite(founder);
     net.cut.add(ada.peerId);
-    const answer = decodeAnswer(await member.petitions.serveJoin(ask(invitation, cyd), cyd.peerId));
+    const answer = decodeMembershipResponse(
+      await member.petitions.serveJoin(ask(invitation, cyd), cyd.peerId),
+    );
     expect(answer).toMatchObject({ ok: false, error: { code: 'PEER_UNREACHABLE' } });
     expect(isFinalRefusal('PEER_UNREACHABLE')).toBe(false);
     net.cut.clear();
@@ -129,7 +131,7 @@ describe('joining the cluster', () => {
       const clock = testClock(Date.UTC(2026, 0, 1) + skew);
       const joining = await openNode(cyd, { genesis, checkpoint, clock });
       const answer = await founder.petitions.serveJoin(ask(invitation, cyd), cyd.peerId);
-      expect(await acceptAnswer(joining.roster, answer)).toBe(true);
+      expect(await acceptJoinResponse(joining.roster, answer)).toBe(true);
     }
   });
 });
@@ -144,7 +146,7 @@ describe('an invitation or petition is refused, with the reason in both logs, if
     expect(line).toContain('a request to join or to leave was refused');
     expect(line).toContain(code);
     const { roster } = await openNode(cyd);
-    const error = await refusalOf(acceptAnswer(roster, answer));
+    const error = await refusalOf(acceptJoinResponse(roster, answer));
     expect([error.code, error.message === '']).toEqual([code, false]);
     return error;
   };
@@ -178,7 +180,7 @@ describe('an invitation or petition is refused, with the reason in both logs, if
   test('for another cluster', async () => {
     const founder = await new Net().add(ada);
     const other = await openNode(ada, { genesis: genesisOf('other') });
-    const book = new InvitationBook({
+    const book = new InvitationStore({
       roster: other.roster,
       signer: ada,
       clock: other.clock,
@@ -212,10 +214,10 @@ describe('an invitation or petition is refused, with the reason in both logs, if
   test('signed by a member that is not a voter', async () => {
     const { founder } = await pair();
     const invitation = await invite(founder);
-    const sealedToken = sealToken(ben, invitation.token);
+    const signedToken = signToken(ben, invitation.token);
     const error = await refused(
       founder,
-      ask({ ...invitation, sealedToken }, cyd),
+      ask({ ...invitation, signedToken }, cyd),
       cyd.peerId,
       'INVALID_INVITATION',
     );
@@ -225,18 +227,18 @@ describe('an invitation or petition is refused, with the reason in both logs, if
   test('signed by a stranger', async () => {
     const founder = await new Net().add(ada);
     const invitation = await invite(founder);
-    const sealedToken = sealToken(eve, invitation.token);
-    const petition = ask({ ...invitation, sealedToken }, cyd);
+    const signedToken = signToken(eve, invitation.token);
+    const petition = ask({ ...invitation, signedToken }, cyd);
     await refused(founder, petition, cyd.peerId, 'INVALID_INVITATION');
   });
 
   test('changed to another role', async () => {
     const founder = await new Net().add(ada);
     const invitation = await invite(founder, { role: 'observer' });
-    const sealedToken = new Uint8Array(invitation.sealedToken);
-    const at = Buffer.from(sealedToken).indexOf('observer');
-    sealedToken.set(Buffer.from('delegate'), at);
-    const petition = ask({ ...invitation, sealedToken }, cyd);
+    const signedToken = new Uint8Array(invitation.signedToken);
+    const at = Buffer.from(signedToken).indexOf('observer');
+    signedToken.set(Buffer.from('delegate'), at);
+    const petition = ask({ ...invitation, signedToken }, cyd);
     await refused(founder, petition, cyd.peerId, 'INVALID_INVITATION');
   });
 
@@ -259,7 +261,7 @@ describe('an invitation or petition is refused, with the reason in both logs, if
     );
     const sealed = dov.seal(
       `bzzz/${clusterId}/petition/1`,
-      encodeCbor({ kind: 'join', token: invitation.sealedToken, proof, have: 0 }),
+      encodeCbor({ kind: 'join', token: invitation.signedToken, proof, have: 0 }),
     );
     const petition = encodeCbor({ v: 1, clusterId, sealed });
     await refused(founder, petition, dov.peerId, 'INVALID_INVITATION');
@@ -277,7 +279,7 @@ describe('an invitation or petition is refused, with the reason in both logs, if
     );
     const sealed = cyd.seal(
       `bzzz/${clusterId}/petition/1`,
-      encodeCbor({ kind: 'join', token: sealToken(ada, token), proof, have: 0 }),
+      encodeCbor({ kind: 'join', token: signToken(ada, token), proof, have: 0 }),
     );
     const petition = encodeCbor({ v: 1, clusterId, sealed });
     const error = await refused(founder, petition, cyd.peerId, 'INVALID_INVITATION');
@@ -289,8 +291,8 @@ describe('an invitation or petition is refused, with the reason in both logs, if
     const invitation = await invite(founder);
     const { clusterId } = founder.roster.view;
     const token = { ...invitation.token, clusterId: genesisOf('other').clusterId };
-    const sealedToken = ada.seal(`bzzz/${clusterId}/invitation/1`, encodeCbor(token));
-    const petition = ask({ ...invitation, sealedToken }, cyd);
+    const signedToken = ada.seal(`bzzz/${clusterId}/invitation/1`, encodeCbor(token));
+    const petition = ask({ ...invitation, signedToken }, cyd);
     const error = await refused(founder, petition, cyd.peerId, 'INVALID_INVITATION');
     expect(error.why).toContain('names another cluster');
   });
@@ -348,7 +350,9 @@ describe('an invitation or petition is refused, with the reason in both logs, if
     const petition = ask(await invite(founder), cyd);
     await founder.roster.close();
     founder.roster.propose = () => Promise.reject(new BzzzError('DISK_FAILED', 'EIO /secret/path'));
-    const answer = decodeAnswer(await founder.petitions.serveJoin(petition, cyd.peerId));
+    const answer = decodeMembershipResponse(
+      await founder.petitions.serveJoin(petition, cyd.peerId),
+    );
     expect(answer).toMatchObject({ ok: false, error: { code: 'DISK_FAILED' } });
     expect(JSON.stringify(answer)).not.toContain('/secret/path');
     expect(founder.lines.at(-1)).toContain('/secret/path');
@@ -381,14 +385,14 @@ describe('a joining host', () => {
     const rival = chainWith([admit(dov), admit(cyd)]);
     const joining = await openNode(cyd, { genesis, checkpoint });
     const answer = encodeCbor({ v: 1, ok: true, epoch: 2, entries: [...bytesOf(rival)] });
-    expect((await refusalOf(acceptAnswer(joining.roster, answer))).code).toBe('ROSTER_FORK');
+    expect((await refusalOf(acceptJoinResponse(joining.roster, answer))).code).toBe('ROSTER_FORK');
     expect(joining.roster.view.epoch).toBe(0);
   });
 
   test('is not a member without the entry that admits it', async () => {
     const { roster } = await openNode(cyd);
     const empty = encodeCbor({ v: 1, ok: true, epoch: 9, entries: [] });
-    expect(await acceptAnswer(roster, empty)).toBe(false);
+    expect(await acceptJoinResponse(roster, empty)).toBe(false);
   });
 
   test('gets the first entries with the answer, and the rest by the roster exchange', async () => {
@@ -400,7 +404,7 @@ describe('a joining host', () => {
     const invitation = await invite(founder);
     const answer = await founder.petitions.serveJoin(ask(invitation, cyd), cyd.peerId);
     const { roster } = await openNode(cyd);
-    expect(await acceptAnswer(roster, answer)).toBe(false);
+    expect(await acceptJoinResponse(roster, answer)).toBe(false);
     expect(roster.view.epoch).toBe(LIMITS.rosterEntriesPerFrame);
   });
 
@@ -408,7 +412,7 @@ describe('a joining host', () => {
     const { roster } = await openNode(cyd);
     const error = { code: 'CONFLICT', message: 'x\u001b]0;owned\u0007' };
     const answer = encodeCbor({ v: 1, ok: false, error });
-    expect((await refusalOf(acceptAnswer(roster, answer))).code).toBe('BAD_MESSAGE');
+    expect((await refusalOf(acceptJoinResponse(roster, answer))).code).toBe('BAD_MESSAGE');
   });
 
   test('with an invalid name gets an error before it sends anything', async () => {
@@ -422,7 +426,7 @@ describe('leaving the cluster', () => {
     const { founder, member } = await pair();
     expect(await member.petitions.leave()).toBe(2);
     for (const { roster } of [founder, member]) {
-      expect(roster.view.standing(ben.peerId)).toBe('removed');
+      expect(roster.view.statusOf(ben.peerId)).toBe('removed');
     }
     const { change } = founder.roster.chain.links[1]!.entry.body;
     expect(change).toEqual({ kind: 'remove', peer: ben.peerId, reason: 'left' });
@@ -455,7 +459,7 @@ describe('leaving the cluster', () => {
     net.cut.add(ada.peerId);
     const refusal = refusalOf(patiently(member.clock, member.petitions.leave()));
     expect((await refusal).code).toBe('PEER_UNREACHABLE');
-    expect(member.roster.standing).toBe('member');
+    expect(member.roster.status).toBe('member');
   });
 
   test('nobody can remove another member with its petition or an old one', async () => {
@@ -470,6 +474,6 @@ describe('leaving the cluster', () => {
     expect(verdict(await founder.petitions.serveForwarded(forged, ben.peerId))).toBe(
       'NOT_A_MEMBER',
     );
-    expect(founder.roster.view.standing(ben.peerId)).toBe('member');
+    expect(founder.roster.view.statusOf(ben.peerId)).toBe('member');
   });
 });

@@ -1,7 +1,12 @@
 import { describe, expect, test } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import type { Signer } from '../../src/base/ports.ts';
-import { type Chain, createChain, extendChain, growChain } from '../../src/roster/chain.ts';
+import {
+  type Chain,
+  createChain,
+  extendChain,
+  extendWithRollback,
+} from '../../src/roster/chain.ts';
 import { type Change, decodeEntry } from '../../src/roster/entry.ts';
 import { type ExchangeOutcome, runExchange } from '../../src/roster/exchange-driver.ts';
 import { checkChange } from '../../src/roster/membership.ts';
@@ -99,7 +104,7 @@ describe('a recovery in the roster', () => {
   test('is followed by entries that the new voters certify', () => {
     const { chain } = extendChain(four, [good], all);
     const next = entryAfter(chain, remove(ada), { by: [ben, cyd] });
-    expect(extendChain(chain, [next]).chain.view.standing(ada.peerId)).toBe('removed');
+    expect(extendChain(chain, [next]).chain.view.statusOf(ada.peerId)).toBe('removed');
     const old = entryAfter(chain, remove(ada), { by: [ada, dov] });
     expect(codeOf(() => extendChain(chain, [old]))).toBe('BAD_MESSAGE');
     const below = entryAfter(chain, remove(ada), { by: [ben, cyd], body: { term: term(0) } });
@@ -245,9 +250,9 @@ describe('a recovery is accepted', () => {
     const forged = extendChain(begin, [recoveryAfter(begin, [eve])], all).chain;
     const joining = extendChain(createChain(four.genesis, checkpoint), entriesOf(forged)).chain;
     const broken = entryAfter(begin, promote(ben), { by: [eve] });
-    expect(codeOf(() => growChain(joining, [broken], () => false))).toBe('BAD_MESSAGE');
+    expect(codeOf(() => extendWithRollback(joining, [broken], () => false))).toBe('BAD_MESSAGE');
     const alone = entryAfter(chainWith([...members, promote(ben)]), promote(cyd));
-    expect(codeOf(() => growChain(joining, [alone], () => false))).toBe('BAD_MESSAGE');
+    expect(codeOf(() => extendWithRollback(joining, [alone], () => false))).toBe('BAD_MESSAGE');
     expect(joining.view.epoch).toBe(5);
   });
 });

@@ -79,7 +79,7 @@ describe('opening the roster service', () => {
     const { roster: later } = await openNode(ada, { disk, genesis: null });
     expect(later.view.head).toEqual(roster.view.head);
     expect(later.view.members).toEqual(roster.view.members);
-    expect(later.view.standing(ben.peerId)).toBe('removed');
+    expect(later.view.statusOf(ben.peerId)).toBe('removed');
     expect(synced.length).toBeGreaterThan(3);
     expect(synced).not.toContain(false);
   });

@@ -13,7 +13,12 @@ import { BzzzError, toBzzzError } from '../../src/base/errors.ts';
 import type { ElectionCrypto, RosterFacts, Vote } from '../../src/election/machine/types.ts';
 import type { Change, EntryBody } from '../../src/roster/entry.ts';
 import type { Policy } from '../../src/roster/genesis.ts';
-import { applyChange, checkChange, draftOf, type Membership } from '../../src/roster/membership.ts';
+import {
+  applyChange,
+  checkChange,
+  type Membership,
+  mutableCopy,
+} from '../../src/roster/membership.ts';
 
 /** One link of the tree: the chain that ends here. */
 export interface Link {
@@ -169,7 +174,7 @@ export class Toy {
     } catch (thrown) {
       bad(`epoch ${epoch}: ${toBzzzError(thrown).message}`);
     }
-    const draft = draftOf(head.membership);
+    const draft = mutableCopy(head.membership);
     applyChange(draft, epoch, change, invitationId);
     const link = linkOf(head, entry.hash, entry.body, draft, bytes);
     this.#links.set(index, link);

@@ -17,13 +17,13 @@ const POLL_MS = 1_000;
  */
 export async function hasNewInvitation(
   { paths, invitation: old }: NodeFiles,
-  roster: Pick<RosterService, 'standing'>,
+  roster: Pick<RosterService, 'status'>,
   signal: AbortSignal,
 ): Promise<boolean> {
   let seen = '';
   while (!signal.aborted) {
     await sleep(POLL_MS, undefined, { signal }).catch(() => undefined);
-    if (signal.aborted || roster.standing === 'member') continue;
+    if (signal.aborted || roster.status === 'member') continue;
     // Check the metadata first, because parsing a multi-host invitation takes 60 ms of CPU.
     const now = await versionOf(paths.invitation);
     if (now === seen) continue;

@@ -15,7 +15,7 @@
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Standing } from '../../roster/types.ts';
+import type { MemberStatus } from '../../roster/types.ts';
 import type { BlockClient } from './client.ts';
 import { heldFor, isGivenUp, type KeepStatement, openStatement } from './keep-statement.ts';
 import type { LocalRemovals } from './local-removals.ts';
@@ -24,7 +24,7 @@ import type { BlockStore, Pin } from './store.ts';
 
 export interface RetentionDeps extends Pick<StatementStoreDeps, 'clusterId'> {
   readonly self: PeerId;
-  readonly standing: (peer: PeerId) => Standing;
+  readonly standing: (peer: PeerId) => MemberStatus;
   /** Whether a member has the tag `rm/1`, and so sends and accepts statements. */
   readonly supportsRemoval: (peer: PeerId) => boolean;
   readonly store: BlockStore;

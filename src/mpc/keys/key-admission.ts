@@ -10,7 +10,7 @@ import { LIMITS } from '../../base/limits.ts';
 import type { RosterView } from '../../roster/types.ts';
 import type { DkgProposal } from '../types.ts';
 
-export type Membership = Pick<RosterView, 'members' | 'standing'>;
+export type Membership = Pick<RosterView, 'members' | 'statusOf'>;
 
 /** Capacity of the key ring, retired keys included. One creator can fill half of it. */
 const CAPACITY = 2 * LIMITS.keys;
@@ -55,11 +55,11 @@ export class KeyAdmission {
     const roster = this.#roster();
     // The roster no longer has the role of a removed member.
     const outsider =
-      roster.standing(proposer) === 'stranger'
+      roster.statusOf(proposer) === 'stranger'
         ? proposer
         : parties.find(
             ({ peerId, role }) =>
-              roster.standing(peerId) !== 'removed' && roster.members.get(peerId)?.role !== role,
+              roster.statusOf(peerId) !== 'removed' && roster.members.get(peerId)?.role !== role,
           )?.peerId;
     if (outsider !== undefined) {
       throw new BzzzError(

@@ -75,7 +75,7 @@ function checkPlace(proposer: PeerId, { self, running }: PolicyContext, bytes: n
 
 /** @throws NOT_A_MEMBER. */
 export function checkMember(proposer: PeerId, roster: RosterView): void {
-  if (roster.standing(proposer) === 'member') return;
+  if (roster.statusOf(proposer) === 'member') return;
   throw new BzzzError('NOT_A_MEMBER', `proposer ${proposer} is not a member`);
 }
 

@@ -67,7 +67,7 @@ export class SessionNewsService {
     const { gossip, logger, roster } = this.#deps;
     gossip.subscribe(
       TOPICS.session,
-      (from, body) => roster().standing(from) === 'member' && body.length <= LIMITS.gossipBytes,
+      (from, body) => roster().statusOf(from) === 'member' && body.length <= LIMITS.gossipBytes,
       (from, body) => {
         this.#receive(from, body).catch((error: unknown) => {
           logger.debug({ from, error: errorText(error) }, 'session news were refused');
@@ -144,7 +144,7 @@ export class SessionNewsService {
     const { clusterId, sessions, roster, onProposal } = this.#deps;
     const sealed = openProposal(bytes, clusterId);
     if (sessions.get(sealed.sid) !== undefined) return;
-    if (roster().standing(sealed.proposal.proposer) !== 'member') return;
+    if (roster().statusOf(sealed.proposal.proposer) !== 'member') return;
     const seats = this.#deps.participants(sealed.proposal);
     if (seats === undefined) return;
     await sessions.register(sealed, seats.parties, seats.needed, {

@@ -284,7 +284,7 @@ export class SessionRegistry {
    */
   #onUnknownSessionEvent({ author, data }: SessionEvent): void {
     const { deps, certificates, background } = this.#services;
-    if (data.keyId === undefined || deps.roster().standing(author) !== 'member') return;
+    if (data.keyId === undefined || deps.roster().statusOf(author) !== 'member') return;
     background('learn key', certificates.pull(author));
   }
 

@@ -21,7 +21,7 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { NOTHING_LOST, SETTLE_FORK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
-import type { Standing } from '../../roster/types.ts';
+import type { MemberStatus } from '../../roster/types.ts';
 import { frameStream } from '../wire/frames.ts';
 import { ConnectionLimit, hostOf } from './connection-limit.ts';
 import type { MemberGate } from './gate.ts';
@@ -153,16 +153,16 @@ export class Admission implements MembershipCheck {
     await host.unhandle(this.#options.protocol);
   }
 
-  status(peer: PeerId): Standing {
+  status(peer: PeerId): MemberStatus {
     const { roster } = this.#deps;
     const view = roster.view();
-    const status = view.standing(peer);
+    const status = view.statusOf(peer);
     if (status !== 'member') return status;
-    const isSelfMember = roster.ready() && view.standing(this.#options.self) === 'member';
+    const isSelfMember = roster.ready() && view.statusOf(this.#options.self) === 'member';
     return isSelfMember ? 'member' : 'stranger';
   }
 
-  async settledStatus(peer: PeerId): Promise<Standing> {
+  async settledStatus(peer: PeerId): Promise<MemberStatus> {
     const { clock } = this.#deps;
     const deadline = clock.now() + this.#options.settleMs;
     for (;;) {
@@ -183,8 +183,8 @@ export class Admission implements MembershipCheck {
   /** Whether the peer is a member while this node's own admission is still in progress. */
   #awaitsAdmission(peer: PeerId): boolean {
     const view = this.#deps.roster.view();
-    const waits = view.standing(this.#options.self) === 'stranger' || !this.#deps.roster.ready();
-    return waits && !this.#stopped && view.standing(peer) === 'member';
+    const waits = view.statusOf(this.#options.self) === 'stranger' || !this.#deps.roster.ready();
+    return waits && !this.#stopped && view.statusOf(peer) === 'member';
   }
 
   /** Syncs rosters with a connected peer. Never throws. */
@@ -252,7 +252,7 @@ export class Admission implements MembershipCheck {
         ),
       );
     }
-    if (connection.direction === 'outbound' || roster.view().standing(peer) === 'member') return;
+    if (connection.direction === 'outbound' || roster.view().statusOf(peer) === 'member') return;
     const oldest = this.#nonMembers.add(connection, hostOf(connection));
     if (oldest === undefined) return;
     log.debug({ peer: idOf(oldest.remotePeer) }, 'a stranger makes room for another');
@@ -368,7 +368,7 @@ export class Admission implements MembershipCheck {
   #changed(): void {
     for (const state of [...this.#peers.values()]) {
       this.#decide(state);
-      if (this.#deps.roster.view().standing(state.peer) === 'removed') {
+      if (this.#deps.roster.view().statusOf(state.peer) === 'removed') {
         void this.exchange(state.peer);
       }
     }
@@ -376,7 +376,7 @@ export class Admission implements MembershipCheck {
     this.#push = this.#deps.clock.after(this.#options.pushMs, () => {
       this.#push = undefined;
       for (const state of this.#peers.values()) {
-        const status = this.#deps.roster.view().standing(state.peer);
+        const status = this.#deps.roster.view().statusOf(state.peer);
         if (status === 'member') void this.exchange(state.peer);
       }
     });
@@ -385,7 +385,7 @@ export class Admission implements MembershipCheck {
   #decide(state: PeerState): void {
     if (this.#peers.get(state.peer) !== state) return;
     this.#deps.gate.membershipChanged(state.peer);
-    if (this.#deps.roster.view().standing(state.peer) === 'member') {
+    if (this.#deps.roster.view().statusOf(state.peer) === 'member') {
       for (const connection of this.#deps.host.getConnections(peerIdFromString(state.peer))) {
         this.#nonMembers.remove(connection);
       }
@@ -400,7 +400,7 @@ export class Admission implements MembershipCheck {
     state.expiry = undefined;
     const { roster, clock } = this.#deps;
     // Ask the roster directly: a joining node trusts nobody yet, but must not disconnect members.
-    const status = roster.view().standing(state.peer);
+    const status = roster.view().statusOf(state.peer);
     // Keep the first timestamp, or a peer could postpone the disconnect by repeating exchanges.
     state.removed = status === 'removed' ? (state.removed ?? clock.now()) : undefined;
     if (status === 'member' || !roster.ready()) return;

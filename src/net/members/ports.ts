@@ -8,11 +8,11 @@ import { BzzzError } from '../../base/errors.ts';
 import type { Clock, Signer } from '../../base/ports.ts';
 import { runExchange } from '../../roster/exchange-driver.ts';
 import type { Invitation } from '../../roster/invitation.ts';
-import { acceptAnswer, type Petitions } from '../../roster/join.ts';
+import { acceptJoinResponse, type MembershipRequests } from '../../roster/join.ts';
 import { encodeJoin } from '../../roster/join-wire.ts';
 import type { RosterService } from '../../roster/service.ts';
-import { firstPlace } from '../../roster/tickets.ts';
-import type { FrameStream, RosterView, Standing } from '../../roster/types.ts';
+import { firstTicketIndex } from '../../roster/tickets.ts';
+import type { FrameStream, MemberStatus, RosterView } from '../../roster/types.ts';
 
 export interface RosterPort {
   view(): RosterView;
@@ -58,12 +58,16 @@ export interface JoinPort {
 /** Decides whether a connected peer is a member. */
 export interface MembershipCheck {
   /** The peer's status as known now. It is `member` only if this node is a member too. */
-  status(peer: PeerId): Standing;
+  status(peer: PeerId): MemberStatus;
   /** Like `status`, but waits up to a few seconds for the roster exchange with the peer. */
-  settledStatus(peer: PeerId): Promise<Standing>;
+  settledStatus(peer: PeerId): Promise<MemberStatus>;
 }
 
-export function rosterPort(roster: RosterService, petitions: Petitions, clock: Clock): RosterPort {
+export function rosterPort(
+  roster: RosterService,
+  petitions: MembershipRequests,
+  clock: Clock,
+): RosterPort {
   return {
     view: () => roster.view,
     ready: () => roster.checkpointReached,
@@ -88,7 +92,7 @@ export function joinPort(
     throw new BzzzError('INVITATION_FOREIGN', 'the invitation is for another cluster');
   }
   const tickets = [invitation, ...invitation.further];
-  const first = firstPlace(signer.peerId, tickets.length);
+  const first = firstTicketIndex(signer.peerId, tickets.length);
   let ticket = 0;
   return {
     get ticket() {
@@ -104,7 +108,7 @@ export function joinPort(
         have: roster.view.epoch,
         ...(name === undefined ? {} : { name }),
       }),
-    accept: (response) => acceptAnswer(roster, response),
+    accept: (response) => acceptJoinResponse(roster, response),
     expiresAt: invitation.token.expiresAt,
   };
 }

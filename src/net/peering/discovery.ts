@@ -357,6 +357,6 @@ export class Discovery {
   }
 
   #isMember(peer: PeerId): boolean {
-    return this.#deps.roster().standing(peer) === 'member';
+    return this.#deps.roster().statusOf(peer) === 'member';
   }
 }

@@ -12,7 +12,7 @@ import type { Entrance } from '../../../bootstrap/entrance.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { errorText, toBzzzError } from '../../base/errors.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
-import type { RosterView, Standing } from '../../roster/types.ts';
+import type { MemberStatus, RosterView } from '../../roster/types.ts';
 import type { Addresses } from './address-book.ts';
 import { addressesToDial, rotate } from './dial-order.ts';
 import {
@@ -160,8 +160,8 @@ export class Peering {
     return status === 'member' ? [...view.members.keys()].some(isMissing) : status === 'stranger';
   }
 
-  #ownStatus(view: RosterView): Standing {
-    const status = view.standing(this.#options.self);
+  #ownStatus(view: RosterView): MemberStatus {
+    const status = view.statusOf(this.#options.self);
     return status === 'removed' && this.#deps.isJoining() ? 'stranger' : status;
   }
 

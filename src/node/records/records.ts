@@ -202,7 +202,7 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
           },
           protocol: protocolNames(roster.view.tag).blocks,
           members: () => backends.members(),
-          standing: (peer) => roster.view.standing(peer),
+          standing: (peer) => roster.view.statusOf(peer),
         },
       );
       backends.choice.onChange(() => content.membersChanged());
@@ -319,7 +319,7 @@ function rulesOf({ roster, acceptedCertificate }: RecordsDeps, counters: Counter
         onUnknownEpoch: () => counters.add('ahead'),
       }),
     ],
-    isKnown: (peer) => roster.view.standing(peer) !== 'stranger',
+    isKnown: (peer) => roster.view.statusOf(peer) !== 'stranger',
   };
 }
 

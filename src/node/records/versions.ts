@@ -43,7 +43,7 @@ export async function openVersionRows(
     clusterId: roster.view.clusterId,
     memberCount: () => roster.view.members.size,
     mayWrite: (author, { agent }) =>
-      roster.view.standing(author) === 'stranger' ? undefined : mayWriteAs(author, agent),
+      roster.view.statusOf(author) === 'stranger' ? undefined : mayWriteAs(author, agent),
   });
   const contents = await Contents.open(kv);
   return { kv, store, contents, owed: await Owed.open({ kv, store, contents }) };

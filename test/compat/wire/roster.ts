@@ -9,7 +9,7 @@ import {
 } from '../../../src/roster/entry.ts';
 import { decodeMessage, encodeMessage, helloOf } from '../../../src/roster/exchange-wire.ts';
 import { encodeInvitation, parseInvitation } from '../../../src/roster/invitation.ts';
-import { publicKeyOf, sealToken } from '../../../src/roster/invitation-token.ts';
+import { publicKeyOf, signToken } from '../../../src/roster/invitation-token.ts';
 import {
   decodeQuery,
   decodeReply,
@@ -17,11 +17,11 @@ import {
   encodeReply,
 } from '../../../src/roster/invitation-wire.ts';
 import {
-  decodeAnswer,
-  decodePetition,
-  encodeAnswer,
+  decodeMembershipRequest,
+  decodeMembershipResponse,
   encodeJoin,
   encodeLeave,
+  encodeMembershipResponse,
 } from '../../../src/roster/join-wire.ts';
 import {
   decodeAsk,
@@ -54,14 +54,14 @@ const token = {
   expiresAt: timeMs,
   publicKey: publicKeyOf(secret),
 } as const;
-const ticket = { token, sealedToken: sealToken(ada, token), secret };
+const ticket = { token, signedToken: signToken(ada, token), secret };
 const error = {
   code: 'INVALID_INVITATION',
   message: 'no',
   why: 'revoked',
   try: 'ask again',
 } as const;
-const readPetition = (petition: Uint8Array) => decodePetition(clusterId, petition);
+const readPetition = (petition: Uint8Array) => decodeMembershipRequest(clusterId, petition);
 
 /** A member forwards the messages of the `join` protocol unchanged on `roster/petition`. */
 const petitions: Samples = {
@@ -75,8 +75,16 @@ const petitions: Samples = {
     (leave) => encodeLeave(clusterId, ben, leave),
     readPetition,
   ),
-  response: sample({ ok: true, epoch, entries: [bytes(9)] }, encodeAnswer, decodeAnswer),
-  'response, refused': sample({ ok: false, error }, encodeAnswer, decodeAnswer),
+  response: sample(
+    { ok: true, epoch, entries: [bytes(9)] },
+    encodeMembershipResponse,
+    decodeMembershipResponse,
+  ),
+  'response, refused': sample(
+    { ok: false, error },
+    encodeMembershipResponse,
+    decodeMembershipResponse,
+  ),
 };
 
 export const topics: Record<string, Samples> = {

@@ -27,7 +27,7 @@ const open = (kv: KeyValue) =>
     logger: quietLogger,
     clusterId: CLUSTER,
     certificates: certificateDeps,
-    roster: () => ({ members: new Map(), standing: () => 'removed' }),
+    roster: () => ({ members: new Map(), statusOf: () => 'removed' }),
   });
 
 it.each(['new shares first', 'new rules first'])(

@@ -30,7 +30,7 @@ const roles = new Map<PeerId, Role>([
 ]);
 const roster: Membership = {
   members: new Map([...roles].map(([peerId, role]) => [peerId, { peerId, role } as Member])),
-  standing: (peer) => (roles.has(peer) ? 'member' : 'stranger'),
+  statusOf: (peer) => (roles.has(peer) ? 'member' : 'stranger'),
 };
 
 function certificate(name: string, holders = [a, b, c]): Uint8Array {

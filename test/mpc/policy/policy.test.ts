@@ -57,7 +57,7 @@ const view = (members: readonly (readonly [PeerId, Role])[]): RosterView => {
     members: map,
     voters: [],
     recoveries: [],
-    standing: (peer) => (map.has(peer) ? 'member' : 'stranger'),
+    statusOf: (peer) => (map.has(peer) ? 'member' : 'stranger'),
   };
 };
 

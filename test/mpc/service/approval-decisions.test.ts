@@ -249,8 +249,8 @@ it('a requester that was removed from the roster gets no signature', async () =>
   const answer = ask(a);
   const sid = await inState(b, 'waiting');
   const roster = cluster.roster();
-  const standing = (peer: PeerId) => (peer === a.peerId ? 'removed' : roster.standing(peer));
-  cluster.roster = () => ({ ...roster, standing });
+  const standing = (peer: PeerId) => (peer === a.peerId ? 'removed' : roster.statusOf(peer));
+  cluster.roster = () => ({ ...roster, statusOf: standing });
   await expect(b.party.sessions.approve(sid)).rejects.toMatchObject({ code: 'NOT_A_MEMBER' });
   cluster.net.leave(a.peerId);
   await until('b withdraws', () => b.party.sessions.get(sid).state === 'failed');

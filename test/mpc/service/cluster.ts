@@ -211,7 +211,7 @@ export class TestCluster {
       members,
       voters: [],
       recoveries: [],
-      standing: (peer) => (members.has(peer) ? 'member' : 'stranger'),
+      statusOf: (peer) => (members.has(peer) ? 'member' : 'stranger'),
     };
   }
 

@@ -25,7 +25,7 @@ async function start(machine: Machine): Promise<Program> {
     kv: kv.sub('keys'),
     self,
     clusterId,
-    roster: () => ({ members, standing: () => 'member' }),
+    roster: () => ({ members, statusOf: () => 'member' }),
     wallMs: clock.wallMs,
     logger: quietLogger,
     certificates: { ...TOYS, maxBytes: MAX_BYTES },

@@ -182,7 +182,7 @@ export class World {
       members,
       voters: [],
       recoveries: [],
-      standing: (peer) => (members.has(peer) ? 'member' : 'stranger'),
+      statusOf: (peer) => (members.has(peer) ? 'member' : 'stranger'),
     };
   }
 }

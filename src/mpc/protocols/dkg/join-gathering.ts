@@ -33,7 +33,7 @@ export async function joinGathering(
       hint: 'run the command on the other hosts that are to hold a share',
     });
   }
-  if (deps.roster().standing(proposer) !== 'member') {
+  if (deps.roster().statusOf(proposer) !== 'member') {
     throw new BzzzError('NOT_A_MEMBER', `the token is signed by ${proposer}, which is no member`, {
       hint: '`bzzz roster` lists the members; use a token that one of them printed',
     });

@@ -113,7 +113,7 @@ export class NonceExchange {
     const useless = ({ keyId, epoch }: KeyEpoch, peer: PeerId): boolean =>
       keyring.byId(keyId)?.key.epoch !== epoch ||
       stops.isStopped(keyId) ||
-      view.standing(peer) !== 'member';
+      view.statusOf(peer) !== 'member';
     this.#stock.prune(useless);
     this.#pool.prune(useless);
   }
@@ -319,7 +319,7 @@ export class NonceExchange {
       });
     }
     const holds = key.parties.some(({ peerId }) => peerId === from);
-    if (!holds || roster().standing(from) !== 'member') {
+    if (!holds || roster().statusOf(from) !== 'member') {
       throw new BzzzError('REFUSED_BY_POLICY', `${from} holds no share of key ${key.name}`, {
         hint: `\`bzzz key show ${key.name}\` lists the holders`,
       });
