@@ -1,7 +1,8 @@
 /**
- * Computes what a party states about a new key, and checks that the share on its disk belongs to
- * that key (K1). The statement is a function of the agreed first round, so the statements of all
- * honest parties are equal byte for byte.
+ * Builds a participant's statement at the end of the DKG, and checks that a stored share belongs to
+ * the attested key (K1). A statement is the signed public outcome: group key, commitments,
+ * verifying shares and transcript hash. It depends only on the agreed round 1 messages, so all
+ * honest participants sign identical bytes.
  * @module
  */
 
@@ -14,13 +15,13 @@ import type { KeyShare } from '../../../types.ts';
 import { type Draft, dealersOf } from './draft.ts';
 import type { Attestation, Round1Entry } from './types.ts';
 
-/** The first-round messages of all dealers, in seat order; undefined while one is missing. */
+/** Returns all dealers' round 1 messages in index order, or undefined if any is missing. */
 export function allRound1(draft: Draft): readonly Round1Entry[] | undefined {
   const entries = dealersOf(draft).flatMap((seat) => draft.state.round1.get(seat) ?? []);
   return entries.length === dealersOf(draft).length ? entries : undefined;
 }
 
-/** Binds the public outcome to the session and to the first round that all parties agreed on. */
+/** Binds the public outcome to the session and to the agreed round 1 messages. */
 export function attestationOf(
   { state }: Draft,
   outcome: DkgPublic,
@@ -33,11 +34,10 @@ export function attestationOf(
   };
 }
 
-/** The encoded statement. The encoding is canonical, so all honest parties sign the same bytes. */
+/** Encodes a statement canonically, so that all honest participants sign the same bytes. */
 export const statementBytes = ({ state }: Draft, attestation: Attestation): Uint8Array =>
   encode(statementOf(state.sealed.sid, attestation));
 
-/** The payload of a statement. */
 export const statementOf = <S>(sid: S, { keyId, transcript, public: outcome }: Attestation) => ({
   v: 1 as const,
   sid,
@@ -49,9 +49,9 @@ export const statementOf = <S>(sid: S, { keyId, transcript, public: outcome }: A
 });
 
 /**
- * The statement that every party has to make. Known as soon as the first round is agreed on, even
- * while subshares are missing, because the public outcome needs no secret.
- * @returns undefined before that, and when the commitments cancel out and make no key.
+ * Returns the statement that every participant must sign. The public outcome needs no secrets, so
+ * it is known as soon as round 1 is agreed, even if subshares are missing.
+ * @returns undefined before that point, or if the commitments cancel out and yield no key.
  */
 export function expectedStatement(draft: Draft): Uint8Array | undefined {
   const { state } = draft;
@@ -62,14 +62,14 @@ export function expectedStatement(draft: Draft): Uint8Array | undefined {
     const outcome = state.dealing.outcome(state.round1);
     return statementBytes(draft, attestationOf(draft, outcome, round1));
   } catch (error) {
-    // The commitments are valid one by one, so no single party is at fault.
+    // Each commitment is valid on its own, so no single participant can be blamed.
     if (isBadMessage(error)) return undefined;
     throw error;
   }
 }
 
 /**
- * Checks a share that was read back from disk, before and after its party attests it.
+ * Checks a share that was read back from disk. Used before and after attesting it.
  * @throws SHARE_CORRUPT unless it matches the attested verifying share.
  */
 export function checkPending(suite: Suite, share: KeyShare, attestation: Attestation): void {

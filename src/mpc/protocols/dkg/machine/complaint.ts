@@ -1,9 +1,9 @@
 /**
- * Complaints: how the parties agree on who broke the protocol. A complaint carries signed messages
- * as evidence, so each receiver reaches the same verdict alone: either the accused is guilty, or
- * the accuser lied.
+ * Complaints, which give the DKG identifiable abort. A complaint contains signed messages as
+ * evidence, so every receiver independently reaches the same conclusion: either the accused cheated
+ * or the accuser lied.
  *
- * A party is never blamed for silence, because a network fault looks the same (S5).
+ * Silence is never blamed, because it cannot be told from a network fault (S5).
  * @module
  */
 import { equalBytes } from '../../../../base/bytes.ts';
@@ -25,7 +25,7 @@ import type { Complaint, ComplaintKind, OpenedMessage, Payloads } from './messag
 import { pack } from './messages.ts';
 import { giveUp } from './refusal.ts';
 
-/** Sends the evidence against a party to all others, names it as a culprit and gives up. */
+/** Broadcasts evidence against a participant, records it as a culprit and aborts the session. */
 export function complain(
   draft: Draft,
   accused: number,
@@ -39,8 +39,8 @@ export function complain(
 }
 
 /**
- * Judges a complaint that arrived by itself or inside a refusal.
- * @throws BAD_MESSAGE: malformed, or not by a party of this session.
+ * Verifies a complaint that arrived on its own or inside a refusal.
+ * @throws BAD_MESSAGE if it is malformed or not from a participant of this session.
  */
 export function onComplaint(draft: Draft, envelope: Uint8Array): void {
   const message = open(draft, 'complaint', envelope);
@@ -71,13 +71,13 @@ function addCulprit(draft: Draft, index: number, crime: string, complaint: Uint8
   giveUp(draft, 'culprit', failure, complaint);
 }
 
-/** Whether the evidence proves the complaint; undefined if this party cannot decide that yet. */
+/** True if the evidence proves the complaint. Undefined if this participant cannot tell yet. */
 function isProven(draft: Draft, accuser: number, complaint: Complaint): boolean | undefined {
   if (complaint.accused > seatsOf(draft).length) return false;
   try {
     return PROOFS[complaint.kind](draft, complaint, accuser);
   } catch (error) {
-    // The accused did not sign this evidence, or not for this session. No honest accuser sends it.
+    // The accused did not sign this evidence for this session, so the accuser is dishonest.
     if (isBadMessage(error)) return false;
     throw error;
   }
@@ -107,7 +107,10 @@ const PROOFS: { readonly [K in ComplaintKind]: Proof } = {
   },
 };
 
-/** Opens one piece of evidence. @throws BAD_MESSAGE: not signed by the accused for this session. */
+/**
+ * Verifies one envelope of the evidence.
+ * @throws BAD_MESSAGE unless the accused signed it for this session.
+ */
 function openEvidence<K extends 'round1' | 'round2' | 'echo' | 'statement'>(
   draft: Draft,
   { accused, evidence }: Complaint,
@@ -138,7 +141,7 @@ const areDifferent = (
     openEvidence(draft, complaint, 1, kind).bytes,
   );
 
-/** Whether the commitments and the proof of a first-round message are valid for its dealer. */
+/** True if a dealer's round 1 commitments and proof are valid. */
 export function isValidRound1(
   draft: Draft,
   dealer: number,

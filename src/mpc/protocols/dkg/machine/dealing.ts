@@ -1,10 +1,12 @@
 /**
- * The part in which key generation, import, refresh and reshare differ: who has a seat, who deals,
- * what is dealt and what key results. The phases themselves - first round, echo, subshares,
- * statements, certificate - are the same, and machine.ts runs them on a {@link Dealing}.
+ * The strategy interface of the DKG state machine, and its implementation for a new key. Key
+ * generation, import, refresh and reshare all run the same phases: round 1, echo broadcast,
+ * subshares, statements and certificate. A {@link Dealing} supplies the differences: who
+ * participates, who deals, what is dealt and which key results.
  *
- * Seats count from 1. The parties of the new shares come first, so a party's seat is its index.
- * Behind them sit the witnesses of a reshare, who agree to the change and get no share.
+ * Participants are indexed from 1. Those that receive a share come first, so their index is their
+ * FROST identifier. They are followed by the witnesses of a reshare, which agree to the change but
+ * get no share.
  * @module
  */
 import type { KeyId, PeerId, SessionId } from '../../../../base/brands.ts';
@@ -19,27 +21,36 @@ import type {
   SignedProposal,
 } from '../../../types.ts';
 
-/** First-round messages by their dealer's seat. */
+/** Round 1 messages keyed by the dealer's index. */
 export type Rounds = ReadonlyMap<number, DkgRound1>;
 
-/** What is dealt in one session. It has no state except this party's secret polynomial. */
+/** The secret sharing of one session. Its only state is this participant's secret polynomial. */
 export interface Dealing {
-  /** All peers whose statements the certificate needs; `seats[i]` has seat i + 1. */
+  /** The peers that must sign a statement. `participants[i]` has index i + 1. */
   readonly seats: readonly PeerId[];
-  /** Number of seats that get a share: seats 1 to `receivers`. */
+  /** Participants 1 to `receivers` get a share. */
   readonly receivers: number;
-  /** Seats that deal, ascending. */
+  /** Indices of the dealers, ascending. */
   readonly dealers: readonly number[];
-  /** Draws this party's polynomial. @throws INTERNAL unless it is a dealer. */
+  /**
+   * Samples this participant's polynomial.
+   * @throws INTERNAL unless it is a dealer.
+   */
   begin(seat: number, random: Random): { readonly secret: DkgSecret; readonly round1: DkgRound1 };
-  /** Checks a dealer's commitments and proof. @throws BAD_MESSAGE. */
+  /**
+   * Verifies a dealer's commitments and proof.
+   * @throws BAD_MESSAGE.
+   */
   check(dealer: number, round1: DkgRound1): void;
-  /** This party's subshares, by receiver. @param rounds of all dealers. */
+  /**
+   * Returns this dealer's subshares, keyed by receiver.
+   * @param rounds the messages of all dealers.
+   */
   subshares(secret: DkgSecret, rounds: Rounds): ReadonlyMap<number, Uint8Array>;
   /**
-   * Computes the new share of this party and wipes `secret`.
-   * @param secret undefined for a receiver that does not deal.
-   * @param subshares verified, by dealer, without this party's own.
+   * Computes this participant's new share and wipes `secret`.
+   * @param secret undefined if this participant is not a dealer.
+   * @param subshares the verified subshares from the other dealers, keyed by dealer.
    */
   finish(
     seat: number,
@@ -47,26 +58,34 @@ export interface Dealing {
     rounds: Rounds,
     subshares: ReadonlyMap<number, Uint8Array>,
   ): KeyShare;
-  /** The public half of the new key or epoch, the same for all parties. @throws BAD_MESSAGE. */
+  /**
+   * Computes the public part of the new key or epoch, which is the same everywhere.
+   * @throws BAD_MESSAGE.
+   */
   outcome(rounds: Rounds): DkgPublic;
-  /** Wipes a polynomial. Calling it again does nothing. */
+  /** Wipes a polynomial. Idempotent. */
   wipe(secret: DkgSecret): void;
   keyId(groupKey: Uint8Array): KeyId;
-  /** Verifies a certificate of this kind of session. @throws BAD_MESSAGE. */
+  /**
+   * Verifies the key certificate of a session of this kind.
+   * @throws BAD_MESSAGE.
+   */
   verify(certificate: Uint8Array): { readonly sid: SessionId; readonly keyInfo: KeyInfo };
 }
 
-/** Dependencies of a dealing. */
 export type DealingDeps = Pick<MachineDeps, 'clusterId' | 'open'> & { readonly suite: Suite };
 
 const without = <T>(map: ReadonlyMap<number, T>, seat: number): ReadonlyMap<number, T> =>
   new Map([...map].filter(([index]) => index !== seat));
 
-/** First-round messages in the order of the dealers' seats. */
+/** Returns the round 1 messages in dealer order. */
 export const inOrder = (dealers: readonly number[], rounds: Rounds): readonly DkgRound1[] =>
   dealers.flatMap((seat) => rounds.get(seat) ?? []);
 
-/** A new key: every party deals and gets a share (Pedersen's DKG; eprint 2020/852, figure 1). */
+/**
+ * Pedersen's DKG for a new key (eprint 2020/852, figure 1). Every participant deals and gets a
+ * share.
+ */
 export function keygenDealing(
   { sid, proposal }: SignedProposal<KeygenProposal>,
   { clusterId, open, suite }: DealingDeps,
@@ -74,7 +93,7 @@ export function keygenDealing(
   const { parties, threshold } = proposal;
   const dealers = parties.map(({ index }) => index);
   const suites = new Map([[suite.name, suite]]);
-  /** The owner's seat of each secret; a `DkgSecret` does not reveal it. */
+  /** Maps each secret to its owner's index, because `DkgSecret` is opaque. */
   const seatOf = new WeakMap<DkgSecret, number>();
   const others = (secret: DkgSecret, rounds: Rounds): Rounds =>
     without(rounds, seatOf.get(secret) ?? 0);
@@ -90,7 +109,7 @@ export function keygenDealing(
     check: (dealer, round1) => suite.checkRound1(dealer, threshold, round1),
     subshares: (secret, rounds) => suite.dkgRound2(secret, others(secret, rounds)),
     finish(seat, secret, rounds, subshares) {
-      // All parties deal, so the secret exists; the suite refuses one that it did not make.
+      // Every participant deals, so the secret exists. The suite would reject the placeholder.
       const own = secret ?? { secret: 'dkg' };
       return suite.dkgFinish(own, without(rounds, seat), subshares).share;
     },

@@ -1,7 +1,6 @@
 /**
- * The working copy of one step of the key generation machine: a mutable copy of the state, and the
- * effects so far. machine.ts creates a draft for each input; the files of the phases change it with
- * the functions below.
+ * The step context of the DKG state machine, and helpers that all its handlers use. Each input gets
+ * a new context, which holds a mutable copy of the state and the effects produced so far.
  * @module
  */
 import type { PeerId, SessionId } from '../../../../base/brands.ts';
@@ -24,14 +23,13 @@ type Mutable<T> = {
       : T[K];
 };
 
-/** One step while it runs. */
 export interface Draft {
   readonly deps: KeygenDeps;
   readonly state: Mutable<KeygenState>;
   readonly effects: KeygenEffect[];
 }
 
-/** Copies the state for a step. Map entries are shared, because no step changes them. */
+/** Copies the state for one step. Map values are shared, because steps never modify them. */
 export const openDraft = (state: KeygenState, deps: KeygenDeps): Draft => ({
   deps,
   effects: [],
@@ -46,34 +44,38 @@ export const openDraft = (state: KeygenState, deps: KeygenDeps): Draft => ({
   },
 });
 
-/** All peers with a seat, in seat order. */
+/** Returns all participants in index order. */
 export const seatsOf = ({ state }: Draft): readonly PeerId[] => state.dealing.seats;
 
-/** Seats that deal, ascending. */
+/** Returns the dealers' indices, ascending. */
 export const dealersOf = ({ state }: Draft): readonly number[] => state.dealing.dealers;
 
-/** Whether this party gets a share. */
+/** True if this participant gets a share. */
 export const receives = ({ state }: Draft): boolean =>
   state.index > 0 && state.index <= state.dealing.receivers;
 
-/** The peer on a seat. @throws INTERNAL for a seat outside 1..n. */
+/**
+ * Returns the participant with an index.
+ * @throws INTERNAL for an index outside 1..n.
+ */
 export function peerOf(draft: Draft, index: number): PeerId {
   const peer = seatsOf(draft)[index - 1];
   if (peer === undefined) throw new BzzzError('INTERNAL', `no party has index ${index}`);
   return peer;
 }
 
-/** The seat of a peer; 0 if it has none. */
+/** Returns a peer's index, or 0 if it is not a participant. */
 export const indexOf = (draft: Draft, peer: PeerId): number => seatsOf(draft).indexOf(peer) + 1;
 
-/** All other seats. */
+/** Returns the indices of the other participants. */
 export const othersOf = (draft: Draft): readonly number[] =>
   seatsOf(draft)
     .map((_, i) => i + 1)
     .filter((index) => index !== draft.state.index);
 
 /**
- * All other seats, and the proposer: it may have no seat, but has to learn how the session ends.
+ * Returns the other participants and the proposer, which needs the outcome even if it does not
+ * participate.
  */
 function everyoneElse(draft: Draft): readonly PeerId[] {
   const all = new Set([...seatsOf(draft), draft.state.sealed.proposal.proposer]);
@@ -81,52 +83,56 @@ function everyoneElse(draft: Draft): readonly PeerId[] {
   return [...all];
 }
 
-/** The fields that every message of this session begins with. */
+/** Returns the fields common to all messages of this session. */
 export const head = ({ state }: Draft): { readonly v: 1; readonly sid: SessionId } => ({
   v: 1,
   sid: state.sealed.sid,
 });
 
-/** Signs a message as this party. */
+/** Signs a message with this host's key. */
 export const seal = <K extends SignedKind>(
   { deps }: Draft,
   kind: K,
   payload: Payloads[K],
 ): Uint8Array => sealMessage(deps.clusterId, deps.signer, kind, payload);
 
-/** Opens an envelope as one kind. @throws BAD_MESSAGE. */
+/**
+ * Decodes and verifies a message of the given kind.
+ * @throws BAD_MESSAGE.
+ */
 export const open = <K extends SignedKind>(
   draft: Draft,
   kind: K,
   envelope: Uint8Array,
 ): OpenedMessage<K> => openMessage(draft.deps.clusterId, draft.deps.open, kind, envelope);
 
-/** Sends to the other parties. */
+/** Sends to the other participants. */
 export function sendParties(draft: Draft, packet: Uint8Array): void {
   const to = othersOf(draft).map((index) => peerOf(draft, index));
   draft.effects.push({ type: 'send', to, envelope: packet });
 }
 
-/** Sends to the other parties and the proposer. */
+/** Sends to the other participants and the proposer. */
 export const sendAll = (draft: Draft, packet: Uint8Array): void =>
   void draft.effects.push({ type: 'send', to: everyoneElse(draft), envelope: packet });
 
-/** Sends to one peer. */
 export const sendTo = (draft: Draft, to: PeerId, packet: Uint8Array): void =>
   void draft.effects.push({ type: 'send', to: [to], envelope: packet });
 
-/** Reports a session event. `data` must never contain a secret: it is logged and published. */
+/** Emits a session event. `data` is logged and published, so it must never contain a secret. */
 export const event = (
   draft: Draft,
   kind: string,
   data: Readonly<Record<string, unknown>> = {},
 ): void => void draft.effects.push({ type: 'event', kind, data });
 
-/** Time limit in ms of round1, echo, round2 and attested: a quarter of the proposal's ttl each. */
+/**
+ * Timeout of each of the phases round1, echo, round2 and attested: a quarter of the proposal's TTL.
+ */
 export const phaseMs = ({ state }: Draft): number =>
   Math.max(1, Math.floor(state.sealed.proposal.ttlMs / 4));
 
-/** Enters a phase, reports it and starts its deadline. */
+/** Enters a phase, emits an event and starts the phase's timer. */
 export function enterPhase(
   draft: Draft,
   phase: 'round1' | 'echo' | 'round2' | 'attested' | 'watching',
@@ -137,11 +143,11 @@ export function enterPhase(
   draft.effects.push({ type: 'timer', name: 'phase', ms });
 }
 
-/** Peer ids of a set of indices, in index order. */
+/** Maps indices to peer ids, in index order. */
 export const peersOf = (draft: Draft, indices: Iterable<number>): readonly PeerId[] =>
   [...indices].sort((a, b) => a - b).map((index) => peerOf(draft, index));
 
-/** Describes the end of a session that did not complete, with the culprits known so far. */
+/** Builds a failure outcome that includes the culprits known so far. */
 export function failureOf(
   draft: Draft,
   state: Failure['state'],
@@ -161,8 +167,8 @@ export function failureOf(
 }
 
 /**
- * Reports the end of the session. The reported end is final, with three exceptions: a certificate
- * turns it into `completed`, culprits can be added, and a pending share can be released.
+ * Reports the session's outcome. An outcome is final, with three exceptions: a certificate changes
+ * it to `completed`, culprits can be added, and `pending` can be cleared.
  */
 export function reportEnd(draft: Draft, outcome: KeygenOutcome, pending: boolean): void {
   const { state } = draft;
@@ -181,13 +187,13 @@ export function reportEnd(draft: Draft, outcome: KeygenOutcome, pending: boolean
   draft.effects.push({ type: 'done', outcome: now, pending });
 }
 
-/** Wipes the subshares that this party received: together they are nearly its whole share. */
+/** Wipes the received subshares, which add up to nearly the whole key share. */
 export function dropSubshares({ state }: Draft): void {
   for (const { payload } of state.round2.values()) payload.subshare.fill(0);
   state.round2.clear();
 }
 
-/** Ends all waiting, and wipes the secrets of the session. */
+/** Stops the session's timers and wipes its secrets. */
 export function closeSession(draft: Draft): void {
   const { state } = draft;
   state.phase = 'over';

@@ -1,12 +1,13 @@
 /**
- * The echo: each party signs the hashes of all first-round messages that it received, and nobody
- * continues until all echoes are equal. Without it a dealer could send different commitments to
- * different parties. eprint 2020/852, figure 1, round 1, step 4 requires a broadcast ("Every P_i
- * broadcasts C_i, σ_i to all other participants"); the echo turns separate messages into one.
+ * Echo broadcast for round 1 of the DKG. Each participant signs the hashes of all round 1 messages
+ * that it received, and nobody continues until all echoes match. Otherwise a dealer could send
+ * different commitments to different participants. This provides the broadcast channel that eprint
+ * 2020/852 assumes (figure 1, round 1, step 4: "Every P_i broadcasts C_i, σ_i to all other
+ * participants").
  *
- * Where two echoes differ, both parties pass on the signed message that they hold. If its dealer
- * signed two, everybody now has the proof. If a party only claims to have received another one, it
- * cannot show it: the session expires, and nobody is blamed.
+ * If two echoes differ, both participants forward the signed message that they received. If its
+ * dealer signed two versions, everyone now has proof. A participant that lied in its echo has no
+ * such message to forward, so the session expires and nobody is blamed.
  * @module
  */
 import { equalBytes } from '../../../../base/bytes.ts';
@@ -26,7 +27,7 @@ import {
 } from './draft.ts';
 import { type OpenedMessage, pack } from './messages.ts';
 
-/** All first-round messages are here: sends the echo, and compares the echoes that came early. */
+/** Sends our echo once all round 1 messages have arrived, and checks any echoes that came early. */
 export function beginEcho(draft: Draft): void {
   const hashes = (allRound1(draft) ?? []).map(({ hash }) => hash);
   enterPhase(draft, 'echo');
@@ -34,7 +35,6 @@ export function beginEcho(draft: Draft): void {
   for (const message of draft.state.echoes.values()) dispute(draft, message);
 }
 
-/** Another party's echo. */
 export function onEcho(draft: Draft, message: OpenedMessage<'echo'>): void {
   const { state } = draft;
   const author = indexOf(draft, message.author);
@@ -51,7 +51,7 @@ export function onEcho(draft: Draft, message: OpenedMessage<'echo'>): void {
   if (state.phase === 'echo') dispute(draft, message);
 }
 
-/** Passes on each first-round message of which the other party has a different one. */
+/** Forwards each round 1 message that the other participant's echo disagrees with. */
 function dispute(draft: Draft, message: OpenedMessage<'echo'>): void {
   for (const index of differences(draft, message)) {
     const mine = draft.state.round1.get(index);
@@ -61,7 +61,7 @@ function dispute(draft: Draft, message: OpenedMessage<'echo'>): void {
   }
 }
 
-/** Dealers whose first-round message has another hash in the other party's echo. */
+/** Returns the dealers whose round 1 hash differs in the other participant's echo. */
 function differences(draft: Draft, { payload }: OpenedMessage<'echo'>): readonly number[] {
   return dealersOf(draft).filter((dealer, i) => {
     const mine = draft.state.round1.get(dealer);
@@ -70,7 +70,9 @@ function differences(draft: Draft, { payload }: OpenedMessage<'echo'>): readonly
   });
 }
 
-/** Parties whose echo is missing or differs. The first round is agreed on when there are none. */
+/**
+ * Returns the participants whose echo is missing or differs. Round 1 is agreed when there are none.
+ */
 export const disagreeing = (draft: Draft): readonly number[] =>
   othersOf(draft).filter((index) => {
     const message = draft.state.echoes.get(index);

@@ -1,9 +1,10 @@
 /**
- * The last phases of a key generation: store the share, state the outcome, and make the certificate
- * from n equal statements. Called by machine.ts after round 2.
+ * The commit phase of the DKG, which follows round 2. Each participant stores its share and then
+ * attests the outcome by sending a signed statement. Identical statements from all n participants
+ * form the key certificate.
  *
- * A party never sends its statement before its share is on disk (K1), and never refuses after it
- * may have sent one (K4).
+ * A participant never attests before its share is on disk (K1), and never refuses once its
+ * statement may have been sent (K4).
  * @module
  */
 import { equalBytes } from '../../../../base/bytes.ts';
@@ -38,18 +39,16 @@ import {
 import { type OpenedMessage, pack, type RefusalReason } from './messages.ts';
 import { giveUp } from './refusal.ts';
 
-/** Wait before the first inquiry, in ms. Each further wait doubles, up to the maximum. */
+/** Delay before first asking the others for the outcome. It doubles with each inquiry. */
 export const INQUIRE_MIN_MS = 2_000;
-/** Longest wait between two inquiries, in ms. */
 export const INQUIRE_MAX_MS = 30_000;
 
 /**
- * All subshares are valid: computes the share and has it stored. The statement follows once the
- * shell answers `stored`. eprint 2020/852, figure 1, round 2:
- *
- * - step 3: "Each P_i calculates their long-lived private signing share by computing
- *   s_i = sum of f_l(i), stores s_i securely, and deletes each f_l(i)."
- * - step 4: "Each P_i calculates their public verification share Y_i = g^(s_i), and the group's
+ * Computes the share from the verified subshares and asks the shell to store it. The statement is
+ * sent after the shell reports `stored`. From eprint 2020/852, figure 1, round 2:
+ * - Step 3: "Each P_i calculates their long-lived private signing share by computing s_i = sum of
+ *   f_l(i), stores s_i securely, and deletes each f_l(i)."
+ * - Step 4: "Each P_i calculates their public verification share Y_i = g^(s_i), and the group's
  *   public key Y."
  */
 export function finish(draft: Draft): void {
@@ -80,7 +79,7 @@ export function finish(draft: Draft): void {
   else storeShare(draft);
 }
 
-/** Has the share stored, unless the session ended while the shell made its last check. */
+/** Asks the shell to store the share, unless the session ended during the clearance check. */
 export function storeShare(draft: Draft): void {
   const { share, attestation, phase } = draft.state;
   if (phase !== 'storing' || attestation === undefined) return;
@@ -91,7 +90,7 @@ export function storeShare(draft: Draft): void {
   );
 }
 
-/** The share, or the consent of a seat without one, was stored, read back and checked (K1). */
+/** Attests once the share, or a witness's consent, has been stored, read back and checked (K1). */
 export function onShareStored(draft: Draft): void {
   const { state } = draft;
   state.share?.signingShare.fill(0);
@@ -99,7 +98,7 @@ export function onShareStored(draft: Draft): void {
   if (state.phase === 'storing') attest(draft);
 }
 
-/** Signs and sends the statement. From now on this party never refuses. */
+/** Signs and sends our statement. After this, we can no longer refuse. */
 export function attest(draft: Draft): void {
   const { state } = draft;
   if (state.attestation === undefined) {
@@ -114,7 +113,7 @@ export function attest(draft: Draft): void {
   draft.effects.push({ type: 'timer', name: 'inquire', ms: state.inquireMs });
 }
 
-/** The share or consent was not stored, so this party refuses instead of attesting. */
+/** Refuses instead of attesting, because the share or consent was not stored. */
 export function onShareFailed(draft: Draft, error: ErrorShape, reason: RefusalReason): void {
   const { state } = draft;
   state.share?.signingShare.fill(0);
@@ -123,7 +122,7 @@ export function onShareFailed(draft: Draft, error: ErrorShape, reason: RefusalRe
   giveUp(draft, reason, failureOf(draft, 'failed', error));
 }
 
-/** Another party's statement, which can arrive before this party has its own outcome. */
+/** Handles another participant's statement, which may arrive before we know the outcome. */
 export function onStatement(draft: Draft, message: OpenedMessage<'statement'>): void {
   const { state } = draft;
   const author = indexOf(draft, message.author);
@@ -139,7 +138,7 @@ export function onStatement(draft: Draft, message: OpenedMessage<'statement'>): 
   checkStatement(draft, message);
 }
 
-/** Names the author of a statement that differs from the agreed outcome as a culprit. */
+/** Files a complaint if a statement differs from the agreed outcome. */
 function checkStatement(draft: Draft, message: OpenedMessage<'statement'>): void {
   const { attestation, statements } = draft.state;
   if (attestation === undefined) return;
@@ -149,11 +148,11 @@ function checkStatement(draft: Draft, message: OpenedMessage<'statement'>): void
   complain(draft, author, 'statement', [message.envelope]);
 }
 
-/** Seats whose statement has not arrived. */
+/** Returns the participants whose statement has not arrived. */
 export const missingStatements = (draft: Draft): readonly number[] =>
   othersOf(draft).filter((index) => !draft.state.statements.has(index));
 
-/** Makes the certificate of n equal statements. From now on the key exists. */
+/** Assembles the certificate from n identical statements. At this point the key exists. */
 export function certify(draft: Draft): void {
   const { state } = draft;
   const envelopes = seatsOf(draft).flatMap((_, i) => state.statements.get(i + 1)?.envelope ?? []);
@@ -161,9 +160,9 @@ export function certify(draft: Draft): void {
 }
 
 /**
- * Accepts a certificate, made here or received. It proves that the key exists, so the session
- * completes even if it had failed before.
- * @throws BAD_MESSAGE unless it is the valid certificate of this session.
+ * Accepts a certificate that we assembled or received. It proves that the key exists, so the
+ * session completes even if it had failed.
+ * @throws BAD_MESSAGE unless it is a valid certificate for this session.
  */
 export function onCertificate(draft: Draft, certificate: Uint8Array): void {
   const { state, effects } = draft;
@@ -179,7 +178,7 @@ export function onCertificate(draft: Draft, certificate: Uint8Array): void {
   effects.push({ type: 'store', name: 'certificate', certificate, keyInfo });
 }
 
-/** The certificate is on disk: sends it to all others and ends the session. */
+/** Broadcasts the stored certificate and completes the session. */
 export function onCertificateStored(draft: Draft): void {
   const { state } = draft;
   const { certificate, keyInfo } = state;
@@ -189,7 +188,7 @@ export function onCertificateStored(draft: Draft): void {
   reportEnd(draft, { state: 'completed', keyInfo, certificate }, false);
 }
 
-/** The certificate could not be stored. The key exists, so the next inquiry tries again. */
+/** Handles a failure to store the certificate. The key exists, so the next inquiry retries. */
 export function onCertificateFailed(draft: Draft, error: ErrorShape): void {
   const { state } = draft;
   if (state.phase !== 'certifying') return;

@@ -1,7 +1,7 @@
 /**
- * Imports an existing key through the phases of a key generation. Nobody deals: rounds 1 and 2 are
- * empty, and each party uses the share that its operator imported. From the echo on the session is
- * like any other, so the key is usable here only after every party has stated it (K4).
+ * Imports an existing threshold key by running the DKG state machine with no dealers. Rounds 1 and
+ * 2 are empty, and each participant uses the share that its operator imported. The remaining phases
+ * are unchanged, so the key becomes usable only after every participant has attested it (K4).
  * @module
  */
 import { assert, BzzzError } from '../../../../base/errors.ts';
@@ -11,9 +11,9 @@ import type { KeygenProposal, SignedProposal } from '../../../types.ts';
 import { type Dealing, type DealingDeps, keygenDealing } from './dealing.ts';
 
 /**
- * Creates the dealing of an import.
- * @param take returns this party's imported share, once all parties have echoed the same proposal;
- * undefined if it was never imported here, or is gone.
+ * Creates the {@link Dealing} for a key import.
+ * @param take returns this participant's imported share, or undefined if it was never imported or
+ * has been discarded. Called after all participants have echoed the same proposal.
  */
 export function importDealing(
   sealed: SignedProposal<KeygenProposal>,

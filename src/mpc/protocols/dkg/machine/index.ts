@@ -1,5 +1,6 @@
 /**
- * The interface of the key generation machine for `party/`, which runs it.
+ * The public interface of the DKG state machine, which runs key generation, import, refresh and
+ * resharing.
  * @module
  */
 export { checkPending } from './attestation.ts';

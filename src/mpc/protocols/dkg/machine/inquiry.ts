@@ -1,7 +1,8 @@
 /**
- * Inquiries: a party that has attested but has no certificate asks the others how the session
- * ended. It keeps asking until it gets the certificate or another party's refusal, because it must
- * neither use nor destroy its share before it knows (K4).
+ * The termination protocol of the DKG, as in two-phase commit. A participant that has attested but
+ * has no certificate asks the others how the session ended. It retries until it gets the
+ * certificate or another participant's refusal, because until then it may neither use nor destroy
+ * its share (K4).
  * @module
  */
 import type { ClusterId, PeerId } from '../../../../base/brands.ts';
@@ -14,7 +15,7 @@ import { INQUIRE_MAX_MS } from './finish.ts';
 import { type OpenedMessage, openMessage, pack, unpack } from './messages.ts';
 import { refuseLate } from './refusal.ts';
 
-/** Sends this party's statement again, asks all others, and sets the timer of the next inquiry. */
+/** Resends our statement, asks all other participants and schedules the next inquiry. */
 export function inquire(draft: Draft): void {
   const { state, effects } = draft;
   for (const packet of question(draft)) sendParties(draft, packet);
@@ -22,7 +23,7 @@ export function inquire(draft: Draft): void {
   state.inquireMs = Math.min(state.inquireMs * 2, INQUIRE_MAX_MS);
 }
 
-/** A party reconnected: asks it at once, and not only when the timer runs out. */
+/** Asks a participant as soon as it reconnects, without waiting for the timer. */
 export function onConnected(draft: Draft, peer: PeerId): void {
   const { phase } = draft.state;
   if (phase !== 'attested' && phase !== 'watching') return;
@@ -39,8 +40,8 @@ function question(draft: Draft): readonly Uint8Array[] {
 }
 
 /**
- * Answers an inquiry of a party or the proposer with the most conclusive message that this party
- * has: the certificate, a refusal, or its statement. Sends nothing while it has none of them.
+ * Responds to an inquiry from a participant or the proposer with the most conclusive message
+ * available: the certificate, a refusal or our statement. Sends nothing if there is none.
  */
 export function onInquiry(draft: Draft, { author }: OpenedMessage<'inquiry'>): void {
   const { state } = draft;
@@ -61,10 +62,10 @@ export function onInquiry(draft: Draft, { author }: OpenedMessage<'inquiry'>): v
 }
 
 /**
- * Reads the proposal from an inquiry about a session that this node has no record of. Such a node
- * has never attested, so the caller passes the proposal to `resumeKeygen`, which refuses.
- * @returns undefined when the packet is of another kind.
- * @throws BAD_MESSAGE
+ * Extracts the proposal from an inquiry about a session that this node has no record of. The node
+ * cannot have attested, so the caller passes the proposal to `resumeKeygen`, which refuses.
+ * @returns undefined if the packet is not an inquiry.
+ * @throws BAD_MESSAGE.
  */
 export function readInquiry(
   packet: Uint8Array,

@@ -1,7 +1,10 @@
 /**
- * The state machine of key generation; import, refresh and reshare run on it too, with another
- * {@link Dealing}. It is pure: `party/` feeds it inputs, runs its effects in order, waits for each
- * `store`, and answers with `stored` or `storeFailed`. types.ts has the table of phases.
+ * The state machine for distributed key generation (DKG): Pedersen's protocol with an echo
+ * broadcast and a final round of signed statements. Import, refresh and reshare use the same
+ * machine with a different {@link Dealing}.
+ *
+ * The machine is pure. Its shell feeds it inputs and runs its effects in order, waiting for each
+ * `store` and responding with `stored` or `storeFailed`. types.ts has the table of phases.
  * @module
  */
 
@@ -58,11 +61,11 @@ import type {
 type KeygenStep = Step<KeygenState, KeygenEffect>;
 
 /**
- * The initial state of a session, for its parties and for a proposer without a seat. The first
- * input is `start`.
+ * Returns the initial state for a participant, or for a proposer that only watches. The first input
+ * must be `start`.
  *
- * Never use it for a session that is on disk: that one goes through {@link resumeKeygen}. A party
- * that started twice would sign two first-round messages, and others would name it as a culprit.
+ * For a session that is already on disk, use {@link resumeKeygen} instead. A participant that
+ * started twice would sign two round 1 messages and be blamed for equivocation.
  */
 export const createKeygen = (
   sealed: SignedProposal<DkgProposal>,
@@ -109,21 +112,21 @@ function dealingOf(sealed: SignedProposal<DkgProposal>, deps: KeygenDeps): Deali
 }
 
 /**
- * Processes one input. An invalid message changes nothing and is reported once per sender; it makes
- * nobody a culprit, because anybody could have sent it.
+ * Processes one input. An invalid message is ignored and reported once per sender. It makes nobody
+ * a culprit, because anyone could have sent it.
  */
 export function stepKeygen(state: KeygenState, input: KeygenInput, deps: KeygenDeps): KeygenStep {
   const draft = openDraft(state, deps);
   handle(draft, input);
-  // After a failed store `advance` would ask for the same store again at once; a timer does it.
+  // After a failed store, `advance` would retry in a tight loop. A timer retries instead.
   if (input.type !== 'storeFailed') advance(draft);
   return { state: draft.state, effects: draft.effects };
 }
 
 /**
- * Takes up a session that was on disk when the process ended. The key generation itself does not
- * continue, because its secrets are lost: a party that had not attested refuses, one that had
- * attested asks the others for the outcome, and one that had refused sends its refusal again.
+ * Recovers a session from disk after a restart. The rounds cannot continue, because their secrets
+ * are lost. A participant that had not attested refuses, one that had attested asks the others for
+ * the outcome, and one that had refused resends its refusal.
  */
 export function resumeKeygen(persisted: PersistedKeygen, deps: KeygenDeps): KeygenStep {
   const draft = openDraft(createKeygen(persisted.sealed, deps), deps);
@@ -205,7 +208,7 @@ function start(draft: Draft): void {
   }
 }
 
-/** Runs `run`, and reports an error in the peer's input, at most once per sender. */
+/** Calls `run` and reports errors caused by the peer's input, at most once per sender. */
 function reportingBadMessages(draft: Draft, from: KeygenDeps['self'], run: () => void): void {
   try {
     run();
@@ -217,13 +220,19 @@ function reportingBadMessages(draft: Draft, from: KeygenDeps['self'], run: () =>
   }
 }
 
-/** @throws BAD_MESSAGE */
+/**
+ * Dispatches a packet to its handler.
+ * @throws BAD_MESSAGE.
+ */
 function receive(draft: Draft, packet: Uint8Array): void {
   const { kind, body } = unpack(packet);
   RECEIVERS[kind](draft, body);
 }
 
-/** Opens a message of this session. @throws BAD_MESSAGE also for one of another session. */
+/**
+ * Decodes and verifies a message.
+ * @throws BAD_MESSAGE if it is invalid or for another session.
+ */
 function openHere<K extends SignedKind>(draft: Draft, kind: K, body: Uint8Array): OpenedMessage<K> {
   const message = open(draft, kind, body);
   const { sid }: { readonly sid: string } = message.payload;
@@ -247,7 +256,7 @@ const RECEIVERS: { readonly [K in PacketKind]: (draft: Draft, body: Uint8Array) 
   certificate: onCertificate,
 };
 
-/** Enters the next phases for which all messages have arrived. */
+/** Moves through every phase whose messages have all arrived. */
 function advance(draft: Draft): void {
   const { state } = draft;
   const dealers = dealersOf(draft);
@@ -270,7 +279,7 @@ function onStored(draft: Draft, name: string): void {
 function onStoreFailed(draft: Draft, name: string, error: ErrorShape): void {
   if (name === 'accepted') {
     if (draft.state.phase !== 'accepting') return;
-    // This party has sent nothing yet, so it can leave without a refusal.
+    // Nothing has been sent yet, so we can leave without a refusal.
     closeSession(draft);
     reportEnd(draft, failureOf(draft, 'failed', error), false);
   } else if (name === 'share' || name === 'consent') onShareFailed(draft, error, 'disk');
@@ -278,7 +287,7 @@ function onStoreFailed(draft: Draft, name: string, error: ErrorShape): void {
   else if (name === 'certificate') onCertificateFailed(draft, error);
 }
 
-/** Seats that the current phase still waits for. */
+/** Returns the participants that the current phase is still waiting for. */
 function silent(draft: Draft): readonly number[] {
   const { state } = draft;
   if (state.phase === 'round1') return dealersOf(draft).filter((i) => !state.round1.has(i));
@@ -300,7 +309,9 @@ function onDeadline(draft: Draft): void {
   giveUp(draft, 'deadline', failureOf(draft, 'expired', error, waitedFor));
 }
 
-/** The proposer can cancel the session, and this party can withdraw from it; others cannot. */
+/**
+ * The proposer can cancel the session and this participant can withdraw. Other peers are ignored.
+ */
 function onCancel(draft: Draft, by: KeygenDeps['self'], reason: string): void {
   const { proposer } = draft.state.sealed.proposal;
   if (by !== proposer && by !== draft.deps.self) return;

@@ -1,10 +1,10 @@
 /**
- * The messages between the parties of a key generation, with their schemas.
+ * Wire messages of the DKG.
  *
- * A packet has a kind and a body, which is a signed envelope. The signature covers the cluster and
- * the kind, and the payload names the session, so a message is never valid in another place. Only a
- * certificate has no envelope, because it proves itself. The author is the signer of the envelope
- * and never a field, so a party can pass on another party's packet.
+ * A packet consists of a kind and a signed envelope. The signature covers the cluster and the kind,
+ * and the payload contains the session id, so a message cannot be replayed elsewhere. Only a
+ * certificate has no envelope, because it consists of signatures already. The author is always the
+ * envelope's signer, never a field, so participants can forward each other's packets.
  * @module
  */
 import { z } from 'zod';
@@ -30,43 +30,43 @@ interface Head {
   readonly sid: SessionId;
 }
 
-/** Round 1: the dealer's commitments and proof of knowledge. A reshare has an empty proof. */
+/** Round 1: a dealer's commitments and proof of knowledge. The proof is empty in a reshare. */
 interface Round1 extends Head, DkgRound1 {}
 
-/** Echo: the hashes of all first-round payloads that the sender received, in seat order. */
+/** Echo broadcast: the hashes of all round 1 payloads that the sender received, in index order. */
 interface Echo extends Head {
   readonly hashes: readonly Uint8Array[];
 }
 
-/** Round 2, sent to one receiver only: the dealer's polynomial at the receiver's index. */
+/** Round 2, sent privately: the dealer's polynomial evaluated at the receiver's index. */
 interface Round2 extends Head {
   readonly receiver: number;
   readonly subshare: Uint8Array;
 }
 
-/** What the accused did, each with the envelopes that prove it. */
+/** The faults that a complaint can allege. Brackets list the envelopes that serve as evidence. */
 const COMPLAINTS = [
   /** [round1]: the commitments or the proof are invalid. */
   'round1',
-  /** [round1, round2 to the accuser]: the subshare is not on the committed polynomial. */
+  /** [round1, round2 to the accuser]: the subshare does not match the commitments. */
   'subshare',
-  /** Two different [round1, round1], [echo, echo], [statement, statement] of one author. */
+  /** Equivocation: two different round1, echo or statement messages from one author. */
   'two-round1',
   'two-echo',
   'two-statement',
-  /** [statement]: it differs from the outcome of the first round that all parties echoed. */
+  /** [statement]: it differs from the outcome of the agreed round 1 messages. */
   'statement',
 ] as const;
 export type ComplaintKind = (typeof COMPLAINTS)[number];
 
-/** An accusation with its evidence, which each receiver judges by itself. */
+/** An accusation with evidence that each receiver verifies. */
 export interface Complaint extends Head {
   readonly accused: number;
   readonly kind: ComplaintKind;
   readonly evidence: readonly Uint8Array[];
 }
 
-/** Why a party refuses to attest. */
+/** The reasons for refusing to attest. */
 const REFUSALS = [
   'restarted',
   'deadline',
@@ -79,19 +79,19 @@ const REFUSALS = [
 ] as const;
 export type RefusalReason = (typeof REFUSALS)[number];
 
-/** "I have not attested this key and never will." On disk before it is sent. */
+/** A promise that the author has not attested this key and never will. Stored before it is sent. */
 interface Refusal extends Head {
   readonly reason: RefusalReason;
-  /** The complaint that made the party refuse, for receivers that did not get it themselves. */
+  /** The complaint that caused the refusal, for receivers that missed it. */
   readonly complaint: Uint8Array | null;
 }
 
-/** Asks how the session ended. Has the proposal, for parties without a record of the session. */
+/** Asks how the session ended. Includes the proposal for participants that have no record of it. */
 interface Inquiry extends Head {
   readonly proposal: Uint8Array;
 }
 
-/** The signed kinds and their payloads. */
+/** The payload of each kind of signed message. */
 export interface Payloads {
   readonly round1: Round1;
   readonly echo: Echo;
@@ -115,7 +115,7 @@ const KINDS = [
 ] as const;
 export type PacketKind = (typeof KINDS)[number];
 
-/** Most seats of a session: the new and the old holders in a reshare. */
+/** A reshare can involve a full set of new holders and a full set of old ones. */
 const MAX_SEATS = 2 * LIMITS.parties;
 const envelope = field.bytesUpTo(LIMITS.sessionMessageBytes);
 const index = z.int().min(1).max(LIMITS.parties);
@@ -141,7 +141,7 @@ const schemas: { readonly [K in SignedKind]: z.ZodType<Payloads[K]> } = {
 
 const packetSchema = wireObject({ kind: z.enum(KINDS), body: envelope });
 
-/** @returns the signed envelope of one message. */
+/** Signs a message and returns its envelope. */
 export const sealMessage = <K extends SignedKind>(
   clusterId: ClusterId,
   signer: Signer,
@@ -149,10 +149,13 @@ export const sealMessage = <K extends SignedKind>(
   payload: Payloads[K],
 ): Uint8Array => signer.seal(keygenDomain(clusterId, kind), encode(payload));
 
-/** A message with a valid signature and schema: payload, author, and the signed bytes. */
+/** A verified message with its payload, author and signed bytes. */
 export type OpenedMessage<K extends SignedKind> = Signed<Payloads[K]>;
 
-/** Opens an envelope as one kind of message. @throws BAD_MESSAGE: signature, domain or schema. */
+/**
+ * Decodes and verifies a message of the given kind.
+ * @throws BAD_MESSAGE for a bad signature, domain or schema.
+ */
 export const openMessage = <K extends SignedKind>(
   clusterId: ClusterId,
   open: (domain: string, envelope: Uint8Array) => OpenedEnvelope,
@@ -160,10 +163,13 @@ export const openMessage = <K extends SignedKind>(
   bytes: Uint8Array,
 ): OpenedMessage<K> => openSigned(clusterId, open, kind, schemas[kind], bytes);
 
-/** Encodes a packet: the `envelope` field of `send` effects and `message` inputs. */
+/** Encodes a packet, which `send` effects and `message` inputs carry as `envelope`. */
 export const pack = (kind: PacketKind, body: Uint8Array): Uint8Array => encode({ kind, body });
 
-/** Decodes a packet. @throws BAD_MESSAGE: too large or malformed. */
+/**
+ * Decodes a packet.
+ * @throws BAD_MESSAGE if it is too large or malformed.
+ */
 export const unpack = (
   packet: Uint8Array,
 ): { readonly kind: PacketKind; readonly body: Uint8Array } =>

@@ -1,7 +1,8 @@
 /**
- * Handles the refusal of another party. It ends the session here too and frees the key for the next
- * change, but this party does not wipe a share that it attested: the other one may have attested to
- * somebody else, and then a certificate exists that names this share (K4).
+ * Handles another DKG participant's refusal, which is its signed promise never to attest the key.
+ * The refusal ends the session here too and unlocks the key for the next change. A share that we
+ * have attested is kept anyway: a dishonest refuser may have sent a statement to someone else, in
+ * which case a certificate exists that depends on our share (K4).
  * @module
  */
 import type { Failure } from '../../../types.ts';
@@ -10,17 +11,17 @@ import { type Draft, event, failureOf, indexOf } from './draft.ts';
 import type { OpenedMessage } from './messages.ts';
 import { giveUp, refuse } from './refusal.ts';
 
-/** Another party declares that it will never attest, so this session makes no key. */
+/** Aborts the session, because no certificate can form without the refuser's statement. */
 export function onRefusal(draft: Draft, message: OpenedMessage<'refusal'>): void {
   const { state } = draft;
   const { reason, complaint } = message.payload;
   const author = indexOf(draft, message.author);
   if (author === 0 || author === state.index) return;
-  // The complaint that made it refuse may not have arrived here yet.
+  // We may not have received the complaint that caused the refusal.
   if (complaint !== null) onComplaint(draft, complaint);
   if (state.phase === 'refusing' || state.phase === 'over') return;
   if (state.attested && state.statements.has(author)) {
-    // Its statement is here, so its refusal is false, and others may hold the certificate already.
+    // We have the refuser's statement, so the refusal is a lie and a certificate may already exist.
     event(draft, 'contradiction', { party: message.author });
     return;
   }
@@ -30,7 +31,7 @@ export function onRefusal(draft: Draft, message: OpenedMessage<'refusal'>): void
   else giveUp(draft, 'peer-refused', failure, complaint);
 }
 
-/** Describes the end of a session that ended because of this refusal. */
+/** Converts a refusal to the session's failure outcome. */
 export function failureOfRefusal(
   draft: Draft,
   { author, payload }: OpenedMessage<'refusal'>,

@@ -1,8 +1,8 @@
 /**
- * How a party gives up a key generation. Before it attests, it may refuse: the refusal is stored
- * first, then sent, and then the share is wiped. After it attested, it must keep its share, because
- * the others may already hold a certificate that names it (K4). peer-refusal.ts handles refusals of
- * others.
+ * Aborting a DKG session. A participant that has not attested may refuse, which means signing a
+ * promise never to attest. It stores the refusal, then sends it, and only then wipes its share. A
+ * participant that has attested must keep its share, because the others may already hold a
+ * certificate that depends on it (K4).
  * @module
  */
 import { BzzzError, type ErrorShape } from '../../../../base/errors.ts';
@@ -20,8 +20,8 @@ import {
 import { pack, type RefusalReason } from './messages.ts';
 
 /**
- * Ends the session for this party without a key.
- * @param complaint envelope of the complaint that is the reason, for parties that did not get it.
+ * Ends the session for this participant without a key.
+ * @param complaint the complaint that caused the abort, for participants that missed it.
  */
 export function giveUp(
   draft: Draft,
@@ -49,7 +49,10 @@ export function giveUp(
   }
 }
 
-/** Stores the refusal that ends the session. Nothing is sent or wiped before `stored`. */
+/**
+ * Asks the shell to store a refusal. Nothing is sent, and no share is wiped, until it reports
+ * `stored`.
+ */
 export function refuse(draft: Draft, failure: Failure, refusal: Uint8Array): void {
   const { state, effects } = draft;
   state.phase = 'refusing';
@@ -62,9 +65,9 @@ export function refuse(draft: Draft, failure: Failure, refusal: Uint8Array): voi
 }
 
 /**
- * The refusal is on disk: sends it and ends the session. It is this party's own, or the refusal of
- * another party, which is passed on. Only this party's own refusal allows it to wipe its share: no
- * certificate can exist without its statement.
+ * Broadcasts the stored refusal, which is ours or another participant's, and ends the session. Only
+ * our own refusal allows us to wipe the share, because no certificate can exist without our
+ * statement.
  */
 export function onRefusalStored(draft: Draft): void {
   const { state } = draft;
@@ -79,8 +82,8 @@ export function onRefusalStored(draft: Draft): void {
 }
 
 /**
- * A refusal that is not on disk must not be sent: after a restart, this party could still attest a
- * stored share. The session ends without a message; {@link refuseLate} tries again when peers ask.
+ * Ends the session silently. A refusal that is not on disk must not be sent, because after a
+ * restart we could still attest a stored share. {@link refuseLate} retries when a peer asks.
  */
 export function onRefusalFailed(draft: Draft, error: ErrorShape): void {
   const { state } = draft;
@@ -99,8 +102,8 @@ export function onRefusalFailed(draft: Draft, error: ErrorShape): void {
 }
 
 /**
- * Refuses at the inquiry of a party that still waits, if the disk failed when this party gave up.
- * That is safe: this party has not attested, and a session that has ended never does.
+ * Retries a refusal that could not be stored, when a waiting participant sends an inquiry. This is
+ * safe, because we have not attested and an ended session never attests.
  */
 export function refuseLate(draft: Draft): void {
   const { attested, ended, index, phase, refusal } = draft.state;

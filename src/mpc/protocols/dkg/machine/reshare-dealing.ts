@@ -1,17 +1,17 @@
 /**
- * What a refresh or a reshare deals. The machine of `keygen/` runs it: as many old holders as the
- * old threshold deal their shares to the parties of the new epoch (suites/resharing.ts).
+ * The {@link Dealing} for proactive refresh and resharing. A threshold of the old holders each deal
+ * their existing share to the parties of the new epoch. suites/resharing.ts has the arithmetic.
  *
- * | key generation                          | refresh and reshare                           |
- * | --------------------------------------- | --------------------------------------------- |
- * | every party deals and gets a share      | old holders deal, new parties get shares      |
- * | a dealer proves knowledge of its secret | no proof, see below                           |
- * | key id from session id and group key    | key id and group key stay the same            |
- * | a certificate of n statements           | the same, and it names the certificate before |
+ * | key generation                           | refresh and reshare                       |
+ * | ---------------------------------------- | ----------------------------------------- |
+ * | every party deals and gets a share       | old holders deal, new parties get shares  |
+ * | a dealer proves knowledge of its secret  | no proof is needed                        |
+ * | key id derives from session id and key   | key id and group key are unchanged        |
+ * | the certificate has n statements         | it also links to the previous certificate |
  *
- * A dealer needs no proof, because its constant commitment must be the product of its old verifying
- * share and its Lagrange coefficient. Old holders without a new share are witnesses: they agree to
- * the change, and may deal.
+ * No proof is needed because a dealer's constant commitment must equal its old verifying share
+ * times its Lagrange coefficient. Old holders that get no new share are witnesses: they agree to
+ * the change and may deal.
  * @module
  */
 import { BzzzError } from '../../../../base/errors.ts';
@@ -22,18 +22,21 @@ import type { Deal, DkgSecret } from '../../../suites/types.ts';
 import type { KeyInfo, KeyShare, ReshareProposal, SignedProposal } from '../../../types.ts';
 import { type Dealing, type DealingDeps, inOrder } from './dealing.ts';
 
-/** The epoch whose shares are replaced. */
+/** The epoch whose shares are being replaced. */
 export interface OldEpoch {
   readonly key: KeyInfo;
-  /** Hash of its certificate. */
+  /** Hash of that epoch's certificate. */
   readonly hash: Uint8Array;
-  /** This party's old share, if it deals. Wiped after it has dealt; otherwise by the caller. */
+  /**
+   * This participant's old share, if it is a dealer. Wiped after dealing; otherwise the caller must
+   * wipe it.
+   */
   readonly share?: KeyShare;
 }
 
 const NO_PROOF = new Uint8Array(0);
 
-/** Creates the dealing of a refresh or reshare. The caller has checked the proposal (rules.ts). */
+/** The caller must have validated the proposal with `checkReshare`. */
 export function reshareDealing(
   { proposal }: SignedProposal<ReshareProposal>,
   old: OldEpoch,
@@ -43,7 +46,9 @@ export function reshareDealing(
   const { threshold, parties } = proposal;
   const seats = dkgPeers(proposal);
   const held = new Map(key.parties.map(({ peerId, index }) => [peerId, index]));
-  /** Old index of each dealer, by seat. Lagrange coefficients are those of the old indices. */
+  /**
+   * Maps each dealer's index in this session to its old index, which the Lagrange coefficients use.
+   */
   const indexAt = new Map(
     seats.flatMap((peer, i) => {
       const index = proposal.dealers.includes(peer) ? held.get(peer) : undefined;

@@ -1,7 +1,7 @@
 /**
- * Plans a refresh or reshare: which old holders deal, which ones agree without a new share, and
- * which are left out. The proposer calls it before it signs the proposal; the other parties check
- * the result with rules.ts.
+ * Plans a refresh or reshare. It decides which old holders deal, which take part as witnesses
+ * without getting a new share, and which are left out. The proposer runs this before signing the
+ * proposal, and the other participants validate the result with `checkReshare`.
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';
@@ -11,18 +11,19 @@ import { tooFewHolders } from '../../../request-errors.ts';
 import type { KeyInfo, Party, ReshareProposal } from '../../../types.ts';
 import { nextRequesters } from './reshare-rules.ts';
 
-/** The part of a reshare proposal that says who takes part, and how. */
+/** The fields of a reshare proposal that assign the roles. */
 export type ResharePlan = Pick<
   ReshareProposal,
   'threshold' | 'parties' | 'dealers' | 'witnesses' | 'removed' | 'requesters'
 >;
 
 /**
- * Plans the next epoch of a key.
- * @param wish threshold and parties of the new epoch.
- * @param present whether a holder can take part now.
- * @param unfit holders that must not deal, because they broke the protocol in an earlier attempt.
- * @throws INSUFFICIENT_PARTIES when too few can deal; INVALID_THRESHOLD.
+ * Plans a key's next epoch.
+ * @param target the threshold and parties of the new epoch.
+ * @param present reports whether a holder can take part now.
+ * @param excluded holders that must not deal, because they violated the protocol in an earlier
+ * attempt.
+ * @throws INSUFFICIENT_PARTIES if too few holders can deal; INVALID_THRESHOLD.
  */
 export function planReshare(
   key: KeyInfo,

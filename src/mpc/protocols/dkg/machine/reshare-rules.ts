@@ -1,18 +1,20 @@
 /**
- * The rules for a refresh or reshare. Every party checks them before it takes part, because the
- * proposer may have been taken over.
+ * Validation of refresh and reshare proposals. Every participant checks these rules before it takes
+ * part, because the proposer may be compromised.
  *
- * - Consent: new holders need the consent of operators on as many persistent holders as the
- *   threshold, to exactly these terms (certificate/consents.ts). A refresh changes no rights, so
- *   any member may start one without consent.
- * - Majority: all old holders take part, except those that the proposal lists as removed. The ones
- *   that take part must be more than half of the old holders that are still members. Two reshares
- *   of one epoch then have a holder in common, which normally joins only one of them, even during a
- *   partition. The threshold would not be enough, as it may be half of the holders or less. Rival
- *   links can still arise, from a faulty holder or from the exceptions in `requireUnlocked`
- *   (party/running/reshare-session.ts); certificate/history.ts chooses between them.
- * - Unchanged: key, suite, purpose and policy. The requesters change only if they were the old
- *   holders.
+ * - Consent: changing the holders requires the operators of `threshold` persistent holders to
+ *   consent to exactly the new key configuration. A refresh changes no rights, so any member may
+ *   start one without consent.
+ * - Majority: all old holders take part except those listed as removed, and they must be a majority
+ *   of the old holders that are still members. Any two reshares of one epoch then share a holder,
+ *   which normally joins only one of them, even during a partition. The threshold would not ensure
+ *   this, because it can be half of the holders or less.
+ * - Invariants: the key, suite, purpose and policy never change. The requesters change only if they
+ *   were exactly the old holders.
+ *
+ * Each epoch's certificate is a link in the key's certificate chain. A faulty holder, or an
+ * exception in `requireUnlocked`, can still produce two rival links for one epoch.
+ * certificate/history.ts chooses between them.
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';
@@ -33,14 +35,15 @@ const peersOf = (parties: readonly Party[]): readonly PeerId[] =>
 
 const sorted = (peers: readonly PeerId[]): readonly PeerId[] => [...peers].sort(compareText);
 
-/** Whether only the shares change: a refresh, not a reshare. */
+/** True if only the shares change, while the holders and the threshold stay the same. */
 export const isRefresh = (
   { threshold, parties, removed }: Pick<ReshareProposal, 'threshold' | 'parties' | 'removed'>,
   key: KeyInfo,
 ): boolean => removed.length === 0 && sameHolders({ threshold, parties }, key);
 
 /**
- * The requesters of the new epoch: the new parties if they were the old ones, or else unchanged.
+ * Returns the new epoch's requesters: the new holders if the old holders were the requesters,
+ * otherwise the same list.
  */
 export const nextRequesters = (key: KeyInfo, parties: readonly Party[]): readonly PeerId[] =>
   samePeers(key.requesters, sorted(peersOf(key.parties)))
@@ -48,10 +51,9 @@ export const nextRequesters = (key: KeyInfo, parties: readonly Party[]): readonl
     : key.requesters;
 
 /**
- * Checks a proposal for a refresh or reshare.
- * @param key the newest epoch that this host knows, and `hash` of its certificate.
- * @param isAgreed whether the holders' operators consented to these parties and requesters.
- * @throws STALE_EPOCH, NOT_FOUND; REFUSED_BY_POLICY, NOT_A_MEMBER, NOT_SUPPORTED; BAD_MESSAGE when
+ * Validates a refresh or reshare proposal against the key's latest epoch and its certificate hash.
+ * @param isAgreed true if the holders' operators consented to these parties and requesters.
+ * @throws STALE_EPOCH, NOT_FOUND, REFUSED_BY_POLICY, NOT_A_MEMBER or NOT_SUPPORTED; BAD_MESSAGE if
  * the proposal contradicts the certificate.
  */
 export function checkReshare(
@@ -88,16 +90,17 @@ export function checkReshare(
   for (const party of parties) checkParty(party, roster);
 }
 
-/** The error for a reshare whose change no longer follows the configuration in force. */
+/** Builds the error for a reshare whose key configuration changed while it ran. */
 export const changedDuringReshare = ({ name }: KeyInfo): BzzzError =>
   new BzzzError('CONFLICT', `key ${name} was changed during the reshare`, {
     hint: 'ask for the reshare again',
   });
 
 /**
- * A refresh must not pass the epoch of a reshare that this host attested. A faulty participant may
- * hold that link back, and could then give it to some hosts after the others erased their shares of
- * it. New rules do not end the risk, because the link fits any later change to the same holders.
+ * Forbids a refresh beyond the epoch of an unfinished reshare that this host attested. A faulty
+ * participant may be withholding that reshare's certificate, and could release it to some hosts
+ * after the others have erased their shares for it. Changing the key's rules does not remove the
+ * risk, because the certificate fits any later change to the same holders.
  * @throws CONFLICT.
  */
 export function checkNotOvertaking({
@@ -118,7 +121,7 @@ export function checkNotOvertaking({
   );
 }
 
-/** @throws REFUSED_BY_POLICY unless more than half of the holders that are members take part. */
+/** @throws REFUSED_BY_POLICY unless a majority of the holders that are still members take part. */
 function checkQuorum(
   { name, parties }: KeyInfo,
   removed: readonly PeerId[],

@@ -1,9 +1,8 @@
 /**
- * Round 1: every dealer commits to a polynomial and proves that it knows the secret in it. The
- * steps are those of eprint 2020/852, figure 1, round 1; the suite does their arithmetic.
+ * Round 1 of the DKG (eprint 2020/852, figure 1). Every dealer commits to a polynomial and proves
+ * knowledge of its constant term. The suite does the arithmetic.
  *
- * A party signs one first-round message in a session. Whoever receives two different ones has the
- * proof that their dealer broke the protocol.
+ * A dealer signs only one round 1 message per session, so two different ones prove equivocation.
  * @module
  */
 import { equalBytes, taggedHash } from '../../../../base/bytes.ts';
@@ -30,7 +29,10 @@ const entryOf = ({ payload, bytes, envelope }: OpenedMessage<'round1'>): Round1E
   hash: taggedHash('bzzz/keygen/round1/1', bytes),
 });
 
-/** The session is on disk: a dealer draws its polynomial and publishes the commitments. */
+/**
+ * Starts round 1 once the session is on disk. A dealer samples its polynomial and broadcasts the
+ * commitments.
+ */
 export function beginRound1(draft: Draft): void {
   const { deps, state } = draft;
   if (!dealersOf(draft).includes(state.index)) {
@@ -49,8 +51,8 @@ export function beginRound1(draft: Draft): void {
 }
 
 /**
- * A first-round message, from its dealer or passed on by a party whose echo differs. A second,
- * different one makes its dealer a culprit in every phase.
+ * Handles a round 1 message, sent by its dealer or forwarded after an echo mismatch. In any phase,
+ * a second message that differs makes the dealer a culprit.
  */
 export function onRound1(draft: Draft, message: OpenedMessage<'round1'>): void {
   const { state } = draft;
@@ -59,7 +61,8 @@ export function onRound1(draft: Draft, message: OpenedMessage<'round1'>): void {
   const known = state.round1.get(dealer);
   if (known !== undefined) {
     if (equalBytes(known.bytes, message.bytes)) return;
-    // Signed with this node's own key, but not by this process: its data directory runs twice.
+    // Our key signed this message but this process did not, so a copy of our data directory is
+    // running.
     if (dealer === state.index) event(draft, 'copied-identity', { party: message.author });
     else complain(draft, dealer, 'two-round1', [known.envelope, message.envelope]);
     return;

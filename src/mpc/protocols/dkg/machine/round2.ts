@@ -1,8 +1,8 @@
 /**
- * Round 2: each dealer sends each receiver its subshare, and nobody else's. The steps are those of
- * eprint 2020/852, figure 1, round 2; steps 3 and 4 are in finish.ts.
+ * Round 2 of the DKG (eprint 2020/852, figure 1, steps 1 and 2). Each dealer privately sends each
+ * receiver a subshare, which is the dealer's polynomial evaluated at the receiver's index.
  *
- * A subshare is secret until it proves invalid. Then its receiver shows it to all others as
+ * A subshare stays secret unless it is invalid, in which case its receiver publishes it as
  * evidence.
  * @module
  */
@@ -20,7 +20,7 @@ import {
 } from './draft.ts';
 import { type OpenedMessage, pack } from './messages.ts';
 
-/** The first round is agreed on: sends the subshares, and verifies those that came early. */
+/** Sends our subshares once round 1 is agreed, and verifies any that arrived early. */
 export function beginRound2(draft: Draft): void {
   const { state } = draft;
   enterPhase(draft, 'round2');
@@ -37,7 +37,7 @@ export function beginRound2(draft: Draft): void {
   for (const [dealer, message] of state.round2) verify(draft, dealer, message);
 }
 
-/** A subshare. Only the first of each dealer counts, and only if it is for this party. */
+/** Accepts the first subshare from each dealer that is addressed to this participant. */
 export function onRound2(draft: Draft, message: OpenedMessage<'round2'>): void {
   const { state } = draft;
   const dealer = indexOf(draft, message.author);
@@ -61,7 +61,9 @@ function verify(
   complain(draft, dealer, 'subshare', [round1.envelope, envelope]);
 }
 
-/** Dealers whose subshare has not arrived. A seat without a share waits for none. */
+/**
+ * Returns the dealers whose subshare has not arrived. A witness gets no share and waits for none.
+ */
 export const missingRound2 = (draft: Draft): readonly number[] =>
   receives(draft)
     ? dealersOf(draft).filter((i) => i !== draft.state.index && !draft.state.round2.has(i))

@@ -1,30 +1,30 @@
 /**
- * State, inputs and effects of a key generation, as one party sees it. dealing.ts has what differs
- * in an import, a refresh and a reshare.
+ * State, inputs and effects of the DKG state machine on one participant. After the two rounds of
+ * Pedersen's DKG, every participant stores its share and attests the outcome with a signed
+ * statement. All n statements together form the key certificate.
  *
- * | phase      | waits for                     | then                                        |
- * | ---------- | ----------------------------- | ------------------------------------------- |
- * | accepting  | `stored accepted`             | send Round1 -> round1                       |
- * | round1     | n valid Round1                | send Echo -> echo                           |
- * | echo       | n equal Echoes                | send each receiver its Round2 -> round2     |
- * | round2     | n - 1 valid subshares         | store the share, if cleared -> storing      |
- * | storing    | `stored share` or `consent`   | send Statement -> attested                  |
- * | attested   | n equal Statements            | store the certificate -> certifying         |
- * | certifying | `stored certificate`          | send Certificate, done completed -> over    |
- * | refusing   | `stored refusal`              | send Refusal, wipe its share, done -> over  |
- * | watching   | a Certificate or a Refusal    | for a proposer without a seat               |
- * | over       | nothing; it answers inquiries | a certificate still changes it to completed |
+ * | phase      | waits for                     | then                                           |
+ * | ---------- | ----------------------------- | ---------------------------------------------- |
+ * | accepting  | `stored accepted`             | send Round1 -> round1                          |
+ * | round1     | n valid Round1 messages       | send Echo -> echo                              |
+ * | echo       | n identical Echo messages     | send each receiver its Round2 -> round2        |
+ * | round2     | n - 1 valid subshares         | get clearance, store the share -> storing      |
+ * | storing    | `stored share` or `consent`   | send Statement -> attested                     |
+ * | attested   | n identical Statements        | store the certificate -> certifying            |
+ * | certifying | `stored certificate`          | send Certificate, report completion -> over    |
+ * | refusing   | `stored refusal`              | send Refusal, wipe the share, report -> over   |
+ * | watching   | a Certificate or a Refusal    | (only for a proposer that is no participant)   |
+ * | over       | nothing; answers inquiries    | a late certificate still completes the session |
  *
- * Before `attested` every failure leads to `refusing`. From `attested` on a party never refuses. If
- * the session fails then, it ends with `pending: true`, and the party keeps its share unused until
- * one of two messages arrives:
+ * Before `attested`, every failure leads to `refusing`. After that a participant never refuses. If
+ * the session fails then, it ends with `pending: true`, and the participant keeps its share unused
+ * until it receives one of:
  *
- * - the certificate: the session is completed;
- * - another party's Refusal: it is stored and passed on, and the wait ends. The share stays even
- *   then, because the refusing party may have attested to others, and a certificate can still
- *   appear (K4).
+ * - The certificate, which completes the session.
+ * - Another participant's refusal, which it stores and forwards. It keeps the share even then,
+ *   because the refuser may have attested to others, so a certificate could still appear (K4).
  *
- * While it waits, a party sends inquiries, by timer and whenever a party reconnects.
+ * While it waits, it sends inquiries periodically and whenever a participant reconnects.
  * @module
  */
 
@@ -58,31 +58,37 @@ const KEYGEN_PHASES = [
 ] as const;
 type KeygenPhase = (typeof KEYGEN_PHASES)[number];
 
-/** Dependencies of the machine. `suite` is the one that the proposal names. */
+/** The machine's dependencies. `suite` is the ciphersuite named in the proposal. */
 export interface KeygenDeps extends MachineDeps {
-  /** Whether the shell has a check to make before this party attests. */
+  /**
+   * If true, the machine emits `clearance` so that the shell can run a last check before it
+   * attests.
+   */
   readonly needsClearance?: boolean;
   readonly suite: Suite;
-  /** What is dealt. Optional for a new key, whose dealing follows from the proposal. */
+  /** Required for a reshare. For a new key it is derived from the proposal. */
   readonly dealing?: Dealing;
 }
 
-/** What a party states about the key. Public, equal for all parties, and stored with the share. */
+/**
+ * The public outcome that a participant attests. It is the same for all and is stored with the
+ * share.
+ */
 export interface Attestation {
   readonly keyId: KeyId;
   readonly public: DkgPublic;
-  /** Hash of the session id and all first-round messages; 32 bytes. */
+  /** 32-byte hash of the session id and all round 1 messages. */
   readonly transcript: Uint8Array;
 }
 
 export type KeygenInput =
   | SessionInput
-  /** A certificate from another source: the exchange on connect, or the record store. */
+  /** A certificate obtained outside the session, from the DHT or from a peer on connect. */
   | { readonly type: 'certificate'; readonly certificate: Uint8Array }
-  /** The responses to `clearance`: this party may attest, or the reason why it must not. */
+  /** Responses to `clearance`: `cleared` allows attesting and `withdraw` forbids it. */
   | { readonly type: 'cleared' }
   | { readonly type: 'withdraw'; readonly error: ErrorShape }
-  /** A stream to a peer opened. A party that waits for the outcome asks it at once. */
+  /** A peer connected. A participant that is waiting for the outcome asks it immediately. */
   | { readonly type: 'connected'; readonly peer: PeerId };
 
 export type KeygenOutcome =
@@ -95,17 +101,17 @@ export type KeygenOutcome =
 
 export type KeygenEffect =
   | CommonEffect
-  /** Asks the shell whether this party may attest. The machine runs on meanwhile. */
+  /** Asks the shell whether this participant may attest. The machine keeps running meanwhile. */
   | { readonly type: 'clearance' }
-  /** Write and sync that this party takes part, so that it never starts this session again. */
+  /** Durably record that this participant joined, so that it never starts the session again. */
   | {
       readonly type: 'store';
       readonly name: 'accepted';
       readonly sealed: SignedProposal<DkgProposal>;
     }
   /**
-   * Write, sync, read back and `checkPending`; then answer `stored`. The machine wipes the share's
-   * bytes at that answer, so keep a copy and not the buffer.
+   * Write, sync, read back and run `checkPending`, then respond with `stored`. The machine wipes
+   * the share's buffer on that response, so the shell must keep a copy.
    */
   | {
       readonly type: 'store';
@@ -113,9 +119,9 @@ export type KeygenEffect =
       readonly share: KeyShare;
       readonly attestation: Attestation;
     }
-  /** Write and sync. A seat without a share agrees, and to no other change of this epoch. */
+  /** Durably record that a witness agrees to this change of the epoch and to no other. */
   | { readonly type: 'store'; readonly name: 'consent'; readonly attestation: Attestation }
-  /** Write and sync. Keep it as long as parties may send inquiries. */
+  /** Write and sync. Keep the refusal for as long as participants may send inquiries. */
   | { readonly type: 'store'; readonly name: 'refusal'; readonly refusal: Uint8Array }
   /** Write and sync. */
   | {
@@ -124,62 +130,67 @@ export type KeygenEffect =
       readonly certificate: Uint8Array;
       readonly keyInfo: KeyInfo;
     }
-  /** Destroy the pending share of this session, if any. This party's own refusal is on disk. */
+  /**
+   * Destroy this session's pending share, if any. Emitted only after our own refusal is on disk.
+   */
   | { readonly type: 'wipe' }
   /**
-   * The session ended. Can follow again with `completed`, with more culprits, or with
-   * `pending: false`. `pending: true`: keep the share, and keep the machine running.
+   * The session ended. May be emitted again with `completed`, more culprits or `pending: false`.
+   * While `pending` is true, the shell must keep the share and keep the machine running.
    */
   | { readonly type: 'done'; readonly outcome: KeygenOutcome; readonly pending: boolean };
 
-/** The records of a session that were on disk when the process ended. */
+/** The records of a session that were found on disk after a restart. */
 export interface PersistedKeygen {
   readonly sealed: SignedProposal<DkgProposal>;
-  /** Present only if the pending share itself was read and passed `checkPending`. */
+  /** Present only if the pending share was readable and passed `checkPending`. */
   readonly attestation?: Attestation;
   readonly refusal?: Uint8Array;
   readonly certificate?: Uint8Array;
 }
 
-/** A first-round message that passed the suite's check. */
+/** A round 1 message that the suite has verified. */
 export interface Round1Entry extends DkgRound1 {
   readonly envelope: Uint8Array;
   readonly bytes: Uint8Array;
-  /** Tagged SHA-256 of the signed bytes, which echoes compare. */
+  /** Tagged SHA-256 of the signed bytes. The echo broadcast compares these. */
   readonly hash: Uint8Array;
 }
 
-/** One party's view of the session. Map keys are seats. It holds secrets: never print it. */
+/**
+ * One participant's state. Maps are keyed by participant index. It contains secrets, so never print
+ * it.
+ */
 export interface KeygenState {
   readonly sealed: SignedProposal<DkgProposal>;
   readonly dealing: Dealing;
-  /** This party's seat; 0 for a proposer without one. */
+  /** This participant's index, or 0 for a proposer that only watches. */
   readonly index: number;
   readonly phase: KeygenPhase;
-  /** A statement may have left this node. Once true, this party never refuses. */
+  /** True once our statement may have been sent. From then on we never refuse. */
   readonly attested: boolean;
   readonly secret: DkgSecret | undefined;
   readonly round1: ReadonlyMap<number, Round1Entry>;
   readonly echoes: ReadonlyMap<number, OpenedMessage<'echo'>>;
-  /** Second-round messages for this party, by dealer; verified once the echo is complete. */
+  /** The subshares addressed to us, keyed by dealer. They are verified after the echo phase. */
   readonly round2: ReadonlyMap<number, OpenedMessage<'round2'>>;
   readonly statements: ReadonlyMap<number, OpenedMessage<'statement'>>;
   readonly attestation: Attestation | undefined;
-  /** Held only between the end of round 2 and the answer to `store share`. */
+  /** Held only from the end of round 2 until the shell responds to the `store` effect. */
   readonly share: KeyShare | undefined;
-  /** The refusal that ended the session, by this party or another one. */
+  /** The refusal that ended the session, ours or another participant's. */
   readonly refusal: Uint8Array | undefined;
   readonly certificate: Uint8Array | undefined;
   readonly keyInfo: KeyInfo | undefined;
-  /** Seats that provably broke the protocol. */
+  /** Indices of the participants that provably violated the protocol. */
   readonly culprits: ReadonlySet<number>;
   /** The failure to report once the refusal is stored. */
   readonly failure: Failure | undefined;
   readonly ended: KeygenOutcome | undefined;
-  /** Whether the session ended with a share to keep. */
+  /** True if the session has ended but its share must be kept. */
   readonly pending: boolean;
-  /** Wait before the next inquiry, in ms. */
+  /** Delay before the next inquiry. */
   readonly inquireMs: number;
-  /** Senders of invalid packets; each is reported once. */
+  /** Peers that have already been reported for an invalid packet. */
   readonly reportedSenders: ReadonlySet<PeerId>;
 }

@@ -1,9 +1,11 @@
 /**
- * The state machine that rebuilds a lost share, for helpers, for the party that lost its share, and
- * for the proposer. `party/` runs it. types.ts has the table of its phases.
+ * The pure state machine that repairs a lost key share, using the repairable threshold scheme. Each
+ * of `threshold` helpers splits its weighted share into random parts (deltas), one per helper. Each
+ * helper sums the deltas that it receives and sends the sum (sigma) to the party that lost its
+ * share, which adds up the sigmas. types.ts has the table of phases.
  *
- * Parts of a share are sent to one receiver only and wiped right after use: all parts of one helper
- * together are its share.
+ * Every delta and sigma goes to a single receiver and is wiped right after use, because one
+ * helper's deltas together reveal its share.
  * @module
  */
 
@@ -41,7 +43,7 @@ interface Draft {
   readonly effects: RepairEffect[];
 }
 
-/** The initial state of a session. The first input is `start`. */
+/** Returns the initial state. The first input must be `start`. */
 export function createRepair(start: RepairStart, { self }: RepairDeps): RepairState {
   const index = start.key.parties.find(({ peerId }) => peerId === self)?.index ?? 0;
   const { helpers, lost } = start.sealed.proposal;
@@ -59,7 +61,7 @@ export function createRepair(start: RepairStart, { self }: RepairDeps): RepairSt
   };
 }
 
-/** Processes one input. Invalid messages change nothing. */
+/** Processes one input. Invalid messages are ignored. */
 export function stepRepair(
   state: RepairState,
   input: SessionInput,
@@ -113,7 +115,7 @@ function begin(draft: Draft): void {
       continue;
     }
     const helper = peerOf(draft, to);
-    // Epoch 0 has only one link.
+    // Epoch 0 cannot have rival certificates, so its deltas need no link.
     const link = key.epoch === 0 || oldHelpers.includes(helper) ? {} : { link: key.sid };
     send(draft, [helper], 'delta', { ...head(draft), to, part, ...link });
     wipe(part);
@@ -139,7 +141,8 @@ function onDelta(draft: Draft, message: OpenedMessage<'delta'>): void {
   const { state } = draft;
   const from = helperOf(draft, message.author);
   const { key } = state.start;
-  // Mixed links reveal nothing at a threshold of 2, so only there may an old helper omit its link.
+  // Mixing shares of rival certificates leaks nothing at threshold 2, so only then may an older
+  // helper omit the link.
   const mayOmit = key.epoch === 0 || key.threshold === 2;
   const { to, part, link = mayOmit ? key.sid : undefined } = message.payload;
   if (state.phase !== 'deltas' || from === 0 || to !== state.index || from === to) return;
@@ -163,7 +166,7 @@ function onSigma(draft: Draft, message: OpenedMessage<'sigma'>): void {
   else addCulprit(draft, message);
 }
 
-/** Only the party that lost its share can report that it has it again. */
+/** Only the party that lost its share can report success. */
 function onDone(draft: Draft, { author }: OpenedMessage<'done'>): void {
   if (author === receiverOf(draft)) reportEnd(draft, { state: 'completed' });
 }
@@ -181,7 +184,7 @@ function onRefusal(draft: Draft, { author, payload }: OpenedMessage<'refusal'>):
   reportEnd(draft, failure(draft, reason, error));
 }
 
-/** The author of the evidence, if it proves that this author sent an invalid part. */
+/** Returns the author of the evidence if it is a helper's message with an invalid scalar. */
 function provenCulprit(draft: Draft, accuser: PeerId, evidence: Uint8Array): PeerId | undefined {
   const { sid } = draft.state.start.sealed;
   for (const kind of ['delta', 'sigma'] as const) {
@@ -190,7 +193,7 @@ function provenCulprit(draft: Draft, accuser: PeerId, evidence: Uint8Array): Pee
       const isHelper = helperOf(draft, author) !== 0 && author !== accuser;
       return isHelper && !isScalar(draft, payload.part) ? author : undefined;
     } catch (error) {
-      // The evidence may be the other kind of message.
+      // The evidence may be a message of the other kind.
       if (!(error instanceof BzzzError) || error.code !== 'BAD_MESSAGE') throw error;
     }
   }
@@ -205,7 +208,7 @@ function addCulprit(draft: Draft, { author, envelope }: OpenedMessage<'delta' | 
   giveUp(draft, 'bad-part', { code: 'SESSION_FAILED', message, details }, envelope);
 }
 
-/** Enters the next phase once all its messages have arrived. */
+/** Moves to the next phase once all messages of the current one have arrived. */
 function advance(draft: Draft): void {
   const { state, deps } = draft;
   const { helpers } = state.start.sealed.proposal;
@@ -276,7 +279,7 @@ function onCancel(draft: Draft, by: PeerId, reason: string): void {
   giveUp(draft, 'cancelled', { code: 'CANCELLED', message: reason, details: { by } });
 }
 
-/** Ends the session, and sends the reason to all participants. */
+/** Ends the session and sends the reason to all participants. */
 function giveUp(
   draft: Draft,
   reason: RepairRefusal,
@@ -305,7 +308,7 @@ function reportEnd(draft: Draft, outcome: RepairOutcome): void {
   effects.push({ type: 'clearTimer', name: 'phase' }, { type: 'done', outcome });
 }
 
-/** Wipes all parts. */
+/** Wipes all deltas and sigmas. */
 function wipeParts({ state }: Draft): void {
   for (const { payload } of state.deltas.values()) wipe(payload.part);
   for (const { payload } of state.sigmas.values()) wipe(payload.part);
@@ -320,7 +323,7 @@ function wipeRebuilt({ state }: Draft): void {
   state.rebuilt = undefined;
 }
 
-/** Whether a part is a valid scalar of the suite. */
+/** True if `part` is a valid scalar in the suite. */
 function isScalar({ deps }: Draft, part: Uint8Array): boolean {
   try {
     wipe(deps.suite.repairSigma(new Map([[1, part]])));
@@ -341,14 +344,14 @@ function peerOf({ state }: Draft, index: number): PeerId {
 
 const receiverOf = (draft: Draft): PeerId => peerOf(draft, draft.state.start.sealed.proposal.lost);
 
-/** The index of a helper; 0 for other peers. */
+/** Returns a helper's index, or 0 if the peer is not a helper. */
 function helperOf({ state }: Draft, peer: PeerId): number {
   const { helpers } = state.start.sealed.proposal;
   const index = state.start.key.parties.find(({ peerId }) => peerId === peer)?.index ?? 0;
   return helpers.includes(index) ? index : 0;
 }
 
-/** The helpers, the party that lost its share, and the proposer. */
+/** Returns the helpers, the party that lost its share, and the proposer. */
 function participants(draft: Draft): readonly PeerId[] {
   const { helpers, lost, proposer } = draft.state.start.sealed.proposal;
   return [...new Set([...[...helpers, lost].map((i) => peerOf(draft, i)), proposer])];

@@ -1,7 +1,7 @@
 /**
- * The messages of a share repair, with their schemas. Each is a signed envelope. The signature
- * covers the cluster and the kind of message, and the payload names the session, so a message is
- * never valid in another place.
+ * Wire messages of share repair, in which helpers reconstruct another holder's lost share. Each
+ * message is a signed envelope. The signature covers the cluster and the message kind, and the
+ * payload contains the session id, so a message cannot be replayed elsewhere.
  * @module
  */
 
@@ -19,27 +19,29 @@ interface Head {
   readonly sid: SessionId;
 }
 
-/** A helper's part for another helper. */
+/** Helper to helper: one additive part of the sender's weighted share. */
 interface Delta extends Head {
   /** Index of the receiving helper. */
   readonly to: number;
   readonly part: Uint8Array;
-  /** The link of the sender's share. Absent in epoch 0, and from versions up to 0.2. */
+  /** The session that dealt the sender's share. Absent in epoch 0 and from versions up to 0.2. */
   readonly link?: SessionId;
 }
 
-/** The sum of all parts that a helper got, only for the party that lost its share. */
+/** Helper to the party that lost its share: the sum of the deltas that the helper received. */
 interface Sigma extends Head {
   readonly part: Uint8Array;
 }
 
-/** "My share is on disk again, and matches the certificate." */
+/** Receiver to all: the repaired share is on disk and matches the certificate. */
 type Done = Head;
 
 const REPAIR_REFUSALS = [
   /** `evidence` is a delta or sigma that is not a valid scalar. */
   'bad-part',
-  /** The parts are valid scalars, but belong to different links or do not add up to the share. */
+  /**
+   * The parts are valid scalars, but come from rival certificates or do not add up to the share.
+   */
   'mismatch',
   'deadline',
   'disk',
@@ -50,11 +52,11 @@ export type RepairRefusal = (typeof REPAIR_REFUSALS)[number];
 /** Ends the session for all participants. */
 interface Refusal extends Head {
   readonly reason: RepairRefusal;
-  /** The signed message with the invalid part; null for other reasons. */
+  /** The signed message that contains the invalid part. Null for all other reasons. */
   readonly evidence: Uint8Array | null;
 }
 
-/** The kinds and their payloads. */
+/** The payload of each kind of message. */
 export interface Payloads {
   readonly delta: Delta;
   readonly sigma: Sigma;
@@ -64,7 +66,7 @@ export interface Payloads {
 export type RepairKind = keyof Payloads;
 
 const KINDS = ['delta', 'sigma', 'done', 'refusal'] as const;
-/** Longest signed message, in bytes. */
+/** Maximum size of a signed message. */
 const MESSAGE_BYTES = 8_192;
 const head = { v: z.literal(1), sid: field.hash<SessionId>() };
 const part = field.bytesUpTo(ELEMENT_BYTES);
@@ -87,18 +89,16 @@ const schemas: { readonly [K in RepairKind]: z.ZodType<Payloads[K]> } = {
 };
 const packetSchema = wireObject({ kind: z.enum(KINDS), body: envelope });
 
-/** Signature domain of one kind of message in one cluster. */
 const repairDomain = (clusterId: ClusterId, kind: RepairKind): string =>
   `bzzz/${clusterId}/repair/${kind}/1`;
 
-/** A message with a valid signature and schema. */
+/** A message whose signature and schema have been verified. */
 export interface OpenedMessage<K extends RepairKind> {
   readonly author: PeerId;
   readonly payload: Payloads[K];
   readonly envelope: Uint8Array;
 }
 
-/** What {@link openRepair} needs to check signatures. */
 export interface OpenDeps {
   readonly clusterId: ClusterId;
   readonly open: (domain: string, envelope: Uint8Array) => OpenedEnvelope;
@@ -118,7 +118,10 @@ export const unpackRepair = (
 ): { readonly kind: RepairKind; readonly body: Uint8Array } =>
   decode('a message of a repair', packetSchema, packet, 2 * MESSAGE_BYTES);
 
-/** Opens an envelope as one kind. @throws BAD_MESSAGE: signature, domain, schema or session. */
+/**
+ * Decodes and verifies a message of the given kind.
+ * @throws BAD_MESSAGE for a bad signature, domain, schema or session.
+ */
 export function openRepair<K extends RepairKind>(
   { clusterId, open }: OpenDeps,
   sid: SessionId,

@@ -1,27 +1,26 @@
 /**
- * State and effects of a share repair, as one participant sees it. suites/repairing.ts has the
- * scheme.
+ * State and effects of the share repair state machine. A threshold of helpers reconstruct the share
+ * of the receiver, which is the party that lost it. Helpers exchange random additive parts of their
+ * shares (deltas), and each sends the receiver the sum of the deltas it got (a sigma).
+ * suites/repairing.ts has the arithmetic.
  *
- * | participant | phase     | waits for                 | then                                 |
- * | ----------- | --------- | ------------------------- | ------------------------------------ |
- * | helper      | deltas    | the deltas of all others  | send a sigma -> finishing            |
- * | receiver    | sigmas    | the sigmas of all helpers | check and store the share -> storing |
- * | receiver    | storing   | `stored share`            | send Done to all -> over             |
- * | helper      | finishing | the receiver's Done       | -> over                              |
- * | proposer    | finishing | the receiver's Done       | -> over, if it is neither of the two |
+ * | role                 | phase     | waits for             | then                            |
+ * | -------------------- | --------- | --------------------- | ------------------------------- |
+ * | helper               | deltas    | all the other deltas  | send its sigma -> finishing     |
+ * | receiver             | sigmas    | all the sigmas        | verify, store share -> storing  |
+ * | receiver             | storing   | `stored share`        | send Done to all -> over        |
+ * | helper, any proposer | finishing | Done from receiver    | -> over                         |
  *
- * The receiver is the party that lost its share. Deltas go from helper to helper and sigmas to the
- * receiver, each on a direct stream and to nobody else, because all deltas of one helper add up to
- * its share. The session has one deadline. A participant that gives up sends the reason to all
- * (Refusal), and the session ends for all. It does not survive a restart; it is requested again.
+ * Deltas and sigmas go over a direct stream to a single peer, because one helper's deltas add up to
+ * its share. The session has one deadline. A participant that aborts sends a Refusal, which ends
+ * the session for everyone. A session does not survive a restart and must be requested again.
  *
- * Each delta names the link of its share, and a helper sends no sigma if another helper uses another
- * link. Two links of one epoch share the same secret, so a sum of parts from both would tell the
- * receiver the difference of their polynomials, and from a threshold of 3 on, the key.
+ * Each delta names the certificate (link) that its share belongs to, and a helper sends no sigma if
+ * the links differ. Rival links of one epoch share the same secret. Mixing their parts would reveal
+ * the difference of their polynomials to the receiver, and with a threshold of 3 or more, the key.
  *
- * A part that is not a valid scalar makes its author a culprit, with the signed message as proof.
- * If the parts are valid but do not add up to the share, nobody is blamed, because any helper may
- * have lied.
+ * A signed part that is not a valid scalar proves its author faulty. If all parts are valid but do
+ * not add up to the share, nobody is blamed, because any helper may have lied.
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';
@@ -39,18 +38,17 @@ import type { OpenedMessage } from './messages.ts';
 
 export type RepairPhase = 'deltas' | 'sigmas' | 'storing' | 'finishing' | 'over';
 
-/** Dependencies of the machine. `suite` is the one of the key. */
+/** The machine's dependencies. `suite` is the key's ciphersuite. */
 export interface RepairDeps extends MachineDeps {
   readonly suite: Suite;
 }
 
-/** The data that a session begins with. */
 export interface RepairStart {
   readonly sealed: SignedProposal<RepairProposal>;
   readonly key: KeyInfo;
-  /** A helper's own share. Its bytes are wiped as soon as the deltas are computed. */
+  /** A helper's own share. It is wiped as soon as the deltas have been computed. */
   readonly share?: KeyShare;
-  /** Helpers that get a delta without its link, because version 0.1 rejects that field. */
+  /** Helpers that run version 0.1, which rejects a delta with a `link` field. */
   readonly oldHelpers?: readonly PeerId[];
 }
 
@@ -58,21 +56,26 @@ export type RepairOutcome = { readonly state: 'completed' } | Failure;
 
 export type RepairEffect =
   | CommonEffect
-  /** Write, sync, read back and check; then answer `stored`. That answer wipes the bytes. */
+  /**
+   * Write, sync, read back and check, then respond with `stored`. The machine then wipes the
+   * buffer.
+   */
   | { readonly type: 'store'; readonly name: 'share'; readonly share: KeyShare }
   | { readonly type: 'done'; readonly outcome: RepairOutcome };
 
-/** One participant's state. Map keys are helper indices. It holds secrets: never print it. */
+/**
+ * One participant's state. Maps are keyed by helper index. It contains secrets, so never print it.
+ */
 export interface RepairState {
   readonly start: RepairStart;
   readonly phase: RepairPhase;
-  /** This node's index in the key; 0 for a proposer that holds no share. */
+  /** This node's index in the key, or 0 for a proposer that holds no share. */
   readonly index: number;
-  /** The part that this helper keeps for itself. */
+  /** The delta that this helper keeps for itself. */
   readonly own: Uint8Array | undefined;
   readonly deltas: ReadonlyMap<number, OpenedMessage<'delta'>>;
   readonly sigmas: ReadonlyMap<number, OpenedMessage<'sigma'>>;
-  /** The rebuilt share, kept only until the answer to `store share`. */
+  /** The repaired share, held only until the shell responds to the `store` effect. */
   readonly rebuilt: KeyShare | undefined;
   readonly culprits: readonly PeerId[];
   readonly ended: RepairOutcome | undefined;

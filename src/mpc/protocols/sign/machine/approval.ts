@@ -1,18 +1,18 @@
 /**
- * Signing with keys of policy `approve`, where the operator of each holder decides whether that
- * holder signs. The machine calls this with the operator's approval.
+ * Operator approval in the signing state machine. For a key with the `approve` policy, each
+ * holder's operator decides whether that holder signs. Until then the machine does not have the key
+ * share, so no message from a peer can make it sign.
  *
- * | this holder | input                        | next                                           |
- * | ----------- | ---------------------------- | ---------------------------------------------- |
- * | waiting     | approved, with its share     | signing: it drives at once                     |
- * | waiting     | withdraw, with the reason    | failed; the others get the refusal             |
- * | waiting     | a verifying result           | completed, like every party                    |
- * | waiting     | cancel, timer `deadline`     | cancelled, expired, like every party           |
- * | waiting     | a driver's request           | waiting: no commitment is made without a share |
+ * | input while approval is pending | result                                         |
+ * | ------------------------------- | ---------------------------------------------- |
+ * | `approved`, with the key share  | starts an attempt as coordinator               |
+ * | `withdraw`, with a reason       | fails, and sends the refusal to the others     |
+ * | a valid signature               | completes, like any other party                |
+ * | `cancel` or the deadline        | is cancelled or expires, like any other party  |
+ * | a coordinator's request         | keeps waiting; a commitment requires the share |
  *
- * A holder that waits has no share in its machine, so no message from a peer can make it sign. The
- * approval that comes last completes the signers, so that holder drives: the other drivers repeat
- * their requests too seldom.
+ * An approval may be the last one needed, so the approved holder coordinates at once instead of
+ * waiting for another coordinator to repeat its request.
  * @module
  */
 import { assert } from '../../../../base/errors.ts';
@@ -20,7 +20,10 @@ import type { KeyShare } from '../../../types.ts';
 import { type Context, clearTimer, event } from './draft.ts';
 import { startAttempt } from './drive.ts';
 
-/** Starts signing with the share that the operator released; does nothing after the end. */
+/**
+ * Starts signing with the key share that the operator released. Does nothing if the session has
+ * ended.
+ */
 export function onApproved(context: Context, share: KeyShare): void {
   const { state, deps } = context;
   const { session, phase } = state;

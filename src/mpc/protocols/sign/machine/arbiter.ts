@@ -1,28 +1,29 @@
 /**
- * Decides which session a holder works on when several are for the same request (S6). Pure;
- * party/running/arbiter.ts runs it.
+ * Leases across sessions: a pure state machine that picks the one session a holder works on when
+ * several sessions sign the same request (S6). The other sessions are superseded and yield to it.
  *
- * A holder that has released no share for the request works on the session with the lowest id. A
- * holder that has sent a driver its share stays with that session as long as it waits for that
- * driver, because the signature may be on its way; then it yields too, so in the end every holder
- * works on the lowest id. Sessions of a newer epoch of the key come before all others: hosts with
- * new shares do not join an older one, which may then end only by its deadline. A stuck session
- * comes after all others: some holders refused it, and with those that are away too few are left.
- * A driver is not bound while its own share has not left it, so of two hosts that ask at once, one
- * signs for the other. Sessions that asked for a fresh signature are not arbitrated.
+ * Sessions are preferred in this order:
+ * 1. A session with a lease. Sending a signature share grants its coordinator a short lease,
+ *    because the signature may already be on its way. A coordinator's own share starts no lease
+ *    until it is sent, so when two hosts request at once, one can still sign for the other.
+ * 2. The newest key epoch. Hosts with new shares do not join an older session, which might then run
+ *    until its deadline.
+ * 3. A session that is not stuck. It is stuck if refusals and offline holders leave too few
+ *    signers.
+ * 4. The lowest session id. Leases expire, so all holders converge on the same session.
  *
- * The rule only limits how many signatures are made: nonces are safe without it, and all readers
- * choose the same result by its CID.
+ * Requests for a fresh signature are not arbitrated. Arbitration only limits duplicate signatures:
+ * nonces are safe without it, and all readers pick the same result by its CID.
  *
- * | input    | effect on the session                                                        |
- * | -------- | ---------------------------------------------------------------------------- |
- * | opened   | it is live                                                                   |
- * | released | it binds this holder to a driver for a while; once for each driver           |
- * | gone     | it no longer binds this holder to that driver                                |
- * | stuck    | it comes after the others                                                    |
- * | able     | it no longer does: enough holders are there again                            |
- * | ended    | it is no longer live                                                         |
- * | tick     | none; bonds may have run out                                                 |
+ * | input    | meaning                                                          |
+ * | -------- | ---------------------------------------------------------------- |
+ * | opened   | the session became active                                        |
+ * | released | a share was sent; grants a lease, once per coordinator           |
+ * | gone     | the coordinator disconnected; ends its leases                    |
+ * | stuck    | too few holders are available                                    |
+ * | able     | enough holders are available again                               |
+ * | ended    | the session is no longer active                                  |
+ * | tick     | time has passed, so leases may have expired                      |
  * @module
  */
 import type { Millis, PeerId, RequestId, SessionId } from '../../../../base/brands.ts';
@@ -34,9 +35,10 @@ interface Bond {
 }
 
 /**
- * The session that another one stands back for.
- * @property bound a share of this node has left for it: a signature of the session that stands back
- * would be a second one.
+ * Tells a session that it must yield to another.
+ * @property by the session that takes priority.
+ * @property leased true if this node has sent a share in that session, so that finishing the
+ * yielding session could produce a second signature.
  */
 export interface StandBack {
   readonly by: SessionId;
@@ -47,57 +49,60 @@ interface LiveSession {
   readonly sid: SessionId;
   readonly epoch: number;
   readonly stuck: boolean;
-  /** One for each driver that has a share; they run out and are not renewed. */
+  /** One lease for each coordinator that was sent a share. Leases are never renewed. */
   readonly bonds: readonly Bond[];
   readonly standBack: StandBack | undefined;
 }
 
-/** The live sessions, by request. */
+/** The active sessions of each request. */
 export type ArbiterState = ReadonlyMap<RequestId, readonly LiveSession[]>;
 
-/** A share is about to leave for its driver. The arbiter gets this before the next input is fed. */
+/**
+ * A signature share is about to be sent. The arbiter must see this before the session's next input.
+ */
 export interface Released {
   readonly type: 'released';
   readonly driver: PeerId;
-  /** How long this party waits for the driver's signature, in ms. */
+  /** How long this party waits for the coordinator's signature. */
   readonly bindsMs: number;
 }
 
-/** Events of a session. */
 export type ArbiterEvent =
   | { readonly type: 'opened' | 'stuck' | 'able' | 'ended' | 'tick' }
   | Released
-  /** The driver cannot be reached, so it cannot send a signature made with the share. */
+  /** The coordinator is unreachable, so it cannot deliver a signature made from the share. */
   | { readonly type: 'gone'; readonly driver: PeerId };
 
-/** An event with its request, session and time; `now` is monotonic. */
+/** An event with its request and session. `now` is monotonic time. */
 export type ArbiterInput = ArbiterEvent & {
   readonly requestId: RequestId;
-  /** The session; any for `gone` and `tick`. */
+  /** Ignored for `gone` and `tick`. */
   readonly sid: SessionId;
-  /** The epoch of the key that it signs with. @default 0 */
+  /** The key epoch that the session signs with. @default 0 */
   readonly epoch?: number;
   readonly now: Millis;
 };
 
-/** A session whose standing changed; at work when it is undefined. */
+/** A change of one session's status. The session may run if `supersession` is undefined. */
 export interface Ruling {
   readonly sid: SessionId;
   readonly standBack: StandBack | undefined;
 }
 
-/** The sessions after a step, and the rulings to pass on. */
+/** The new state, and the decisions that the caller must deliver to the sessions. */
 export interface ArbiterStep {
   readonly state: ArbiterState;
   readonly rulings: readonly Ruling[];
-  /** Feed a `tick` for this request after this time, in ms: a bond runs out then. */
+  /**
+   * If set, a lease expires after this delay, and the caller must then send a `tick` for the
+   * request.
+   */
   readonly recheckMs: number | undefined;
 }
 
-/** No session yet. */
 export const NO_SESSIONS: ArbiterState = new Map();
 
-/** One step. Repeated and unknown sessions change nothing. */
+/** Processes one input. Duplicate `opened` events and unknown sessions are ignored. */
 export function stepArbiter(state: ArbiterState, input: ArbiterInput): ArbiterStep {
   const { requestId, now } = input;
   const live = change(state.get(requestId) ?? [], input);
@@ -151,11 +156,11 @@ function bind(
   return { ...one, bonds: [...one.bonds, { driver, until: (now + bindsMs) as Millis }] };
 }
 
-/** How long a session still binds this node, in ms; 0 when it does not. */
+/** Returns the time until the session's last lease expires, or 0 if it has none. */
 const boundMs = ({ bonds }: LiveSession, now: Millis): number =>
   Math.max(0, ...bonds.map(({ until }) => until - now));
 
-/** The session of the newest epoch with the lowest id; a stuck one only if all are. */
+/** Picks by newest epoch, then not stuck, then lowest id. */
 const lowest = (live: readonly LiveSession[]): SessionId | undefined =>
   [...live].sort(
     (a, b) => b.epoch - a.epoch || Number(a.stuck) - Number(b.stuck) || compareText(a.sid, b.sid),

@@ -1,15 +1,15 @@
 /**
- * Signatures of messages that this host does not keep in memory. Each group commitment needs a hash
- * over all of the message, which a machine cannot compute itself.
+ * Lets the signing state machine sign messages that are too large to keep in memory. The Schnorr
+ * challenge hashes the group commitment followed by the whole message, so every attempt needs a
+ * pass over the message, which a pure state machine cannot do.
  *
- * | a step                         | the machine                                                 |
- * | ------------------------------ | ----------------------------------------------------------- |
- * | needs a hash that it lacks     | undoes the step, sets its input aside, and asks for the hash |
- * | needs the same hash            | sets that input aside too                                   |
- * | input `challenge`              | takes the inputs that waited for it, in their order         |
+ * A handler that lacks the hash throws {@link ChallengeNeeded}. The step is rolled back, its input
+ * is deferred, and a `challenge` effect asks the shell for the hash. Other inputs that need the
+ * same hash are queued behind it. When the `challenge` input delivers the hash, they are replayed
+ * in order.
  *
- * The steps ask for the hash before they take nonces, so a nonce pair still leaves its table in the
- * step that uses it (N2).
+ * Handlers ask for the hash before they take a nonce pair, so a pair is still removed from its
+ * store in the step that uses it (N2).
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';
@@ -18,14 +18,11 @@ import { assert, BzzzError } from '../../../../base/errors.ts';
 import type { NonceCommitment, Suite } from '../../../suites/types.ts';
 import type { SigningInput, SigningStart, SigningState, SigningStep } from './types.ts';
 
-/**
- * Hashes that one peer's messages may ask for in a session. An honest driver has fewer attempts.
- */
+/** Limit on the hashes that one peer can trigger per session. An honest coordinator needs fewer. */
 const HASHES_PER_PEER = 32;
-/** Inputs that wait at a time. */
 const WAITING = 256;
 
-/** Thrown by a handler; `stepSigning` catches it. */
+/** Thrown by a handler and caught by `stepSigning`. */
 export class ChallengeNeeded extends Error {
   readonly groupCommitment: Uint8Array;
 
@@ -37,7 +34,7 @@ export class ChallengeNeeded extends Error {
 
 type Asking = Pick<SigningStart, 'message' | 'key'>;
 
-/** @throws ChallengeNeeded unless the signature of a package can be computed now. */
+/** @throws ChallengeNeeded if the challenge for these commitments is not known yet. */
 export function requireChallenge(
   { message, key }: Asking,
   { partwise }: Suite,
@@ -48,7 +45,7 @@ export function requireChallenge(
   requireKnown(message, partwise.groupCommitment(key, members, message.bound));
 }
 
-/** @throws ChallengeNeeded unless a signature can be verified now. */
+/** @throws ChallengeNeeded if the challenge needed to verify the signature is not known yet. */
 export function requireVerifiable(
   { message }: Asking,
   { pointBytes }: Suite,
@@ -66,8 +63,8 @@ function requireKnown(
 }
 
 /**
- * Sets an input aside until the hash is there.
- * @throws BAD_MESSAGE when too much waits, or its sender has caused too much work.
+ * Defers an input until its hash arrives.
+ * @throws BAD_MESSAGE if too many inputs are deferred, or the sender has triggered too many hashes.
  */
 export function setAside(
   state: SigningState,
@@ -92,7 +89,7 @@ export function setAside(
   };
 }
 
-/** Takes a hash. @returns the inputs that waited for it. */
+/** Records a hash and returns the inputs that were waiting for it. */
 export function takeChallenge(
   state: SigningState,
   { groupCommitment, digest }: Extract<SigningInput, { readonly type: 'challenge' }>,

@@ -1,6 +1,6 @@
 /**
- * A holder's first round (RFC 9591 §5.1): it commits to a nonce pair for one attempt of one driver.
- * The pair serves no other attempt.
+ * FROST round one on a holder (RFC 9591 §5.1). The holder generates a nonce pair for one attempt of
+ * one coordinator and replies with its commitment. The pair is never used for another attempt.
  * @module
  */
 import { BzzzError } from '../../../../base/errors.ts';
@@ -10,7 +10,10 @@ import { slotOf } from './package.ts';
 import type { SignedCommitment } from './types.ts';
 import type { Slot } from './vault.ts';
 
-/** Answers a driver: a repeated request gets the same commitment, a later attempt a new one. */
+/**
+ * Replies to a coordinator. A repeated request gets the same commitment; a later attempt gets a new
+ * one.
+ */
 export function onCommitRequest(
   context: Context,
   received: Received<MessageOf<'commitRequest'>>,
@@ -47,7 +50,10 @@ export function onCommitRequest(
   noteProgress(context, slot, 'request');
 }
 
-/** Draws nonces for a slot and keeps them in the vault. @returns undefined without a share. */
+/**
+ * Generates and keeps the nonces for a slot. Returns their commitment, or undefined without a key
+ * share.
+ */
 export function makeCommitment({ state, deps }: Context, slot: Slot): SignedCommitment | undefined {
   const { start, sid } = state.session;
   if (start.share === undefined) return undefined;
@@ -64,9 +70,9 @@ export function makeCommitment({ state, deps }: Context, slot: Slot): SignedComm
 }
 
 /**
- * Restarts the wait before the next holder takes over, because a driver made progress. Each step
- * counts once, and each driver has a limited number of them: a faulty driver could otherwise hold
- * everybody until the deadline.
+ * Restarts the takeover timer because a coordinator made progress. Each step counts once and each
+ * coordinator gets a limited number of steps, so a faulty one cannot stall the session until its
+ * deadline.
  */
 export function noteProgress(context: Context, slot: Slot, step: string): void {
   const { state, deps } = context;

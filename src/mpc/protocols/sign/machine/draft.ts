@@ -1,6 +1,7 @@
 /**
- * One step in the making: handlers change a copy of the state and collect effects. If a handler
- * throws, the copy is dropped and the state stays as it was.
+ * The step context of the signing state machine, and helpers that all its handlers use. Handlers
+ * mutate a copy of the state and collect effects. If a handler throws, the copy is discarded and
+ * the state is unchanged.
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';
@@ -18,17 +19,17 @@ import type { Slot } from './vault.ts';
 type Mutable<T> =
   T extends ReadonlyMap<infer K, infer V> ? Map<K, V> : T extends ReadonlySet<infer V> ? Set<V> : T;
 
-/** A copy of the state. Its own maps and sets may be changed; their values may not. */
+/**
+ * A shallow copy of the state. Handlers may change its maps and sets, but not the values in them.
+ */
 type Draft = { -readonly [K in keyof SigningState]: Mutable<SigningState[K]> };
 
-/** The argument of every handler. */
 export interface Context {
   readonly state: Draft;
   readonly deps: SigningDeps;
   readonly effects: SigningEffect[];
 }
 
-/** Begins a step. */
 export function beginStep(state: SigningState, deps: SigningDeps): Context {
   const draft: Draft = {
     ...state,
@@ -47,19 +48,16 @@ export function beginStep(state: SigningState, deps: SigningDeps): Context {
   return { state: draft, deps, effects: [] };
 }
 
-/** Ends a step. */
 export const endStep = ({ state, effects }: Context): SigningStep => ({ state, effects });
 
-/**
- * Seals a message and sends it to every peer in `to` but this party. @returns the sealed message.
- */
+/** Signs a message and sends it to every peer in `to` except this one. Returns the envelope. */
 export function send(context: Context, to: Iterable<PeerId>, body: Draftable): Uint8Array {
   const envelope = sealMessage(context.state.session.sid, body, context.deps);
   sendSealed(context, to, envelope);
   return envelope;
 }
 
-/** Sends a message that is sealed already. */
+/** Sends an envelope that is already signed. */
 export function sendSealed(
   { deps, effects }: Context,
   to: Iterable<PeerId>,
@@ -69,18 +67,18 @@ export function sendSealed(
   if (others.length > 0) effects.push({ type: 'send', to: others, envelope });
 }
 
-/** Starts a timer; restarts a running one of that name. */
+/** Starts a timer, or restarts it if it is running. */
 export function setTimer({ state, effects }: Context, name: string, ms: number): void {
   state.timers.add(name);
   effects.push({ type: 'timer', name, ms });
 }
 
-/** Stops a timer; does nothing when none of that name runs. */
+/** Stops a timer if it is running. */
 export function clearTimer({ state, effects }: Context, name: string): void {
   if (state.timers.delete(name)) effects.push({ type: 'clearTimer', name });
 }
 
-/** Reports an event. `data` contains no secret and fits a log line. */
+/** Emits a session event. `data` must be free of secrets and small enough for a log line. */
 export function event(
   { effects }: Context,
   kind: SigningEvent,
@@ -89,22 +87,22 @@ export function event(
   effects.push({ type: 'event', kind, data });
 }
 
-/** Whether this party holds a share with which it may sign now. */
+/** True if this party has its key share and may sign now. */
 export const canSign = ({ state, deps }: Context): boolean =>
   state.session.start.share !== undefined &&
   state.phase === 'running' &&
   state.supersededBy === undefined &&
   !state.culprits.has(deps.self);
 
-/** The signers of an attempt, in index order. */
+/** Returns the signers of an attempt in index order. */
 export const signersOf = ({ members }: Pick<Attempt, 'members'>): readonly PeerId[] =>
   members.map(({ author }) => author);
 
-/** Holders that may still sign, in index order: neither proven faulty nor refusing. */
+/** Returns the holders that have neither refused nor been proven faulty, in index order. */
 export const usableHolders = ({ state }: Context): readonly PeerId[] =>
   [...state.session.holders.keys()].filter(
     (peer) => !state.culprits.has(peer) && !state.refused.has(peer),
   );
 
-/** A slot as text, for events and sets. */
+/** Formats a slot for messages and set keys. */
 export const slotName = ({ boot, counter }: Slot): string => `${boot}/${counter}`;

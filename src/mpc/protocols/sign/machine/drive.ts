@@ -1,6 +1,10 @@
 /**
- * Driving an attempt: asks for commitments, chooses the signers, and tries again. Several parties
- * may drive at once; each uses only commitments that were made for it.
+ * The coordinator role of RFC 9591 in the signing state machine. In each attempt the coordinator
+ * collects nonce commitments, picks the signers, sends them a signing package and waits for their
+ * signature shares. If a signer is slow, faulty or busy, it retries with others.
+ *
+ * Any party can become a coordinator, and several may coordinate at once. Each uses only
+ * commitments that were made for it.
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';
@@ -29,14 +33,14 @@ import type { Slot } from './vault.ts';
 import { compareSlots } from './vault.ts';
 
 /**
- * After more cut waits than this, a signer that stands back counts as silent: a bond to another
- * session would have run out.
+ * After this many shortened waits, a signer that still yields counts as silent, because an honest
+ * signer's lease would have expired.
  */
 const CREDIBLE_YIELDS = 3;
 
 /**
- * Begins this party's next attempt, with commitments that were exchanged ahead if there are any;
- * otherwise it asks for some.
+ * Starts this party's next attempt. Uses preprocessed commitments if there are enough, and
+ * otherwise requests new ones.
  */
 export function startAttempt(context: Context): void {
   const { state, deps } = context;
@@ -55,9 +59,7 @@ export function startAttempt(context: Context): void {
   setTimer(context, 'drive', waitMs);
 }
 
-/**
- * Starts with the package as the first message. @returns false without enough pooled commitments.
- */
+/** Skips round one by using preprocessed commitments. Returns false if there are too few. */
 function startPooled(context: Context, slot: Slot): boolean {
   const { state, deps } = context;
   if (deps.nonces === undefined || !canSign(context)) return false;
@@ -76,7 +78,9 @@ function startPooled(context: Context, slot: Slot): boolean {
   return true;
 }
 
-/** A signer lost the nonce pair that this party's package names. That is not a fault (N1). */
+/**
+ * Retries because a signer no longer has the nonce pair in our package. That is not a fault (N1).
+ */
 export function onSpent(context: Context, received: Received<MessageOf<'spent'>>): void {
   const { state, deps } = context;
   const slot = slotOf({ ...received, author: deps.self });
@@ -96,18 +100,20 @@ export function onSpent(context: Context, received: Received<MessageOf<'spent'>>
   startAttempt(context);
 }
 
-/** Holders that are expected to answer at once. */
+/** Returns the holders that are expected to respond promptly. */
 const freeHolders = (context: Context): readonly PeerId[] => {
   const { silent, aside } = context.state;
   return usableHolders(context).filter((peer) => !silent.has(peer) && !aside.has(peer));
 };
 
 /**
- * A signer of the running attempt works on another session of the request, so others take its
- * place. If that session has the lower id, this party will yield to it as well and does not try
- * again. If too few holders are left, all are asked again soon, because such bonds are short. The
- * same when the signer works for another driver of this session; its id is this session's then.
- * @throws BAD_MESSAGE when this party waits for nothing from it.
+ * Handles a signer that declined our attempt because it is working on another session of the same
+ * request, or (if `by` is this session's id) for another coordinator.
+ *
+ * If our session has the lower id and enough other holders are free, we retry without that signer.
+ * Otherwise we retry after a shortened wait, because leases are short. If the other session has the
+ * lower id, we will soon yield to it too.
+ * @throws BAD_MESSAGE if we are not waiting for a share from the sender.
  */
 export function onStoodBack(context: Context, received: Received<MessageOf<'superseded'>>): void {
   const { state } = context;
@@ -131,15 +137,16 @@ export function onStoodBack(context: Context, received: Received<MessageOf<'supe
 }
 
 /**
- * Gives up an attempt that a signer refused, and frees the others. Two drivers with half of the
- * signers each would otherwise keep them from each other. They try again one after the other.
+ * Abandons an attempt that one signer declined, and releases the other signers from their leases.
+ * Otherwise two coordinators with half of the signers each would deadlock. The retry delay depends
+ * on rank, so they do not collide again.
  */
 function freeSigners(context: Context, drive: Drive, refuser: PeerId): void {
   const { state, deps } = context;
   const { rank, members } = state.session;
   const attempt = state.attempts.get(drive.attempt ?? '');
   const signers = attempt === undefined ? [] : signersOf(attempt);
-  // Only as long as this party's share has not left it, nobody else can complete the attempt.
+  // Abandoning is safe only while our own share is unsent, because then nobody else can aggregate.
   const isOurs = signers.includes(deps.self) && state.pledgedTo !== deps.self;
   if (attempt === undefined || !isOurs) return;
   clearTimer(context, shareTimer(attempt.id));
@@ -151,14 +158,14 @@ function freeSigners(context: Context, drive: Drive, refuser: PeerId): void {
   setTimer(context, 'drive', waitMs);
 }
 
-/** Shortens the running wait: holders that stand back are free again before it is over. */
+/** Shortens the current wait, because signers that yielded will be free before it ends. */
 function lookSoon(context: Context, drive: Drive): void {
   const waitMs = context.deps.timing.sharesMs / 2;
   context.state.drive = { ...drive, waitMs };
   setTimer(context, 'drive', waitMs);
 }
 
-/** Whether a signer of the running attempt of this party has not answered. */
+/** True if `peer` is a signer of our current attempt and has not sent its share. */
 function owesShare({ attempts, drive }: Context['state'], peer: PeerId): boolean {
   const attempt = attempts.get(drive?.attempt ?? '');
   const owes = attempt?.members.some(
@@ -167,7 +174,7 @@ function owesShare({ attempts, drive }: Context['state'], peer: PeerId): boolean
   return owes === true;
 }
 
-/** A signer of the running attempt cannot be reached any more: others take its place at once. */
+/** Retries immediately if a signer whose share we are waiting for has disconnected. */
 export function onSignerGone(context: Context, peer: PeerId): void {
   const { state } = context;
   if (!owesShare(state, peer)) return;
@@ -176,9 +183,9 @@ export function onSignerGone(context: Context, peer: PeerId): void {
 }
 
 /**
- * Takes a commitment for the running attempt. A holder that restarted has lost the nonces of its
- * first commitment, so one from a later run replaces it.
- * @throws BAD_MESSAGE when it is late or for another driver.
+ * Records a commitment for our current attempt. A holder that restarted has lost its earlier
+ * nonces, so a commitment with a higher boot counter replaces the old one.
+ * @throws BAD_MESSAGE if the commitment is late or for another coordinator.
  */
 export function onCommitment(context: Context, received: Received<MessageOf<'commitment'>>): void {
   const { state, deps } = context;
@@ -208,8 +215,8 @@ export function onCommitment(context: Context, received: Received<MessageOf<'com
 }
 
 /**
- * Goes on without an input: sends the package when there are enough commitments, and begins another
- * attempt after a fault.
+ * Runs after every input. Starts a new attempt if the current one has a faulty signer, and sends
+ * the signing package once there are enough commitments.
  */
 export function pursue(context: Context): void {
   const { state } = context;
@@ -225,7 +232,7 @@ export function pursue(context: Context): void {
 const isLost = ({ state }: Context, attempt: Attempt): boolean =>
   attempt.failed || attempt.members.some(({ author }) => state.culprits.has(author));
 
-/** The usable commitments, those of silent parties last. */
+/** Returns the usable commitments, with those of silent holders last. */
 function candidates(context: Context, drive: Drive): readonly SignedCommitment[] {
   const usable = new Set(usableHolders(context));
   const all = [...drive.commitments.values()].filter(({ author }) => usable.has(author));
@@ -236,7 +243,9 @@ function candidates(context: Context, drive: Drive): readonly SignedCommitment[]
   ];
 }
 
-/** Sends a package of the first threshold-many commitments to their authors. */
+/**
+ * Builds a signing package from the first `threshold` commitments and sends it to their authors.
+ */
 function sendPackage(context: Context, drive: Drive, from: readonly SignedCommitment[]): void {
   const { threshold } = context.state.session.start.key;
   const members = from.slice(0, threshold).sort((a, b) => a.index - b.index);
@@ -245,7 +254,7 @@ function sendPackage(context: Context, drive: Drive, from: readonly SignedCommit
   launch(context, drive, members, { kind: 'package', boot, counter, commitments });
 }
 
-/** Sends a package to its signers, and waits for their shares. */
+/** Sends a signing package to its signers and starts waiting for their shares. */
 function launch(
   context: Context,
   drive: Drive,
@@ -263,13 +272,13 @@ function launch(
   const waitMs = Math.min(retryMaxMs, sharesMs * 1.5 ** state.waits);
   state.drive = { ...drive, waitMs, attempt: id };
   setTimer(context, 'drive', waitMs);
-  // Our own share comes last, so that the others compute theirs at the same time.
+  // Compute our own share after sending, so that the other signers work in parallel.
   if (signers.includes(deps.self)) context.effects.push({ type: 'signOwn', attempt: id });
 }
 
 /**
- * The driver's timer ran out: it asks again, uses the commitments it has, or begins another
- * attempt.
+ * Handles the coordinator's timeout. In round one it uses the commitments of silent holders or
+ * repeats its request. In round two it starts a new attempt.
  */
 export function onDriveTimer(context: Context): void {
   const { state, deps } = context;
@@ -290,15 +299,14 @@ export function onDriveTimer(context: Context): void {
     members: attempt?.members.filter(({ index }) => !attempt.shares.has(index)) ?? [],
   });
   noteSilence(context, drive, missing);
-  // All shares are here and no signer aggregated: find out whether one of them is bad.
+  // All shares have arrived but nobody aggregated them. Aggregating reveals any bad share.
   if (attempt !== undefined && missing.length === 0) aggregate(context, attempt);
   if (state.phase === 'running') startAttempt(context);
 }
 
 /**
- * A party that owes a share after a whole wait is silent, and is chosen last. After a shortened
- * wait nobody is silent. Standing back is an excuse only for as long as a bond lasts; after that it
- * counts as silence.
+ * Marks the signers that missed a full wait as silent, so that they are picked last. A shortened
+ * wait, or having yielded, excuses a signer, but only up to `MAX_EXCUSED_YIELDS` times.
  */
 function noteSilence(context: Context, { waitMs }: Drive, missing: readonly PeerId[]): void {
   const { state, deps } = context;
@@ -317,7 +325,7 @@ function noteSilence(context: Context, { waitMs }: Drive, missing: readonly Peer
   state.aside.clear();
 }
 
-/** Holders that did not answer this party for a whole wait. */
+/** Returns the holders that have let at least one full wait pass without responding. */
 export function unanswering(
   { session, drive, silent }: SigningState,
   { askMs }: SigningTiming,

@@ -1,8 +1,10 @@
 /**
- * Evidence against faulty parties. A party is blamed only for messages that it signed itself and
- * that everybody can check; silence, delay, loss and repetition are not faults. The number of a
- * nonce pair is chosen by its holder, so it proves nothing against a driver. A party that finds
- * evidence sends it to all, and each receiver checks it itself.
+ * Identifiable abort for signing. A party is blamed only on the evidence of messages that it signed
+ * and that everyone can check. The party that finds evidence broadcasts it, and each receiver
+ * verifies it independently.
+ *
+ * Silence, delay, loss and duplication are not faults. Neither is a repeated sequence number of a
+ * preprocessed nonce pair, because the holder picks those numbers and the coordinator does not.
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';
@@ -15,8 +17,8 @@ import { packageId, readCommitment, readPackage } from './package.ts';
 import type { Session, SigningDeps } from './types.ts';
 
 /**
- * Checks evidence. @returns the party that it convicts.
- * @throws BAD_MESSAGE when it proves nothing against a party of this session.
+ * Verifies evidence and returns the party that it proves faulty.
+ * @throws BAD_MESSAGE if it proves nothing against a party of this session.
  */
 function judge(session: Session, deps: SigningDeps, evidence: Evidence): PeerId {
   switch (evidence.fault) {
@@ -31,7 +33,7 @@ function judge(session: Session, deps: SigningDeps, evidence: Evidence): PeerId 
   }
 }
 
-/** Sends everybody evidence that this party found. */
+/** Broadcasts evidence that this party found, and records the culprit. */
 export function accuse(context: Context, evidence: Evidence): void {
   const { state, deps } = context;
   const culprit = judge(state.session, deps, evidence);
@@ -40,7 +42,10 @@ export function accuse(context: Context, evidence: Evidence): void {
   convict(context, culprit, evidence);
 }
 
-/** Takes another party's evidence. @throws BAD_MESSAGE when it proves nothing. */
+/**
+ * Verifies evidence from another party.
+ * @throws BAD_MESSAGE if it proves nothing.
+ */
 export function onBlame(context: Context, { evidence }: MessageOf<'blame'>): void {
   if (evidence.fault === 'twoUses') throw unproven('each holder numbers its commitments itself');
   convict(context, judge(context.state.session, context.deps, evidence), evidence);
@@ -93,8 +98,8 @@ function judgePackages(
 }
 
 /**
- * An honest signer signs a share only for a valid package with its own exact commitment. A share
- * that does not fit its package is therefore its author's fault, even when the driver lied.
+ * An honest signer creates a share only for a valid package that contains its own commitment. An
+ * invalid share is therefore its author's fault even if the coordinator lied.
  */
 function judgeShare(
   session: Session,

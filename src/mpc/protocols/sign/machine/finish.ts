@@ -1,6 +1,6 @@
 /**
- * How a session ends. After a failure, only a verifying signature changes the end, and only to
- * `completed` (S1).
+ * The endings of a signing session: completion, failure and expiry. After a failure, only a valid
+ * signature can change the outcome, and only to `completed` (S1).
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';
@@ -23,9 +23,9 @@ import {
 import type { Attempt, SigningState } from './types.ts';
 
 /**
- * Takes a sealed result from any party.
- * @throws BAD_MESSAGE unless it is a valid result of this request; for a request that asked for a
- * fresh signature, of this very session.
+ * Verifies a signed result from any party and completes the session with it.
+ * @throws BAD_MESSAGE unless it is a valid result for this request. If the request asked for a
+ * fresh signature, the result must come from this session.
  */
 export function acceptResult(context: Context, envelope: Uint8Array): void {
   const { state, deps } = context;
@@ -41,8 +41,8 @@ export function acceptResult(context: Context, envelope: Uint8Array): void {
   }
   const { key, message, messageHash } = start;
   requireVerifiable(start, deps.suite, opened.record.signature);
-  // The key may have new holders since this session began, and they answered the request. A fresh
-  // signature is of this session, hence of its own holders.
+  // The key may have been reshared since this session began, and the new holders may have signed
+  // the request. A fresh signature always comes from this session's own holders.
   const others = proposal.fresh ? [] : (deps.epochs?.() ?? []);
   const epochs = [key, ...others.filter(({ epoch }) => epoch !== key.epoch)];
   const request = { message, messageHash, suite: deps.suite };
@@ -74,9 +74,10 @@ function complete(context: Context, result: VerifiedResult): void {
 }
 
 /**
- * The members that this party has to inform. The author of a signature sends it to everybody. A
- * result that existed before went to this driver alone, and so may one whose author died while
- * sending; the holders that this driver asked would otherwise wait for their turn to drive.
+ * Returns the members to which this party must forward a result. Normally its author broadcasts it.
+ * But a result of an earlier session reaches only the coordinator that asked, and an author may
+ * crash while broadcasting. The holders that this coordinator contacted would then wait until their
+ * takeover timers fire.
  */
 function uninformed(
   { state, deps }: Context,
@@ -87,7 +88,10 @@ function uninformed(
   return state.drive !== undefined && existed && author !== deps.self ? members : [];
 }
 
-/** Seals the signature of an attempt as a holder, completes with it, and sends it to everyone. */
+/**
+ * Wraps an aggregated signature in a signed result, completes the session and broadcasts the
+ * result.
+ */
 export function releaseSignature(context: Context, attempt: Attempt, signature: Uint8Array): void {
   const { session } = context.state;
   const { key, sealed } = session.start;
@@ -115,13 +119,13 @@ export function releaseSignature(context: Context, attempt: Attempt, signature: 
   sendResult(context, session.members);
 }
 
-/** Sends the result to parties that may lack it. */
+/** Sends the result, if there is one. */
 export function sendResult(context: Context, to: readonly PeerId[]): void {
   const { result } = context.state;
   if (result !== undefined) sendSealed(context, to, packResult(result.envelope));
 }
 
-/** Ends the session without a result. */
+/** Ends the session without a signature. */
 export function fail(
   context: Context,
   state: Failure['state'],
@@ -134,7 +138,7 @@ export function fail(
   context.effects.push({ type: 'done', outcome: { state, error, culprits, silent } });
 }
 
-/** Ends the session when fewer than threshold-many holders can still sign. */
+/** Fails the session if fewer than `threshold` holders can still sign. */
 export function failIfTooFew(context: Context): void {
   const { state } = context;
   const { key } = state.session.start;
@@ -163,7 +167,7 @@ export function failIfTooFew(context: Context): void {
   fail(context, 'failed', error.toShape());
 }
 
-/** Ends the session at its deadline, naming the silent parties. */
+/** Ends the session at its deadline, with an error that lists the silent parties. */
 export function expire(context: Context): void {
   const silent = silentParties(context.state, context.deps.self);
   const { sealed, key } = context.state.session.start;
@@ -185,7 +189,7 @@ export function expire(context: Context): void {
   fail(context, 'expired', error.toShape(), silent);
 }
 
-/** Parties that owe this one an answer. Faulty and refusing parties have lists of their own. */
+/** Returns the parties whose response is missing. Culprits and refusals are reported separately. */
 export function silentParties(state: SigningState, self: PeerId): readonly PeerId[] {
   const { drive, session } = state;
   const silent = new Set(state.silent);
@@ -207,7 +211,7 @@ export function silentParties(state: SigningState, self: PeerId): readonly PeerI
 const culpritList = ({ state }: Context): readonly PeerId[] =>
   [...state.culprits.keys()].sort(compareText);
 
-/** Releases what the session holds: nonces, timers, attempts. */
+/** Wipes the session's nonces, stops its timers and discards its attempts. */
 function closeDown(context: Context): void {
   const { state } = context;
   state.vault.wipe();

@@ -1,52 +1,54 @@
 /**
- * How long attempts of a key took lately, and the waits of a session that follow from it. On busy
- * hosts a fixed wait would declare everybody silent. Each further attempt, and each share sent to
- * all signers, would then add load, and the hosts would stay busy.
+ * Adaptive timeouts for signing, derived from the duration of a key's recent attempts. With a fixed
+ * timeout, busy hosts would all look silent, and the resulting retries and share broadcasts would
+ * add load and keep them busy.
  *
- * The measure is the median. A host that died or was stopped makes some attempts long, and the next
- * ones must not wait longer because of it. Mean and deviation, as TCP uses them, made them wait.
+ * The estimate uses the median rather than TCP's mean and deviation. A crashed or paused host makes
+ * a few attempts very slow, and those outliers must not lengthen later timeouts.
  * @module
  */
 import type { SigningTiming } from './timing.ts';
 
-/** Durations of the last attempts in ms, the latest last; never empty. */
+/** Durations of the most recent attempts in ms, oldest first. Never empty. */
 export type AttemptTimes = readonly number[];
 
 const ATTEMPTS = 9;
-/** An attempt waits for this many times the median. */
+/** An attempt times out after this multiple of the median. */
 const PATIENCE = 2;
-/** Shortest wait for a signer in ms, plus the round trip: a short pause is not silence. */
+/**
+ * Minimum timeout for a signer, excluding the round trip. A short pause does not count as silence.
+ */
 const LEAST_MS = 240;
 /**
- * Longest wait for a signer in ms, plus the round trip: when a signer or a driver dies, a request
- * still ends within 1.5 s.
+ * Maximum timeout for a signer, excluding the round trip. It lets a request finish within 1.5 s
+ * even if a signer or coordinator crashes.
  */
 const PATIENT_MS = 600;
-/** Upper limit in ms for waits that delay no client. */
+/** Maximum for timeouts that do not delay a client. */
 const LONGEST_MS = 2_000;
 
-/** The durations after one more attempt, which took `ms`. */
+/** Adds a duration to the sliding window. */
 export const addAttempt = (times: AttemptTimes | undefined, ms: number): AttemptTimes => [
   ...(times ?? []).slice(1 - ATTEMPTS),
   ms,
 ];
 
-/** Nearly all attempts end within this time, in ms. */
+/** Returns a time within which nearly all attempts finish. */
 function attemptMs(times: AttemptTimes): number {
   const median = [...times].sort((a, b) => a - b)[times.length >> 1] ?? 0;
   return Math.min(LONGEST_MS, PATIENCE * median);
 }
 
 /**
- * Nearly all sessions end within this time, in ms: the beginning and the end of a session wait for
- * the same hosts as its attempt.
+ * Returns a time within which nearly all sessions finish. Starting and ending a session waits for
+ * the same hosts as the attempt does.
  */
 export const sessionMs = (times: AttemptTimes): number =>
   Math.min(LONGEST_MS, 2 * attemptMs(times));
 
 /**
- * The waits for a key with these durations; those of `timing` while none are known.
- * @param lineMs round trip to the hosts that are waited for; `timing` includes it already.
+ * Adapts `timing` to a key's recent attempts. Returns it unchanged if there are none.
+ * @param roundTripMs the round-trip time to the signers, which `timing` already includes.
  */
 export function withLatency(
   timing: SigningTiming,
@@ -59,11 +61,11 @@ export function withLatency(
   return {
     ...timing,
     sharesMs,
-    // Longer than the driver's own wait, so the share still binds when the driver asks others;
-    // shorter than the wait before the next party drives.
+    // The lease outlasts the coordinator's timeout, so it still holds while the coordinator retries
+    // with other signers. It expires before the next party takes over.
     bindsMs: 1.25 * sharesMs,
     rankMs: 1.5 * sharesMs,
-    // This wait delays no client: a party that takes over makes its own package.
+    // This timeout delays no client, because a party that takes over builds its own package.
     exchangeMs: Math.max(timing.exchangeMs, needMs),
   };
 }

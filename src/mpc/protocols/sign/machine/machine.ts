@@ -1,7 +1,10 @@
 /**
- * The state machine of a signing session: `stepSigning` takes a state and an input, and returns the
- * next state and its effects. types.ts has the table of states. The party service runs it; it does
- * no I/O of its own.
+ * The state machine of a FROST signing session (RFC 9591). `stepSigning` takes a state and an input
+ * and returns the next state and the effects for the caller to run. It does no I/O. This file
+ * dispatches inputs to the handlers; types.ts has the transition table.
+ *
+ * The proposer is the first coordinator. If it stops making progress, the holders take over in a
+ * fixed order, so a signature survives the loss of its coordinator.
  * @module
  */
 
@@ -57,8 +60,8 @@ import type {
 import { NonceVault } from './vault.ts';
 
 /**
- * The state before `start`. Throws for a proposal that does not fit its request (S2).
- * @throws BAD_MESSAGE naming what does not fit.
+ * Returns the initial state. The first input must be `start`.
+ * @throws BAD_MESSAGE if the proposal does not match the key or the message (S2).
  */
 export function openSigning(start: SigningStart, deps: SigningDeps): SigningState {
   checkStart(start, deps);
@@ -116,8 +119,9 @@ function openSession(start: SigningStart, { self }: SigningDeps): Session {
 }
 
 /**
- * One step. Pure apart from the vault and the injected randomness: the old state stays as it was,
- * except that used nonces are gone from both.
+ * Processes one input. The old state is not modified, with one exception: the nonces are shared
+ * between states, so a used nonce is gone from both. The only other impurity is the injected
+ * randomness.
  */
 export function stepSigning(
   state: SigningState,
@@ -129,13 +133,13 @@ export function stepSigning(
     return stepOnce(state, input, deps);
   } catch (error) {
     if (!isBadMessage(error)) throw error;
-    // Refused without blame: the handler's changes are dropped with the draft.
+    // Ignore the input without blaming anyone. The handler's changes are discarded.
     const from = input.type === 'message' || input.type === 'refused' ? input.from : deps.self;
     return { state, effects: [{ type: 'ignored', from, reason: error.message }] };
   }
 }
 
-/** @throws BAD_MESSAGE. */
+/** @throws BAD_MESSAGE if the input is invalid. */
 function stepOnce(state: SigningState, input: SigningInput, deps: SigningDeps): SigningStep {
   const context = beginStep(state, deps);
   try {
@@ -202,7 +206,7 @@ function handle(context: Context, input: SigningInput): void {
     case 'result':
       onForeignResult(context, input.record);
       break;
-    // A signing session stores nothing before it ends; `stepSigning` takes hashes itself.
+    // Signing has no `store` effects, and `stepSigning` handles `challenge` itself.
     case 'challenge':
     case 'stored':
     case 'storeFailed':
@@ -221,7 +225,7 @@ function onStart(context: Context): void {
   if (state.supersededBy === undefined) takeTurn(context);
 }
 
-/** Whether the node's own copy of a result ends the session. A damaged copy is passed over. */
+/** Tries to complete the session with a locally stored result. Returns false if that is invalid. */
 function isKnown(context: Context, record: Uint8Array): boolean {
   try {
     onForeignResult(context, record);
@@ -233,7 +237,7 @@ function isKnown(context: Context, record: Uint8Array): boolean {
   }
 }
 
-/** The proposer drives at once; the others do when no driver makes progress. */
+/** The proposer coordinates immediately. The others start their takeover timers. */
 function takeTurn(context: Context): void {
   const { session, turn } = context.state;
   if (session.rank === 0) startAttempt(context);
@@ -267,7 +271,7 @@ function onMessage(context: Context, from: PeerId, envelope: Uint8Array): void {
 function onRunning(context: Context, received: Received): void {
   const { state } = context;
   const { author, message } = received;
-  // Evidence proves itself, so it is taken from anyone, even from a party that is proven faulty.
+  // Evidence can be verified on its own, so accept it even from a party that is proven faulty.
   if (message.kind !== 'blame' && state.culprits.has(author)) {
     throw new BzzzError(
       'BAD_MESSAGE',
@@ -308,9 +312,9 @@ function onRunning(context: Context, received: Received): void {
 }
 
 /**
- * An ended session still takes evidence. A driver that missed the end gets the result, or the
- * answer that this holder takes no part. Without an answer it would wait until its deadline, and
- * hold up the next session of the request (S4).
+ * Handles a message after the session has ended. Evidence is still accepted. A coordinator that
+ * missed the end is sent the result or a refusal. Without a reply it would wait until its deadline
+ * and delay the request's next session (S4).
  */
 function onEnded(context: Context, { author, message }: Received): void {
   if (message.kind === 'blame') onBlame(context, message);
@@ -319,13 +323,13 @@ function onEnded(context: Context, { author, message }: Received): void {
   else send(context, [author], NO_PART);
 }
 
-/** Whether a driver that sends such a message to an ended session missed its end. */
+/** True for the messages with which a coordinator starts a round. */
 export const isDriving = (kind: SigningMessage['kind']): boolean =>
   kind === 'commitRequest' || kind === 'package' || kind === 'pooled';
 
 function onTimer(context: Context, name: string): void {
   const { state } = context;
-  // A timer that was cleared may have been on its way.
+  // Ignore a timer that had already fired when it was cleared.
   if (state.phase !== 'running' || !state.timers.delete(name)) return;
   if (name === 'deadline') expire(context);
   else if (name === 'drive') onDriveTimer(context);
@@ -336,15 +340,16 @@ function onTimer(context: Context, name: string): void {
 }
 
 /**
- * The driver had its time, or is gone: this party completes what waited, or serves other drivers.
- * @returns whether the session ended with it.
+ * Ends the lease after it expired or its coordinator left, and finishes any attempt that it
+ * blocked.
+ * @returns true if that ended the session.
  */
 function onPledgeOver(context: Context): boolean {
   endPledge(context);
   return finishHeld(context);
 }
 
-/** A driver gave up the attempt that it has this party's share for. */
+/** Ends the lease of a coordinator that abandoned its attempt. */
 function onGaveUp(context: Context, driver: PeerId): void {
   if (context.state.pledgedTo === driver) onPledgeOver(context);
 }
@@ -352,20 +357,21 @@ function onGaveUp(context: Context, driver: PeerId): void {
 function onTakeover(context: Context): void {
   const { state, deps } = context;
   const idle = state.drive === undefined && state.supersededBy === undefined;
-  // A holder that waits for its operator leaves the driving to holders that may sign.
+  // A holder that is still waiting for approval leaves coordination to those that can sign.
   const able = state.session.start.share !== undefined || deps.self === state.session.proposer;
   if (!idle || !able || state.culprits.has(deps.self)) return;
   if (state.pledgedTo !== undefined) {
     setTimer(context, 'takeover', state.turn * deps.timing.goneMs);
     return;
   }
-  // The earlier drivers are silent or slow: other holders sign first.
+  // The earlier coordinators are silent or slow, so prefer other holders as signers.
   for (const peer of [state.session.proposer, ...state.progress.keys()]) state.aside.add(peer);
   startAttempt(context);
 }
 
 /**
- * Replaces the driver's signer at once; when the driver is gone, the next holder soon takes over.
+ * Handles a disconnect. A lost signer is replaced at once, and a lost coordinator shortens the
+ * takeover timer.
  */
 function onGone(context: Context, peer: PeerId): void {
   const { state, deps } = context;
@@ -380,7 +386,10 @@ function onGone(context: Context, peer: PeerId): void {
   setTimer(context, 'takeover', state.turn * deps.timing.goneMs);
 }
 
-/** Stands back: stops driving and answers no driver. Nonces that were committed stay unused. */
+/**
+ * Yields to another session: stops coordinating and declines coordinators. Committed nonces stay
+ * unused.
+ */
 function onSuperseded(context: Context, { by, bound }: StandBack): void {
   const { state } = context;
   if (state.phase !== 'ready' && state.phase !== 'running') return;
@@ -394,7 +403,7 @@ function onSuperseded(context: Context, { by, bound }: StandBack): void {
   event(context, 'superseded', { by });
 }
 
-/** The other session ended without a result. */
+/** Resumes after the other session ended without a result. */
 function onResumed(context: Context): void {
   const { state } = context;
   if (state.supersededBy === undefined) return;
@@ -404,7 +413,10 @@ function onResumed(context: Context): void {
   if (state.phase === 'running' && !finishHeld(context)) takeTurn(context);
 }
 
-/** Only the proposer may cancel. On any other node a cancellation withdraws that node alone. */
+/**
+ * Only the proposer can cancel the session. A local cancellation on another node withdraws that
+ * node.
+ */
 function onCancel(context: Context, by: PeerId, reason: string): void {
   const { state, deps } = context;
   const { proposer, members, sid } = state.session;
@@ -423,7 +435,7 @@ function onCancel(context: Context, by: PeerId, reason: string): void {
   fail(context, 'cancelled', error.toShape());
 }
 
-/** This party takes no further part, and sends the others its refusal. */
+/** Leaves the session and broadcasts the refusal. */
 function onWithdraw(context: Context, refusal: Refusal): void {
   const { state, deps } = context;
   const { proposer, members, sid } = state.session;
@@ -452,7 +464,8 @@ function onRefuse(context: Context, from: PeerId, refusal: Refusal): void {
 }
 
 /**
- * A result from another session or from the store. The proposer may have no other way to get it.
+ * Accepts a result from another session or from storage, and forwards it to the proposer, which may
+ * have no other way to get it.
  */
 function onForeignResult(context: Context, record: Uint8Array): void {
   const { state } = context;

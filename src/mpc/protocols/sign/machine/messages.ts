@@ -1,10 +1,10 @@
 /**
- * The messages between the parties of a signing session. Each is one signed envelope; its domain
- * contains the cluster and its payload the session, so it is valid nowhere else. Only a result
- * travels without one: its record is signed already.
+ * Wire messages of a FROST signing session. Each message is a signed envelope. The signature domain
+ * contains the cluster id and the payload contains the session id, so a message cannot be replayed
+ * elsewhere. Only results are sent without this envelope, because they are already signed.
  *
- * The author of a message is the signer of its envelope, never a field. A party's index is looked
- * up in the key by that author.
+ * The author of a message is always the signer of its envelope, never a field. The author's FROST
+ * identifier is looked up in the key.
  * @module
  */
 
@@ -16,21 +16,20 @@ import { LIMITS } from '../../../../base/limits.ts';
 import { ELEMENT_BYTES } from '../../../suite-sizes.ts';
 import type { MachineDeps } from '../../../types.ts';
 
-/** The reason why a holder does not sign. */
+/** A holder's reason for not signing. */
 export interface Refusal {
   readonly code: ErrorCode;
-  /** The rule of its policy that refused. */
+  /** The policy rule that caused the refusal. */
   readonly rule?: string;
-  /** The operator's or the policy program's text, at most 256 characters. */
+  /** Text from the operator or the policy program, at most 256 characters. */
   readonly reason?: string;
 }
 
-/** Signature domain of the messages of signing sessions. */
 export const signingDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/mpc/sign/1`;
 
-/** An envelope inside an envelope: a commitment, a share. */
+/** Maximum size of a commitment or share envelope that is nested in another message. */
 const SMALL_ENVELOPE_BYTES = 1_024;
-/** A package of one commitment per party. */
+/** Maximum size of a signing package, which has up to one commitment per party. */
 const PACKAGE_BYTES = LIMITS.parties * SMALL_ENVELOPE_BYTES + SMALL_ENVELOPE_BYTES;
 const REASON_CHARACTERS = 256;
 const RULE_CHARACTERS = 32;
@@ -40,12 +39,11 @@ const upTo = (max: number): z.ZodType<Uint8Array> => field.bytesUpTo(max);
 const small = upTo(SMALL_ENVELOPE_BYTES);
 const packaged = upTo(PACKAGE_BYTES);
 const hash: z.ZodType<Uint8Array> = field.bytes(32);
-/** A point or a scalar of any suite. */
 const element = upTo(ELEMENT_BYTES);
-/** An attempt of the author: its run (boot counter) and a number within the run. */
+/** Identifies a coordinator's attempt by its boot counter and a counter within that run. */
 const attempt = { boot: field.uint, counter: z.int().min(1) };
 
-/** A commitment of a holder to one pair of its run `boot`. */
+/** A preprocessed commitment: nonce pair number `seq` from the holder's process run `boot`. */
 const pair = wireObject({
   holder: field.peerId,
   boot: field.uint,
@@ -55,25 +53,28 @@ const pair = wireObject({
 });
 
 const faults = [
-  /** A commitment with an invalid point. */
+  /** A commitment that contains an invalid point. */
   wireObject({ fault: z.literal('badCommitment'), commitment: small }),
-  /** A package that breaks the rules by itself. */
+  /** A signing package that is invalid on its own. */
   wireObject({ fault: z.literal('badPackage'), package: packaged }),
-  /** Two packages of one driver for one attempt. */
+  /** Equivocation: two different packages from one coordinator for the same attempt. */
   wireObject({ fault: z.literal('twoPackages'), first: packaged, second: packaged }),
-  /** A share that does not fit the package it was made for. */
+  /** A signature share that does not verify against its package. */
   wireObject({ fault: z.literal('badShare'), package: packaged, share: small }),
 ] as const;
 /**
- * A fault that earlier versions report: two packages of one driver name one nonce pair. It proves
- * nothing, because the holder numbers its pairs and could use a number twice.
+ * A fault that older releases report: two packages of one coordinator use the same nonce pair. It
+ * proves nothing, because the holder numbers its pairs and may have reused a number.
  */
 const claim = wireObject({ fault: z.literal('twoUses'), first: packaged, second: packaged });
 
 const message = z.discriminatedUnion('kind', [
-  /** Driver to all: commit to nonces for this attempt. */
+  /** Coordinator to all holders: requests nonce commitments for an attempt. */
   wireObject({ kind: z.literal('commitRequest'), ...base, ...attempt }),
-  /** Holder to driver. RFC 9591 §5.1. `holderBoot` tells the runs of the holder apart. */
+  /**
+   * Holder to coordinator (RFC 9591 §5.1). `driver` is the wire name of the coordinator, and
+   * `holderBoot` is the holder's boot counter.
+   */
   wireObject({
     kind: z.literal('commitment'),
     ...base,
@@ -83,7 +84,9 @@ const message = z.discriminatedUnion('kind', [
     hiding: element,
     binding: element,
   }),
-  /** Driver to the signers: their signed commitments in index order, which are the signer set. */
+  /**
+   * Coordinator to signers: the signing package, which is their signed commitments in index order.
+   */
   wireObject({
     kind: z.literal('package'),
     ...base,
@@ -91,9 +94,9 @@ const message = z.discriminatedUnion('kind', [
     commitments: z.array(small).min(1).max(LIMITS.parties).readonly(),
   }),
   /**
-   * Driver to the signers: commitments that they sent it ahead, in index order. They are not signed
-   * one by one: each signer knows its own, and a share acknowledges the whole package. A driver
-   * that lies about another's commitment spoils its own attempt only.
+   * Coordinator to signers: a signing package of preprocessed commitments in index order. These are
+   * not signed individually: each signer checks its own, and a signature share binds the whole
+   * package. A coordinator that forges a commitment only breaks its own attempt.
    */
   wireObject({
     kind: z.literal('pooled'),
@@ -101,22 +104,24 @@ const message = z.discriminatedUnion('kind', [
     ...attempt,
     pairs: z.array(pair).min(1).max(LIMITS.parties).readonly(),
   }),
-  /** Signer to a driver: the nonce pair in your package is not here; go on without this signer. */
+  /** Signer to coordinator: the signer no longer has the nonce pair named in the package. */
   wireObject({ kind: z.literal('spent'), ...base, ...attempt }),
-  /** Signer to the signers and the driver. RFC 9591 §5.2. `attempt` is the attempt's id. */
+  /**
+   * Signer to coordinator or other signers: a signature share (RFC 9591 §5.2) and its attempt's id.
+   */
   wireObject({
     kind: z.literal('share'),
     ...base,
     attempt: hash,
     share: element,
   }),
-  /** Evidence against a party; each receiver checks it itself. */
+  /** Evidence against a party. Each receiver verifies it. */
   wireObject({
     kind: z.literal('blame'),
     ...base,
     evidence: z.discriminatedUnion('fault', [...faults, claim]),
   }),
-  /** Holder to all: I will not sign this. */
+  /** Holder to all: refuses to sign. */
   wireObject({
     kind: z.literal('refuse'),
     ...base,
@@ -125,40 +130,38 @@ const message = z.discriminatedUnion('kind', [
     reason: field.text(REASON_CHARACTERS).exactOptional(),
   }),
   /**
-   * Holder to driver: I work on another session of the same request first; with the id of this
-   * session, for another driver. Driver to its signers, with `GAVE_UP`: I gave up my attempt.
+   * Signer to coordinator: the signer is busy with session `by` of the same request, or, if `by` is
+   * this session, with another coordinator. Coordinator to signers, with `by` set to `ABANDONED`:
+   * the coordinator has abandoned its attempt.
    */
   wireObject({ kind: z.literal('superseded'), ...base, by: field.hash<SessionId>() }),
-  /** Proposer to all. */
+  /** Proposer to all: cancels the session. */
   wireObject({ kind: z.literal('cancel'), ...base, reason: field.text(REASON_CHARACTERS) }),
 ]);
 
-/** Proof of a fault: envelopes that the culprit itself signed. */
+/** Proof of a fault, made of envelopes that the culprit signed. */
 export type Evidence = Readonly<z.infer<(typeof faults)[number]>>;
-/** What can be proven against a party. */
 export type Fault = Evidence['fault'];
-/** A checked message. */
 export type SigningMessage = Readonly<z.infer<typeof message>>;
-/** A checked message of one kind. */
 export type MessageOf<K extends SigningMessage['kind']> = Extract<
   SigningMessage,
   { readonly kind: K }
 >;
 
 type WithoutBase<M> = M extends SigningMessage ? Omit<M, 'v' | 'sid'> : never;
-/** A message that is a package, in either form. */
+/** A signing package of either kind. */
 export type PackageMessage = MessageOf<'package' | 'pooled'>;
-/** A message before it is bound to its session. */
+/** A message without its version and session id. */
 export type Draftable = WithoutBase<SigningMessage>;
 
-/** The answer to a driver when this holder's part in the session is over and it has no result. */
+/** The reply to a coordinator if this holder's session has ended without a result. */
 export const NO_PART: Draftable = {
   kind: 'refuse',
   code: 'CONFLICT',
   reason: 'this node takes no part in the session any more',
 };
 
-/** A message with its envelope, its author and the payload that was signed. */
+/** A verified message with its author, envelope and signed payload. */
 export interface Received<M extends SigningMessage = SigningMessage> {
   readonly author: PeerId;
   readonly message: M;
@@ -168,16 +171,15 @@ export interface Received<M extends SigningMessage = SigningMessage> {
 
 type SealDeps = Pick<MachineDeps, 'clusterId' | 'signer'>;
 
-/** The payload that is signed for a message. */
 export const messagePayload = (sid: SessionId, body: Draftable): Uint8Array =>
   encode({ v: 1, sid, ...body });
 
-/** Signs a message for one session. */
+/** Signs a message for session `sid`. */
 export function sealMessage(sid: SessionId, body: Draftable, deps: SealDeps): Uint8Array {
   return deps.signer.seal(signingDomain(deps.clusterId), messagePayload(sid, body));
 }
 
-/** A refusal cut to the size of a message, without any other fields. */
+/** Truncates a refusal to the wire limits and drops any extra fields. */
 export const shortRefusal = ({ code, rule, reason }: Refusal): Refusal => ({
   code,
   ...(rule === undefined ? {} : { rule: rule.slice(0, RULE_CHARACTERS) }),
@@ -185,27 +187,30 @@ export const shortRefusal = ({ code, rule, reason }: Refusal): Refusal => ({
 });
 
 const packedResult = z.strictObject({ result: upTo(LIMITS.candidateBytes) });
-/** CBOR of a map of one; no envelope begins with it. */
+/** First byte of a CBOR map with one entry. No envelope starts with it. */
 const PACKED = 0xa1;
 
 /**
- * Packs a sealed result record. The record proves itself, so it is not sealed again as a message of
- * the session: that would cost one more signature, and its check on each host.
+ * Wraps a signed result for sending. It is not signed again as a session message, which would cost
+ * another signature and another verification on every host.
  */
 export const packResult = (record: Uint8Array): Uint8Array => encode({ result: record });
 
-/** @returns the record; undefined for a signed message. @throws BAD_MESSAGE. */
+/**
+ * Returns the signed result, or undefined if this is an ordinary message.
+ * @throws BAD_MESSAGE.
+ */
 export const unpackResult = (message: Uint8Array): Uint8Array | undefined =>
   message[0] === PACKED
     ? decode('a finished signature', packedResult, message, LIMITS.sessionMessageBytes).result
     : undefined;
 
-/** A reason cut to the size of a message. */
+/** Truncates a reason to the wire limit. */
 export const shortReason = (reason: string): string => reason.slice(0, REASON_CHARACTERS);
 
 /**
- * Opens a message of one session.
- * @throws BAD_MESSAGE: size, seal, form, or another session.
+ * Decodes and verifies a message of session `sid`.
+ * @throws BAD_MESSAGE for a bad size, signature or schema, or for another session.
  */
 export function openMessage(
   sid: SessionId,
@@ -222,7 +227,10 @@ export function openMessage(
   return received;
 }
 
-/** Opens a message of any session. @throws BAD_MESSAGE. */
+/**
+ * Decodes and verifies a message without checking its session.
+ * @throws BAD_MESSAGE.
+ */
 export function openAny(
   envelope: Uint8Array,
   deps: Pick<MachineDeps, 'clusterId' | 'open'>,
@@ -243,7 +251,10 @@ export function openAny(
   return { author: signer, message: opened, envelope: new Uint8Array(envelope), payload };
 }
 
-/** Opens a message that must be of one kind, such as an envelope inside evidence. */
+/**
+ * Like {@link openMessage}, but requires a specific kind. Used for envelopes nested in other
+ * messages.
+ */
 export function openKind<K extends SigningMessage['kind']>(
   kind: K,
   sid: SessionId,
@@ -260,7 +271,7 @@ export function openKind<K extends SigningMessage['kind']>(
   return received;
 }
 
-/** Opens a package in either form. @throws BAD_MESSAGE. */
+/** Like {@link openMessage}, but requires a signing package of either kind. */
 export function openPackage(
   sid: SessionId,
   envelope: Uint8Array,

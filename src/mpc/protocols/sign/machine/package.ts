@@ -1,7 +1,8 @@
 /**
- * Packages: the signer set and commitments that a driver sends its signers. A package contains the
- * signed commitments themselves, so every receiver can check it, and a bad one is evidence against
- * the driver who signed it.
+ * Validation of signing packages. A signing package is the list of nonce commitments that a
+ * coordinator sends to its chosen signers (RFC 9591 §5.2). It embeds the holders' signed
+ * commitments, so any receiver can check it, and an invalid package is evidence against the
+ * coordinator that signed it.
  * @module
  */
 import type { PeerId, SessionId } from '../../../../base/brands.ts';
@@ -12,12 +13,12 @@ import type { Attempt, Commitment, Session, SignedCommitment, SigningDeps } from
 import type { Slot } from './vault.ts';
 import { compareSlots } from './vault.ts';
 
-/** A valid package, or the reason why it is not. */
+/** The attempt that a valid package describes, or the reason why the package is invalid. */
 export type PackageReading =
   | { readonly ok: true; readonly attempt: Attempt }
   | { readonly ok: false; readonly reason: string };
 
-/** The slot that a driver's message names. */
+/** Returns the slot (coordinator, boot counter and attempt counter) of a coordinator's message. */
 export const slotOf = ({
   author,
   message,
@@ -25,20 +26,21 @@ export const slotOf = ({
   ({ driver: author, boot: message.boot, counter: message.counter }) satisfies Slot;
 
 /**
- * Hex id of an attempt: it binds session, driver and all of the package (S2).
- * @param payload the package as signed, which contains the attempt's boot and counter.
+ * Returns an attempt's id in hex. It binds the session, the coordinator and the whole package (S2).
+ * @param payload the signed payload of the package, which includes `boot` and `counter`.
  */
 export const attemptId = (sid: SessionId, driver: PeerId, payload: Uint8Array): string =>
   toHex(taggedHash('bzzz/sign/attempt/1', utf8Bytes(sid), utf8Bytes(driver), payload));
 
-/** Hex id of the attempt of a received package. */
+/** Returns the attempt id of a received package. */
 export const packageId = ({ author, message, payload }: Received<PackageMessage>): string =>
   attemptId(message.sid, author, payload);
 
 /**
- * Reads a commitment: signed by a holder, for one slot, with valid points.
- * @throws BAD_MESSAGE. Only a bad point (`points`) is proven to be the holder's fault; any other
- * error may come from the party that passed the commitment on.
+ * Parses a holder's signed commitment. An invalid point is returned as `pointError`, because it is
+ * the only error that is provably the holder's fault.
+ * @throws BAD_MESSAGE for other errors, which the party that relayed the commitment may have
+ * caused.
  */
 export function readCommitment(
   session: Session,
@@ -71,12 +73,13 @@ export function readCommitment(
 }
 
 /**
- * Reads a package: exactly threshold-many commitments of holders, in strictly ascending index
- * order, each signed for this very slot or exchanged ahead. Every party comes to the same answer.
+ * Validates a package. It must have exactly `threshold` commitments from holders, in strictly
+ * ascending index order, each either signed for this slot or preprocessed. All parties reach the
+ * same result.
  *
- * Only its holder can tell whether a commitment that was exchanged ahead is genuine. A driver that
- * lies about one spoils only its own attempt: the binding factors cover the whole list, and that
- * holder never sends a share.
+ * Only its holder can tell whether a preprocessed commitment is genuine. A coordinator that forges
+ * one only breaks its own attempt: the binding factors cover the whole list, and that holder will
+ * not send a share.
  */
 export function readPackage(
   session: Session,

@@ -1,11 +1,14 @@
 /**
- * Keeps two drivers of one session from making a signature each (S6). A holder takes over when it
- * hears nothing of a driver, and two may do so at the same moment. So a share pledges its holder to
- * the driver that gets it: for a while the holder signs for no other driver and completes no other
- * attempt. Between two drivers the earlier one has priority: the later one gives up its attempt,
- * signs for the earlier one, and frees the signers that it had.
+ * Leases within one signing session. They prevent two coordinators from each producing a signature
+ * (S6), which could happen because two holders can take over from a silent coordinator at the same
+ * time.
  *
- * arbiter.ts does the same between several sessions of one request.
+ * Sending a signature share grants that coordinator a lease. Until the lease ends, the signer
+ * refuses other coordinators and aggregates no other attempt. When two coordinators compete, the
+ * one earlier in the takeover order wins. The later one abandons its attempt, releases its signers
+ * and signs for the earlier one.
+ *
+ * arbiter.ts applies the same idea across several sessions of one request.
  * @module
  */
 import type { PeerId, SessionId } from '../../../../base/brands.ts';
@@ -13,16 +16,15 @@ import { type Context, clearTimer, send, setTimer, signersOf } from './draft.ts'
 import type { Attempt, SigningState } from './types.ts';
 
 /**
- * Stands for another session in the message with which a driver frees its signers: it gave up the
- * attempt that it has their shares for.
+ * Sentinel for `by` in a `superseded` message: the coordinator has abandoned its attempt and
+ * releases its signers from their leases.
  */
 export const GAVE_UP = '0'.repeat(64) as SessionId;
-/** The timer that ends a pledge. */
 export const PLEDGE = 'pledge';
 
 /**
- * A share of this party leaves for an attempt of `driver`. Only the first one is a pledge: a driver
- * that never finishes would otherwise keep this party for itself.
+ * Grants a lease when a share is sent. Each coordinator gets only one, so a coordinator that never
+ * finishes cannot monopolize this signer.
  */
 export function pledge(context: Context, driver: PeerId): void {
   const { state, deps } = context;
@@ -32,26 +34,29 @@ export function pledge(context: Context, driver: PeerId): void {
   setTimer(context, PLEDGE, deps.timing.bindsMs);
 }
 
-/** Whether this party has to refuse its share to a driver. */
+/** True if this party must not send a share to `coordinator` now. */
 export function isTaken({ state, deps }: Context, driver: PeerId): boolean {
   const { pledgedTo, drive, waits, session } = state;
   if (pledgedTo !== undefined) return pledgedTo !== driver;
-  // Without this, three drivers could sign for each other in a circle, and all would wait.
+  // Without this priority, three coordinators could sign for each other in a cycle and deadlock.
   const isAtWork = drive?.attempt !== undefined && waits === 0;
   return isAtWork && isBefore(session, deps.self, driver);
 }
 
-/** Whether this party must not complete an attempt now, because another one may be complete. */
+/**
+ * True if this party must not aggregate `attempt` now, because the lease holder may have a
+ * signature.
+ */
 export function isPledgedElsewhere({ state, deps }: Context, attempt: Attempt): boolean {
   const { pledgedTo, session } = state;
   const { driver } = attempt.slot;
   if (pledgedTo === undefined || pledgedTo === driver) return false;
-  // A later driver that signs for this one has given up its own attempt.
+  // If the lease holder has signed for our attempt, it has abandoned its own.
   const index = session.holders.get(pledgedTo) ?? 0;
   return !(driver === deps.self && attempt.shares.has(index));
 }
 
-/** This party stops driving for an earlier driver. Its own share has not left it. */
+/** Abandons our own attempt in favour of an earlier coordinator. Our own share is still unsent. */
 export function giveWay(context: Context, driver: PeerId): void {
   const { state, deps } = context;
   if (state.drive === undefined || !isBefore(state.session, driver, deps.self)) return;
@@ -65,7 +70,6 @@ export function giveWay(context: Context, driver: PeerId): void {
   send(context, signers, { kind: 'superseded', by: GAVE_UP });
 }
 
-/** This party is free again. */
 export function endPledge(context: Context): void {
   context.state.pledgedTo = undefined;
   clearTimer(context, PLEDGE);

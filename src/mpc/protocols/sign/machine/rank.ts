@@ -1,6 +1,7 @@
 /**
- * The order in which parties drive: the proposer first, then the holders in an order that every
- * party computes alike. It differs between requests, so no node is always the second.
+ * The order in which parties take over as coordinator of a signing session. The proposer comes
+ * first, followed by the holders in rendezvous-hash order of the request id. Every party computes
+ * the same order, and it varies by request, so no host is always second.
  * @module
  */
 import type { PeerId, RequestId } from '../../../../base/brands.ts';
@@ -9,7 +10,7 @@ import { type Ranking, rankPeers } from '../../../../base/rendezvous.ts';
 
 const DRIVERS: Ranking = { tag: 'bzzz/sign/rank/1', first: 'smallest' };
 
-/** @returns the holders other than the proposer, rank 1 first. */
+/** Returns the holders other than the proposer, in takeover order. */
 export function rankHolders(
   requestId: RequestId,
   proposer: PeerId,

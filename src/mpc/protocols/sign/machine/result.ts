@@ -1,10 +1,12 @@
 /**
- * Results: finished signatures as records. Equal requests have the same id on all nodes, and so the
- * same record address, whoever made them (S6).
+ * Result records: finished signatures as stored in the DHT. Identical requests have the same
+ * request id on every node, so their results share one address no matter which host produced them
+ * (S6).
  *
- * A result is signed by a holder of the key and checked in two steps. The record store checks
- * schema, author and address. A reader, who has the message and the certificate, verifies the
- * signature itself, and that the author is a holder. Never use a result after the first step only.
+ * A holder of the key signs the record, and it is checked in two stages. The DHT checks the schema,
+ * author and address. A reader, which has the message and the key certificate, also verifies the
+ * threshold signature and that the author is a holder. Never use a result that has passed only the
+ * first stage.
  * @module
  */
 
@@ -25,14 +27,13 @@ import type { Message, Suite } from '../../../suites/types.ts';
 import type { KeyInfo, SignatureResult } from '../../../types.ts';
 import { SUITES } from '../../../types.ts';
 
-/** Media type of a result record. */
 const RESULT_TYPE = 'application/vnd.bzzz.result+cbor';
 
-/** Signature domain of the results of one cluster. */
 export const resultDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/mpc/result/1`;
 
 /**
- * The request id as part of an address: 52 characters of base32, because 64 of hex are too long.
+ * Encodes a request id for an address. It uses base32 (52 characters), because hex (64) is too
+ * long.
  */
 export function requestName(requestId: RequestId): string {
   const bytes = fromHex(requestId);
@@ -40,7 +41,10 @@ export function requestName(requestId: RequestId): string {
   return toBase32(bytes);
 }
 
-/** The record address of a result. @param cluster the cluster's name. */
+/**
+ * Returns the address of a request's results.
+ * @param cluster the cluster's name.
+ */
 export const resultAddress = (cluster: string, requestId: RequestId): string =>
   `ucxl://mpc:sign@${cluster}:${requestName(requestId)}/result`;
 
@@ -62,29 +66,33 @@ const schema = wireObject({
   signers: z.array(field.peerId).min(2).max(LIMITS.parties).readonly(),
 });
 
-/** The payload of a result. It has the purpose so that every node can recompute the request id. */
+/**
+ * The payload of a result. It includes the purpose so that any node can recompute the request id.
+ */
 export type ResultRecord = Readonly<z.infer<typeof schema>>;
 
-/** A result with valid schema, author and request id. Its signature is not verified yet. */
+/**
+ * A result whose schema, envelope and request id are valid. The threshold signature is unverified.
+ */
 export interface OpenedResult {
   readonly author: PeerId;
   readonly record: ResultRecord;
   readonly envelope: Uint8Array;
-  /** Content id of the envelope. The valid result with the smallest one is the answer. */
+  /** CID of the envelope. Among valid results, the smallest CID wins. */
   readonly cid: Uint8Array;
 }
 
-/** A result with a verified signature for a key and message, by a holder of the key. */
+/** A result whose threshold signature is valid and whose author holds a share of the key. */
 export interface VerifiedResult extends OpenedResult {
   readonly verified: true;
 }
 
-/** Signs a result record as a holder of the key. */
+/** Signs a result record with this holder's host key. */
 export const sealResult = (record: ResultRecord, signer: Signer): Uint8Array =>
   signer.seal(resultDomain(record.clusterId), encode(record));
 
 /**
- * Opens a result, and checks its size, schema, author and request id.
+ * Decodes a result and checks its size, schema, envelope signature and request id.
  * @throws BAD_MESSAGE.
  */
 export function openResult(
@@ -116,21 +124,21 @@ export function openResult(
   return opened;
 }
 
-/** Opened results by cluster and CID, because session, store and readers open the same one. */
+/** Cache by cluster and CID. The session, the DHT and readers all decode the same result. */
 const known = new BoundedMap<string, OpenedResult>(512);
 
-/** What a reader needs to verify a result. */
+/** The inputs needed to verify a result. */
 export interface ResultContext {
   readonly key: KeyInfo;
   readonly message: Message;
-  /** Its SHA-256. */
+  /** SHA-256 of the message. */
   readonly messageHash: Uint8Array;
   readonly suite: Suite;
 }
 
 /**
- * Verifies a result, with an implementation that is not used for signing.
- * @throws BAD_MESSAGE if author, key, signers, message or signature are wrong.
+ * Verifies a result, using an implementation that is independent of the signing code.
+ * @throws BAD_MESSAGE if the author, key, signers, message or signature is wrong.
  */
 export function verifyResult(opened: OpenedResult, context: ResultContext): VerifiedResult {
   checkHolders(opened, context.key);
@@ -138,9 +146,11 @@ export function verifyResult(opened: OpenedResult, context: ResultContext): Veri
 }
 
 /**
- * Verifies a result of a key that may have had other holders when it was made: a signature stands.
- * @param epochs of the key, at least one, the likeliest first.
- * @throws as `verifyResult` does for the first of them whose holders fit, or else the first of all.
+ * Verifies a result against several epochs of a key, because a signature stays valid after a
+ * reshare.
+ * @param epochs at least one epoch, the most likely first.
+ * @throws the error of `verifyResult` for the first epoch whose holders match, or for the first
+ * epoch if none does.
  */
 export function verifyResultOfAny(
   opened: OpenedResult,
@@ -155,7 +165,7 @@ export function verifyResultOfAny(
       first ??= error;
       continue;
     }
-    // All epochs have one group key: a signature that is wrong for one of them is wrong for all.
+    // All epochs share the group key, so the signature needs to be checked only once.
     return verifySignature(opened, { ...context, key });
   }
   throw first;
@@ -165,7 +175,10 @@ const refuse = ({ author }: OpenedResult, what: string): never => {
   throw new BzzzError('BAD_MESSAGE', `the signature that ${author} sent cannot be used: ${what}`);
 };
 
-/** @throws BAD_MESSAGE unless holders of this epoch of the key can have made and sealed it. */
+/**
+ * @throws BAD_MESSAGE unless the record matches the key, and its author and signers are holders in
+ * this epoch.
+ */
 function checkHolders(opened: OpenedResult, key: KeyInfo): void {
   const { record, author } = opened;
   const index = new Map(key.parties.map((party) => [party.peerId, party.index]));
@@ -185,7 +198,7 @@ function checkHolders(opened: OpenedResult, key: KeyInfo): void {
   }
 }
 
-/** @throws BAD_MESSAGE unless it is a signature of this message by this key. */
+/** @throws BAD_MESSAGE unless the result holds a valid signature of this message under this key. */
 function verifySignature(
   opened: OpenedResult,
   { key, message, messageHash, suite }: ResultContext,
@@ -198,22 +211,22 @@ function verifySignature(
   return { ...opened, verified: true };
 }
 
-/** Sorts valid results of one request. The first one is the answer. */
+/** Orders the valid results of one request. The first one wins. */
 export const compareResults = (
   a: Pick<OpenedResult, 'cid'>,
   b: Pick<OpenedResult, 'cid'>,
 ): number => compareBytes(a.cid, b.cid);
 
-/** Whether a result comes before all others at its address. */
+/** True if a result sorts before all the results that are already stored at its address. */
 export const replacesAll = (envelope: Uint8Array, standing: readonly Uint8Array[]): boolean => {
   const own = { cid: contentCid(envelope).bytes };
   return standing.every((one) => compareResults(own, { cid: contentCid(one).bytes }) < 0);
 };
 
 /**
- * Chooses the answer among the candidates at one address: the valid result with the smallest CID,
- * so that all readers choose the same one (S6).
- * @returns undefined when none is a valid result of this key, message and purpose.
+ * Picks the valid result with the smallest CID from the candidates at one address, so that all
+ * readers pick the same one (S6).
+ * @returns undefined if no candidate is valid for this key, message and purpose.
  */
 export function chooseResult(
   candidates: readonly Uint8Array[],
@@ -227,14 +240,14 @@ export function chooseResult(
       const result = verifyResult(openResult(candidate, clusterId, open), context);
       if (best === undefined || compareResults(result, best) < 0) best = result;
     } catch (error) {
-      // Any member can write a candidate, so invalid ones are skipped.
+      // Any member can write a candidate, so skip invalid ones.
       if (!isBadMessage(error)) throw error;
     }
   }
   return best;
 }
 
-/** The result in the form that clients get. */
+/** Converts a result to the form returned to clients. */
 export const toSignatureResult = ({ record }: VerifiedResult): SignatureResult => ({
   keyId: record.keyId,
   requestId: record.requestId,
@@ -244,7 +257,10 @@ export const toSignatureResult = ({ record }: VerifiedResult): SignatureResult =
   signers: record.signers,
 });
 
-/** The record kind of results: at `ucxl://mpc:sign@<cluster>:<request>/result`, one per author. */
+/**
+ * Defines the DHT record type: one result per author at
+ * `ucxl://mpc:sign@<cluster>:<request>/result`.
+ */
 export function resultKind(cluster: string, clusterId: ClusterId): RecordKind {
   return {
     name: 'result',

@@ -1,11 +1,11 @@
 /**
- * A signer's second round (RFC 9591 §5.2 and §5.3): makes shares, collects them, and aggregates the
- * signature. No nonce pair serves two shares.
+ * FROST round two and aggregation (RFC 9591 §5.2 and §5.3). A signer creates its signature share,
+ * collects the other shares and aggregates them. A nonce pair is never used for two shares.
  *
- * A share goes to the driver first. The other signers get it only when the driver is silent for
- * `exchangeMs`; then any of them can finish. If all got it at once, the t² messages would each cost
- * a signature and its check, and only those to one recipient would be used. A driver that is not a
- * holder of the key cannot seal the result, so its signers exchange all shares at once.
+ * A share is first sent only to the coordinator. If no result arrives within `exchangeMs`, it is
+ * also sent to the other signers, so that any of them can finish. Broadcasting at once would take
+ * t² signed messages, most of them unused. The exception is a coordinator that holds no key share:
+ * it cannot sign the result record, so its signers exchange their shares immediately.
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';
@@ -25,18 +25,18 @@ import type { Attempt, SignedShare } from './types.ts';
 import type { Slot } from './vault.ts';
 import { compareSlots } from './vault.ts';
 
-/** Shares kept per party for packages that have not arrived yet. */
+/** Maximum number of shares buffered per party for packages that have not arrived yet. */
 const EARLY_SHARES = 4;
 const ATTEMPTS_PER_DRIVER = 2;
 
 /**
- * Signs for a driver. The nonces leave the vault before the package is checked, so they serve at
- * most one share whatever the package contains (N1, N2).
+ * Handles a signing package. The nonce pair is removed from its store before the package is
+ * validated, so it yields at most one share whatever the package contains (N1, N2).
  *
- * A pair that was exchanged ahead may be gone without a fault of the driver: after a restart, an
- * overflow of the stock, or when the holder gave one number twice. The driver is informed and
- * continues without this signer.
- * @throws BAD_MESSAGE: no unused commitment for it, or not this party's own commitment.
+ * A preprocessed pair can be missing through no fault of the coordinator: after a restart, after
+ * eviction from the nonce store, or if the holder reused a sequence number. The coordinator then
+ * gets a `spent` reply and continues without this signer.
+ * @throws BAD_MESSAGE if there is no unused nonce pair for the package, or it lacks our commitment.
  */
 export function onPackage(context: Context, received: Received<PackageMessage>): void {
   const { state, deps } = context;
@@ -82,15 +82,19 @@ export function onPackage(context: Context, received: Received<PackageMessage>):
 }
 
 /**
- * Signers of a package certainly know of the session; other holders may not. So the signers take
- * over first. Otherwise the two that know might be the ones with the longest wait.
+ * Returns this party's takeover rank among the signers of a package. Signers take over before other
+ * holders, because only they are sure to know about the session. Otherwise the only holders that
+ * know might be those with the longest timers.
  */
 function turnAmong(ranked: readonly PeerId[], { slot, members }: Attempt, self: PeerId): number {
   const know = ranked.filter((peer) => members.some(({ author }) => author === peer));
   return know.filter((peer) => peer !== slot.driver).indexOf(self) + 1;
 }
 
-/** Removes and returns this party's nonces for a package, from the vault or the stock. */
+/**
+ * Removes and returns our nonce pair for a package, from the session's nonces or the preprocessed
+ * ones.
+ */
 function takeNonces(
   { state, deps }: Context,
   slot: Slot,
@@ -102,7 +106,7 @@ function takeNonces(
   return mine ? deps.nonces?.take(slot.driver, own.seq) : undefined;
 }
 
-/** No nonce pair is left for a package: it was used before, or lost. */
+/** Handles a package whose nonce pair was already used or was lost. */
 function onNothing(context: Context, { message, author }: Received<PackageMessage>): void {
   if (message.kind === 'package')
     throw refusal(
@@ -112,7 +116,7 @@ function onNothing(context: Context, { message, author }: Received<PackageMessag
   send(context, [author], { kind: 'spent', boot, counter });
 }
 
-/** Signs for this party's own package. */
+/** Creates this party's share for an attempt that it coordinates. */
 export function onSignOwn(context: Context, id: string): void {
   const { state, deps } = context;
   const attempt = state.attempts.get(id);
@@ -139,7 +143,7 @@ function signShare(context: Context, attempt: Attempt, entry: TakenPair): void {
   }
   const bytes = deps.suite.signShare(key, share, entry.nonces, attempt.members, message);
   const { driver } = attempt.slot;
-  // A driver that can seal the result needs no other signer as long as it makes progress.
+  // A coordinator that is a holder can sign the result record, so at first only it needs the share.
   if (driver !== deps.self) pledge(context, driver);
   const alone = state.session.holders.has(driver);
   if (!alone) releaseShare(context, attempt, [...signersOf(attempt), driver], bytes);
@@ -149,7 +153,7 @@ function signShare(context: Context, attempt: Attempt, entry: TakenPair): void {
   addShare(context, attempt.id, own.index, { share: bytes });
 }
 
-/** Sends a share. From now on this party waits for the driver's signature. */
+/** Sends a share and reports the lease to the arbiter. */
 function releaseShare(
   context: Context,
   { id, slot }: Pick<Attempt, 'id' | 'slot'>,
@@ -162,9 +166,9 @@ function releaseShare(
 }
 
 /**
- * Timer of a signer that has seen no result since it signed: sends its share to the other signers
- * too. A driver's own share has not left it yet, and stays there while it stands back for another
- * session.
+ * Sends our share to the other signers, because no result has arrived since we signed. A
+ * coordinator sends its own share here for the first time, unless it has yielded to another session
+ * or coordinator.
  */
 export function onShareTimer(context: Context, id: string): void {
   const { state, deps } = context;
@@ -185,7 +189,10 @@ export function onShareTimer(context: Context, id: string): void {
 const isSame = (a: NonceCommitment, b: NonceCommitment): boolean =>
   equalBytes(a.hiding, b.hiding) && equalBytes(a.binding, b.binding);
 
-/** Takes a share; keeps it aside until its package arrives. @throws BAD_MESSAGE. */
+/**
+ * Records a share, or buffers it until its package arrives.
+ * @throws BAD_MESSAGE.
+ */
 export function onShare(context: Context, received: Received<MessageOf<'share'>>): void {
   const { state } = context;
   const { author, message, envelope } = received;
@@ -205,7 +212,7 @@ export function onShare(context: Context, received: Received<MessageOf<'share'>>
   addShare(context, id, member.index, signed);
 }
 
-/** Begins to collect shares for an attempt; older attempts of its driver are dropped. */
+/** Starts collecting shares for an attempt. Keeps only the latest attempts of each coordinator. */
 export function adoptAttempt(context: Context, attempt: Attempt): void {
   const { state } = context;
   const { driver } = attempt.slot;
@@ -230,7 +237,10 @@ export function adoptAttempt(context: Context, attempt: Attempt): void {
   }
 }
 
-/** Adds a signer's first share; later ones change nothing. */
+/**
+ * Records a signer's first share and ignores later ones. Aggregates or sets a timer once all have
+ * arrived.
+ */
 function addShare(context: Context, id: string, index: number, signed: SignedShare): void {
   const { state, deps } = context;
   const attempt = state.attempts.get(id);
@@ -248,14 +258,14 @@ function addShare(context: Context, id: string, index: number, signed: SignedSha
 }
 
 /**
- * Whether a driver must wait: it has since sent its share to another session of the request, and
- * that session may still produce a signature (S6).
+ * True if aggregation must wait, because we have since sent a share to another session or
+ * coordinator that may still produce a signature (S6).
  */
 const isHeld = (context: Context, attempt: Attempt): boolean =>
   (context.state.bound && attempt.slot.driver === context.deps.self) ||
   isPledgedElsewhere(context, attempt);
 
-/** Finishes an attempt that waited for the driver to be free. @returns whether there was one. */
+/** Aggregates an attempt that a lease had blocked. Returns true if that ended the session. */
 export function finishHeld(context: Context): boolean {
   const { state, deps } = context;
   const complete = [...state.attempts.values()].find(
@@ -270,8 +280,8 @@ export function finishHeld(context: Context): boolean {
 }
 
 /**
- * The parties that aggregate, in order: the driver if it is a holder, then the signers. A proposer
- * without a share cannot seal a result, so it leaves this to the signers.
+ * Returns the parties that may aggregate, in order: the coordinator, then the signers. A
+ * coordinator without a key share is left out, because it cannot sign the result record.
  */
 function finishers({ state }: Context, attempt: Attempt): readonly PeerId[] {
   const signers = signersOf(attempt);
@@ -280,15 +290,18 @@ function finishers({ state }: Context, attempt: Attempt): readonly PeerId[] {
   return [driver, ...signers.filter((peer) => peer !== driver)];
 }
 
-/** Prefixes of the timers of {@link onShareTimer} and {@link onAggregateTimer}; an id follows. */
+/**
+ * Name prefixes of the timers for {@link onShareTimer} and {@link onAggregateTimer}. The attempt id
+ * follows.
+ */
 export const SHARE = 'share/';
 export const AGGREGATE = 'aggregate/';
 
-/** Name of the timer after which this party's share of an attempt goes to all signers. */
+/** Names the timer after which our share is sent to all signers. */
 export const shareTimer = (id: string): string => SHARE + id;
 const aggregateTimer = (id: string): string => AGGREGATE + id;
 
-/** Timer of a later finisher: aggregates, because no earlier one has. */
+/** Aggregates as a fallback, because no earlier party has delivered a result. */
 export function onAggregateTimer(context: Context, id: string): void {
   const attempt = context.state.attempts.get(id);
   if (attempt === undefined || attempt.failed || isPledgedElsewhere(context, attempt)) return;
@@ -296,8 +309,9 @@ export function onAggregateTimer(context: Context, id: string): void {
 }
 
 /**
- * Aggregates a complete attempt. Another implementation verifies the signature before it leaves
- * (`Suite.verify`). If it is invalid, checking the single shares finds the culprits.
+ * Aggregates the shares of an attempt. An independent implementation (`Suite.verify`) checks the
+ * signature before it is released. If it is invalid, the shares are verified one by one to find the
+ * culprits.
  */
 export function aggregate(context: Context, attempt: Attempt): void {
   const { state, deps } = context;

@@ -1,41 +1,42 @@
 /**
- * The waits of a signing session. Safety does not depend on them; they only decide how soon another
- * party takes over.
+ * The timeouts of a signing session. Safety does not depend on them. They only determine how soon a
+ * coordinator retries or another party takes over.
  * @module
  */
 
-/** All in ms, except where the name says otherwise. */
 export interface SigningTiming {
-  /** The holder at rank r takes over after r times this long without progress. */
+  /** The holder of rank r takes over as coordinator after r times this long without progress. */
   readonly rankMs: number;
-  /** The same, once the stream to the driver has closed. */
+  /** Replaces `takeoverMs` once the connection to the coordinator is lost. */
   readonly goneMs: number;
   /**
-   * A driver repeats its request to holders without a commitment; doubled each time, up to
+   * Delay before a coordinator repeats its commitment request. Doubles each time, up to
    * `retryMaxMs`.
    */
   readonly askMs: number;
-  /** A driver waits this long for the shares of an attempt; half as long again each time. */
+  /** How long a coordinator waits for signature shares. Grows by half after each timeout. */
   readonly sharesMs: number;
   /**
-   * How long a share binds its holder to the session of the driver that has it, among several
-   * sessions of one request: longer than the driver waits for others, shorter than others wait for
-   * the driver.
+   * Duration of the lease that sending a share grants its coordinator. During the lease the signer
+   * refuses other coordinators. Longer than `sharesMs` and shorter than `takeoverMs`.
    */
   readonly bindsMs: number;
   readonly retryMaxMs: number;
-  /** A signer sends its share to the other signers after its driver was silent for this long. */
+  /** A signer that has seen no result after this long sends its share to the other signers. */
   readonly exchangeMs: number;
-  /** A signer aggregates after this much silence, times its place among the signers. */
+  /**
+   * A signer with all shares aggregates them itself after this long, times its position among the
+   * signers.
+   */
   readonly aggregateMs: number;
   /**
-   * The number of steps of one driver that postpone a takeover. A faulty driver could otherwise
-   * hold everybody until the deadline.
+   * How many steps of one coordinator can postpone a takeover. The limit keeps a faulty coordinator
+   * from stalling the session until its deadline.
    */
   readonly patienceSteps: number;
 }
 
-/** The timing on a LAN. */
+/** Default timeouts, suitable for a LAN. */
 export const SIGNING_TIMING: SigningTiming = {
   rankMs: 500,
   goneMs: 50,
@@ -48,7 +49,7 @@ export const SIGNING_TIMING: SigningTiming = {
   patienceSteps: 9,
 };
 
-/** The same waits over a line whose round trip takes `lineMs`: every answer comes later by that. */
+/** Adds a round-trip time to every timeout. */
 export const overLine = (timing: SigningTiming, lineMs: number): SigningTiming => ({
   ...timing,
   rankMs: timing.rankMs + lineMs,
@@ -61,12 +62,13 @@ export const overLine = (timing: SigningTiming, lineMs: number): SigningTiming =
   aggregateMs: timing.aggregateMs + lineMs,
 });
 
-/** Most that a wait grows while hosts are too busy to hash in time, as a multiple of `passMs`. */
+/** Extra allowance for back-off while hosts are slow to hash, as a multiple of `hashMs`. */
 const BUSY_PASSES = 8;
 
 /**
- * The same waits for a message above 1 MiB, which a busy host hashes in `passMs`. An attempt that
- * is given up too early costs all signers another pass. That a host is gone shows without a pass.
+ * Extends the timeouts for a message above 1 MiB that a busy host needs `hashMs` to hash.
+ * Abandoning an attempt too early would make all signers hash it again. `fastTakeoverMs` is
+ * unchanged, because detecting a disconnect involves no hashing.
  */
 export const overPass = (timing: SigningTiming, passMs: number): SigningTiming => ({
   ...overLine(timing, passMs),

@@ -1,24 +1,25 @@
 /**
- * The state, inputs and effects of a signing session. Every holder runs one machine for each
- * session. So does a proposer without a share, which drives but cannot sign.
+ * State, inputs and effects of the FROST signing state machine. Every holder runs one machine per
+ * session. So does a proposer without a key share, which can coordinate but not sign.
  *
- * | phase     | input                                        | next                            |
- * | --------- | -------------------------------------------- | ------------------------------- |
- * | ready     | start                                        | running; completed if a result  |
- * |           |                                              | is known                        |
- * | running   | a verifying result, own or another's         | completed                       |
- * | running   | fewer than threshold holders can still sign  | failed                          |
- * | running   | withdraw (self)                              | failed                          |
- * | running   | cancel (proposer only)                       | cancelled                       |
- * | running   | timer `deadline`                             | expired                         |
- * | failed, expired, cancelled | a verifying result          | completed                       |
- * | completed | a verifying result with a smaller CID        | completed, with that result     |
- * | completed | a driver still at work                       | completed; it is sent the result|
- * | terminal  | anything else                                | unchanged                       |
+ * | phase | input | next phase |
+ * | -------------------------- | -------------------------------------- |
+ * ------------------------------ |
+ * | ready | start | running |
+ * | ready | start, with a known result | completed |
+ * | running | a valid result | completed |
+ * | running | fewer than `threshold` holders remain | failed |
+ * | running | withdraw | failed |
+ * | running | cancel by the proposer | cancelled |
+ * | running | the `deadline` timer | expired |
+ * | failed, expired, cancelled | a valid result | completed |
+ * | completed | a valid result with a smaller CID | completed, with the new result |
+ * | completed | a coordinator's request | completed; replies with result |
+ * | any final phase | anything else | unchanged |
  *
- * Within `running` a party may drive (`drive`), hold nonces for drivers (`vault`), take part in
- * attempts (`attempts`), sign for one driver alone for a while (`pledgedTo`) and stand back for
- * another session of the same request (`supersededBy`).
+ * An attempt is one coordinator's run of the two FROST rounds. While `running`, a party can
+ * coordinate an attempt, sign in other attempts, be leased to a single coordinator, or yield to
+ * another session for the same request.
  * @module
  */
 
@@ -44,170 +45,173 @@ import type { VerifiedResult } from './result.ts';
 import type { SigningTiming } from './timing.ts';
 import type { NonceVault, Slot } from './vault.ts';
 
-/** What a session begins with: the proposal, and the request that it is for. */
+/** The inputs of a session: the signed proposal and the request that it refers to. */
 export interface SigningStart extends SigningRequest {
   readonly sealed: SignedProposal<SignProposal>;
   /**
-   * Absent on a proposer that holds none, and on a holder that waits for its operator. The shell
-   * owns and wipes it.
+   * The key share. Absent on a proposer without one and on a holder that is waiting for approval.
+   * The shell owns it and must wipe it.
    */
   readonly share?: KeyShare;
-  /** The node's durable boot counter. */
+  /** This node's persistent boot counter, which distinguishes the runs of its process. */
   readonly boot: number;
   /**
-   * Attempts are numbered from here, by default from 0. A session that this run forgot and opens
-   * again must not repeat a number: two packages with one number are proof of fraud.
+   * Offset for attempt counters, 0 by default. A session that is evicted and reopened in the same
+   * run must not reuse a counter, because two packages with the same counter prove equivocation.
    */
   readonly countFrom?: number;
-  /** A result of this request that the node already has. */
+  /** A result for this request that the node already has. */
   readonly result?: Uint8Array;
 }
 
-/** The synchronous world of the machine, with the suite of the key. */
+/** The machine's synchronous dependencies. `suite` is the key's ciphersuite. */
 export interface SigningDeps extends MachineDeps {
   readonly suite: Suite;
   readonly timing: SigningTiming;
-  /** Commitments that were exchanged ahead; absent without a share. */
+  /** Access to preprocessed nonces and commitments. Absent without a key share. */
   readonly nonces?: NoncePort;
-  /** What is known of the key's epochs by now, the newest first. */
+  /** Returns the currently known epochs of the key, newest first. */
   readonly epochs?: () => readonly KeyInfo[];
 }
 
-/** A commitment of a holder, its points checked. */
+/** A holder's nonce commitment whose points have been validated. */
 export interface Commitment extends NonceCommitment {
   readonly author: PeerId;
   readonly holderBoot: number;
-  /** The number of a pair that was exchanged ahead; absent when it was made for this attempt. */
+  /** Sequence number of a preprocessed pair. Absent if the pair was generated for this attempt. */
   readonly seq?: number;
 }
 
-/** A commitment that was made for one slot, as its holder signed it. */
+/** A commitment generated for one attempt, with the envelope that its holder signed. */
 export interface SignedCommitment extends Commitment {
   readonly envelope: Uint8Array;
 }
 
 /**
- * A signature share. Not checked alone until an aggregate fails.
- * @property envelope as its author signed it; absent for this party's own.
+ * A signature share. It is verified individually only if aggregation fails.
+ * @property envelope the signed message that carried it. Absent for this party's own share.
  */
 export interface SignedShare {
   readonly share: Uint8Array;
   readonly envelope?: Uint8Array;
 }
 
-/** A package that this party drives or signs, and the shares that came for it. */
+/** A signing package that this party coordinates or signs for, with the shares received so far. */
 export interface Attempt {
-  /** Hex of the tagged hash of (sid, driver, package); the package contains boot and counter. */
+  /** Tagged hash of session id, coordinator and package, in hex. */
   readonly id: string;
   readonly slot: Slot;
-  /** The package as its driver signed it. */
+  /** The package as signed by the coordinator. */
   readonly envelope: Uint8Array;
-  /** The signer set in index order. */
+  /** The signers' commitments in index order. */
   readonly members: readonly Commitment[];
-  /** By party index. */
+  /** Keyed by party index. */
   readonly shares: ReadonlyMap<number, SignedShare>;
-  /** Has a bad share: it can never be aggregated. */
+  /** True if a share was invalid, so the attempt can never succeed. */
   readonly failed: boolean;
 }
 
-/** A share that came before its package. */
+/** A share that arrived before its package. */
 interface EarlyShare extends SignedShare {
   readonly attempt: string;
 }
 
-/** This party's work as a driver. */
+/** This party's current attempt as coordinator. */
 export interface Drive {
   readonly slot: Slot;
-  /** The commit request as signed, to be repeated; absent when none was needed. */
+  /** The signed commitment request, kept for retries. Absent with preprocessed commitments. */
   readonly request: Uint8Array | undefined;
   /** The first valid commitment of each holder, in order of arrival. */
   readonly commitments: ReadonlyMap<PeerId, SignedCommitment>;
-  /** How long this party waits before it acts again, in ms. */
+  /** The current timeout. */
   readonly waitMs: number;
-  /** Set once the package was sent. */
+  /** The attempt id, set once the package has been sent. */
   readonly attempt: string | undefined;
 }
 
-/** What stays the same for the whole session. */
+/** The parts of the state that are fixed for the whole session. */
 export interface Session {
   readonly sid: SessionId;
   readonly start: SigningStart;
   readonly proposer: PeerId;
-  /** Party index by holder, in index order. */
+  /** Each holder's party index, in index order. */
   readonly holders: ReadonlyMap<PeerId, number>;
-  /** Holders and proposer: everyone with a machine for this session. */
+  /** The holders and the proposer, which are all the peers that run this session. */
   readonly members: readonly PeerId[];
-  /** The holders other than the proposer, in the order in which they drive after it. */
+  /** The holders other than the proposer, in the order in which they take over as coordinator. */
   readonly ranked: readonly PeerId[];
-  /** 0 for the proposer, then 1, 2, ... */
+  /** This party's position in the takeover order. The proposer has rank 0. */
   readonly rank: number;
 }
 
-/** The phases of a signing session; a subset of the session states. */
+/** A subset of the session states. */
 type SigningPhase = 'ready' | 'running' | 'completed' | 'failed' | 'expired' | 'cancelled';
 
-/** One state of the machine. Immutable but for the vault. */
+/** The machine's state. Immutable except for `sessionNonces`. */
 export interface SigningState {
   readonly session: Session;
   readonly phase: SigningPhase;
-  /** The number of waits before it takes over: its rank, or its place among the signers. */
+  /**
+   * Multiplier for the takeover timer: this party's rank, or its position among the latest signers.
+   */
   readonly turn: number;
-  /** Shared with every other state of the session on purpose; see vault.ts. */
+  /**
+   * Deliberately shared by all states of the session, so that an old state cannot reuse a nonce.
+   */
   readonly vault: NonceVault;
   readonly drive: Drive | undefined;
-  /** Attempts started by this party. */
+  /** Number of attempts that this party has started. */
   readonly counter: number;
-  /** At most two per driver. */
+  /** Keyed by attempt id. At most two per coordinator. */
   readonly attempts: ReadonlyMap<string, Attempt>;
-  /** Packages seen; the number of attempts that a result reports. */
+  /** Number of packages seen. Reported as the number of attempts on completion. */
   readonly packages: number;
   readonly early: ReadonlyMap<PeerId, readonly EarlyShare[]>;
   readonly refused: ReadonlyMap<PeerId, Refusal>;
   readonly culprits: ReadonlyMap<PeerId, Fault>;
-  /** Parties that owe an answer; they are asked again, but chosen last. */
+  /** Parties that failed to respond in time. They are still asked, but picked last. */
   readonly silent: ReadonlySet<PeerId>;
-  /** Parties that this party's attempts leave out until its next wait is over; see drive.ts. */
+  /** Parties that our attempts skip until the current wait ends. */
   readonly aside: ReadonlySet<PeerId>;
-  /** How often this party shortened its wait because signers stood back. */
+  /** Number of waits that were shortened because signers yielded. */
   readonly yields: number;
-  /** How often this party waited in vain for shares. */
+  /** Number of times that waiting for shares timed out. */
   readonly waits: number;
   readonly supersededBy: SessionId | undefined;
-  /** A share of this party has left for the session that it stands back for. */
+  /** True if we have sent a share in the session that supersedes this one. */
   readonly bound: boolean;
-  /** The driver that this party signs for alone, as long as a pledge lasts; see pledge.ts. */
+  /** The coordinator that holds our lease. Until it ends, we sign for no other coordinator. */
   readonly pledgedTo: PeerId | undefined;
-  /** The drivers that this party pledged itself to, once each. */
+  /** The coordinators that have had a lease. Each gets only one. */
   readonly pledged: ReadonlySet<PeerId>;
-  /** Steps of drivers that counted as progress; none counts twice. */
+  /** Each coordinator's steps that have postponed a takeover. A step counts only once. */
   readonly progress: ReadonlyMap<PeerId, ReadonlySet<string>>;
   readonly timers: ReadonlySet<string>;
   readonly result: VerifiedResult | undefined;
-  /** Inputs that wait for a hash of the message, by group commitment in hex; see challenge.ts. */
+  /** Inputs that are waiting for a large message to be hashed, keyed by group commitment in hex. */
   readonly unhashed: ReadonlyMap<string, readonly SigningInput[]>;
-  /** How many hashes each peer's messages asked for. */
+  /** Number of hash computations that each peer has triggered. */
   readonly hashesFor: ReadonlyMap<PeerId, number>;
 }
 
-/** How a session ended. `done` comes again when evidence turns a failure into a completion. */
+/** How a session ended. `done` is emitted again if a valid result arrives after a failure. */
 export type SigningOutcome =
   | {
       readonly state: 'completed';
       readonly result: SignatureResult;
-      /** The sealed record of the result. */
+      /** The signed result record. */
       readonly record: Uint8Array;
       readonly attempts: number;
       readonly culprits: readonly PeerId[];
     }
   | Failure;
 
-/** What can happen to a signing session. */
 export type SigningInput =
   | SessionInput
-  /** Returned by the shell for the effect of the same name. */
+  /** Fed back by the shell in response to the `signOwn` effect. */
   | { readonly type: 'signOwn'; readonly attempt: string }
   /**
-   * Answers the effect of the same name, at any time. `digest` is that of
+   * The asynchronous response to a `challenge` effect. `digest` is the output of
    * `PartwiseHashing.challenge`.
    */
   | {
@@ -215,44 +219,43 @@ export type SigningInput =
       readonly groupCommitment: Uint8Array;
       readonly digest: Uint8Array;
     }
-  /** The last stream to a peer was lost. It may come back. */
+  /** The last stream to a peer was closed. The peer may reconnect. */
   | { readonly type: 'gone'; readonly peer: PeerId }
-  /** The arbiter lets another session of this request go first; see `Standing`. */
+  /** The arbiter gave priority to another session for the same request. */
   | ({ readonly type: 'superseded' } & StandBack)
   | { readonly type: 'resumed' }
-  /** This node will not sign: policy, an operator, draining. */
+  /** This node will not sign, because of its policy or operator or because it is draining. */
   | ({ readonly type: 'withdraw' } & Refusal)
-  /** The operator of this node approved, or its lost share is back: from now on it may sign. */
+  /** This node may now sign, because its operator approved or its lost share was repaired. */
   | { readonly type: 'approved'; readonly share: KeyShare }
-  /** A holder answered the proposal itself with a refusal; `from` was authenticated. */
+  /** A holder refused the proposal itself. `from` is authenticated. */
   | ({ readonly type: 'refused'; readonly from: PeerId } & Refusal)
-  /** A sealed result of this request from elsewhere: another session, the record store. */
+  /** A signed result for this request from another session or from the DHT. */
   | { readonly type: 'result'; readonly record: Uint8Array };
 
-/** Effects for the shell to run, in order. */
+/** Effects that the shell must run in order. */
 export type SigningEffect =
   | CommonEffect
   /**
-   * Feed {type: 'signOwn', attempt} back as the next input, after the effects before this one were
-   * handed to the network: the others compute their shares while this node computes its own.
+   * The shell must pass the preceding effects to the network and then feed `signOwn` back as the
+   * next input. That lets the other signers compute their shares while this node computes its own.
    */
   | { readonly type: 'signOwn'; readonly attempt: string }
   /**
-   * Hash the message for a group commitment, and feed the input of the same name. Other inputs need
-   * not wait for it.
+   * The shell must hash the message for this group commitment and feed back a `challenge` input. It
+   * may deliver other inputs in the meantime.
    */
   | { readonly type: 'challenge'; readonly groupCommitment: Uint8Array }
   | Released
-  /** A valid result of this request, the best so far. To be stored and published. */
+  /** The best valid result so far. The shell must store and publish it. */
   | { readonly type: 'record'; readonly result: VerifiedResult }
-  /** A message that was refused without blame. For a log line and a counter; not progress. */
+  /** A message was ignored without blame. It is logged and counted, but is not progress. */
   | { readonly type: 'ignored'; readonly from: PeerId; readonly reason: string }
   | { readonly type: 'done'; readonly outcome: SigningOutcome };
 
-/** A state and the effects of the step to it. */
 export type SigningStep = Step<SigningState, SigningEffect>;
 
-/** Events of a signing session, as the effect `event` names them. */
+/** The names used in `event` effects. They are published, and `driving` means "coordinating". */
 const SIGNING_EVENTS = [
   'started',
   'driving',
@@ -266,5 +269,4 @@ const SIGNING_EVENTS = [
   'resumed',
   'result',
 ] as const;
-/** Name of an event. */
 export type SigningEvent = (typeof SIGNING_EVENTS)[number];

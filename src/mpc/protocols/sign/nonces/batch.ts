@@ -1,12 +1,15 @@
 /**
- * The two messages that bring nonce commitments to a driver before it needs them. The driver
- * requests them from a holder, and the holder answers with a batch, which has one signature for all
- * its pairs. The request is not signed: the authenticated stream tells who sent it.
+ * Wire messages for FROST preprocessing, in which a coordinator collects nonce commitments before
+ * it needs them. The coordinator sends a request, and the holder responds with a batch of
+ * commitments under a single signature. The request is unsigned, because the stream authenticates
+ * its sender.
  *
- * | message | from   | content                                                                |
- * | ------- | ------ | ---------------------------------------------------------------------- |
- * | request | driver | key, epoch, number of the driver's run, number of pairs                |
- * | batch   | holder | signed: key, epoch, driver, number of the holder's run, numbered pairs |
+ * | message | sender      | content                                                           |
+ * | ------- | ----------- | ----------------------------------------------------------------- |
+ * | request | coordinator | key, epoch, coordinator's boot counter, number of pairs           |
+ * | batch   | holder      | key, epoch, coordinator, holder's boot counter, numbered pairs    |
+ *
+ * `driver` is the wire name of the coordinator.
  * @module
  */
 
@@ -19,12 +22,11 @@ import type { Signer } from '../../../../base/ports.ts';
 import { ELEMENT_BYTES } from '../../../suite-sizes.ts';
 import { NONCE_LIMITS } from './types.ts';
 
-/** Signature domain of batches of one cluster. */
 const nonceDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/mpc/nonces/1`;
 
-/** Longest encoded request, in bytes. */
+/** Maximum size of an encoded request. */
 const REQUEST_BYTES = 1_024;
-/** Longest signed batch, in bytes. */
+/** Maximum size of a signed batch. */
 const BATCH_BYTES = 32_768;
 
 const keyEpoch = { v: z.literal(1), keyId: field.hash<KeyId>(), epoch: field.uint };
@@ -35,14 +37,13 @@ const requestSchema = wireObject({
   driverBoot: field.uint,
   count: z.int().min(1).max(NONCE_LIMITS.batchPairs),
 });
-/** A driver's request. */
 export type NonceRequest = Readonly<z.infer<typeof requestSchema>>;
 
 const batchSchema = wireObject({
   ...keyEpoch,
   driver: field.peerId,
   holderBoot: field.uint,
-  /** Number of the first pair; those of the others follow without a gap. */
+  /** Sequence number of the first pair. The others follow consecutively. */
   first: z.int().min(1),
   pairs: z
     .array(wireObject({ hiding: point, binding: point }))
@@ -50,18 +51,16 @@ const batchSchema = wireObject({
     .max(NONCE_LIMITS.batchPairs)
     .readonly(),
 });
-/** A holder's answer. */
 export type NonceBatch = Readonly<z.infer<typeof batchSchema>>;
 
-/** Encodes a request. */
 export const encodeNonceRequest = (request: Omit<NonceRequest, 'v'>): Uint8Array =>
   encode({ v: 1, ...request });
 
-/** Decodes a request. @throws BAD_MESSAGE. */
+/** @throws BAD_MESSAGE if the request is too large or malformed. */
 export const decodeNonceRequest = (bytes: Uint8Array): NonceRequest =>
   decode('a request for commitments', requestSchema, bytes, REQUEST_BYTES);
 
-/** Signs a batch as its holder. */
+/** Signs a batch with the holder's host key. */
 export const sealBatch = (
   batch: Omit<NonceBatch, 'v'>,
   clusterId: ClusterId,
@@ -69,8 +68,9 @@ export const sealBatch = (
 ): Uint8Array => signer.seal(nonceDomain(clusterId), encode({ v: 1, ...batch }));
 
 /**
- * Opens a batch that `holder` made for `driver`. Does not check the points.
- * @throws BAD_MESSAGE: size, signature, schema, or another holder or driver.
+ * Decodes a batch and verifies that `holder` made it for `coordinator`. Does not validate the
+ * points.
+ * @throws BAD_MESSAGE for a bad size, signature or schema, or another holder or coordinator.
  */
 export function openBatch(
   envelope: Uint8Array,

@@ -1,21 +1,20 @@
 /**
- * The nonce commitments that other holders have sent to this node in advance. As the driver of a
- * signature, it takes one commitment of each signer from here.
+ * The coordinator's side of FROST preprocessing: a pool of nonce commitments that holders have sent
+ * in advance. To build a signing package, the coordinator takes one commitment per signer.
  *
- * A commitment leaves the pool when it is put into a package, so an honest driver never uses one
- * twice. The pool holds public points only; the secret nonces are in their holder's {@link
- * NonceStock}.
+ * Taking a commitment removes it, so an honest coordinator never uses one twice. The pool has only
+ * public points. The secret nonces stay in each holder's {@link NonceStore}.
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';
 import type { KeyEpoch, NonceLimits, PooledCommitment } from './types.ts';
 
-/** The commitments of one holder for one key epoch. */
+/** One holder's commitments for one key epoch. */
 interface HolderList {
   readonly keyEpoch: KeyEpoch;
   readonly holder: PeerId;
   holderBoot: number;
-  /** The highest pair number received, so that a repeated batch adds nothing. */
+  /** The highest sequence number received. Used to ignore a replayed batch. */
   highest: number;
   /** Oldest first. */
   readonly pairs: PooledCommitment[];
@@ -24,7 +23,7 @@ interface HolderList {
 const nameOf = ({ keyId, epoch }: KeyEpoch, holder: PeerId): string =>
   `${keyId}/${epoch}/${holder}`;
 
-/** All pooled commitments. When it is full, the least recently used lists are evicted. */
+/** When the pool is full, the least recently used lists are evicted. */
 export class CommitmentPool {
   readonly #limits: NonceLimits;
   readonly #lists = new Map<string, HolderList>();
@@ -33,12 +32,12 @@ export class CommitmentPool {
     this.#limits = limits;
   }
 
-  /** Number of commitments that are left of one holder. */
+  /** Returns the number of a holder's unused commitments. */
   left(keyEpoch: KeyEpoch, holder: PeerId): number {
     return this.#lists.get(nameOf(keyEpoch, holder))?.pairs.length ?? 0;
   }
 
-  /** Adds commitments of one holder. The caller has checked their points. */
+  /** Adds a holder's commitments. The caller must have validated their points. */
   add(keyEpoch: KeyEpoch, holder: PeerId, pairs: readonly PooledCommitment[]): void {
     const name = nameOf(keyEpoch, holder);
     const list = this.#lists.get(name) ?? {
@@ -59,10 +58,11 @@ export class CommitmentPool {
   }
 
   /**
-   * Takes one commitment each of `self` and of the nearest `others`. Among equally near ones, those
-   * with the most commitments left are chosen.
-   * @param others holders and their distances.
-   * @returns `count` commitments in index order; undefined, with nothing taken, if there are fewer.
+   * Takes one commitment from `self` and one from each of the nearest `others`. Ties go to the
+   * holders with the most commitments left.
+   * @param others candidate holders and their distances.
+   * @returns `count` commitments in index order. If there are too few, takes nothing and returns
+   * undefined.
    */
   draw(
     keyEpoch: KeyEpoch,
@@ -84,12 +84,12 @@ export class CommitmentPool {
       .sort((a, b) => a.index - b.index);
   }
 
-  /** Drops all commitments of a holder, because it no longer has the nonces for them. */
+  /** Discards a holder's commitments after it has lost the matching nonces. */
   drop(keyEpoch: KeyEpoch, holder: PeerId): void {
     this.#lists.get(nameOf(keyEpoch, holder))?.pairs.splice(0);
   }
 
-  /** Drops the lists that `useless` selects. */
+  /** Discards the lists for which `isStale` returns true. */
   prune(useless: (keyEpoch: KeyEpoch, holder: PeerId) => boolean): void {
     for (const [name, { keyEpoch, holder }] of this.#lists) {
       if (useless(keyEpoch, holder)) this.#lists.delete(name);
@@ -100,7 +100,7 @@ export class CommitmentPool {
 function put(list: HolderList, pair: PooledCommitment): void {
   if (pair.holderBoot < list.holderBoot) return;
   if (pair.holderBoot > list.holderBoot) {
-    // The holder was restarted, and has lost the nonces of its earlier run.
+    // The holder has restarted and lost the nonces of its previous run.
     list.holderBoot = pair.holderBoot;
     list.highest = 0;
     list.pairs.splice(0);

@@ -1,26 +1,27 @@
 /**
- * The secret nonce pairs that this node, as a holder, has issued to drivers in advance.
+ * The holder's side of FROST preprocessing: the secret nonce pairs whose commitments this node has
+ * sent to coordinators in advance.
  *
- * Nonces exist only in this table: never in a message, a log or a file, and in no state that is
- * printed or encoded (N3). A pair leaves the table before it is used, and can never be taken twice
+ * Nonces exist only in this in-memory store. They never appear in a message, log, file or any state
+ * that is printed or encoded (N3). A pair is removed before it is used, so it cannot be taken twice
  * (N1, N2).
  * @module
  */
 import type { KeyId, PeerId } from '../../../../base/brands.ts';
 import type { KeyEpoch, NonceLimits, TakenPair } from './types.ts';
 
-/** The pairs that were issued to one driver for one key epoch. */
+/** The pairs issued to one coordinator for one key epoch. */
 interface DriverList {
-  /** Number of the driver's process run that they were issued to. */
+  /** The coordinator's boot counter when the pairs were issued. */
   readonly driverBoot: number;
   readonly keyId: KeyId;
   readonly epoch: number;
   readonly driver: PeerId;
-  /** By pair number, in order of issue. */
+  /** Keyed by sequence number, oldest first. */
   readonly pairs: Map<number, TakenPair>;
 }
 
-/** @property wipe destroys a pair: `Suite.wipeNonces` of the key's suite. */
+/** @property wipe erases a pair, using `Suite.wipeNonces` of the key's suite. */
 export interface StockDeps {
   readonly limits: NonceLimits;
   readonly wipe: (pair: TakenPair) => void;
@@ -29,10 +30,10 @@ export interface StockDeps {
 const nameOf = ({ keyId, epoch }: KeyEpoch, driver: PeerId): string =>
   `${keyId}/${epoch}/${driver}`;
 
-/** All issued pairs. When it is full, the oldest are wiped. */
+/** When the store is full, the oldest pairs are wiped. */
 export class NonceStock {
   readonly #deps: StockDeps;
-  /** In order of use, the least recently used first. */
+  /** Least recently used first. */
   readonly #lists = new Map<string, DriverList>();
   #seq = 0;
 
@@ -40,15 +41,14 @@ export class NonceStock {
     this.#deps = deps;
   }
 
-  /** Number of pairs, over all keys and drivers. */
+  /** Total number of pairs for all keys and coordinators. */
   get size(): number {
     return [...this.#lists.values()].reduce((sum, { pairs }) => sum + pairs.size, 0);
   }
 
   /**
-   * Stores a pair for one driver. If the driver was restarted, it has lost the commitments to its
-   * old pairs, and those are wiped.
-   * @returns the pair's number.
+   * Stores a pair and returns its sequence number. If the coordinator has restarted, it has lost
+   * its old commitments, so the matching pairs are wiped.
    */
   add(keyEpoch: KeyEpoch, driver: PeerId, driverBoot: number, pair: TakenPair): number {
     const name = nameOf(keyEpoch, driver);
@@ -70,7 +70,7 @@ export class NonceStock {
     return seq;
   }
 
-  /** Removes a pair and returns it. No later call can return it again (N1, N2). */
+  /** Removes and returns a pair. No later call can return it again (N1, N2). */
   take(keyEpoch: KeyEpoch, driver: PeerId, seq: number): TakenPair | undefined {
     const pairs = this.#lists.get(nameOf(keyEpoch, driver))?.pairs;
     const pair = pairs?.get(seq);
@@ -78,14 +78,14 @@ export class NonceStock {
     return pair;
   }
 
-  /** Wipes the lists that `useless` selects. */
+  /** Wipes the lists for which `isStale` returns true. */
   prune(useless: (keyEpoch: KeyEpoch, driver: PeerId) => boolean): void {
     for (const [name, list] of this.#lists) {
       if (useless(list, list.driver)) this.#drop(name, list);
     }
   }
 
-  /** Wipes everything. */
+  /** Wipes all pairs. */
   clear(): void {
     this.prune(() => true);
   }

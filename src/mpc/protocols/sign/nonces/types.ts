@@ -1,84 +1,87 @@
 /**
- * Nonce commitments that are exchanged before a signature is requested, so that signing takes one
- * exchange of messages and not two (RFC 9591 §5.1 allows it). Two tables in memory:
+ * Types and limits for FROST preprocessing. Nonce commitments are exchanged before a signature is
+ * requested, so signing takes one round trip instead of two (RFC 9591 §5.1). There are two
+ * in-memory tables:
  *
- * - stock.ts, on a holder: its secret nonce pairs, each issued to one driver for one key epoch;
- * - pool.ts, on a driver: the commitments to them, with checked points.
+ * - A holder's nonce store has its secret nonce pairs, each issued to one coordinator for one key
+ *   epoch.
+ * - A coordinator's commitment pool has the validated commitments to those pairs.
  *
- * The life of a pair, as its holder sees it:
+ * | state of a pair | event                                                    | next state |
+ * | --------------- | -------------------------------------------------------- | ---------- |
+ * | -               | a coordinator requests pairs                             | issued     |
+ * | issued          | that coordinator names it in a package, valid or not     | used       |
+ * | issued          | store full, coordinator restarted or key epoch replaced  | wiped      |
+ * | used, wiped     | any                                                      | unchanged  |
  *
- * | state  | event                                               | next   |
- * | ------ | --------------------------------------------------- | ------ |
- * | -      | its driver requests pairs                           | issued |
- * | issued | a package of its driver names it                    | used   |
- * | issued | stock full, driver restarted, or key epoch replaced | wiped  |
- * | used   | any, whatever happened to the package               | used   |
- * | wiped  | any                                                 | wiped  |
- *
- * A holder numbers its pairs, over all keys and drivers, from 1 in each run of its process. So a
- * number never means two pairs, and a used pair cannot come back. Nothing is written to disk (N3),
- * so a restart loses all pairs. A driver can name a used or wiped pair without being at fault; the
- * holder tells it so.
+ * A holder numbers its pairs from 1 in each run of its process, with one counter for all keys and
+ * coordinators. A number therefore never refers to two pairs, and a used pair cannot reappear.
+ * Nothing is written to disk (N3), so a restart loses all pairs. An honest coordinator may thus
+ * name a pair that is gone, and the holder then tells it so.
  * @module
  */
 import type { KeyId, PeerId } from '../../../../base/brands.ts';
 import type { NonceCommitment, SigningNonces } from '../../../suites/types.ts';
 
-/** One epoch of one key. A pair issued for it serves no other. */
+/** One epoch of one key. A nonce pair is valid only for the epoch that it was issued for. */
 export interface KeyEpoch {
   readonly keyId: KeyId;
   readonly epoch: number;
 }
 
-/** A holder's commitment to a pair, as it is in the pool and in packages. */
+/** A preprocessed commitment, as held in the pool and listed in signing packages. */
 export interface PooledCommitment extends NonceCommitment {
   readonly author: PeerId;
-  /** Number of the holder's process run in which the pair exists. */
+  /** The holder's boot counter, which identifies the process run that has the pair. */
   readonly holderBoot: number;
-  /** The pair's number within that run. */
+  /** The pair's sequence number within that run. */
   readonly seq: number;
 }
 
-/** A pair that has left the stock. The code that took it must use it once or wipe it. */
+/** A pair that has been removed from its store. The caller must use it once or wipe it. */
 export interface TakenPair {
   readonly nonces: SigningNonces;
   readonly commitment: NonceCommitment;
 }
 
-/** Access of one signing session to both tables, for its own key. */
+/** A signing session's access to the nonce store and the commitment pool for its key. */
 export interface NoncePort {
   /**
-   * Takes the commitments for one package that this party drives: its own, and those of as many
-   * other holders as the threshold needs. Each commitment is returned once.
-   * @returns undefined when too few of the `usable` holders have commitments left.
+   * Takes `threshold` commitments for a package that this party coordinates, including its own. No
+   * commitment is returned twice.
+   * @returns undefined if too few of the `usable` holders have commitments left.
    */
   draw(usable: readonly PeerId[]): readonly PooledCommitment[] | undefined;
   /**
-   * Removes and returns a pair of this holder that was issued to `driver` (N1, N2).
-   * @returns undefined when it was used or wiped before, or never issued to this driver.
+   * Removes and returns a pair that this holder issued to `coordinator` (N1, N2).
+   * @returns undefined if the pair was used, wiped or never issued to that coordinator.
    */
   take(driver: PeerId, seq: number): TakenPair | undefined;
-  /** Reports that `holder` no longer has a pair: it was restarted, or its stock was full. */
+  /** Reports that `holder` has lost a pair, because it restarted or its store was full. */
   lost(holder: PeerId): void;
-  /** Reports that `holder` did not send its share in time. Next sessions prefer other holders. */
+  /**
+   * Reports that `holder` did not send its share in time, so later sessions prefer other holders.
+   */
   slow(holder: PeerId): void;
 }
 
-/** Limits of the two tables, and of the exchange between them. */
 export interface NonceLimits {
-  /** Unused pairs of one driver (or holder) for one key epoch; the oldest are dropped first. */
+  /** Maximum unused pairs per peer and key epoch. The oldest are dropped first. */
   readonly stockPairs: number;
-  /** Lists in a table, one for each key epoch and peer; the least recently used go first. */
+  /**
+   * Maximum lists per table. There is one per peer and key epoch, and the least recently used is
+   * evicted.
+   */
   readonly lists: number;
-  /** Pairs in one batch. */
+  /** Maximum pairs per batch. */
   readonly batchPairs: number;
-  /** A driver requests more when fewer pairs than this are left. */
+  /** A coordinator requests more pairs when it has fewer than this. */
   readonly lowWater: number;
-  /** Pairs issued to one driver in a second, over all keys. */
+  /** Maximum pairs issued to one coordinator per second, for all keys together. */
   readonly perSecond: number;
 }
 
-/** Enough for about 500 signatures per second of one driver. */
+/** Sized for about 500 signatures per second from one coordinator. */
 export const NONCE_LIMITS: NonceLimits = {
   stockPairs: 96,
   lists: 128,
