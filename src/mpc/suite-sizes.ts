@@ -1,14 +1,17 @@
 /**
- * How long the values of a suite may be in messages and on disk, in bytes. A suite with longer
- * points, scalars or signatures raises these limits. What a suite accepts is up to the suite.
+ * Size limits for cryptographic values in messages and on disk. Raise them when adding a suite with
+ * longer points, scalars or signatures. Each suite still validates exact lengths itself.
  * @module
  */
 import type { SuiteName } from './types.ts';
 
-/** Points, scalars and proofs. Longer than valid ones, so that invalid ones can be evidence. */
+/**
+ * Limit for points, scalars and proofs. It is generous so that malformed values can serve as
+ * evidence.
+ */
 export const ELEMENT_BYTES = 96;
 
-/** Signatures of each suite: an encoded point and a scalar. */
+/** A signature is an encoded point followed by a scalar. */
 export const SIGNATURE_BYTES: Readonly<Record<SuiteName, number>> = {
   ed25519: 64,
   'secp256k1-tr': 64,

@@ -18,7 +18,7 @@ import { keyStateWire } from '../../src/mpc/changes/key-state-wire.ts';
 import { encodeChanges } from '../../src/mpc/changes/wire.ts';
 import { signJoinToken } from '../../src/mpc/join-token.ts';
 import { signProposal } from '../../src/mpc/proposal.ts';
-import { encodeNonceRequest, sealBatch } from '../../src/mpc/protocols/sign/nonces/batch.ts';
+import { encodeNonceRequest, signBatch } from '../../src/mpc/protocols/sign/nonces/batch.ts';
 import { requestIdOf } from '../../src/mpc/request-id.ts';
 import { wire as mpc } from '../../src/mpc/runtime/wire.ts';
 import { signEvent } from '../../src/mpc/sessions/events.ts';
@@ -316,7 +316,7 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
         first: 1,
         pairs,
       };
-      return sealBatch(batch, clusterOf(world), world.mallory.signer);
+      return signBatch(batch, clusterOf(world), world.mallory.signer);
     },
   ),
   'mpc/import': ask(

@@ -3,9 +3,9 @@ import type { ClusterId, Epoch, KeyId, SessionId, Term } from '../../src/base/br
 import { encode } from '../../src/base/codec.ts';
 import { signVote } from '../../src/election/machine/vote.ts';
 import { encodeMessage as electionMessage } from '../../src/election/wire.ts';
-import { sealMessage as sealKeygen } from '../../src/mpc/protocols/dkg/machine/messages.ts';
-import { sealMessage as sealSigning } from '../../src/mpc/protocols/sign/machine/messages.ts';
-import { encodeNonceRequest, sealBatch } from '../../src/mpc/protocols/sign/nonces/batch.ts';
+import { signMessage as sealKeygen } from '../../src/mpc/protocols/dkg/machine/messages.ts';
+import { signMessage as sealSigning } from '../../src/mpc/protocols/sign/machine/messages.ts';
+import { encodeNonceRequest, signBatch } from '../../src/mpc/protocols/sign/nonces/batch.ts';
 import { wire } from '../../src/mpc/runtime/wire.ts';
 import { EVENT_KINDS } from '../../src/mpc/sessions/events.ts';
 import { Announcer } from '../../src/net/announcer.ts';
@@ -110,7 +110,7 @@ export async function messages(): Promise<Readonly<Record<string, Uint8Array>>> 
       deps,
     ),
     'nonce question': encodeNonceRequest({ keyId, epoch: 1, driverBoot: 3, count: 4 }),
-    'nonce batch': sealBatch(
+    'nonce batch': signBatch(
       {
         keyId,
         epoch: 1,

@@ -4,7 +4,7 @@ import type { PeerId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { distances, slowestOfNearestMs } from '../../src/mpc/distance.ts';
 import { withLatency } from '../../src/mpc/protocols/sign/machine/latency.ts';
-import { overLine, SIGNING_TIMING } from '../../src/mpc/protocols/sign/machine/timing.ts';
+import { SIGNING_TIMING, withRoundTrip } from '../../src/mpc/protocols/sign/machine/timing.ts';
 import { Net, peer } from './protocols/sign/net.ts';
 
 const PEERS = [1, 2, 3, 4].map(peer);
@@ -39,7 +39,7 @@ describe('a signature', () => {
   it.each([2, 120, 300, 500])('succeeds at the first attempt with %i ms round trips', (ms) => {
     for (const pace of [undefined, [ms + 10]]) {
       const net = new Net({ threshold: 3, n: 5 });
-      net.timing = () => withLatency(overLine(SIGNING_TIMING, ms), pace, ms);
+      net.timing = () => withLatency(withRoundTrip(SIGNING_TIMING, ms), pace, ms);
       net.wire = ({ envelope }) => [{ envelope, delayMs: ms / 2 }];
       const message = utf8Bytes('far away');
       const sealed = net.proposal(peer(1), message);
@@ -54,7 +54,7 @@ describe('a signature', () => {
   });
 
   it('waits no longer for a dead signer when round trips take 2 ms', () => {
-    const { sharesMs } = withLatency(overLine(SIGNING_TIMING, 2), [10, 12, 11], 2);
+    const { sharesMs } = withLatency(withRoundTrip(SIGNING_TIMING, 2), [10, 12, 11], 2);
     expect(sharesMs).toBe(242);
   });
 });

@@ -7,8 +7,8 @@ import type { Random } from '../../src/base/ports.ts';
 import { suiteOf } from '../../src/mpc/suites/index.ts';
 import type {
   DkgRound1,
+  IncrementalHash,
   NonceCommitment,
-  PartwiseHash,
   SigningKey,
   Suite,
 } from '../../src/mpc/suites/types.ts';
@@ -76,21 +76,21 @@ const SIGNING: readonly (readonly [SuiteName, string])[] = [
 
 /** The message as a host has it that does not keep it in memory. */
 function hashed(suite: Suite, key: SigningKey, list: readonly NonceCommitment[], message: string) {
-  const { partwise } = suite;
-  if (partwise === undefined) throw new Error(`${suite.name} signs messages in memory only`);
-  const hash = (running: PartwiseHash): Uint8Array => {
+  const { streaming } = suite;
+  if (streaming === undefined) throw new Error(`${suite.name} signs messages in memory only`);
+  const hash = (running: IncrementalHash): Uint8Array => {
     for (const byte of hex(message)) running.update(Uint8Array.of(byte));
     return new Uint8Array(running.digest());
   };
-  const bound = hash(partwise.bound());
-  const nonce = partwise.groupCommitment(key, list, bound);
-  const challenge = hash(partwise.challenge(nonce, key.groupKey));
+  const h4 = hash(streaming.h4());
+  const nonce = streaming.groupCommitment(key, list, h4);
+  const challenge = hash(streaming.challenge(nonce, key.groupKey));
   const challenges = new Map([[toHex(nonce), challenge]]);
   return {
     length: message.length / 2,
     sha256: sha256(hex(message)),
     head: hex(message),
-    bound,
+    h4,
     challenges,
   };
 }

@@ -4,7 +4,7 @@ import { encode } from '../../src/base/codec.ts';
 import type { Random, Signer } from '../../src/base/ports.ts';
 import { encodeCertificate, keyIdOf } from '../../src/mpc/certificate/certificate.ts';
 import { signProposal } from '../../src/mpc/proposal.ts';
-import { sealMessage } from '../../src/mpc/protocols/dkg/machine/messages.ts';
+import { signMessage } from '../../src/mpc/protocols/dkg/machine/messages.ts';
 import { suiteOf } from '../../src/mpc/suites/index.ts';
 import type { DkgPublic } from '../../src/mpc/suites/types.ts';
 import type { KeyShare } from '../../src/mpc/types.ts';
@@ -82,7 +82,7 @@ export function* manyCertificates(
     );
     const keyId = keyIdOf(sid, outcome.groupKey);
     const said = { v: 1 as const, sid, keyId, transcript: new Uint8Array(32), ...outcome };
-    const words = holders.map((holder) => sealMessage(clusterId, holder, 'statement', said));
+    const words = holders.map((holder) => signMessage(clusterId, holder, 'statement', said));
     yield { keyId, certificate: encodeCertificate(envelope, words) };
   }
 }

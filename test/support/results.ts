@@ -9,7 +9,7 @@ import { certificateKind } from '../../src/mpc/certificate/certificate.ts';
 import {
   resultAddress,
   resultKind,
-  sealResult,
+  signResult,
 } from '../../src/mpc/protocols/sign/machine/result.ts';
 import { requestIdOf } from '../../src/mpc/request-id.ts';
 import type { Store } from '../../src/storage/store.ts';
@@ -55,7 +55,7 @@ export function resultOf(kinds: RecordRules, author: Signer, text: string): Stor
   };
   const requestId = requestIdOf(parts);
   const other = '12D3KooWGRUVhyVkWDDVn2SvXWWJLSvMVU6LWpyTWdkF1GdxWxSR' as PeerId;
-  const body = sealResult(
+  const body = signResult(
     {
       v: 1,
       ...parts,

@@ -10,9 +10,9 @@ import { encode } from '../../src/base/codec.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { Random } from '../../src/base/ports.ts';
 import type {
+  IncrementalHash,
   Message,
   NonceCommitment,
-  PartwiseHash,
   SigningNonces,
   Suite,
 } from '../../src/mpc/suites/types.ts';
@@ -58,7 +58,7 @@ const lambda = (index: number, indexes: readonly number[]): bigint =>
     .reduce((l, other) => mod(l * BigInt(other) * inverse(BigInt(other - index))), 1n);
 
 /** Hashes that get their bytes in parts. */
-const partwiseHash = (finish: (bytes: Uint8Array) => Uint8Array): PartwiseHash => {
+const incrementalHash = (finish: (bytes: Uint8Array) => Uint8Array): IncrementalHash => {
   const parts: Uint8Array[] = [];
   return {
     update: (part) => void parts.push(part.slice()),
@@ -67,7 +67,7 @@ const partwiseHash = (finish: (bytes: Uint8Array) => Uint8Array): PartwiseHash =
 };
 
 const boundOf = (message: Message): Uint8Array =>
-  message instanceof Uint8Array ? sha256(message) : message.bound;
+  message instanceof Uint8Array ? sha256(message) : message.h4;
 
 function challengeOf(r: Uint8Array, groupKey: Uint8Array, message: Message): bigint {
   if (message instanceof Uint8Array) return hashScalar('challenge', r, groupKey, message);
@@ -87,11 +87,11 @@ function terms(groupKey: Uint8Array, list: readonly NonceCommitment[], message: 
   return { r, rho, challenge: challengeOf(scalarBytes(r), groupKey, message) };
 }
 
-function nonces(groupKey: Uint8Array, list: readonly NonceCommitment[], bound: Uint8Array) {
+function nonces(groupKey: Uint8Array, list: readonly NonceCommitment[], h4: Uint8Array) {
   const sorted = [...list].sort((a, b) => a.index - b.index);
   const bytes = encode(sorted.map(({ index, hiding, binding }) => [index, hiding, binding]));
   const rho = (index: number): bigint =>
-    hashScalar('rho', groupKey, bytes, bound, Uint8Array.of(index));
+    hashScalar('rho', groupKey, bytes, h4, Uint8Array.of(index));
   const r = sorted.reduce(
     (sum, one) => mod(sum + elementOf(one.hiding) + rho(one.index) * elementOf(one.binding)),
     0n,
@@ -161,11 +161,11 @@ export function toySuite(): ToySuite {
   return {
     name: 'ed25519',
     pointBytes: 32,
-    partwise: {
-      bound: () => partwiseHash(sha256),
+    streaming: {
+      h4: () => incrementalHash(sha256),
       challenge: (r, groupKey) =>
-        partwiseHash((message) => taggedHash('challenge', r, groupKey, message)),
-      groupCommitment: ({ groupKey }, list, bound) => scalarBytes(nonces(groupKey, list, bound).r),
+        incrementalHash((message) => taggedHash('challenge', r, groupKey, message)),
+      groupCommitment: ({ groupKey }, list, h4) => scalarBytes(nonces(groupKey, list, h4).r),
     },
     violations,
     liveNonces: () => live.size,

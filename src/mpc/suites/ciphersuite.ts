@@ -1,6 +1,6 @@
 /**
- * What one ciphersuite has to provide so that create-suite.ts can build a `Suite` from it,
- * and two helpers to call the noble-curves library.
+ * The curve-specific operations that a FROST ciphersuite (RFC 9591 §6) must provide, from which
+ * `createSuite` builds a full `Suite`. Also has two helpers for calling the noble-curves library.
  * @module
  */
 import type { FROST, FROSTPoint } from '@noble/curves/abstract/frost.js';
@@ -8,31 +8,32 @@ import { toBzzzError } from '../../base/errors.ts';
 import type { Random } from '../../base/ports.ts';
 import type { SuiteName } from '../types.ts';
 import type { Group } from './group.ts';
-import type { KeyFormat, PartwiseHash } from './types.ts';
+import type { IncrementalHash, KeyFormat } from './types.ts';
 
-/** The part of a ciphersuite that works on hashes of the message. */
+/** Operations for messages that are hashed incrementally instead of being held in memory. */
 export interface HashedParts {
-  bound(): PartwiseHash;
-  challenge(groupCommitment: Uint8Array, groupKey: Uint8Array): PartwiseHash;
-  /** The challenge itself, from its hash. */
+  h4(): IncrementalHash;
+  challenge(groupCommitment: Uint8Array, groupKey: Uint8Array): IncrementalHash;
+  /** Reduces the challenge digest to a scalar. */
   toScalar(digest: Uint8Array): bigint;
-  /** Verifies a signature from the hash of its challenge, with code that does not sign. */
+  /** Verifies a signature given its challenge digest, independently of the signing code. */
   verify(groupKey: Uint8Array, digest: Uint8Array, signature: Uint8Array): boolean;
 }
 
-/** The parts in which ciphersuites differ. */
+/** The operations that differ between ciphersuites. */
 export interface Ciphersuite<P extends FROSTPoint<P>> {
   readonly name: SuiteName;
   readonly group: Group<P>;
   readonly frost: FROST;
   /**
-   * The challenge of RFC 9591 §4.6.
-   * @param nonce group commitment, encoded. @param groupKey normalised.
+   * Computes the challenge (RFC 9591 §4.6).
+   * @param nonce the encoded group commitment.
+   * @param groupKey the normalised group key.
    */
   challenge(nonce: Uint8Array, groupKey: P, message: Uint8Array): bigint;
-  /** Absent in suites that sign messages in memory only. */
+  /** Absent if the suite can only sign messages that fit in memory. */
   readonly hashed?: HashedParts;
-  /** Adjusts the summed commitments of a new key: the Taproot tweak, or no change. */
+  /** Post-processes the summed commitments of a new key. Taproot applies its tweak here. */
   adjustOutcome(commitments: readonly P[]): readonly P[];
   encodeSignature(nonce: Uint8Array, response: Uint8Array): Uint8Array;
   verify(groupKey: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean;
@@ -40,13 +41,13 @@ export interface Ciphersuite<P extends FROSTPoint<P>> {
   exportKey(groupKey: Uint8Array, format: KeyFormat, comment: string): string;
 }
 
-/** Adapts `random` to the library's interface, in which 32 bytes are the default. */
+/** Adapts `random` to the library's RNG interface, which defaults to 32 bytes. */
 export const rng =
   (random: Random) =>
   (length = 32): Uint8Array<ArrayBuffer> =>
     new Uint8Array(random.bytes(length));
 
-/** Runs library code. Its input was checked before, so an exception is an internal error. */
+/** Runs library code on validated input, so any exception is reported as an internal error. */
 export function internal<T>(run: () => T): T {
   try {
     return run();

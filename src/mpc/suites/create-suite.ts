@@ -1,8 +1,9 @@
 /**
- * Builds a {@link Suite}, the interface of the session machines, from the parts of a ciphersuite.
+ * Builds a {@link Suite}, which is the cryptographic interface that the protocol state machines
+ * use, by combining the generic FROST operations with one ciphersuite.
  *
- * Secrets are overwritten after use where that is possible. JavaScript cannot guarantee that no
- * copy of them stays in freed memory.
+ * Secrets are overwritten after use where possible. JavaScript cannot guarantee that no copy
+ * remains in freed memory.
  * @module
  */
 import type { FROSTPoint } from '@noble/curves/abstract/frost.js';
@@ -10,15 +11,14 @@ import type { Ciphersuite } from './ciphersuite.ts';
 import { keyGeneration } from './dkg.ts';
 import { verifyAny } from './hashed.ts';
 import { interpolating } from './interpolating.ts';
-import { rememberValid } from './memo.ts';
+import { memoiseVerify } from './memo.ts';
 import { repairing } from './repairing.ts';
 import { resharing } from './resharing.ts';
 import { signing } from './signing.ts';
 import type { Suite } from './types.ts';
 
-/** Builds a suite. */
 export function createSuite<P extends FROSTPoint<P>>(given: Ciphersuite<P>): Suite {
-  const parts = { ...given, verify: rememberValid(given.verify) };
+  const parts = { ...given, verify: memoiseVerify(given.verify) };
   const { name, group, publicKeyBytes, exportKey } = parts;
   return {
     name,

@@ -1,8 +1,8 @@
 /**
- * Key generation for all suites, by the noble-curves library. dealing.ts in `keygen/` calls it.
+ * The arithmetic of Pedersen's DKG for all suites, implemented with the noble-curves library.
  *
- * The secret polynomials are in a table of this module, and callers get an empty object as the key
- * to it. With that object they can use a polynomial, but not print or send it.
+ * Secret polynomials stay in a private WeakMap. Callers get an opaque handle, with which they can
+ * use a polynomial but cannot print or send it.
  * @module
  */
 import type {
@@ -43,7 +43,7 @@ export function keyGeneration<P extends FROSTPoint<P>>(parts: Ciphersuite<P>): K
   const { group, frost } = parts;
   const { Identifier, DKG } = frost;
   const secrets = new WeakMap<DkgSecret, DKG_Secret>();
-  const opened = (secret: DkgSecret): DKG_Secret => {
+  const polynomialOf = (secret: DkgSecret): DKG_Secret => {
     const found = secrets.get(secret);
     if (found === undefined) throw new BzzzError('INTERNAL', 'the polynomial is gone');
     return found;
@@ -65,35 +65,35 @@ export function keyGeneration<P extends FROSTPoint<P>>(parts: Ciphersuite<P>): K
       internal(() => {
         const id = Identifier.fromNumber(index);
         const signers = { min: threshold, max: parties };
-        const made = DKG.round1(id, signers, undefined, rng(random));
+        const output = DKG.round1(id, signers, undefined, rng(random));
         const secret: DkgSecret = Object.freeze({ secret: 'dkg' });
-        secrets.set(secret, made.secret);
-        const { commitment, proofOfKnowledge } = made.public;
+        secrets.set(secret, output.secret);
+        const { commitment, proofOfKnowledge } = output.public;
         return { secret, round1: { commitments: commitment, proof: proofOfKnowledge } };
       }),
     checkRound1: (index, threshold, round1) => checkRound1(group, index, threshold, round1),
     dkgRound2: (secret, others) =>
       internal(() => {
-        const shares = new Map(Object.entries(DKG.round2(opened(secret), packages(others))));
+        const shares = new Map(Object.entries(DKG.round2(polynomialOf(secret), packages(others))));
         const byIndex = [...others.keys()].map((index): [number, Uint8Array] => {
-          const made = shares.get(Identifier.fromNumber(index));
-          assert(made !== undefined, 'a subshare for every other party');
-          return [index, new Uint8Array(made.signingShare)];
+          const output = shares.get(Identifier.fromNumber(index));
+          assert(output !== undefined, 'a subshare for every other party');
+          return [index, new Uint8Array(output.signingShare)];
         });
         return new Map(byIndex);
       }),
     verifySubshare(commitments, receiver, subshare) {
       const scalar = decodeScalar(group, subshare);
-      // An honest dealer sends zero with probability 2^-252.
+      // An honest dealer's subshare is zero with probability 2^-252.
       if (scalar === undefined || scalar === 0n) return false;
       const points = commitments.map((c) => decodePoint(group, 'commitment', c));
-      // The subshare is secret, so the multiplication must take constant time.
+      // The subshare is secret, so use constant-time multiplication.
       return group.Point.BASE.multiply(scalar).equals(evaluate(group, points, receiver));
     },
     dkgFinish: (secret, others, subshares) =>
       internal(() => {
         try {
-          const mine = opened(secret);
+          const mine = polynomialOf(secret);
           const own = Number(mine.identifier);
           const received = [...subshares].map(([index, signingShare]) => ({
             identifier: Identifier.fromNumber(index),

@@ -1,6 +1,6 @@
 /**
- * The suite `ed25519`: FROST(Ed25519, SHA-512), RFC 9591 §6.1. Its signatures are standard Ed25519
- * signatures (RFC 8032), which OpenSSL, OpenSSH and `node:crypto` verify.
+ * The `ed25519` suite: FROST(Ed25519, SHA-512), RFC 9591 §6.1. It produces standard Ed25519
+ * signatures (RFC 8032) that OpenSSL, OpenSSH and `node:crypto` can verify.
  * @module
  */
 import { createHash, createPublicKey, type KeyObject, verify } from 'node:crypto';
@@ -13,7 +13,7 @@ import { createSuite } from './create-suite.ts';
 import { encodedEd25519 } from './encoded-sodium.ts';
 import { decodePoint, type Group } from './group.ts';
 import { memoiseDecoding } from './memo.ts';
-import { BOUND_TAG, rfcChallenge } from './package-values.ts';
+import { H4_TAG, rfcChallenge } from './package-values.ts';
 import type { KeyFormat, Suite } from './types.ts';
 import { verifyDigest } from './verifier-digest.ts';
 
@@ -24,7 +24,7 @@ const decodeOnce = memoiseDecoding(
   (point, bytes) => point.is0() || encodedEd25519.isElement(bytes),
 );
 
-/** The library's curve, with cached decoding of points. */
+/** The library's point class with memoized decoding. */
 class Point extends ed25519.Point {
   static override fromBytes(bytes: Uint8Array): InstanceType<typeof ed25519.Point> {
     return decodeOnce(bytes);
@@ -55,12 +55,12 @@ const group: Group<EdwardsPoint> = {
   isNormal: () => true,
 };
 
-/** SubjectPublicKeyInfo of an Ed25519 key up to the 32 key bytes (RFC 8410 §4). */
+/** The DER of an Ed25519 SubjectPublicKeyInfo that precedes the 32 key bytes (RFC 8410 §4). */
 const SPKI_PREFIX = Buffer.from('302a300506032b6570032100', 'hex');
 
 const spki = (groupKey: Uint8Array): Buffer => Buffer.concat([SPKI_PREFIX, groupKey]);
 
-/** Public keys by their hex. Importing one takes half as long as a verification. */
+/** Cache of imported public keys by hex. Importing a key costs half as much as a verification. */
 const imported = new BoundedMap<string, KeyObject>(64);
 
 function keyObject(groupKey: Uint8Array): KeyObject | undefined {
@@ -73,7 +73,7 @@ function keyObject(groupKey: Uint8Array): KeyObject | undefined {
   return key;
 }
 
-/** An OpenSSH public key line (RFC 4253 §6.6, RFC 8709 §4): strings with their length in front. */
+/** Formats an OpenSSH public key line from length-prefixed strings (RFC 4253 §6.6, RFC 8709 §4). */
 function sshLine(groupKey: Uint8Array, comment: string): string {
   const text = (bytes: Uint8Array): Buffer => {
     const length = Buffer.alloc(4);
@@ -92,16 +92,15 @@ function exportKey(groupKey: Uint8Array, format: KeyFormat, comment: string): st
   return `-----BEGIN PUBLIC KEY-----\n${body}\n-----END PUBLIC KEY-----\n`;
 }
 
-/** The `ed25519` suite. */
 export const ed25519Suite: Suite = createSuite<EdwardsPoint>({
   name: 'ed25519',
   group,
-  // Not the library's `ed25519_FROST`, because that checks the subgroup of each point twice.
+  // The library's `ed25519_FROST` would run the subgroup check twice on every point.
   frost: createFROST({ name: CONTEXT, Point, hash: sha512, H2: '' }),
-  // No tag: the challenge of RFC 8032 is a plain hash.
+  // RFC 8032 hashes the challenge without a domain separation tag.
   challenge: rfcChallenge(group, ''),
   hashed: {
-    bound: () => createHash('sha512').update(CONTEXT + BOUND_TAG),
+    h4: () => createHash('sha512').update(CONTEXT + H4_TAG),
     challenge: (nonce, groupKey) => createHash('sha512').update(nonce).update(groupKey),
     toScalar,
     verify: verifyDigest,

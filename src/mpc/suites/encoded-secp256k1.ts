@@ -1,7 +1,7 @@
 /**
- * Arithmetic of secp256k1 on encoded points, by libsecp256k1 compiled to WebAssembly, and
- * verification of BIP 340 signatures with it. So the verifier shares no code with the arithmetic
- * that made the shares.
+ * secp256k1 arithmetic on encoded points, using libsecp256k1 compiled to WebAssembly. Also verifies
+ * BIP 340 signatures with that library, so that the verifier shares no code with the arithmetic
+ * that produced the signature shares.
  * @module
  */
 import * as secp256k1 from 'tiny-secp256k1';
@@ -12,7 +12,7 @@ import { bigEndian } from './verifier-field.ts';
 
 const POINT_BYTES = 33;
 const SCALAR_BYTES = 32;
-/** The identity is one zero byte (SEC 1 v2 §2.3.3). The library has no encoding for it. */
+/** SEC 1 v2 §2.3.3 encodes the identity as one zero byte. The library cannot represent it. */
 const IDENTITY = Uint8Array.of(0);
 const ORDER = 0xfffffffffffffffffffffffffffffffebaaedce6af48a03bbfd25e8cd0364141n;
 
@@ -29,7 +29,7 @@ function add(a: Uint8Array, b: Uint8Array): Uint8Array {
   return secp256k1.pointAdd(a, b, true) ?? IDENTITY;
 }
 
-/** The group of SEC 2 v2 §2.4.1 (RFC 9591 §6.5), points compressed. */
+/** The group from SEC 2 v2 §2.4.1 with compressed points (RFC 9591 §6.5). */
 export const encodedSecp256k1 = encodedGroup({
   pointBytes: POINT_BYTES,
   base: (scalar) => element(secp256k1.pointFromScalar(scalar, true)),
@@ -38,13 +38,13 @@ export const encodedSecp256k1 = encodedGroup({
   isValid: (point) => secp256k1.isPointCompressed(point),
 });
 
-/** BIP 340 hashes begin with the hash of a tag, twice. */
+/** A BIP 340 tagged hash starts with two copies of the tag's hash. */
 const CHALLENGE_TAG = sha256(utf8Bytes('BIP0340/challenge'));
 
 /**
- * Verifies a BIP 340 signature of a message of any length; the library's own function only takes
- * messages of 32 bytes.
- * @param publicKey x-only, 32 bytes.
+ * Verifies a BIP 340 signature on a message of any length. The library's own verifier accepts only
+ * 32-byte messages.
+ * @param publicKey the 32-byte x-only key.
  * @param signature 64 bytes.
  * @returns false for malformed input.
  */
@@ -65,7 +65,7 @@ export function verifyBip340(
     s === 0n ? IDENTITY : encodedSecp256k1.multiplyBase(new Uint8Array(response)),
     negated === 0n ? IDENTITY : element(secp256k1.pointMultiply(key, scalarBytes(negated), true)),
   );
-  // BIP 340 requires that R has an even y, and that its x is the one in the signature.
+  // BIP 340 requires R to have an even y and the x given in the signature.
   return nonce[0] === 2 && Buffer.compare(nonce.subarray(1), x) === 0;
 }
 

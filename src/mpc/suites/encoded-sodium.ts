@@ -1,5 +1,5 @@
 /**
- * Arithmetic of edwards25519 and ristretto255 on encoded points, by libsodium.
+ * edwards25519 and ristretto255 arithmetic on encoded points, using libsodium.
  * @module
  */
 import sodium from 'libsodium-wrappers-sumo';

@@ -1,9 +1,9 @@
 /**
- * Group operations that the noble-curves library does not export: checks of points and scalars from
- * other parties, evaluation of Feldman commitments, and verification of proofs of knowledge.
+ * Group operations that the noble-curves library does not export: validating points and scalars
+ * from other parties, evaluating Feldman commitments, and verifying proofs of knowledge.
  *
- * All values here are public, so the arithmetic may take variable time. Do not pass secrets. The
- * test vectors of RFC 9591 and of the Zcash Foundation check the results.
+ * The arithmetic runs in variable time, so never pass it secrets. It is tested against the vectors
+ * of RFC 9591 and the Zcash Foundation.
  * @module
  */
 import { mulAddUnsafe } from '@noble/curves/abstract/curve.js';
@@ -13,26 +13,27 @@ import { BzzzError } from '../../base/errors.ts';
 import type { EncodedGroup } from './encoded.ts';
 import type { DkgRound1 } from './types.ts';
 
-/** One prime-order group with the hashes of its ciphersuite (RFC 9591 §6). */
+/** A prime-order group and the hash functions of its ciphersuite (RFC 9591 §6). */
 export interface Group<P extends FROSTPoint<P>> {
   /** Context string, e.g. `FROST-ED25519-SHA512-v1`. */
   readonly context: string;
   readonly Point: FROSTPointConstructor<P>;
   readonly pointBytes: number;
-  /** The hash function under H4 and H5. */
+  /** The hash function that H4 and H5 are built on. */
   hash(bytes: Uint8Array): Uint8Array;
   /**
-   * The function under H1 and the challenge of proofs. @param tag the whole domain separation tag.
+   * The function that H1 and the proof challenge are built on.
+   * @param tag the full domain separation tag.
    */
   hashToScalar(tag: string, bytes: Uint8Array): bigint;
-  /** Length of the nonce point at the beginning of a proof; the scalar follows. */
+  /** Length of the nonce point that starts a proof. The response scalar follows it. */
   readonly proofPointBytes: number;
   decodeProofPoint(bytes: Uint8Array): P;
-  /** The same group in a faster implementation, if there is one. */
+  /** A faster implementation of the same group, if there is one. */
   readonly encoded?: EncodedGroup;
-  /** The form of a group key in hashes: with even y for BIP 340, unchanged in other suites. */
+  /** Returns the group key as it is hashed: with even y for BIP 340, otherwise unchanged. */
   normalise(groupKey: P): P;
-  /** Whether an encoded element is in that form. */
+  /** True if an encoded element is already normalised. */
   isNormal(element: Uint8Array): boolean;
 }
 
@@ -40,10 +41,10 @@ const bad = (message: string, cause?: unknown): BzzzError =>
   new BzzzError('BAD_MESSAGE', message, cause === undefined ? {} : { cause });
 
 /**
- * Decodes a point from another party.
- * @param what name of the point, for the error.
- * @throws BAD_MESSAGE: wrong length, not canonical, off the curve, outside the prime-order group,
- * or the identity.
+ * Decodes and validates a point from another party.
+ * @param what names the point in the error message.
+ * @throws BAD_MESSAGE if it has the wrong length, is not canonical, is not in the prime-order
+ * group, or is the identity.
  */
 export function decodePoint<P extends FROSTPoint<P>>(
   group: Group<P>,
@@ -69,19 +70,23 @@ export function decodePoint<P extends FROSTPoint<P>>(
   return point;
 }
 
-/** Checks a point as {@link decodePoint} does, but faster. @throws BAD_MESSAGE. */
+/**
+ * A faster {@link decodePoint} for when only validation is needed.
+ * @throws BAD_MESSAGE.
+ */
 export function checkElement<P extends FROSTPoint<P>>(
   group: Group<P>,
   what: string,
   bytes: Uint8Array,
 ): void {
-  // Invalid points are decoded too, for an error with the reason.
+  // Decode an invalid point anyway, to get an error that states the reason.
   if (group.encoded?.isElement(bytes) !== true) decodePoint(group, what, bytes);
 }
 
 /**
- * Encodes a sum of commitments from several dealers.
- * @throws BAD_MESSAGE if the sum is the identity: it is useless, and some groups cannot encode it.
+ * Encodes the sum of several dealers' commitments.
+ * @throws BAD_MESSAGE if the sum is the identity, which is useless and which some groups cannot
+ * encode.
  */
 export function encodeSum<P extends FROSTPoint<P>>(what: string, sum: P): Uint8Array {
   if (sum.is0()) {
@@ -93,7 +98,8 @@ export function encodeSum<P extends FROSTPoint<P>>(what: string, sum: P): Uint8A
 }
 
 /**
- * Decodes a scalar. @returns undefined for a wrong length, or a number not below the group order.
+ * Decodes a scalar. Returns undefined if it has the wrong length or is not less than the group
+ * order.
  */
 export function decodeScalar<P extends FROSTPoint<P>>(
   group: Group<P>,
@@ -108,7 +114,7 @@ export function decodeScalar<P extends FROSTPoint<P>>(
   return scalar < Fn.ORDER ? scalar : undefined;
 }
 
-/** The public point of a polynomial at `index`: the sum of `commitments[k] * index^k` (Feldman). */
+/** Evaluates Feldman commitments at `index`: the sum of `commitments[k] * index^k`. */
 export function evaluate<P extends FROSTPoint<P>>(
   group: Group<P>,
   commitments: readonly P[],
@@ -125,10 +131,10 @@ export function evaluate<P extends FROSTPoint<P>>(
 }
 
 /**
- * Checks the commitments and the proof of knowledge in a first-round message: eprint 2020/852,
- * figure 1, round 1, step 5. The proof is a Schnorr signature over the index, commitment 0 and the
- * nonce point. Its challenge is the HDKG function of the Zcash Foundation's crates.
- * @throws BAD_MESSAGE
+ * Verifies the commitments and the proof of knowledge in a DKG round 1 message (eprint 2020/852,
+ * figure 1, round 1, step 5). The proof is a Schnorr signature over the index, commitment 0 and the
+ * nonce point. Its challenge uses HDKG as in the Zcash Foundation's crates.
+ * @throws BAD_MESSAGE.
  */
 export function checkRound1<P extends FROSTPoint<P>>(
   group: Group<P>,

@@ -1,6 +1,7 @@
 /**
- * Signing of messages that are too long to be kept in memory (`HashedMessage`), for the suites that
- * can do that.
+ * FROST operations on messages that are too large to hold in memory. Such a `HashedMessage` is
+ * represented by the digests that signing needs, which the caller computes by streaming. Only some
+ * suites support this.
  * @module
  */
 import type { FROSTPoint } from '@noble/curves/abstract/frost.js';
@@ -25,7 +26,7 @@ function requireHashed({ hashed }: { readonly hashed?: HashedParts }): HashedPar
   return hashed;
 }
 
-/** The challenge of a suite for messages of both kinds. */
+/** Returns a challenge function that accepts both in-memory and hashed messages. */
 export const challengeOfAny =
   <P extends FROSTPoint<P>>(parts: Parts<P>) =>
   (groupCommitment: Uint8Array, groupKey: P, message: Message): bigint =>
@@ -33,7 +34,7 @@ export const challengeOfAny =
       ? parts.challenge(groupCommitment, groupKey, message)
       : requireHashed(parts).toScalar(digestOf(message, groupCommitment));
 
-/** The verifier of a suite for messages of both kinds. @param verify of messages in memory. */
+/** Returns a verifier that accepts both in-memory and hashed messages. */
 export const verifyAny =
   <P extends FROSTPoint<P>>(parts: Parts<P>, pointBytes: number) =>
   (groupKey: Uint8Array, message: Message, signature: Uint8Array): boolean => {
@@ -43,8 +44,8 @@ export const verifyAny =
   };
 
 /**
- * Verifies one signature share (RFC 9591 §5.4): zB = D + ρE + cλY.
- * @throws INTERNAL if `index` is not one of the signers.
+ * Verifies one signature share by checking zB = D + ρE + cλY (RFC 9591 §5.4).
+ * @throws INTERNAL if `index` is not a signer.
  */
 export function verifyHashedShare<P extends FROSTPoint<P>>(
   { group }: Pick<Ciphersuite<P>, 'group'>,
@@ -55,13 +56,13 @@ export function verifyHashedShare<P extends FROSTPoint<P>>(
   share: Uint8Array,
 ): boolean {
   const { Point } = group;
-  const own = commitments.find((one) => one.index === index);
+  const own = commitments.find((entry) => entry.index === index);
   const factor = bindingFactors.get(index);
   const verifyingShare = key.verifyingShares[index - 1];
   const z = decodeScalar(group, share);
   assert(own !== undefined && factor !== undefined && verifyingShare !== undefined, 'a signer');
   if (z === undefined) return false;
-  const indices = commitments.map((one) => one.index);
+  const indices = commitments.map((entry) => entry.index);
   const weight = Point.Fn.mul(challenge, lagrange(group, indices, index, 0));
   const hiding = decodePoint(group, 'hiding commitment', own.hiding);
   const binding = decodePoint(group, 'binding commitment', own.binding).multiplyUnsafe(factor);

@@ -1,7 +1,7 @@
 /**
- * The suites of this build. Standard tools verify signatures of `ed25519` (RFC 8032) and
- * `secp256k1-tr` (BIP 340). The other suites make Schnorr signatures of RFC 9591, which no standard
- * tool verifies.
+ * The registry of FROST ciphersuites. Standard tools can verify `ed25519` (RFC 8032) and
+ * `secp256k1-tr` (BIP 340) signatures. The other suites produce RFC 9591 Schnorr signatures, which
+ * no standard tool verifies.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -12,7 +12,6 @@ import { secp256k1TrSuite } from './secp256k1-tr.ts';
 import type { Suite, Suites } from './types.ts';
 import { p256Suite, secp256k1Suite } from './weierstrass.ts';
 
-/** Every suite, by name. */
 export const SUITE_TABLE: Suites = new Map<SuiteName, Suite>(
   [ed25519Suite, secp256k1TrSuite, secp256k1Suite, p256Suite, ristretto255Suite].map((suite) => [
     suite.name,
@@ -20,7 +19,10 @@ export const SUITE_TABLE: Suites = new Map<SuiteName, Suite>(
   ]),
 );
 
-/** Finds a suite. @throws UNSUPPORTED_SUITE, with the names of all suites. */
+/**
+ * Looks up a suite by name.
+ * @throws UNSUPPORTED_SUITE, listing the supported suites.
+ */
 export function suiteOf(name: string, suites: Suites = SUITE_TABLE): Suite {
   const found = [...suites.values()].find((suite) => suite.name === name);
   if (found !== undefined) return found;

@@ -1,6 +1,7 @@
 /**
- * Computes the polynomial commitments of an imported key. Other libraries store only the verifying
- * shares of a key. Any threshold of them determine the polynomial; the rest must lie on it.
+ * Recovers the polynomial commitments of an imported key by Lagrange interpolation in the exponent.
+ * Other libraries store only a key's verifying shares. The first `threshold` of them determine the
+ * polynomial, and the rest must lie on it.
  * @module
  */
 import { mulAddUnsafe } from '@noble/curves/abstract/curve.js';
@@ -10,7 +11,7 @@ import type { Ciphersuite } from './ciphersuite.ts';
 import { decodePoint, evaluate, type Group } from './group.ts';
 import type { Suite } from './types.ts';
 
-/** Implements the import function of {@link Suite}. */
+/** Implements `publicOfShares` of {@link Suite}. */
 export function interpolating<P extends FROSTPoint<P>>({
   group,
 }: Ciphersuite<P>): Pick<Suite, 'publicOfShares'> {
@@ -27,7 +28,7 @@ export function interpolating<P extends FROSTPoint<P>>({
       const coefficients = Array.from({ length: threshold }, (_, k) => {
         const column = bases.map((basis) => basis[k] ?? 0n);
         const point = mulAddUnsafe(group.Point, first, column);
-        // A coefficient of zero means that the real threshold is lower.
+        // A zero coefficient means that the real threshold is lower.
         if (point.is0()) throw bad('they are those of a lower threshold');
         return point;
       });
@@ -49,7 +50,10 @@ const bad = (message: string): BzzzError =>
     hint: 'export the shares of one key again where they come from, and import these',
   });
 
-/** Coefficients of each Lagrange basis polynomial over 1 to `threshold`, the constant first. */
+/**
+ * Returns the coefficients of each Lagrange basis polynomial over 1..`threshold`, constant term
+ * first.
+ */
 function basisOf<P extends FROSTPoint<P>>(
   { Point: { Fn } }: Group<P>,
   threshold: number,
@@ -60,7 +64,7 @@ function basisOf<P extends FROSTPoint<P>>(
     let denominator = Fn.ONE;
     for (const other of indices) {
       if (other === index) continue;
-      // Multiplies the polynomial by (x - other).
+      // Multiply the polynomial by (x - other).
       const shifted = [Fn.ZERO, ...polynomial];
       const scaled = polynomial.map((c) => Fn.mul(c, Fn.create(BigInt(-other))));
       polynomial = shifted.map((c, k) => Fn.add(c, scaled[k] ?? Fn.ZERO));

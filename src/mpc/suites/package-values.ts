@@ -1,9 +1,9 @@
 /**
- * Computes the values that all signers derive from a signing package: binding factors, group
- * commitment and challenge (RFC 9591 §4.4 to §4.6). All of them are public.
+ * Computes the public values that every signer derives from a signing package: the binding factors,
+ * the group commitment and the challenge (RFC 9591 §4.4 to §4.6).
  *
- * The group commitment is most of the cost of a signature share, and the host that adds up the
- * shares needs it again. So the values of recent packages are remembered.
+ * The group commitment dominates the cost of a signature share, and aggregation needs it again, so
+ * the values of recent packages are cached.
  * @module
  */
 import { mulAddUnsafe } from '@noble/curves/abstract/curve.js';
@@ -13,94 +13,93 @@ import { utf8Bytes } from '../../base/bytes.ts';
 import { checkElement, decodePoint, type Group } from './group.ts';
 import type { Message, NonceCommitment, SigningKey } from './types.ts';
 
-/** The public values of one signing package. */
 export interface PackageValues {
-  /** The group commitment R, encoded. */
+  /** The encoded group commitment R. */
   readonly groupCommitment: Uint8Array;
-  /** Binding factors by signer index. */
+  /** Keyed by signer index. */
   readonly bindingFactors: ReadonlyMap<number, bigint>;
   readonly challenge: bigint;
 }
 
 /**
- * A signer's own nonces. With them its part of the group commitment is a multiple of the generator,
- * which takes a quarter of the time of any other point's.
+ * Lets a signer compute its own term of the group commitment from its nonces. Multiplying the
+ * generator takes a quarter of the time of multiplying any other point.
  */
 interface OwnNonces {
   readonly index: number;
-  /** The nonce that a binding factor makes of the pair: secret. */
-  readonly bound: (factor: bigint) => bigint;
+  /** Returns the secret value `hiding + binding * factor`. */
+  readonly combined: (factor: bigint) => bigint;
 }
 
-/** Ends the tag of H4. */
-export const BOUND_TAG = 'msg';
+/** Suffix of H4's domain separation tag. */
+export const H4_TAG = 'msg';
 
-/** Number of remembered packages: more than are in progress at a time. */
-const REMEMBERED_PACKAGES = 64;
+/** More than the number of packages in progress at any time. */
+const CACHED_PACKAGES = 64;
 
-/** A package of which the challenge may not be known yet. */
-interface Known extends Pick<PackageValues, 'groupCommitment' | 'bindingFactors'> {
+/** A cache entry. The challenge is added once it is known. */
+interface CacheEntry extends Pick<PackageValues, 'groupCommitment' | 'bindingFactors'> {
   challenge?: bigint;
 }
 
-type OfKey = Pick<SigningKey, 'groupKey'>;
+type WithGroupKey = Pick<SigningKey, 'groupKey'>;
 
-/** The functions that compute the values of packages, with one memory. */
+/** Functions that share one cache of package values. */
 export interface PackageFunctions {
-  /** @throws BAD_MESSAGE for a commitment that is not a valid point. */
+  /** @throws BAD_MESSAGE if a commitment is not a valid point. */
   valuesOf(
-    key: OfKey,
+    key: WithGroupKey,
     commitments: readonly NonceCommitment[],
     message: Message,
     own?: OwnNonces,
   ): PackageValues;
-  /** @param bound H4 of the message. @throws as `valuesOf`. */
+  /**
+   * @param h4 H4 of the message.
+   * @throws BAD_MESSAGE if a commitment is not a valid point.
+   */
   groupCommitmentOf(
-    key: OfKey,
+    key: WithGroupKey,
     commitments: readonly NonceCommitment[],
-    bound: Uint8Array,
+    h4: Uint8Array,
   ): Uint8Array;
 }
 
-/**
- * @param challenge of the suite: RFC 9591 §4.6, or that of BIP 340.
- */
+/** @param challenge the suite's challenge function, from RFC 9591 §4.6 or BIP 340. */
 export function packageValues<P extends FROSTPoint<P>>(
   group: Group<P>,
   challenge: (groupCommitment: Uint8Array, groupKey: P, message: Message) => bigint,
 ): PackageFunctions {
-  const known = new BoundedMap<string, Known>(REMEMBERED_PACKAGES);
-  const knownOf = (
-    key: OfKey,
+  const cache = new BoundedMap<string, CacheEntry>(CACHED_PACKAGES);
+  const entryOf = (
+    key: WithGroupKey,
     commitments: readonly NonceCommitment[],
-    bound: Uint8Array,
+    h4: Uint8Array,
     own?: OwnNonces,
-  ): Known => {
-    const rows = commitments.toSorted((a, b) => a.index - b.index);
-    const prefix = rhoPrefix(group, key.groupKey, rows, bound);
+  ): CacheEntry => {
+    const sorted = commitments.toSorted((a, b) => a.index - b.index);
+    const prefix = rhoPrefix(group, key.groupKey, sorted, h4);
     const name = prefix.toString('latin1');
-    const before = known.get(name);
-    if (before !== undefined) return before;
+    const cached = cache.get(name);
+    if (cached !== undefined) return cached;
     const bindingFactors = new Map(
-      rows.map(({ index }) => [index, bindingFactor(group, prefix, index)]),
+      sorted.map(({ index }) => [index, bindingFactor(group, prefix, index)]),
     );
-    const groupCommitment = computeGroupCommitment(group, rows, bindingFactors, own);
-    const values: Known = { groupCommitment, bindingFactors };
-    known.set(name, values);
+    const groupCommitment = computeGroupCommitment(group, sorted, bindingFactors, own);
+    const values: CacheEntry = { groupCommitment, bindingFactors };
+    cache.set(name, values);
     return values;
   };
   return {
     valuesOf(key, commitments, message, own) {
-      const bound = message instanceof Uint8Array ? boundOf(group, message) : message.bound;
-      const values = knownOf(key, commitments, bound, own);
+      const h4 = message instanceof Uint8Array ? h4Of(group, message) : message.h4;
+      const values = entryOf(key, commitments, h4, own);
       if (values.challenge === undefined) {
         const groupKey = group.normalise(decodePoint(group, 'public key', key.groupKey));
         values.challenge = challenge(values.groupCommitment, groupKey, message);
       }
       return { ...values, challenge: values.challenge };
     },
-    groupCommitmentOf: (key, commitments, bound) =>
-      knownOf(key, commitments, bound).groupCommitment,
+    groupCommitmentOf: (key, commitments, h4) => entryOf(key, commitments, h4).groupCommitment,
   };
 }
 
@@ -110,60 +109,70 @@ const tagged = <P extends FROSTPoint<P>>(
   bytes: Uint8Array,
 ): Uint8Array => group.hash(Buffer.concat([utf8Bytes(group.context + tag), bytes]));
 
-/** H4 of a message. */
-const boundOf = <P extends FROSTPoint<P>>(group: Group<P>, message: Uint8Array): Uint8Array =>
-  tagged(group, BOUND_TAG, message);
+const h4Of = <P extends FROSTPoint<P>>(group: Group<P>, message: Uint8Array): Uint8Array =>
+  tagged(group, H4_TAG, message);
 
-/** RFC 9591 §4.5. @throws BAD_MESSAGE. */
+/**
+ * RFC 9591 §4.5.
+ * @throws BAD_MESSAGE for an invalid commitment.
+ */
 function computeGroupCommitment<P extends FROSTPoint<P>>(
   group: Group<P>,
-  rows: readonly NonceCommitment[],
+  sorted: readonly NonceCommitment[],
   bindingFactors: ReadonlyMap<number, bigint>,
   own: OwnNonces | undefined,
 ): Uint8Array {
   const { Point, encoded } = group;
   const factorOf = ({ index }: NonceCommitment): bigint => bindingFactors.get(index) ?? 0n;
   if (encoded !== undefined) {
-    for (const { hiding, binding } of rows) {
+    for (const { hiding, binding } of sorted) {
       checkElement(group, 'hiding commitment', hiding);
       checkElement(group, 'binding commitment', binding);
     }
-    const ownPart = ({ bound }: OwnNonces, row: NonceCommitment): Uint8Array => {
-      const secret = Point.Fn.toBytes(bound(factorOf(row)));
+    const ownPart = ({ combined }: OwnNonces, commitment: NonceCommitment): Uint8Array => {
+      const secret = Point.Fn.toBytes(combined(factorOf(commitment)));
       const part = encoded.multiplyBase(secret);
       secret.fill(0);
       return part;
     };
-    const parts = rows.map((row) => (row.index === own?.index ? ownPart(own, row) : row.hiding));
-    const products = rows
+    const parts = sorted.map((commitment) =>
+      commitment.index === own?.index ? ownPart(own, commitment) : commitment.hiding,
+    );
+    const products = sorted
       .filter(({ index }) => index !== own?.index)
-      .map((row) => ({ point: row.binding, scalar: Point.Fn.toBytes(factorOf(row)) }));
+      .map((commitment) => ({
+        point: commitment.binding,
+        scalar: Point.Fn.toBytes(factorOf(commitment)),
+      }));
     return encoded.combine(parts, products);
   }
-  const hidings = rows.map(({ hiding }) => decodePoint(group, 'hiding commitment', hiding));
-  const bindings = rows.map(({ binding }) => decodePoint(group, 'binding commitment', binding));
+  const hidings = sorted.map(({ hiding }) => decodePoint(group, 'hiding commitment', hiding));
+  const bindings = sorted.map(({ binding }) => decodePoint(group, 'binding commitment', binding));
   return hidings
     .reduce((sum, point) => sum.add(point), Point.ZERO)
-    .add(mulAddUnsafe(Point, bindings, rows.map(factorOf)))
+    .add(mulAddUnsafe(Point, bindings, sorted.map(factorOf)))
     .toBytes();
 }
 
-/** RFC 9591 §4.4: every binding factor depends on the group key, message and all commitments. */
+/**
+ * Builds the input that all binding factors share: group key, message and commitments (RFC 9591
+ * §4.4).
+ */
 function rhoPrefix<P extends FROSTPoint<P>>(
   group: Group<P>,
   groupKey: Uint8Array,
-  rows: readonly NonceCommitment[],
-  bound: Uint8Array,
+  sorted: readonly NonceCommitment[],
+  h4: Uint8Array,
 ): Buffer {
   const { Fn } = group.Point;
-  const list = rows.flatMap(({ index, hiding, binding }) => [
+  const list = sorted.flatMap(({ index, hiding, binding }) => [
     Fn.toBytes(BigInt(index)),
     hiding,
     binding,
   ]);
   return Buffer.concat([
     group.normalise(decodePoint(group, 'public key', groupKey)).toBytes(),
-    bound,
+    h4,
     tagged(group, 'com', Buffer.concat(list)),
   ]);
 }
@@ -177,7 +186,10 @@ function bindingFactor<P extends FROSTPoint<P>>(
   return group.hashToScalar(`${group.context}rho`, Buffer.concat([prefix, id]));
 }
 
-/** The challenge of RFC 9591 §4.6: H2 over R, group key and message. @param tag of H2. */
+/**
+ * The challenge H2(R, group key, message) of RFC 9591 §4.6.
+ * @param tag H2's domain separation tag.
+ */
 export const rfcChallenge =
   <P extends FROSTPoint<P>>(group: Group<P>, tag = `${group.context}chal`) =>
   (groupCommitment: Uint8Array, groupKey: P, message: Uint8Array): bigint =>

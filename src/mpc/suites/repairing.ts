@@ -1,13 +1,13 @@
 /**
- * Rebuilds a lost share with the help of other holders, none of whom learns it: the repairable
- * threshold scheme of Laing and Stinson (https://eprint.iacr.org/2017/1155), as in frost-core's
- * `repairable`. `repair/` runs it.
+ * The arithmetic of share repair: the repairable threshold scheme of Laing and Stinson
+ * (https://eprint.iacr.org/2017/1155), as in frost-core's `repairable` module. Other holders
+ * reconstruct a lost share without any of them learning it.
  *
- * 1. Each helper multiplies its share by its Lagrange coefficient at the lost index. It splits the
- *    result into random parts, one for each helper (deltas).
- * 2. Each helper adds up the parts that it got (sigma), and sends the sum to the party that lost
+ * 1. Each helper multiplies its share by its Lagrange coefficient at the lost index, and splits the
+ *    result into one random part (delta) per helper.
+ * 2. Each helper sums the deltas that it received and sends the sum (sigma) to the party that lost
  *    its share.
- * 3. The sum of all sigmas is the lost share. Its verifying share shows whether it is right.
+ * 3. That party sums the sigmas to get its share, and checks it against its verifying share.
  * @module
  */
 import type { FROSTPoint } from '@noble/curves/abstract/frost.js';
@@ -15,7 +15,7 @@ import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Ciphersuite } from './ciphersuite.ts';
 import { decodeScalar, type Group } from './group.ts';
-import { drawScalar, lagrange } from './scalars.ts';
+import { lagrange, randomScalar } from './scalars.ts';
 import type { Suite } from './types.ts';
 
 type Repairing = Pick<Suite, 'repairDeltas' | 'repairSigma' | 'repairFinish'>;
@@ -35,7 +35,7 @@ export function repairing<P extends FROSTPoint<P>>({ group }: Ciphersuite<P>): R
       let rest = Fn.mul(secret, lagrange(group, helpers, share.index, lost));
       const deltas = helpers.map((helper, i): [number, Uint8Array] => {
         if (i === helpers.length - 1) return [helper, Fn.toBytes(rest)];
-        const part = drawScalar(group, random);
+        const part = randomScalar(group, random);
         rest = Fn.sub(rest, part);
         return [helper, Fn.toBytes(part)];
       });
@@ -46,11 +46,11 @@ export function repairing<P extends FROSTPoint<P>>({ group }: Ciphersuite<P>): R
       const secret = sum(sigmas.values());
       const signingShare = Fn.toBytes(secret);
       const expected = key.verifyingShares[lost - 1];
-      const isOurs =
+      const isCorrect =
         secret !== Fn.ZERO &&
         expected !== undefined &&
         equalBytes(Point.BASE.multiply(secret).toBytes(), expected);
-      if (isOurs) return { index: lost, signingShare };
+      if (isCorrect) return { index: lost, signingShare };
       throw new BzzzError(
         'BAD_MESSAGE',
         'the lost share was not rebuilt: what the helpers sent does not fit together',

@@ -1,15 +1,15 @@
 /**
- * Gives a key new shares, for the same parties or for others, and with any threshold, while the
- * private key never exists in one place: verifiable secret redistribution (Desmedt and Jajodia
- * 1997; Wong, Wang and Wing, https://doi.org/10.1109/SISW.2002.1183515). `reshare/` runs it.
+ * The arithmetic of refresh and resharing: verifiable secret redistribution (Desmedt and Jajodia
+ * 1997; Wong, Wang and Wing, https://doi.org/10.1109/SISW.2002.1183515). It gives a key new shares,
+ * for any parties and threshold, without ever reconstructing the private key.
  *
- * As many old holders as the threshold deal. Each multiplies its share by its Lagrange coefficient
- * at 0, and deals the product with a random polynomial. The products add up to the private key, so
- * the sums of the subshares are new shares of it. The new polynomial has only the key in common
- * with the old one.
+ * A threshold of the old holders act as dealers. Each multiplies its share by its Lagrange
+ * coefficient at 0 and shares the product using a random polynomial. The products sum to the
+ * private key, so each receiver's sum of subshares is a new share of it. The new polynomial is
+ * independent of the old one except for its constant term.
  *
- * The first commitment of a dealer must be the product of its old verifying share and its
- * coefficient. So everybody can check every dealer, and no proof of knowledge is needed.
+ * A dealer's first commitment must equal its old verifying share times its Lagrange coefficient.
+ * Everyone can check that, so no proof of knowledge is needed.
  * @module
  */
 import type { FROSTPoint } from '@noble/curves/abstract/frost.js';
@@ -17,7 +17,7 @@ import { equalBytes } from '../../base/bytes.ts';
 import { assert, BzzzError } from '../../base/errors.ts';
 import type { Ciphersuite } from './ciphersuite.ts';
 import { decodePoint, decodeScalar, encodeSum, evaluate, type Group } from './group.ts';
-import { drawScalar, lagrange } from './scalars.ts';
+import { lagrange, randomScalar } from './scalars.ts';
 import type { Suite } from './types.ts';
 
 type Resharing = Pick<Suite, 'deal' | 'checkDeal' | 'reshareFinish' | 'resharePublic'>;
@@ -34,8 +34,8 @@ export function resharing<P extends FROSTPoint<P>>({ group }: Ciphersuite<P>): R
       }
       const constant = Fn.mul(secret, lagrange(group, dealers, share.index, 0));
       const polynomial = [constant];
-      while (polynomial.length < threshold) polynomial.push(drawScalar(group, random));
-      // The coefficients are secret, so the multiplication must take constant time.
+      while (polynomial.length < threshold) polynomial.push(randomScalar(group, random));
+      // The coefficients are secret, so use constant-time multiplication.
       const commitments = polynomial.map((c) => Point.BASE.multiply(c).toBytes());
       const subshares = new Map<number, Uint8Array>();
       for (let index = 1; index <= parties; index++) {
@@ -85,7 +85,7 @@ const bad = (message: string): BzzzError =>
     hint: 'the old ones stay in use; give the same command again',
   });
 
-/** Horner's rule. */
+/** Evaluates a polynomial at `index` by Horner's rule. */
 function valueAt<P extends FROSTPoint<P>>(
   { Point: { Fn } }: Group<P>,
   polynomial: readonly bigint[],

@@ -1,6 +1,6 @@
 /**
- * The suite `ristretto255`: FROST(ristretto255, SHA-512), RFC 9591 §6.2. Its signatures are Schnorr
- * signatures of the RFC, which no standard tool verifies.
+ * The `ristretto255` suite: FROST(ristretto255, SHA-512), RFC 9591 §6.2. It produces the RFC's
+ * Schnorr signatures, which no standard tool verifies.
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -13,7 +13,7 @@ import { rfcChallenge } from './package-values.ts';
 import type { Suite } from './types.ts';
 import { littleEndian } from './verifier-field.ts';
 import { ristrettoVerifier } from './verifier-ristretto.ts';
-import { noStandardForm } from './weierstrass.ts';
+import { noStandardFormat } from './weierstrass.ts';
 
 const CONTEXT = 'FROST-RISTRETTO255-SHA512-v1';
 const ELEMENT_BYTES = 32;
@@ -37,7 +37,6 @@ const group: Group<Element> = {
   isNormal: () => true,
 };
 
-/** The `ristretto255` suite. */
 export const ristretto255Suite: Suite = createSuite<Element>({
   name: 'ristretto255',
   group,
@@ -54,6 +53,6 @@ export const ristretto255Suite: Suite = createSuite<Element>({
     );
   },
   exportKey: (_groupKey, format) => {
-    throw noStandardForm('ristretto255', format);
+    throw noStandardFormat('ristretto255', format);
   },
 });

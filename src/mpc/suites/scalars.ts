@@ -1,5 +1,5 @@
 /**
- * Lagrange coefficients and random scalars.
+ * Scalar helpers for secret sharing: Lagrange coefficients and uniformly random scalars.
  * @module
  */
 import type { FROSTPoint } from '@noble/curves/abstract/frost.js';
@@ -7,10 +7,13 @@ import { assert } from '../../base/errors.ts';
 import type { Random } from '../../base/ports.ts';
 import type { Group } from './group.ts';
 
-/** Random bytes for one scalar, before the reduction modulo the group order. */
-const DRAW_BYTES = 64;
+/** Number of random bytes that are reduced modulo the group order to get one scalar. */
+const RANDOM_BYTES = 64;
 
-/** The Lagrange coefficient of `index` for interpolation at `at`. @param indices distinct. */
+/**
+ * Returns the Lagrange coefficient of `index` for interpolation at `at`. `indices` must be
+ * distinct.
+ */
 export function lagrange<P extends FROSTPoint<P>>(
   { Point: { Fn } }: Group<P>,
   indices: readonly number[],
@@ -28,10 +31,10 @@ export function lagrange<P extends FROSTPoint<P>>(
   return Fn.mul(numerator, Fn.inv(denominator));
 }
 
-/** A random scalar other than zero, with a bias below 2^-128. */
-export function drawScalar<P extends FROSTPoint<P>>(group: Group<P>, random: Random): bigint {
+/** Returns a random non-zero scalar, with a bias below 2^-128. */
+export function randomScalar<P extends FROSTPoint<P>>(group: Group<P>, random: Random): bigint {
   const { Fn } = group.Point;
-  const drawn = Fn.create(BigInt(`0x${Buffer.from(random.bytes(DRAW_BYTES)).toString('hex')}`));
-  // Zero has probability 2^-252, and no valid commitment.
-  return drawn === Fn.ZERO ? drawScalar(group, random) : drawn;
+  const drawn = Fn.create(BigInt(`0x${Buffer.from(random.bytes(RANDOM_BYTES)).toString('hex')}`));
+  // Zero occurs with probability 2^-252 and has no valid commitment.
+  return drawn === Fn.ZERO ? randomScalar(group, random) : drawn;
 }

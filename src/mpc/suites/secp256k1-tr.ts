@@ -1,10 +1,11 @@
 /**
- * The suite `secp256k1-tr`: FROST(secp256k1, SHA-256) with Taproot. Its signatures are BIP 340
- * signatures under the x-only key.
+ * The `secp256k1-tr` suite: FROST(secp256k1, SHA-256) for Taproot. It produces BIP 340 signatures
+ * under the x-only key.
  *
- * Key generation tweaks the key with the empty Merkle root (BIP 341), as the Zcash Foundation's
- * `frost-secp256k1-tr` does, so that nobody can have hidden a script path in it. A tweak at signing
- * would have to be sent to every holder, and every signature share would have to depend on it.
+ * Key generation tweaks the key with an empty Merkle root (BIP 341), like the Zcash Foundation's
+ * `frost-secp256k1-tr`, so that no participant can hide a script path in it. Tweaking at signing
+ * time instead would require sending the tweak to every holder and binding every signature share to
+ * it.
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -21,7 +22,7 @@ type KoblitzPoint = WeierstrassPoint<bigint>;
 
 const decodeOnce = memoiseDecoding((bytes) => secp256k1.Point.fromBytes(bytes));
 
-/** The library's curve, with cached decoding of points. */
+/** The library's point class with memoized decoding. */
 class Point extends secp256k1.Point {
   static override fromBytes(bytes: Uint8Array): KoblitzPoint {
     return decodeOnce(bytes);
@@ -43,7 +44,7 @@ const group: Group<KoblitzPoint> = {
   hash: (bytes) => new Uint8Array(createHash('sha256').update(bytes).digest()),
   hashToScalar: (tag, bytes) =>
     secp256k1_hasher.hashToScalar(new Uint8Array(bytes), { DST: new TextEncoder().encode(tag) }),
-  // The nonce point of a proof is x-only, and means the point with even y.
+  // A proof's nonce point is x-only and denotes the point with even y.
   proofPointBytes: 32,
   decodeProofPoint: (bytes) =>
     decodePoint(
@@ -53,11 +54,14 @@ const group: Group<KoblitzPoint> = {
     ),
   encoded: encodedSecp256k1,
   normalise: evenY,
-  // SEC 1 v2 §2.3.3.
+  // Prefix 2 means even y (SEC 1 v2 §2.3.3).
   isNormal: (element) => element[0] === 2,
 };
 
-/** BIP 341 with the empty Merkle root: Q = P + H_TapTweak(x(P)) G, where P has even y. */
+/**
+ * Applies the BIP 341 tweak with an empty Merkle root: Q = P + H_TapTweak(x(P)) G, where P has even
+ * y.
+ */
 function tapTweak(commitments: readonly KoblitzPoint[]): readonly KoblitzPoint[] {
   const [key] = commitments;
   assert(key !== undefined, 'a group key');
@@ -70,7 +74,9 @@ function tapTweak(commitments: readonly KoblitzPoint[]): readonly KoblitzPoint[]
   return side.map((point, k) => (k === 0 ? point.add(shift) : point));
 }
 
-/** The script that pays to an output key (BIP 341): OP_1 and the 32 bytes of the key. */
+/**
+ * Returns the pay-to-Taproot script for an output key (BIP 341): OP_1 followed by the 32-byte key.
+ */
 export const taprootScript = (outputKey: Uint8Array): Uint8Array =>
   new Uint8Array(Buffer.concat([Uint8Array.of(0x51, 0x20), outputKey]));
 
@@ -80,12 +86,11 @@ function publicKeyBytes(groupKey: Uint8Array): Uint8Array {
   return new Uint8Array(groupKey.subarray(1));
 }
 
-/** The `secp256k1-tr` suite. */
 export const secp256k1TrSuite: Suite = createSuite<KoblitzPoint>({
   name: 'secp256k1-tr',
   group,
   frost: schnorr_FROST,
-  // BIP 340: the tagged hash of x(R), x(P) and the message.
+  // The BIP 340 challenge is the tagged hash of x(R), x(P) and the message.
   challenge(nonce, groupKey, message) {
     const parts = [new Uint8Array(nonce.subarray(1)), xOnly(groupKey), new Uint8Array(message)];
     const digest = schnorr.utils.taggedHash('BIP0340/challenge', ...parts);

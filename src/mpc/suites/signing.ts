@@ -1,10 +1,11 @@
 /**
- * Signing for all suites: RFC 9591 §5, on the points and scalars of the noble-curves library. The
- * library's own `signShare` and `aggregate` compute the commitments and check every point again,
- * which is most of the time of a signature. Its `verifyShare` is used to find out who sent a bad
- * share. The test vectors of the RFC and of the Zcash Foundation check the results.
+ * The arithmetic of FROST signing (RFC 9591 §5) for all suites, on the points and scalars of the
+ * noble-curves library. The library's own `signShare` and `aggregate` are not used, because they
+ * spend most of their time recomputing commitments and revalidating points. Its `verifyShare` is
+ * used to identify the sender of a bad share. The code is tested against the vectors of the RFC and
+ * the Zcash Foundation.
  *
- * Nonces are in a table of this module, and leave it before they are used (N2).
+ * Nonces stay in a private WeakMap, and are removed from it before they are used (N2).
  * @module
  */
 import type { FROST, FROSTPoint, FrostPublic } from '@noble/curves/abstract/frost.js';
@@ -28,7 +29,7 @@ import type {
 
 type Signing = Pick<
   Suite,
-  | 'partwise'
+  | 'streaming'
   | 'commit'
   | 'checkCommitment'
   | 'wipeNonces'
@@ -37,7 +38,7 @@ type Signing = Pick<
   | 'aggregate'
 >;
 
-/** A nonce pair. The two encoded scalars are secret, and wiped after use. */
+/** A nonce pair. Both encoded scalars are secret and are wiped after use. */
 interface Pair {
   readonly hiding: Uint8Array;
   readonly binding: Uint8Array;
@@ -59,13 +60,13 @@ export function signing<P extends FROSTPoint<P>>(parts: Ciphersuite<P>): Signing
     packages.set(key, known);
     return known;
   };
-  /** Removes a pair from the table, so that it cannot be used again. */
+  /** Removes a pair so that it cannot be used again. */
   const take = (handle: SigningNonces): Pair | undefined => {
     const pair = nonceTable.get(handle);
     nonceTable.delete(handle);
     return pair;
   };
-  const forget = (pair: Pair): void => {
+  const wipePair = (pair: Pair): void => {
     pair.hiding.fill(0);
     pair.binding.fill(0);
   };
@@ -74,13 +75,13 @@ export function signing<P extends FROSTPoint<P>>(parts: Ciphersuite<P>): Signing
     assert(scalar !== undefined && scalar !== Fn.ZERO, 'a scalar in range');
     return scalar;
   };
-  /** RFC 9591 §4.1: hashes random bytes with the share, in case the random source is weak. */
-  const draw = (share: KeyShare, random: Random): bigint => {
+  /** nonce_generate (RFC 9591 §4.1). Hashing in the share protects against a weak random source. */
+  const generateNonce = (share: KeyShare, random: Random): bigint => {
     const seed = Buffer.concat([random.bytes(32), share.signingShare]);
     const nonce = group.hashToScalar(`${group.context}nonce`, seed);
     seed.fill(0);
-    // Zero has probability 2^-252, and no valid commitment.
-    return nonce === Fn.ZERO ? draw(share, random) : nonce;
+    // Zero occurs with probability 2^-252 and has no valid commitment.
+    return nonce === Fn.ZERO ? generateNonce(share, random) : nonce;
   };
   const commitTo = (nonce: bigint): Uint8Array =>
     group.encoded?.multiplyBase(Fn.toBytes(nonce)) ?? Point.BASE.multiply(nonce).toBytes();
@@ -90,15 +91,18 @@ export function signing<P extends FROSTPoint<P>>(parts: Ciphersuite<P>): Signing
       const values = valuesOf(key, commitments, message);
       return verifyHashedShare(parts, key, commitments, values, index, share);
     }
-    const list = commitments.map((one) => ({
-      identifier: Identifier.fromNumber(one.index),
-      hiding: one.hiding,
-      binding: one.binding,
+    const list = commitments.map((entry) => ({
+      identifier: Identifier.fromNumber(entry.index),
+      hiding: entry.hiding,
+      binding: entry.binding,
     }));
     const id = Identifier.fromNumber(index);
     return internal(() => frost.verifyShare(publicOf(key), list, message, id, share));
   };
-  /** RFC 9591 §5.2. For BIP 340, signs are inverted so that R and the group key have even y. */
+  /**
+   * Computes a signature share (RFC 9591 §5.2). For BIP 340, terms are negated so that R and the
+   * group key have even y.
+   */
   const respond = (
     key: SigningKey,
     { index, signingShare }: KeyShare,
@@ -106,22 +110,22 @@ export function signing<P extends FROSTPoint<P>>(parts: Ciphersuite<P>): Signing
     commitments: readonly NonceCommitment[],
     message: Message,
   ): Uint8Array => {
-    const own = commitments.find((one) => one.index === index);
+    const own = commitments.find((entry) => entry.index === index);
     const { commitment } = pair;
     const exact =
       own !== undefined &&
       equalBytes(own.hiding, commitment.hiding) &&
       equalBytes(own.binding, commitment.binding);
     assert(exact, "the commitment of this signer's own nonces");
-    const bound = (factor: bigint): bigint =>
+    const combined = (factor: bigint): bigint =>
       Fn.add(scalarOf(pair.hiding), Fn.mul(scalarOf(pair.binding), factor));
-    const values = valuesOf(key, commitments, message, { index, bound });
+    const values = valuesOf(key, commitments, message, { index, combined });
     const { groupCommitment, bindingFactors, challenge } = values;
-    const indices = commitments.map((one) => one.index);
+    const indices = commitments.map((entry) => entry.index);
     const weight = lagrange(group, indices, index, 0);
     const factor = bindingFactors.get(index);
     assert(factor !== undefined, 'a binding factor for each signer');
-    const secrets = bound(factor);
+    const secrets = combined(factor);
     const share = Fn.mul(Fn.mul(weight, scalarOf(signingShare)), challenge);
     return Fn.toBytes(
       Fn.add(
@@ -136,8 +140,8 @@ export function signing<P extends FROSTPoint<P>>(parts: Ciphersuite<P>): Signing
     ...(hashed === undefined
       ? {}
       : {
-          partwise: {
-            bound: hashed.bound,
+          streaming: {
+            h4: hashed.h4,
             challenge: hashed.challenge,
             groupCommitment: groupCommitmentOf,
           },
@@ -145,7 +149,7 @@ export function signing<P extends FROSTPoint<P>>(parts: Ciphersuite<P>): Signing
     commit: (share, random) =>
       internal(() => {
         scalarOf(share.signingShare);
-        const [hiding, binding] = [draw(share, random), draw(share, random)];
+        const [hiding, binding] = [generateNonce(share, random), generateNonce(share, random)];
         const points = { hiding: commitTo(hiding), binding: commitTo(binding) };
         const commitment = { index: share.index, ...points };
         const handle: SigningNonces = Object.freeze({ secret: 'nonces' });
@@ -159,7 +163,7 @@ export function signing<P extends FROSTPoint<P>>(parts: Ciphersuite<P>): Signing
     },
     wipeNonces(handle) {
       const pair = take(handle);
-      if (pair !== undefined) forget(pair);
+      if (pair !== undefined) wipePair(pair);
     },
     signShare(key, share, handle, commitments, message) {
       const pair = take(handle);
@@ -167,7 +171,7 @@ export function signing<P extends FROSTPoint<P>>(parts: Ciphersuite<P>): Signing
       try {
         return internal(() => respond(key, share, pair, commitments, message));
       } finally {
-        forget(pair);
+        wipePair(pair);
       }
     },
     verifyShare,

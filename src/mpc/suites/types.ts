@@ -1,22 +1,22 @@
 /**
- * The interface between the session machines and the cryptography: {@link Suite}. All functions are
- * synchronous. Parties are identified only by their index (1 to n), so no identifier from a message
- * ever becomes a property name or a scalar.
+ * {@link Suite}, the synchronous interface between the protocol state machines and the
+ * cryptography. Signing is FROST (RFC 9591). Key generation is Pedersen's DKG with proofs of
+ * knowledge (Komlo and Goldberg, https://eprint.iacr.org/2020/852, figure 1).
  *
- * Points and scalars from other parties are checked when they enter. BAD_MESSAGE is thrown for a
- * point that is the identity, off the curve, not canonical or outside the prime-order group, and
- * for a scalar out of range.
+ * Parties are identified only by their index (1 to n), so no identifier taken from a message ever
+ * becomes a property name or a scalar.
  *
- * Signing is FROST (RFC 9591). Key generation is Pedersen's DKG with proofs of knowledge (Komlo and
- * Goldberg, https://eprint.iacr.org/2020/852, figure 1).
+ * Points and scalars from other parties are validated on entry. BAD_MESSAGE is thrown for a scalar
+ * that is out of range, and for a point that is the identity, off the curve, non-canonical or
+ * outside the prime-order group.
  * @module
  */
 import type { Random } from '../../base/ports.ts';
 import type { KeyInfo, KeyShare, SuiteName } from '../types.ts';
 
 /**
- * The public data of a key that signing needs; every `KeyInfo` has it. Pass the same object for
- * each signature, because results are cached by it.
+ * The public key data needed for signing. Reuse the same object across signatures, because it is a
+ * cache key.
  */
 export type SigningKey = Pick<
   KeyInfo,
@@ -24,45 +24,48 @@ export type SigningKey = Pick<
 >;
 
 /**
- * Refers to a party's secret polynomial during key generation. The suite keeps the coefficients,
- * and the object has none, so they cannot get into a log or a message.
+ * An opaque handle to a party's secret polynomial. The suite keeps the coefficients, so they cannot
+ * leak into a log or a message.
  */
 export interface DkgSecret {
   readonly secret: 'dkg';
 }
 
 /**
- * Refers to a pair of signing nonces, for one share. Has no secret bytes, like {@link DkgSecret}.
+ * An opaque handle to a single-use nonce pair. Like {@link DkgSecret}, it contains no secret bytes.
  */
 export interface SigningNonces {
   readonly secret: 'nonces';
 }
 
-/** The message of a dealer in round 1. */
+/** A dealer's round 1 message. */
 export interface DkgRound1 {
-  /** Feldman commitments to the coefficients, as many as the threshold. */
+  /** Feldman commitments to the `threshold` coefficients. */
   readonly commitments: readonly Uint8Array[];
   /** Schnorr proof of knowledge of coefficient 0, bound to the dealer's index. */
   readonly proof: Uint8Array;
 }
 
-/** The public half of a new key, which is the same for all parties. */
+/** The public part of a new key, which is the same for all parties. */
 export interface DkgPublic {
   readonly groupKey: Uint8Array;
   readonly commitments: readonly Uint8Array[];
-  /** By party index - 1. */
+  /** Indexed by party index - 1. */
   readonly verifyingShares: readonly Uint8Array[];
 }
 
-/** What a dealer sends in a refresh or reshare. */
+/** A dealer's output in a refresh or reshare. */
 export interface Deal {
-  /** Feldman commitments, as many as the new threshold. */
+  /** Feldman commitments. Their number is the new threshold. */
   readonly commitments: readonly Uint8Array[];
-  /** Secret subshares by receiver index. Each is sent to its receiver only, and then wiped. */
+  /**
+   * Secret subshares keyed by receiver index. Each must be sent only to its receiver and then
+   * wiped.
+   */
   readonly subshares: ReadonlyMap<number, Uint8Array>;
 }
 
-/** The public half of a signer's nonce pair. */
+/** A signer's public commitment to its nonce pair. */
 export interface NonceCommitment {
   readonly index: number;
   readonly hiding: Uint8Array;
@@ -70,66 +73,74 @@ export interface NonceCommitment {
 }
 
 /**
- * A message that is too long to be kept in memory, by the hashes that signing takes of it. They
- * must come from bytes that this host has read itself.
+ * A message that is too large for memory, represented by the hashes that signing needs. This host
+ * must have computed the hashes from the message itself.
  */
 export interface HashedMessage {
-  /** Of the message, in bytes. */
+  /** Length of the message in bytes. */
   readonly length: number;
   readonly sha256: Uint8Array;
-  /** The first bytes of the message, by which holders see what it may be. */
+  /** The first bytes of the message, which holders use to detect its format. */
   readonly head: Uint8Array;
-  /** H4 of the message (RFC 9591 §4.4), which the binding factors depend on. */
-  readonly bound: Uint8Array;
+  /** H4 of the message, an input of the binding factors (RFC 9591 §4.4). */
+  readonly h4: Uint8Array;
   /**
-   * What `PartwiseHashing.challenge` gave for the message, by the group commitment in hex. The
-   * functions of the suite throw INTERNAL for a commitment that is not in here.
+   * Digests from `StreamingHashes.challenge`, keyed by group commitment in hex. Suite functions
+   * throw INTERNAL if the one that they need is missing.
    */
   readonly challenges: ReadonlyMap<string, Uint8Array>;
 }
 
 export type Message = Uint8Array | HashedMessage;
 
-/** A hash over bytes that come in parts. */
-export interface PartwiseHash {
+/** A hash that is fed one chunk at a time. */
+export interface IncrementalHash {
   update(part: Uint8Array): unknown;
   digest(): Uint8Array;
 }
 
-/** What a {@link HashedMessage} is made of. */
-export interface PartwiseHashing {
-  /** Gets the message. */
-  bound(): PartwiseHash;
-  /** Gets the message. Begins with a group commitment, so it takes one pass for each. */
-  challenge(groupCommitment: Uint8Array, groupKey: Uint8Array): PartwiseHash;
-  /** The group commitment of a package (RFC 9591 §4.5). @throws BAD_MESSAGE. */
+/** Computes the hashes of a {@link HashedMessage}. */
+export interface StreamingHashes {
+  /** Starts H4. The caller feeds it the message. */
+  h4(): IncrementalHash;
+  /**
+   * Starts a challenge hash. The group commitment precedes the message, so each one needs its own
+   * pass.
+   */
+  challenge(groupCommitment: Uint8Array, groupKey: Uint8Array): IncrementalHash;
+  /**
+   * Computes the group commitment of a signing package (RFC 9591 §4.5).
+   * @throws BAD_MESSAGE.
+   */
   groupCommitment(
     key: Pick<SigningKey, 'groupKey'>,
     commitments: readonly NonceCommitment[],
-    bound: Uint8Array,
+    h4: Uint8Array,
   ): Uint8Array;
 }
 
-/** A verified signature, or else the indices of the signers whose shares are invalid. */
+/** A verified signature, or the indices of the signers whose shares are invalid. */
 export type Aggregate =
   | { readonly ok: true; readonly signature: Uint8Array }
   | { readonly ok: false; readonly culprits: readonly number[] };
 
-/** Text forms of a group key for standard tools. */
+/** Text formats in which a group key can be exported for standard tools. */
 export type KeyFormat = 'pem' | 'ssh';
 
-/** One ciphersuite. */
+/** All cryptographic operations of one ciphersuite. */
 export interface Suite {
   readonly name: SuiteName;
-  /** Length in bytes of an encoded group element: 32 or 33. */
+  /** Length of an encoded group element: 32 or 33. */
   readonly pointBytes: number;
-  /** Absent where messages have to be in memory; then no function takes a hashed one. */
-  readonly partwise?: PartwiseHashing;
+  /**
+   * Absent if the suite cannot sign a {@link HashedMessage}, in which case no function accepts one.
+   */
+  readonly streaming?: StreamingHashes;
 
-  // -- key generation, see dkg.ts
+  // Key generation (dkg.ts)
 
   /**
-   * Draws a secret polynomial of degree threshold - 1, and commits to it.
+   * Samples a secret polynomial of degree `threshold - 1` and commits to it.
    * @throws INTERNAL unless 2 <= threshold <= parties.
    */
   dkgRound1(
@@ -138,17 +149,23 @@ export interface Suite {
     parties: number,
     random: Random,
   ): { readonly secret: DkgSecret; readonly round1: DkgRound1 };
-  /** Checks the first-round message of party `index`. @throws BAD_MESSAGE. */
+  /**
+   * Verifies the round 1 message of party `index`.
+   * @throws BAD_MESSAGE.
+   */
   checkRound1(index: number, threshold: number, round1: DkgRound1): void;
   /**
-   * Computes the subshares for all other parties, by receiver index.
-   * @param others the checked first-round messages of all other parties, by index.
+   * Computes the subshares for the other parties, keyed by receiver index.
+   * @param others the verified round 1 messages of all other parties, keyed by index.
    */
   dkgRound2(
     secret: DkgSecret,
     others: ReadonlyMap<number, DkgRound1>,
   ): ReadonlyMap<number, Uint8Array>;
-  /** Whether `subshare` is the dealer's polynomial at `receiver`. False for malformed input. */
+  /**
+   * True if `subshare` is the dealer's polynomial evaluated at `receiver`. False for malformed
+   * input.
+   */
   verifySubshare(
     dealerCommitments: readonly Uint8Array[],
     receiver: number,
@@ -156,40 +173,44 @@ export interface Suite {
   ): boolean;
   /**
    * Computes this party's share and the public key, and wipes `secret`.
-   * @param subshares the verified subshares for this party, by dealer index.
+   * @param subshares the verified subshares for this party, keyed by dealer index.
    */
   dkgFinish(
     secret: DkgSecret,
     others: ReadonlyMap<number, DkgRound1>,
     subshares: ReadonlyMap<number, Uint8Array>,
   ): { readonly share: KeyShare; readonly public: DkgPublic };
-  /** Computes the public key without a secret. @param round1 of all parties, in index order. */
+  /**
+   * Computes the public key from public data alone.
+   * @param round1 all parties' messages in index order.
+   */
   dkgPublic(threshold: number, round1: readonly DkgRound1[]): DkgPublic;
-  /** Wipes a polynomial. Can be repeated. */
+  /** Wipes a polynomial. Idempotent. */
   wipeDkg(secret: DkgSecret): void;
   /** @throws BAD_MESSAGE unless all points are valid and all shares lie on one polynomial. */
   checkPublic(threshold: number, parties: number, outcome: DkgPublic): void;
-  /** The public point of a share, to compare with `verifyingShares[share.index - 1]`. */
+  /** Returns a share's public point, which should equal `verifyingShares[share.index - 1]`. */
   verifyingShareOf(share: KeyShare): Uint8Array;
 
-  // -- signing, see signing.ts
+  // Signing (signing.ts)
 
-  /** Creates a nonce pair (RFC 9591 §5.1). */
+  /** Generates a nonce pair and its commitment (RFC 9591 §5.1). */
   commit(
     share: KeyShare,
     random: Random,
   ): { readonly nonces: SigningNonces; readonly commitment: NonceCommitment };
   /**
-   * Checks the points of a commitment. Call it when one arrives: later steps are faster then.
-   * @throws BAD_MESSAGE
+   * Validates a commitment's points. Call it on receipt: the result is cached for later steps.
+   * @throws BAD_MESSAGE.
    */
   checkCommitment(commitment: NonceCommitment): void;
-  /** Wipes a nonce pair. Can be repeated. */
+  /** Wipes a nonce pair. Idempotent. */
   wipeNonces(nonces: SigningNonces): void;
   /**
-   * Signs a share (RFC 9591 §5.2). The nonces are removed first, even if the call then fails (N2).
-   * @param commitments of exactly the signers, including this one, in any order.
-   * @throws INTERNAL: the nonces were used before, or do not belong to this signer's commitment.
+   * Computes a signature share (RFC 9591 §5.2). The nonces are consumed even if the call fails
+   * (N2).
+   * @param commitments one for each signer, including this one, in any order.
+   * @throws INTERNAL if the nonces were already used or do not match this signer's commitment.
    */
   signShare(
     key: SigningKey,
@@ -198,7 +219,10 @@ export interface Suite {
     commitments: readonly NonceCommitment[],
     message: Message,
   ): Uint8Array;
-  /** Verifies one share (RFC 9591 §5.4). @throws INTERNAL if `index` is not one of the signers. */
+  /**
+   * Verifies one signature share (RFC 9591 §5.4).
+   * @throws INTERNAL if `index` is not a signer.
+   */
   verifyShare(
     key: SigningKey,
     commitments: readonly NonceCommitment[],
@@ -207,9 +231,10 @@ export interface Suite {
     share: Uint8Array,
   ): boolean;
   /**
-   * Adds up the shares and verifies the signature (RFC 9591 §5.3). Only if that fails, it verifies
-   * the single shares.
-   * @param shares by signer index, one for each commitment. @throws INTERNAL if they do not match.
+   * Aggregates the shares and verifies the signature (RFC 9591 §5.3). The shares are verified
+   * individually only if that fails.
+   * @param shares one per commitment, keyed by signer index.
+   * @throws INTERNAL if shares and commitments do not correspond.
    */
   aggregate(
     key: SigningKey,
@@ -217,18 +242,16 @@ export interface Suite {
     message: Message,
     shares: ReadonlyMap<number, Uint8Array>,
   ): Aggregate;
-  /**
-   * Verifies a signature with an implementation that is not used for signing. False for malformed
-   * input.
-   */
+  /** Verifies a signature independently of the signing code. Returns false for malformed input. */
   verify(groupKey: Uint8Array, message: Message, signature: Uint8Array): boolean;
 
-  // -- refresh and reshare, see resharing.ts
+  // Refresh and reshare (resharing.ts)
 
   /**
    * Deals this party's share to the new parties 1 to `parties`.
-   * @param dealers old indices of all dealers, including this one, as many as the old threshold.
-   * @param threshold of the new shares.
+   * @param dealers the old indices of all dealers, including this one. Their number is the old
+   * threshold.
+   * @param threshold the new threshold.
    * @throws SHARE_CORRUPT.
    */
   deal(
@@ -238,7 +261,7 @@ export interface Suite {
     parties: number,
     random: Random,
   ): Deal;
-  /** @throws BAD_MESSAGE: malformed, or `dealer` dealt something other than its share. */
+  /** @throws BAD_MESSAGE if the commitments are malformed or do not commit to `dealer`'s share. */
   checkDeal(
     key: SigningKey,
     dealers: readonly number[],
@@ -246,11 +269,14 @@ export interface Suite {
     threshold: number,
     commitments: readonly Uint8Array[],
   ): void;
-  /** The new share of party `index`. @param subshares verified, one from each dealer. */
+  /**
+   * Computes the new share of party `index`.
+   * @param subshares one verified subshare from each dealer.
+   */
   reshareFinish(index: number, subshares: ReadonlyMap<number, Uint8Array>): KeyShare;
   /**
-   * Computes the new public half without a secret. The group key stays the same.
-   * @param deals the checked commitments of all dealers.
+   * Computes the new commitments and verifying shares from public data. The group key is unchanged.
+   * @param deals the verified commitments of all dealers.
    * @throws BAD_MESSAGE if they do not add up to the group key.
    */
   resharePublic(
@@ -260,11 +286,11 @@ export interface Suite {
     deals: readonly (readonly Uint8Array[])[],
   ): DkgPublic;
 
-  // -- rebuilding a lost share, see repairing.ts
+  // Share repair (repairing.ts)
 
   /**
-   * Computes this helper's parts for all helpers, by index. Each is sent to its receiver only.
-   * @param helpers indices of all helpers, including this one, as many as the threshold.
+   * Splits this helper's weighted share into one delta per helper. Send each only to its receiver.
+   * @param helpers the indices of all `threshold` helpers, including this one.
    * @throws SHARE_CORRUPT.
    */
   repairDeltas(
@@ -273,27 +299,35 @@ export interface Suite {
     lost: number,
     random: Random,
   ): ReadonlyMap<number, Uint8Array>;
-  /** Adds up the parts that a helper got. @throws BAD_MESSAGE for a part that is not a scalar. */
+  /**
+   * Sums the deltas that a helper received.
+   * @throws BAD_MESSAGE if one is not a valid scalar.
+   */
   repairSigma(deltas: ReadonlyMap<number, Uint8Array>): Uint8Array;
-  /** The lost share. @param sigmas by helper. @throws BAD_MESSAGE if they do not add up to it. */
+  /**
+   * Sums the helpers' sigmas into the lost share.
+   * @throws BAD_MESSAGE if the result is not that share.
+   */
   repairFinish(key: SigningKey, lost: number, sigmas: ReadonlyMap<number, Uint8Array>): KeyShare;
 
-  // -- imported keys, see interpolating.ts
+  // Key import (interpolating.ts)
 
   /**
-   * Computes the public half of a key from its verifying shares.
-   * @param verifyingShares by party index - 1.
-   * @throws BAD_MESSAGE: an invalid point, or shares that do not fit the threshold.
+   * Recovers the public part of a key from its verifying shares.
+   * @param verifyingShares indexed by party index - 1.
+   * @throws BAD_MESSAGE for an invalid point, or shares that are inconsistent with the threshold.
    */
   publicOfShares(threshold: number, verifyingShares: readonly Uint8Array[]): DkgPublic;
 
-  // -- public keys for other tools
+  // Public key export
 
-  /** The public key in standard form: RFC 8032, BIP 340 (x-only), or else the group key itself. */
+  /**
+   * Returns the standard encoding of the public key: RFC 8032, BIP 340 (x-only) or the group key as
+   * is.
+   */
   publicKeyBytes(groupKey: Uint8Array): Uint8Array;
-  /** @throws NOT_SUPPORTED when no standard tool reads such a key. */
+  /** @throws NOT_SUPPORTED if no standard tool reads this suite's keys. */
   exportKey(groupKey: Uint8Array, format: KeyFormat, comment: string): string;
 }
 
-/** Every suite of this build, by name. */
 export type Suites = ReadonlyMap<SuiteName, Suite>;

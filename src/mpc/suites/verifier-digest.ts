@@ -1,7 +1,8 @@
 /**
- * Verifies Ed25519 signatures of messages that are not in memory, which `node:crypto` cannot do.
- * The signers reduce scalars with the noble-curves library and multiply points with libsodium; here
- * it is the other way round.
+ * Verifies an Ed25519 signature from its challenge digest, which `node:crypto` cannot do. It is
+ * used for messages that are too large for memory. To stay independent of the signing code, it
+ * swaps the libraries: signers reduce scalars with noble-curves and multiply points with libsodium,
+ * and this verifier does the opposite.
  * @module
  */
 import { ed25519 } from '@noble/curves/ed25519.js';
@@ -14,8 +15,8 @@ await sodium.ready;
 const { Point } = ed25519;
 
 /**
- * RFC 8032 §5.1.7 without the cofactor, like OpenSSL: whether zB - cA is R.
- * @param digest SHA-512 over R, the public key and the message.
+ * Checks zB - cA = R (RFC 8032 §5.1.7), without the cofactor like OpenSSL.
+ * @param digest SHA-512 of R, the public key and the message.
  * @returns false for malformed input.
  */
 export function verifyDigest(
@@ -32,7 +33,7 @@ export function verifyDigest(
     const nonce = Point.BASE.multiplyUnsafe(response).subtract(product);
     return equalBytes(nonce.toBytes(), signature.subarray(0, 32));
   } catch {
-    // The library throws for a key that is no point of the curve.
+    // The library throws if the key is not a point on the curve.
     return false;
   }
 }

@@ -1,17 +1,17 @@
 /**
- * Modular arithmetic for the independent verifiers. They are written in the simplest way, and share
- * no code with the libraries that sign, so that an error in one of the two is noticed. Takes
- * variable time: for public values only.
+ * Modular and group arithmetic for the independent signature verifiers. The verifiers are
+ * deliberately simple and share no code with the signing libraries, so a bug in either side is
+ * caught by the other. The arithmetic runs in variable time, so use it only on public values.
  * @module
  */
 
-/** The representative of `a` in [0, p). */
+/** Reduces `a` to the range [0, p). */
 export const mod = (a: bigint, p: bigint): bigint => {
   const rest = a % p;
   return rest < 0n ? rest + p : rest;
 };
 
-/** `base^exponent` modulo `p`, by squaring. */
+/** Computes `base^exponent` modulo `p` by square-and-multiply. */
 export function power(base: bigint, exponent: bigint, p: bigint): bigint {
   let result = 1n;
   let square = mod(base, p);
@@ -27,13 +27,13 @@ export const bigEndian = (bytes: Uint8Array): bigint =>
 
 export const littleEndian = (bytes: Uint8Array): bigint => bigEndian(bytes.toReversed());
 
-/** Zero and addition of a group. */
+/** The identity and the addition law of a group. */
 export interface Addition<P> {
   readonly zero: P;
   add(a: P, b: P): P;
 }
 
-/** Computes `m p + n q` with one doubling per bit, for both products together. */
+/** Computes `m p + n q` with Shamir's trick, which shares the doublings between both products. */
 export function sumOfTwo<P>(
   { zero, add }: Addition<P>,
   [p, q]: readonly [P, P],

@@ -1,6 +1,6 @@
 /**
- * Hashing to a scalar with SHA-256 (RFC 9380 §5) for the independent verifiers; see
- * verifier-field.ts.
+ * hash_to_field with SHA-256 (RFC 9380 §5). The independent signature verifiers use this so that
+ * they share no code with the signing libraries.
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -8,10 +8,10 @@ import { bigEndian } from './verifier-field.ts';
 
 const HASH_BYTES = 32;
 const BLOCK_BYTES = 64;
-/** L of RFC 9591 §6.4 and §6.5: bytes per scalar, for a 256-bit order and 128-bit security. */
+/** L in RFC 9591 §6.4 and §6.5: the bytes per scalar for a 256-bit order and 128-bit security. */
 const SCALAR_BYTES = 48;
 
-/** hash_to_field with one element: `message` under the domain separation tag `tag`. */
+/** Hashes `message` to one scalar under the domain separation tag `tag`. */
 export const hashToScalar = (order: bigint, tag: Uint8Array, message: Uint8Array): bigint =>
   bigEndian(expandMessage(tag, message, SCALAR_BYTES)) % order;
 

@@ -1,9 +1,9 @@
 /**
- * Independent verifier of RFC 9591 Schnorr signatures over ristretto255; see verifier-field.ts.
- * Decodes points as in RFC 9496 §4.3 and adds them as in RFC 8032 §5.1.4.
+ * A verifier for RFC 9591 Schnorr signatures over ristretto255 that shares no code with the signing
+ * libraries. It decodes points as in RFC 9496 §4.3 and adds them as in RFC 8032 §5.1.4.
  *
- * A signature is R and z (little-endian), 32 bytes each. It is valid if z G = R + c P, where c =
- * SHA-512(context "chal" R P message) (RFC 9591 §6.2).
+ * A signature is R followed by little-endian z, 32 bytes each. It is valid if z G = R + c P, where
+ * c = SHA-512(context || "chal" || R || P || message) (RFC 9591 §6.2).
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -38,7 +38,7 @@ const GENERATOR = affine(
   46316835694926478169428394003475163141307993866256225615783033603165251855960n,
 );
 
-/** Creates the verifier of a ciphersuite, which returns false for malformed input. */
+/** Creates a verifier for a ciphersuite's context string. It returns false for malformed input. */
 export function ristrettoVerifier(context: string) {
   const tag = utf8Bytes(`${context}chal`);
   return (groupKey: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean => {
@@ -49,7 +49,7 @@ export function ristrettoVerifier(context: string) {
     if (key === undefined || nonce === undefined || response >= ORDER) return false;
     const hash = createHash('sha512').update(tag).update(nonceBytes).update(groupKey);
     const challenge = littleEndian(hash.update(message).digest()) % ORDER;
-    // Checked as z G - c P = R, so that one pass computes both products.
+    // Check z G - c P = R, so that one pass computes both products.
     return isSame(sumOfTwo(GROUP, [GENERATOR, key], [response, ORDER - challenge]), nonce);
   };
 }
@@ -61,7 +61,7 @@ function affine(x: bigint, y: bigint): Point {
 const isNegative = (n: bigint): boolean => (n & 1n) === 1n;
 const absolute = (n: bigint): bigint => (isNegative(n) ? P - n : n);
 
-/** RFC 9496 §4.3.1, but refuses the identity: it is never a valid key or nonce. */
+/** Decodes as in RFC 9496 §4.3.1, but rejects the identity, which is never a valid key or nonce. */
 function decode(bytes: Uint8Array): Point | undefined {
   const s = littleEndian(bytes);
   if (bytes.length !== ELEMENT_BYTES || s >= P || isNegative(s) || s === 0n) return undefined;
@@ -79,7 +79,10 @@ function decode(bytes: Uint8Array): Point | undefined {
   return affine(x, y);
 }
 
-/** SQRT_RATIO_M1(1, v) of RFC 9496 §4.2: 1 / sqrt(v), not negative; undefined without a root. */
+/**
+ * SQRT_RATIO_M1(1, v) of RFC 9496 §4.2: the non-negative 1 / sqrt(v), or undefined if there is no
+ * root.
+ */
 function inverseRoot(v: bigint): bigint | undefined {
   const v3 = mod(v * v * v, P);
   const root = mod(v3 * power(mod(v3 * v3 * v, P), (P - 5n) / 8n, P), P);
@@ -88,7 +91,7 @@ function inverseRoot(v: bigint): bigint | undefined {
   return check === P - 1n ? absolute(mod(root * SQRT_M1, P)) : undefined;
 }
 
-/** RFC 9496 §4.3.3. */
+/** Element equality (RFC 9496 §4.3.3). */
 function isSame([X1, Y1]: Point, [X2, Y2]: Point): boolean {
   return mod(X1 * Y2 - Y1 * X2, P) === 0n || mod(Y1 * Y2 - X1 * X2, P) === 0n;
 }

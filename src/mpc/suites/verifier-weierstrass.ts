@@ -1,17 +1,17 @@
 /**
- * Independent verifier of RFC 9591 Schnorr signatures over secp256k1 and P-256; see
- * verifier-field.ts. Uses the plain Jacobian formulas of
+ * A verifier for RFC 9591 Schnorr signatures over secp256k1 and P-256 that shares no code with the
+ * signing libraries. It uses the textbook Jacobian formulas from
  * https://hyperelliptic.org/EFD/g1p/auto-shortw-jacobian.html.
  *
- * A signature is R (SEC 1, compressed) and z (big-endian). It is valid if z G = R + c P, where c =
- * H2(R, P, message) (RFC 9591 §6, appendix B).
+ * A signature is R (compressed SEC 1) followed by big-endian z. It is valid if z G = R + c P, where
+ * c = H2(R, P, message) (RFC 9591 §6, appendix B).
  * @module
  */
 import { utf8Bytes } from '../../base/bytes.ts';
 import { type Addition, bigEndian, mod, power, sumOfTwo } from './verifier-field.ts';
 import { hashToScalar } from './verifier-hash.ts';
 
-/** y² = x³ + ax + b over a prime p = 3 mod 4, of prime order. */
+/** A prime-order curve y² = x³ + ax + b over a prime p = 3 mod 4. */
 export interface WeierstrassCurve {
   readonly p: bigint;
   readonly a: bigint;
@@ -20,14 +20,14 @@ export interface WeierstrassCurve {
   readonly base: readonly [x: bigint, y: bigint];
 }
 
-/** Jacobian: x = X / Z², y = Y / Z³; Z = 0 is the point at infinity. */
+/** Jacobian coordinates: x = X / Z², y = Y / Z³. Z = 0 is the point at infinity. */
 type Point = readonly [X: bigint, Y: bigint, Z: bigint];
 
 const INFINITY: Point = [1n, 1n, 0n];
 const COORDINATE_BYTES = 32;
 const POINT_BYTES = 1 + COORDINATE_BYTES;
 
-/** Creates a verifier for keys in SEC 1 form, which returns false for malformed input. */
+/** Creates a verifier for SEC 1 keys. It returns false for malformed input. */
 export function weierstrassVerifier(curve: WeierstrassCurve, context: string) {
   const { order, p, base } = curve;
   const group: Addition<Point> = { zero: INFINITY, add: (a, b) => add(curve, a, b) };
@@ -40,12 +40,12 @@ export function weierstrassVerifier(curve: WeierstrassCurve, context: string) {
     const response = bigEndian(signature.subarray(POINT_BYTES));
     if (key === undefined || nonce === undefined || response >= order) return false;
     const challenge = hashToScalar(order, tag, Buffer.concat([nonceBytes, groupKey, message]));
-    // Checked as z G - c P = R, so that one pass computes both products.
+    // Check z G - c P = R, so that one pass computes both products.
     return isSame(p, sumOfTwo(group, [generator, key], [response, order - challenge]), nonce);
   };
 }
 
-/** SEC 1 v2 §2.3.4, compressed points only. */
+/** Decodes a compressed point (SEC 1 v2 §2.3.4). */
 function decode({ p, a, b }: WeierstrassCurve, bytes: Uint8Array): Point | undefined {
   const sign = bytes[0];
   if (bytes.length !== POINT_BYTES || (sign !== 2 && sign !== 3)) return undefined;

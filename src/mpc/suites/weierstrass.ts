@@ -1,7 +1,7 @@
 /**
- * The suites `secp256k1` and `p256`: FROST(secp256k1, SHA-256) and FROST(P-256, SHA-256), RFC 9591
- * §6.5 and §6.4. Their signatures are Schnorr signatures of the RFC. No standard tool verifies
- * them; OpenSSL only knows ECDSA on these curves.
+ * The `secp256k1` and `p256` suites: FROST(secp256k1, SHA-256) and FROST(P-256, SHA-256), RFC 9591
+ * §6.5 and §6.4. They produce the RFC's Schnorr signatures. No standard tool verifies those, and
+ * OpenSSL supports only ECDSA on these curves.
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -34,8 +34,8 @@ interface Parts {
 
 const POINT_BYTES = 33;
 
-/** The library's curve, with cached decoding of points. */
-function remembering(Curve: WeierstrassPointCons<bigint>): WeierstrassPointCons<bigint> {
+/** Subclasses the library's point class with memoized decoding. */
+function withMemoisedDecoding(Curve: WeierstrassPointCons<bigint>): WeierstrassPointCons<bigint> {
   const decodeOnce = memoiseDecoding((bytes) => Curve.fromBytes(bytes));
   return class extends Curve {
     static override fromBytes(bytes: Uint8Array): Point {
@@ -50,7 +50,7 @@ function remembering(Curve: WeierstrassPointCons<bigint>): WeierstrassPointCons<
 function groupOf({ context, Point: Curve, hasher, encoded }: Parts): Group<Point> {
   const group: Group<Point> = {
     context,
-    Point: remembering(Curve),
+    Point: withMemoisedDecoding(Curve),
     pointBytes: POINT_BYTES,
     hash: (bytes) => new Uint8Array(createHash('sha256').update(bytes).digest()),
     hashToScalar: (tag, bytes) =>
@@ -83,19 +83,19 @@ function weierstrassSuite(parts: Parts): Suite {
       );
     },
     exportKey: (_groupKey, format) => {
-      throw noStandardForm(name, format);
+      throw noStandardFormat(name, format);
     },
   });
 }
 
-/** The error for an export to tools that would take the key for an ECDSA key. */
-export const noStandardForm = (name: SuiteName, format: string): BzzzError =>
+/** Builds the error for exporting a key in a format that tools would mistake for an ECDSA key. */
+export const noStandardFormat = (name: SuiteName, format: string): BzzzError =>
   new BzzzError('NOT_SUPPORTED', `a ${name} key has no ${format} form`, {
     why: 'its signatures are Schnorr signatures of RFC 9591, which no standard tool verifies',
     hint: 'verify it with bzzz, or by RFC 9591 with the public key of `bzzz key show NAME`',
   });
 
-/** The `secp256k1` suite: SEC 2 v2 §2.4.1. */
+/** Curve parameters from SEC 2 v2 §2.4.1. */
 export const secp256k1Suite: Suite = weierstrassSuite({
   name: 'secp256k1',
   context: 'FROST-secp256k1-SHA256-v1',
@@ -115,7 +115,7 @@ export const secp256k1Suite: Suite = weierstrassSuite({
   },
 });
 
-/** The `p256` suite: SP 800-186 §3.2.1.3. */
+/** Curve parameters from SP 800-186 §3.2.1.3. */
 export const p256Suite: Suite = weierstrassSuite({
   name: 'p256',
   context: 'FROST-P256-SHA256-v1',

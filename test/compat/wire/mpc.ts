@@ -25,12 +25,12 @@ import {
 import * as keygen from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import * as repair from '../../../src/mpc/protocols/repair/machine/messages.ts';
 import * as signing from '../../../src/mpc/protocols/sign/machine/messages.ts';
-import { openResult, sealResult } from '../../../src/mpc/protocols/sign/machine/result.ts';
+import { openResult, signResult } from '../../../src/mpc/protocols/sign/machine/result.ts';
 import {
   decodeNonceRequest,
   encodeNonceRequest,
   openBatch,
-  sealBatch,
+  signBatch,
 } from '../../../src/mpc/protocols/sign/nonces/batch.ts';
 import { requestIdOf } from '../../../src/mpc/request-id.ts';
 import { wire } from '../../../src/mpc/runtime/wire.ts';
@@ -114,7 +114,7 @@ function linkOf(proposal: KeygenProposal | ReshareProposal, slope: bigint): Uint
     ...dealing(slope),
   } as const;
   const statements = holders.map((holder) =>
-    keygen.sealMessage(clusterId, holder, 'statement', statement),
+    keygen.signMessage(clusterId, holder, 'statement', statement),
   );
   return encodeCertificate(envelope, statements);
 }
@@ -283,8 +283,8 @@ export const topics: Record<string, Samples> = {
         first: 5,
         pairs: [{ hiding: bytes(32, 1), binding: bytes(32, 2) }],
       },
-      (batch) => sealBatch(batch, clusterId, ada),
-      (sealed) => openBatch(sealed, { clusterId, holder: self, driver: peer }),
+      (batch) => signBatch(batch, clusterId, ada),
+      (sealed) => openBatch(sealed, { clusterId, holder: self, coordinator: peer }),
     ),
   },
   'mpc/import': {
@@ -329,7 +329,7 @@ const proposal = (value: DkgProposal | SignProposal | RepairProposal) =>
 const keygenMessage = <K extends keygen.SignedKind>(kind: K, payload: keygen.Payloads[K]) =>
   sample(
     { kind, payload },
-    () => keygen.pack(kind, keygen.sealMessage(clusterId, ada, kind, payload)),
+    () => keygen.pack(kind, keygen.signMessage(clusterId, ada, kind, payload)),
     (packet) => {
       const unpacked = keygen.unpack(packet);
       return { ...unpacked, ...keygen.openMessage(clusterId, openEnvelope, kind, unpacked.body) };
@@ -339,14 +339,14 @@ const keygenMessage = <K extends keygen.SignedKind>(kind: K, payload: keygen.Pay
 const repairMessage = <K extends repair.RepairKind>(kind: K, payload: repair.Payloads[K]) =>
   sample(
     { kind, payload },
-    () => repair.sealRepair(sealing, kind, payload),
+    () => repair.signRepair(sealing, kind, payload),
     (packet) => {
       const unpacked = repair.unpackRepair(packet);
       return { ...unpacked, ...repair.openRepair(opening, sid, kind, unpacked.body) };
     },
   );
 
-const sealSigning = (message: signing.Draftable) => signing.sealMessage(sid, message, sealing);
+const sealSigning = (message: signing.MessageBody) => signing.signMessage(sid, message, sealing);
 const openSigning = (sealed: Uint8Array) => signing.openMessage(sid, sealed, opening).message;
 const blame = (evidence: signing.MessageOf<'blame'>['evidence']) =>
   sealSigning({ kind: 'blame', evidence });
@@ -448,7 +448,7 @@ export const payloads: Record<string, Samples> = {
         signature: bytes(64),
         signers: requesters,
       },
-      (record) => signing.packResult(sealResult(record, ada)),
+      (record) => signing.packResult(signResult(record, ada)),
       (packed) => openResult(signing.unpackResult(packed)!, clusterId).record,
     ),
   },

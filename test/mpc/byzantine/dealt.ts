@@ -67,7 +67,7 @@ function scene(
   const from = protocol === 'refresh' ? 0 : 1;
   const parties = Array.from({ length: size }, (_, i) => i + from);
   const net = handOn(held, { threshold, parties, ...more }, real);
-  const { dealers, seats } = net.node(1).deps.dealing!;
+  const { dealers, participants: seats } = net.node(1).deps.dealing!;
   const liar = net.nodes.findLast(({ peerId }) => dealers.includes(seats.indexOf(peerId) + 1))!;
   return { net, liar, honest: net.nodes.filter((node) => node !== liar), held };
 }
@@ -207,7 +207,7 @@ attack('twoTales', DEALT, (protocol, size) => {
 
 /** The old index of the peer on a seat. */
 const heldIndex = ({ net, held }: Scene, seat: number): number => {
-  const peer = net.node(1).deps.dealing!.seats[seat - 1];
+  const peer = net.node(1).deps.dealing!.participants[seat - 1];
   return held!.certified.keyInfo.parties.find(({ peerId }) => peerId === peer)!.index;
 };
 
@@ -220,7 +220,7 @@ attack('split', HANDED_ON, (protocol, size) => {
   deliverCertificate(one.net, friend);
   expectHarmless(one);
   for (const { disk, deps } of one.honest) {
-    const seat = deps.dealing!.seats.indexOf(deps.self) + 1;
+    const seat = deps.dealing!.participants.indexOf(deps.self) + 1;
     if (seat <= size) expect(disk.share).toBeDefined();
   }
 });
@@ -230,7 +230,7 @@ attack('partOfRoster', DEALT, (protocol, size) => {
   one.net.start().run(TTL_MS);
   expectHarmless(one);
   const { sealed } = one.net;
-  const seats = one.honest[0]!.state!.dealing.seats;
+  const seats = one.honest[0]!.state!.dealing.participants;
   const words = seats.map((peer, i) => {
     const { state } = one.net.nodes.find(({ peerId }) => peerId === peer)!;
     return state!.statements.get(i + 1)!.envelope;

@@ -5,7 +5,7 @@ import { toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
 import { keygenDomain } from '../../../src/mpc/certificate/statement.ts';
 import {
-  type Draftable,
+  type MessageBody,
   type MessageOf,
   type PackageMessage,
   packResult,
@@ -13,7 +13,7 @@ import {
   signingDomain,
 } from '../../../src/mpc/protocols/sign/machine/messages.ts';
 import { packageId } from '../../../src/mpc/protocols/sign/machine/package.ts';
-import { sealResult } from '../../../src/mpc/protocols/sign/machine/result.ts';
+import { signResult } from '../../../src/mpc/protocols/sign/machine/result.ts';
 import type { SignedProposal, SignProposal } from '../../../src/mpc/types.ts';
 import { CLUSTER, type Heard, type Net, peer, type Wire } from '../protocols/sign/net.ts';
 import { Pools } from '../protocols/sign/pools.ts';
@@ -62,7 +62,7 @@ const isPackage = (m: Heard): m is PackageMessage => m.kind === 'package' || m.k
 const bare = <M extends SigningMessage>({ v: _v, sid: _sid, ...body }: M) => body;
 
 /** The same package with another list of commitments. */
-function repack(m: PackageMessage, change: <T>(list: readonly T[]) => readonly T[]): Draftable {
+function repack(m: PackageMessage, change: <T>(list: readonly T[]) => readonly T[]): MessageBody {
   return m.kind === 'pooled'
     ? { ...bare(m), pairs: change(m.pairs) }
     : { ...bare(m), commitments: change(m.commitments) };
@@ -73,7 +73,7 @@ const lies =
   (
     net: Net,
     liar: PeerId,
-    change: (m: Heard, to: PeerId) => readonly Draftable[] | undefined,
+    change: (m: Heard, to: PeerId) => readonly MessageBody[] | undefined,
   ): Wire =>
   ({ from, to, sid, envelope, message: m }) => {
     const bodies = from === liar ? change(m, to) : undefined;
@@ -82,7 +82,7 @@ const lies =
       : bodies.map((body, i) => ({ envelope: net.seal(from, sid, body), delayMs: 1 + i }));
   };
 
-const tryPackage = (one: Scene, change: (m: PackageMessage) => readonly Draftable[]): void => {
+const tryPackage = (one: Scene, change: (m: PackageMessage) => readonly MessageBody[]): void => {
   one.net.wire = lies(one.net, DRIVER, (m) => (isPackage(m) ? change(m) : undefined));
   run(one);
   expectSound(one, DRIVER);
@@ -240,7 +240,7 @@ attack('swapped', SIGNING, (protocol, size) => {
   const stranger = peer(9);
   const one = scene(protocol, size);
   const { net, sealed, all } = one;
-  const foreign = (m: PackageMessage): Draftable => {
+  const foreign = (m: PackageMessage): MessageBody => {
     if (m.kind === 'pooled') {
       const pairs = m.pairs.map((pair, i) => (i > 0 ? { ...pair, holder: stranger } : pair));
       return { ...bare(m), pairs };
@@ -327,7 +327,7 @@ attack('output', SIGNING, (protocol, size) => {
   const rest = { suite: key.suite, purpose: key.purpose, groupKey: key.groupKey };
   const signers = all.slice(0, key.threshold);
   const signature = new Uint8Array(64).fill(7);
-  const record = sealResult(
+  const record = signResult(
     { ...body, ...rest, sid: sealed.sid, signature, signers },
     signerOf(peer(2)),
   );

@@ -14,7 +14,7 @@ import {
 import {
   openMessage,
   type Payloads,
-  sealMessage,
+  signMessage,
 } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { suiteOf } from '../../../src/mpc/suites/index.ts';
 import { keyAgent } from '../../../src/ucxl/agents.ts';
@@ -38,7 +38,7 @@ const restated = (change: (payload: Payloads['statement']) => object): Uint8Arra
   mine.map((envelope, i) => {
     const { payload } = openMessage(CLUSTER, toyOpen, 'statement', envelope);
     const { signer } = net.node(i + 1).deps;
-    return sealMessage(CLUSTER, signer, 'statement', { ...payload, ...change(payload) });
+    return signMessage(CLUSTER, signer, 'statement', { ...payload, ...change(payload) });
   });
 
 const why = (bytes: Uint8Array, cluster = CLUSTER): string => {

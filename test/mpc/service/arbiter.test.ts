@@ -17,7 +17,9 @@ const session = (n: number, request = 1): SignedProposal<SignProposal> =>
 function desk() {
   const clock = testClock();
   const standBack = new Map<SessionId, SessionId | undefined>();
-  const arbiter = new Arbitration(clock, ({ sid, standBack: now }) => standBack.set(sid, now?.by));
+  const arbiter = new Arbitration(clock, ({ sid, supersession: now }) =>
+    standBack.set(sid, now?.by),
+  );
   return { arbiter, clock, standBack };
 }
 
@@ -25,7 +27,7 @@ describe('the arbiter of a node', () => {
   it('frees it when the bond to a driver runs out', () => {
     const { arbiter, clock, standBack } = desk();
     arbiter.step({ type: 'opened' }, session(5));
-    arbiter.step({ type: 'released', driver, bindsMs: 300 }, session(5));
+    arbiter.step({ type: 'released', coordinator: driver, leaseMs: 300 }, session(5));
     arbiter.step({ type: 'opened' }, session(3));
     expect(standBack.get(session(3).sid)).toBe(session(5).sid);
     clock.advance(299);
@@ -41,7 +43,7 @@ describe('the arbiter of a node', () => {
     for (const request of [1, 2]) {
       const [low, high] = [session(request, request), session(request + 5, request)];
       arbiter.step({ type: 'opened' }, high);
-      arbiter.step({ type: 'released', driver, bindsMs: 300 }, high);
+      arbiter.step({ type: 'released', coordinator: driver, leaseMs: 300 }, high);
       arbiter.step({ type: 'opened' }, low);
       expect(standBack.get(low.sid)).toBe(high.sid);
     }

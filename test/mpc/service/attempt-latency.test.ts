@@ -11,7 +11,7 @@ import { Pools } from '../protocols/sign/pools.ts';
 const key = 'b2'.repeat(32) as KeyId;
 const message = utf8Bytes('on busy hosts');
 /** Of a key whose attempts are soon done. */
-const SOON = { ...SIGNING_TIMING, sharesMs: 240, bindsMs: 300, rankMs: 360 };
+const SOON = { ...SIGNING_TIMING, sharesMs: 240, leaseMs: 300, takeoverMs: 360 };
 
 function pacesAt() {
   let now: Millis = millis(1_000);
@@ -45,17 +45,17 @@ describe('the latency of a key', () => {
     (ms) => {
       const { latency, gather } = pacesAt();
       gather(ms);
-      const { sharesMs, bindsMs, rankMs } = latency.timing(key);
-      expect(bindsMs - sharesMs).toBeGreaterThanOrEqual(50);
-      expect(rankMs - bindsMs).toBeGreaterThanOrEqual(50);
+      const { sharesMs, leaseMs, takeoverMs } = latency.timing(key);
+      expect(leaseMs - sharesMs).toBeGreaterThanOrEqual(50);
+      expect(takeoverMs - leaseMs).toBeGreaterThanOrEqual(50);
     },
   );
 
   it('postpones extra work of busy hosts, for that key, until they are faster again', () => {
     const { latency, gather } = pacesAt();
     for (const ms of [20, 20, 20, 210, 190, 230, 210, 250, 210]) gather(ms);
-    const { sharesMs, exchangeMs, bindsMs, rankMs, ...others } = latency.timing(key);
-    expect([sharesMs, exchangeMs, bindsMs, rankMs]).toEqual([420, 420, 525, 630]);
+    const { sharesMs, exchangeMs, leaseMs, takeoverMs, ...others } = latency.timing(key);
+    expect([sharesMs, exchangeMs, leaseMs, takeoverMs]).toEqual([420, 420, 525, 630]);
     expect(latency.longMs(key, 250)).toBe(840);
     expect(SIGNING_TIMING).toMatchObject(others);
     expect(latency.timing('c3'.repeat(32) as KeyId)).toEqual(SIGNING_TIMING);
@@ -67,7 +67,7 @@ describe('the latency of a key', () => {
     const { latency, gather, waitMs } = pacesAt();
     for (let i = 0; i < 10; i++) gather(60_000);
     expect(waitMs()).toBe(600);
-    expect(latency.timing(key)).toMatchObject({ rankMs: 900, exchangeMs: 2_000 });
+    expect(latency.timing(key)).toMatchObject({ takeoverMs: 900, exchangeMs: 2_000 });
     expect(latency.longMs(key, 250)).toBe(2_000);
   });
 

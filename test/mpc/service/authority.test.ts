@@ -9,7 +9,7 @@ import { sealRetirement } from '../../../src/mpc/certificate/retirement.ts';
 import { CHANGE_TOPIC, decodeChanges, encodeChanges } from '../../../src/mpc/changes/wire.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
-import { pack, sealMessage } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
+import { pack, signMessage } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import type { KeyInfo, Party, ReshareProposal } from '../../../src/mpc/types.ts';
 import { amendCertificate } from '../../support/certificates.ts';
@@ -100,7 +100,7 @@ function forgedLink(
   const statement = { ...said, transcript: new Uint8Array(32) } as never;
   const link = encodeCertificate(
     sealed.envelope,
-    evil.map((node) => sealMessage(clusterId, node.signer, 'statement', statement)),
+    evil.map((node) => signMessage(clusterId, node.signer, 'statement', statement)),
   );
   return { sealed, link };
 }

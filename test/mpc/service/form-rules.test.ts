@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { PeerId, SessionId } from '../../../src/base/brands.ts';
 import { fromHex, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import type { KeyEntry, Keyring } from '../../../src/mpc/keys/keyring.ts';
-import { sealMessage } from '../../../src/mpc/protocols/sign/machine/messages.ts';
+import { signMessage } from '../../../src/mpc/protocols/sign/machine/messages.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import type { PartyServiceDeps } from '../../../src/mpc/service/kinds.ts';
 import { login, userCertificate } from '../../support/ssh-bytes.ts';
@@ -189,7 +189,7 @@ describe('logins and tokens', () => {
     const ask = (i: number): PeerId => {
       const { signer, peerId } = cluster.node(i);
       const request = { kind: 'commitRequest', boot: 1, counter: 1 } as const;
-      const body = wire.message(sid, sealMessage(sid, request, { clusterId, signer }));
+      const body = wire.message(sid, signMessage(sid, request, { clusterId, signer }));
       cluster.net.inject({ from: peerId, to, topic: TOPICS.message, body });
       return peerId;
     };

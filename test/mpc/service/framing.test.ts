@@ -8,10 +8,10 @@ import {
   openAny,
   type PackageMessage,
   type Received,
-  sealMessage,
+  signMessage,
   unpackResult,
 } from '../../../src/mpc/protocols/sign/machine/messages.ts';
-import { decodeNonceRequest, sealBatch } from '../../../src/mpc/protocols/sign/nonces/batch.ts';
+import { decodeNonceRequest, signBatch } from '../../../src/mpc/protocols/sign/nonces/batch.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { ed25519Suite } from '../../../src/mpc/suites/ed25519.ts';
 import { testRandom } from '../../support/world.ts';
@@ -64,7 +64,7 @@ async function accuse(
   sid: SessionId,
   evidence: Evidence | { readonly fault: 'twoUses'; first: Uint8Array; second: Uint8Array },
 ): Promise<void> {
-  const blame = sealMessage(sid, { kind: 'blame', evidence }, { clusterId, signer: liar.signer });
+  const blame = signMessage(sid, { kind: 'blame', evidence }, { clusterId, signer: liar.signer });
   for (const to of cluster.nodes) {
     if (to === liar) continue;
     const body = wire.message(sid, blame);
@@ -90,7 +90,7 @@ it('a holder that numbers its nonce pairs anew for each key', async () => {
       return { hiding: new Uint8Array(hiding), binding: new Uint8Array(binding) };
     });
     const batch = { keyId, epoch, driver: from, holderBoot: liar.boot, first: 1, pairs };
-    return sealBatch(batch, clusterId, liar.signer);
+    return signBatch(batch, clusterId, liar.signer);
   });
   const sign = (key: string, text: string) =>
     driver.party.sign({ key, message: Buffer.from(text), fresh: false }, forever());

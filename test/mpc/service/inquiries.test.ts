@@ -2,7 +2,7 @@
 import { afterEach, expect, it } from 'vitest';
 import type { Signer } from '../../../src/base/ports.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
-import { pack, sealMessage } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
+import { pack, signMessage } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { testRandom, testSigner } from '../../support/world.ts';
 import { clusterId, forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
@@ -38,7 +38,7 @@ async function inquire(asker: TestNode, victim: TestNode, proposer: Signer): Pro
     proposer,
   );
   const question = { v: 1 as const, sid: sealed.sid, proposal: sealed.envelope };
-  const inquiry = pack('inquiry', sealMessage(clusterId, asker.signer, 'inquiry', question));
+  const inquiry = pack('inquiry', signMessage(clusterId, asker.signer, 'inquiry', question));
   const body = wire.message(sealed.sid, inquiry);
   await asker.deps.direct.send(victim.peerId, TOPICS.message, body);
 }

@@ -4,7 +4,7 @@ import { encode } from '../../../src/base/codec.ts';
 import { openLink } from '../../../src/mpc/certificate/link.ts';
 import { keyConfigOf, withKeyConfig } from '../../../src/mpc/key-config.ts';
 import { markKeysRestored } from '../../../src/mpc/keys/key-rows.ts';
-import { pack, sealMessage } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
+import { pack, signMessage } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { planChange } from '../../../src/mpc/protocols/dkg/plan-change.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { manyCertificates } from '../../support/many-keys.ts';
@@ -234,7 +234,7 @@ describe('a holder that withholds its statement', () => {
     const payload = { v: 1, sid: sealed.sid, reason: 'cancelled', complaint: null } as const;
     await a.deps.sessions.refusals.put(
       sealed,
-      sealMessage(clusterId, a.signer, 'refusal', payload),
+      signMessage(clusterId, a.signer, 'refusal', payload),
     );
     await scene.restart(a);
     await until('the session has ended', () => a.party.liveSessions === 0);

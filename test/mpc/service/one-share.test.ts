@@ -7,7 +7,7 @@ import { openEnvelope } from '../../../src/base/envelope.ts';
 import {
   openAny,
   type Received,
-  sealMessage,
+  signMessage,
 } from '../../../src/mpc/protocols/sign/machine/messages.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { SUITE_TABLE, suiteOf } from '../../../src/mpc/suites/index.ts';
@@ -203,7 +203,7 @@ describe.each([
       ];
       for (const one of again) {
         const { signer } = cluster.nodes.find(({ peerId }) => peerId === one.by) ?? drivers[0];
-        const envelope = sealMessage(one.sid, one.body, { clusterId, signer });
+        const envelope = signMessage(one.sid, one.body, { clusterId, signer });
         const packed = {
           from: one.by,
           topic: TOPICS.message,
@@ -257,7 +257,7 @@ describe('the collector', () => {
     const { signer } = cluster.nodes.find(({ peerId }) => peerId === one.author)!;
     const { sid, attempt } = one.message;
     const { share } = two.message;
-    const envelope = sealMessage(sid, { kind: 'share', attempt, share }, { clusterId, signer });
+    const envelope = signMessage(sid, { kind: 'share', attempt, share }, { clusterId, signer });
     const to = cluster.node(0).peerId;
     const body = wire.message(sid, envelope);
     cluster.net.frames.push({ from: one.author, to, topic: TOPICS.message, body });

@@ -7,8 +7,8 @@ import type { HashedMessage, NonceCommitment } from '../../../src/mpc/suites/typ
 import { makeKey, systemRandom } from './keys.ts';
 
 const suite = suiteOf('ed25519');
-const { partwise } = suite;
-if (partwise === undefined) throw new Error('ed25519 hashes in parts');
+const { streaming } = suite;
+if (streaming === undefined) throw new Error('ed25519 hashes in parts');
 
 const long = new Uint8Array(100_000).map((_, i) => i * 31);
 const made = makeKey(suite, 2, 3);
@@ -20,16 +20,16 @@ function hashed(
   commitments: readonly (readonly NonceCommitment[])[],
   others: readonly Uint8Array[] = [],
 ): HashedMessage {
-  const bound = partwise!.bound();
+  const bound = streaming!.h4();
   for (const part of parts) bound.update(part);
   const digest = new Uint8Array(bound.digest());
   const all = [
-    ...commitments.map((list) => partwise!.groupCommitment(key, list, digest)),
+    ...commitments.map((list) => streaming!.groupCommitment(key, list, digest)),
     ...others,
   ];
   const challenges = new Map(
     all.map((nonce) => {
-      const hash = partwise!.challenge(nonce, key.groupKey);
+      const hash = streaming!.challenge(nonce, key.groupKey);
       for (const part of parts) hash.update(part);
       return [toHex(nonce), new Uint8Array(hash.digest())] as const;
     }),
@@ -39,7 +39,7 @@ function hashed(
     length,
     sha256: sha256(Buffer.concat(parts)),
     head: new Uint8Array(),
-    bound: digest,
+    h4: digest,
     challenges,
   };
 }
@@ -129,7 +129,7 @@ describe('a hashed message', () => {
 
   it('is refused by suites that sign messages in memory only', () => {
     const other = suiteOf('secp256k1-tr');
-    expect(other.partwise).toBeUndefined();
+    expect(other.streaming).toBeUndefined();
     const message = hashed([long], []);
     expect(() => other.verify(new Uint8Array(33), message, new Uint8Array(64))).toThrow('hash');
   });

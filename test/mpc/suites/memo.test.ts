@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
-import { rememberValid } from '../../../src/mpc/suites/memo.ts';
+import { memoiseVerify } from '../../../src/mpc/suites/memo.ts';
 
 const [key, message, good, bad] = ['key', 'message', 'good', 'bad'].map(utf8Bytes) as [
   Uint8Array,
@@ -12,7 +12,7 @@ const [key, message, good, bad] = ['key', 'message', 'good', 'bad'].map(utf8Byte
 describe('the memory of valid signatures', () => {
   it('saves repeated verifications, but only of valid signatures', () => {
     let computed = 0;
-    const verify = rememberValid((_key, _message, signature) => {
+    const verify = memoiseVerify((_key, _message, signature) => {
       computed++;
       return signature === good;
     });
@@ -23,7 +23,7 @@ describe('the memory of valid signatures', () => {
   });
 
   it('depends on key and message', () => {
-    const verify = rememberValid((k, m, s) => k === key && m === message && s === good);
+    const verify = memoiseVerify((k, m, s) => k === key && m === message && s === good);
     expect(verify(key, message, good)).toBe(true);
     expect(verify(message, key, good)).toBe(false);
     expect(verify(key, utf8Bytes('messag'), utf8Bytes('egood'))).toBe(false);

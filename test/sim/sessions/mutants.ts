@@ -16,7 +16,7 @@ export interface SessionMutant {
 
 const COMMIT = 'const { nonces, commitment } = deps.suite.commit(start.share, deps.random);';
 const keeping = (name: string): string =>
-  `const { nonces, commitment } = ((state.vault.kept ??= {})[${name}] ??=
+  `const { nonces, commitment } = ((state.sessionNonces.kept ??= {})[${name}] ??=
     deps.suite.commit(start.share, deps.random));`;
 
 export const SESSION_MUTANTS: readonly SessionMutant[] = [
@@ -26,7 +26,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
       {
         file: 'src/mpc/protocols/sign/machine/commit.ts',
         snippet: COMMIT,
-        replacement: keeping('slot.driver'),
+        replacement: keeping('slot.coordinator'),
       },
     ],
     expects: ['N1', 'N2'],
@@ -49,7 +49,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     edits: [
       {
         file: 'src/mpc/protocols/dkg/machine/machine.ts',
-        snippet: "state.phase === 'echo' && disagreeing(draft).length === 0",
+        snippet: "state.phase === 'echo' && disagreeing(context).length === 0",
         replacement: "state.phase === 'echo'",
       },
     ],
@@ -61,8 +61,8 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     edits: [
       {
         file: 'src/mpc/protocols/dkg/machine/machine.ts',
-        snippet: 'state.statements.size === seatsOf(draft).length',
-        replacement: 'state.statements.size >= Math.max(2, seatsOf(draft).length - 1)',
+        snippet: 'state.statements.size === participantsOf(context).length',
+        replacement: 'state.statements.size >= Math.max(2, participantsOf(context).length - 1)',
       },
       {
         file: 'src/mpc/certificate/link.ts',
@@ -137,8 +137,8 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     edits: [
       {
         file: 'src/mpc/protocols/dkg/machine/finish.ts',
-        snippet: '  draft.effects.push(\n    share === undefined\n',
-        replacement: '  attest(draft);\n  draft.effects.push(\n    share === undefined\n',
+        snippet: '  context.effects.push(\n    share === undefined\n',
+        replacement: '  attest(context);\n  context.effects.push(\n    share === undefined\n',
       },
     ],
     expects: ['K1'],
@@ -149,7 +149,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
       {
         file: 'src/mpc/protocols/dkg/machine/refusal.ts',
         snippet: "  effects.push({ type: 'store', name: 'refusal', refusal });",
-        replacement: `  sendAll(draft, pack('refusal', refusal));
+        replacement: `  sendAll(context, pack('refusal', refusal));
   effects.push({ type: 'store', name: 'refusal', refusal });`,
       },
     ],
@@ -172,8 +172,8 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     edits: [
       {
         file: 'src/mpc/protocols/dkg/machine/refusal.ts',
-        snippet: "if (!state.attested) draft.effects.push({ type: 'wipe' });",
-        replacement: "draft.effects.push({ type: 'wipe' });",
+        snippet: "if (!state.attested) context.effects.push({ type: 'wipe' });",
+        replacement: "context.effects.push({ type: 'wipe' });",
       },
     ],
     expects: ['K2', 'K4'],

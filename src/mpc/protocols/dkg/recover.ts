@@ -69,16 +69,16 @@ async function readPersisted(
     const entry = keyring.bySession(sid);
     if (entry !== undefined) {
       await host.shares.update(entry);
-      return { sealed, certificate: firstLink(entry.state).bytes };
+      return { signed: sealed, certificate: firstLink(entry.state).bytes };
     }
   }
   const refusal = await sessions.refusals.get(sid);
-  if (refusal !== undefined) return { sealed, refusal };
+  if (refusal !== undefined) return { signed: sealed, refusal };
   try {
     const attestation = await attested(sealed, host);
-    if (attestation !== undefined) return { sealed, attestation };
+    if (attestation !== undefined) return { signed: sealed, attestation };
     const takesPart = sessions.get(sid)?.participating === true;
-    return takesPart || mayRefuse(proposal, host) ? { sealed } : undefined;
+    return takesPart || mayRefuse(proposal, host) ? { signed: sealed } : undefined;
   } catch (thrown) {
     const { code, message } = toBzzzError(thrown);
     logger.error(

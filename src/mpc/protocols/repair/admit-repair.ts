@@ -83,7 +83,7 @@ export async function startOfRepair(
   { deps, shares, states, self }: ProtocolContext,
 ): Promise<RepairStart> {
   const index = key.parties.find(({ peerId }) => peerId === self)?.index ?? 0;
-  if (!sealed.proposal.helpers.includes(index)) return { sealed, key };
+  if (!sealed.proposal.helpers.includes(index)) return { signed: sealed, key };
   // A host with other rules must not get a share, or it would sign by them.
   const receiver = key.parties.filter((party) => party.index === sealed.proposal.lost);
   await states.requireAgreement(
@@ -94,7 +94,7 @@ export async function startOfRepair(
   // An old announcement can be replayed, so trust it only where mixed links reveal nothing.
   const announced = key.threshold === 2 ? deps.pool.list().map(({ peerId }) => peerId) : [];
   const oldHelpers = announced.filter((peer) => !deps.tags.supports(peer, 'wire/2'));
-  return { sealed, key, share: await ownShare(key, { shares, self }), oldHelpers };
+  return { signed: sealed, key, share: await ownShare(key, { shares, self }), oldHelpers };
 }
 
 /**

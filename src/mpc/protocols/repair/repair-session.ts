@@ -30,7 +30,7 @@ export class RepairSession extends Session<Repair> {
     const { random, signer, suites } = host.deps;
     const suite = suiteOf(start.key.suite, suites);
     const deps = { self, clusterId, random, signer, open: openEnvelope, suite };
-    const { sealed, key } = start;
+    const { signed: sealed, key } = start;
     super(host, {
       sealed,
       body,

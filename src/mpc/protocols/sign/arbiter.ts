@@ -5,17 +5,22 @@
 import type { PeerId, RequestId, SessionId } from '../../../base/brands.ts';
 import type { Cancel, Clock } from '../../../base/ports.ts';
 import type { SignedProposal, SignProposal } from '../../types.ts';
-import { type ArbiterEvent, NO_SESSIONS, type Ruling, stepArbiter } from './machine/arbiter.ts';
+import {
+  type ArbiterDecision,
+  type ArbiterEvent,
+  NO_SESSIONS,
+  stepArbiter,
+} from './machine/arbiter.ts';
 
 /** Decides for all requests of this node which of their sessions works. */
 export class Arbitration {
   readonly #clock: Clock;
-  readonly #rule: (ruling: Ruling) => void;
+  readonly #rule: (ruling: ArbiterDecision) => void;
   readonly #rechecks = new Map<RequestId, Cancel>();
   #state = NO_SESSIONS;
 
   /** @param rule makes a session stand back, or go on. */
-  constructor(clock: Clock, rule: (ruling: Ruling) => void) {
+  constructor(clock: Clock, rule: (ruling: ArbiterDecision) => void) {
     this.#clock = clock;
     this.#rule = rule;
   }
@@ -33,7 +38,8 @@ export class Arbitration {
   /** A peer cannot be reached: shares that it has as a driver no longer bind this node. */
   gone(driver: PeerId): void {
     for (const [requestId, [first]] of this.#state) {
-      if (first !== undefined) this.#step({ type: 'gone', driver }, requestId, first.sid);
+      if (first !== undefined)
+        this.#step({ type: 'gone', coordinator: driver }, requestId, first.sid);
     }
   }
 
@@ -44,7 +50,11 @@ export class Arbitration {
 
   #step(event: ArbiterEvent, requestId: RequestId, sid: SessionId, epoch = 0): void {
     const now = this.#clock.now();
-    const { state, recheckMs, rulings } = stepArbiter(this.#state, {
+    const {
+      state,
+      recheckMs,
+      decisions: rulings,
+    } = stepArbiter(this.#state, {
       ...event,
       requestId,
       sid,

@@ -14,7 +14,7 @@ import { BoundedMap } from '../../../base/bounded-map.ts';
 import type { KeyId, Millis } from '../../../base/brands.ts';
 import type { Clock } from '../../../base/ports.ts';
 import { type AttemptTimes, addAttempt, sessionMs, withLatency } from './machine/latency.ts';
-import { overLine, SIGNING_TIMING, type SigningTiming } from './machine/timing.ts';
+import { SIGNING_TIMING, type SigningTiming, withRoundTrip } from './machine/timing.ts';
 
 /** Keys with known durations; the least recently used one makes room. */
 const KEYS = 256;
@@ -36,7 +36,7 @@ export class AttemptLatency {
    * @param lineMs round trip to the hosts that it waits for.
    */
   timing(keyId: KeyId, lineMs = 0): SigningTiming {
-    return withLatency(overLine(SIGNING_TIMING, lineMs), this.#times.get(keyId), lineMs);
+    return withLatency(withRoundTrip(SIGNING_TIMING, lineMs), this.#times.get(keyId), lineMs);
   }
 
   /** When a session of this key takes longer than others, in ms; at least `leastMs`. */

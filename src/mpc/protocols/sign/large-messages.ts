@@ -20,7 +20,7 @@ import { LIMITS } from '../../../base/limits.ts';
 import type { Cancel, Clock, Logger } from '../../../base/ports.ts';
 import type { Spool, Spooled } from '../../../dht/blocks/spool.ts';
 import { suiteOf } from '../../suites/index.ts';
-import type { HashedMessage, PartwiseHashing, Suites } from '../../suites/types.ts';
+import type { HashedMessage, StreamingHashes, Suites } from '../../suites/types.ts';
 import type { KeyInfo } from '../../types.ts';
 import { SpoolHashes } from './spool-hashes.ts';
 
@@ -240,9 +240,9 @@ export class LargeMessages {
     return new Uint8Array(hash.digest());
   }
 
-  #hashing({ suite: name, name: keyName }: KeyInfo): PartwiseHashing {
-    const { partwise } = suiteOf(name, this.#deps.suites);
-    if (partwise !== undefined) return partwise;
+  #hashing({ suite: name, name: keyName }: KeyInfo): StreamingHashes {
+    const { streaming } = suiteOf(name, this.#deps.suites);
+    if (streaming !== undefined) return streaming;
     throw new BzzzError('NOT_SUPPORTED', `key ${keyName} signs no messages above 1 MiB`, {
       why: `its suite is ${name}; only ed25519 signs longer ones`,
       hint: 'sign a digest of it instead, for instance its SHA-256',

@@ -8,7 +8,7 @@ import { slowestOfNearestMs } from '../../distance.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import { suiteOf } from '../../suites/index.ts';
 import type { SignContext } from './context.ts';
-import { overPass } from './machine/timing.ts';
+import { withHashTime } from './machine/timing.ts';
 import type { SigningDeps, SigningStart } from './machine/types.ts';
 import type { NoncePort } from './nonces/types.ts';
 
@@ -31,7 +31,7 @@ export function machineDeps(host: Parts, body: ProposeBody, start: SigningStart)
     signer,
     open: openEnvelope,
     suite: suiteOf(key.suite, suites),
-    timing: overPass(host.latency.timing(key.keyId, waitedLine(host, start)), passMs(start)),
+    timing: withHashTime(host.latency.timing(key.keyId, waitedLine(host, start)), passMs(start)),
     epochs: () => host.deps.keyring.epochsOf(key.keyId),
     // With policy `approve` a holder commits after its operator's approval, not ahead.
     ...(share === undefined || key.policy === 'approve'
@@ -53,7 +53,7 @@ function noncesOf(port: NoncePort, { pieces }: ProposeBody): NoncePort {
 }
 
 /** The round trip to the farthest host that this one waits for: another signer, or the proposer. */
-function waitedLine({ deps, self }: Parts, { key, sealed }: SigningStart): number {
+function waitedLine({ deps, self }: Parts, { key, signed: sealed }: SigningStart): number {
   const { direct, reach } = deps;
   const holders = key.parties.map(({ peerId }) => peerId);
   const connected = direct.connected().filter((peer) => holders.includes(peer));

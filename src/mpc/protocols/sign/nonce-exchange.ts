@@ -22,10 +22,10 @@ import {
   encodeNonceRequest,
   type NonceRequest,
   openBatch,
-  sealBatch,
+  signBatch,
 } from './nonces/batch.ts';
 import { CommitmentPool } from './nonces/pool.ts';
-import { NonceStock } from './nonces/stock.ts';
+import { NonceStore } from './nonces/stock.ts';
 import {
   type KeyEpoch,
   NONCE_LIMITS,
@@ -72,7 +72,7 @@ const keyEpochOf = ({ keyId, epoch }: KeyInfo): KeyEpoch => ({ keyId, epoch });
 /** Both halves of the exchange, for all keys of this node. */
 export class NonceExchange {
   readonly #deps: NonceExchangeDeps;
-  readonly #stock: NonceStock;
+  readonly #stock: NonceStore;
   readonly #pool = new CommitmentPool(NONCE_LIMITS);
   /** The suite of each pair, which is needed to wipe it. */
   readonly #suites = new WeakMap<TakenPair, Suite>();
@@ -87,7 +87,7 @@ export class NonceExchange {
   constructor(deps: NonceExchangeDeps) {
     this.#deps = deps;
     const forget = (pair: TakenPair): void => this.#suites.get(pair)?.wipeNonces(pair.nonces);
-    this.#stock = new NonceStock({ limits: NONCE_LIMITS, wipe: forget });
+    this.#stock = new NonceStore({ limits: NONCE_LIMITS, wipe: forget });
   }
 
   /** Pairs in the stock; 0 after {@link NonceExchange.close}. */
@@ -249,7 +249,7 @@ export class NonceExchange {
     const { keyId, epoch } = key;
     const ask = encodeNonceRequest({ keyId, epoch, driverBoot: boot, count: SLICE_PAIRS });
     const envelope = await direct.request(holder, TOPICS.nonces, ask);
-    const batch = openBatch(envelope, { clusterId, holder, driver: self });
+    const batch = openBatch(envelope, { clusterId, holder, coordinator: self });
     const index = key.parties.find(({ peerId }) => peerId === holder)?.index;
     if (batch.keyId !== keyId || batch.epoch !== epoch || index === undefined) {
       throw new BzzzError('BAD_MESSAGE', `${holder} sent commitments for another key or epoch`);
@@ -305,7 +305,7 @@ export class NonceExchange {
           binding: new Uint8Array(binding),
         })),
       };
-      return sealBatch(batch, clusterId, signer);
+      return signBatch(batch, clusterId, signer);
     } finally {
       this.#answering.delete(name);
     }

@@ -22,7 +22,7 @@ import {
   openResult,
   type ResultRecord,
   resultAddress,
-  sealResult,
+  signResult,
   type VerifiedResult,
 } from './machine/result.ts';
 import type { Outbox } from './outbox.ts';
@@ -247,7 +247,7 @@ export class ResultBook {
     const { keyId, suite, purpose, groupKey } = key;
     const request = { requestId, clusterId: this.#clusterId, messageHash };
     const record = { v: 1, ...request, keyId, suite, purpose, groupKey, ...answer } as const;
-    const result = choose([sealResult(record, this.#deps.signer)]);
+    const result = choose([signResult(record, this.#deps.signer)]);
     if (result !== undefined) this.keep(answer.sid, result, 'author');
     return result;
   }

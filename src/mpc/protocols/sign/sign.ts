@@ -246,7 +246,7 @@ export class Signatures {
           ? await shares.open(key)
           : undefined;
     const start = {
-      sealed,
+      signed: sealed,
       boot: options.boot,
       key,
       message,

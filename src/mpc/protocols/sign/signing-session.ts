@@ -21,8 +21,8 @@ import { Approval } from './approval.ts';
 import type { LatencyReader } from './attempt-latency.ts';
 import type { SignContext } from './context.ts';
 import { deniedText } from './denied-text.ts';
-import type { Released, StandBack } from './machine/arbiter.ts';
-import { unanswering } from './machine/drive.ts';
+import type { Released, Supersession } from './machine/arbiter.ts';
+import { unresponsiveHolders } from './machine/drive.ts';
 import { silentParties } from './machine/finish.ts';
 import { openSigning, stepSigning } from './machine/machine.ts';
 import type { Refusal } from './machine/messages.ts';
@@ -105,7 +105,7 @@ export class SigningSession extends Session<Signing> {
     informed: readonly PeerId[],
   ) {
     const deps = machineDeps(host, body, start);
-    const { sealed, key } = start;
+    const { signed: sealed, key } = start;
     super(host, {
       sealed,
       body,
@@ -271,7 +271,8 @@ export class SigningSession extends Session<Signing> {
     const { parties, threshold } = this.#start.key;
     const present = new Set([this.#host.self, ...this.#host.deps.direct.connected()]);
     // While the session stands back it asks nobody, so what it found before still holds.
-    if (this.state.drive !== undefined) this.#owing = unanswering(this.state, this.#timing);
+    if (this.state.coordination !== undefined)
+      this.#owing = unresponsiveHolders(this.state, this.#timing);
     const lacks = (peer: PeerId): boolean =>
       this.#refusers.has(peer) || (this.#owing.has(peer) && !this.#isHeard(peer));
     const left = parties.filter(({ peerId }) => present.has(peerId) && !lacks(peerId));
@@ -326,7 +327,7 @@ export class SigningSession extends Session<Signing> {
   }
 
   /** The arbiter's decision: stand back, or go on. */
-  rule(standBack: StandBack | undefined): void {
+  rule(standBack: Supersession | undefined): void {
     this.feed(standBack === undefined ? { type: 'resumed' } : { type: 'superseded', ...standBack });
   }
 
@@ -438,7 +439,7 @@ export class SigningSession extends Session<Signing> {
   }
 
   #question(): Approval | undefined {
-    const { sealed, key, share } = this.#start;
+    const { signed: sealed, key, share } = this.#start;
     const holds = this.parties.includes(this.#host.self);
     if (!holds || !wantsApproval(key, sealed.proposal.proposer, this.#host.self)) return undefined;
     const isApproved = share !== undefined;

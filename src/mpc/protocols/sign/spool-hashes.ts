@@ -4,17 +4,17 @@
  */
 import { createHash } from 'node:crypto';
 import { HEAD_BYTES } from '../../formats/resemblance.ts';
-import type { HashedMessage, PartwiseHash, PartwiseHashing } from '../../suites/types.ts';
+import type { HashedMessage, IncrementalHash, StreamingHashes } from '../../suites/types.ts';
 
 /** Gets the parts of one message in order. */
 export class SpoolHashes {
   readonly #sha256 = createHash('sha256');
-  readonly #bound: PartwiseHash;
+  readonly #h4: IncrementalHash;
   #head = new Uint8Array();
   #length = 0;
 
-  constructor(hashing: PartwiseHashing) {
-    this.#bound = hashing.bound();
+  constructor(hashing: StreamingHashes) {
+    this.#h4 = hashing.h4();
   }
 
   get length(): number {
@@ -23,7 +23,7 @@ export class SpoolHashes {
 
   update(part: Uint8Array): void {
     this.#sha256.update(part);
-    this.#bound.update(part);
+    this.#h4.update(part);
     this.#length += part.length;
     const missing = HEAD_BYTES - this.#head.length;
     if (missing > 0) {
@@ -37,7 +37,7 @@ export class SpoolHashes {
       length: this.#length,
       sha256: new Uint8Array(this.#sha256.digest()),
       head: this.#head,
-      bound: new Uint8Array(this.#bound.digest()),
+      h4: new Uint8Array(this.#h4.digest()),
     };
   }
 }

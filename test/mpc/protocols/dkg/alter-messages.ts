@@ -5,7 +5,7 @@ import {
   type Payloads,
   pack,
   type SignedKind,
-  sealMessage,
+  signMessage,
   unpack,
 } from '../../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { CLUSTER, type Network, type Node } from './network.ts';
@@ -19,7 +19,7 @@ export const signPacket = <K extends SignedKind>(
   node: Node,
   kind: K,
   payload: Payloads[K],
-): Uint8Array => pack(kind, sealMessage(CLUSTER, node.deps.signer, kind, payload));
+): Uint8Array => pack(kind, signMessage(CLUSTER, node.deps.signer, kind, payload));
 
 /** Changes one kind of message of one node; `to` is the receiver's place among the nodes, from 1. */
 export function alterMessages<K extends SignedKind>(

@@ -242,7 +242,7 @@ describe('a party that restarts', () => {
     const net = new Network({ threshold: 2, parties: 3, suite }).start().run(TTL_MS);
     const { disk, deps } = net.node(1);
     const certificate = disk.certificate!.with(200, disk.certificate![200]! ^ 1);
-    expect(() => resumeKeygen({ sealed: net.sealed, certificate }, deps)).toThrow();
+    expect(() => resumeKeygen({ signed: net.sealed, certificate }, deps)).toThrow();
   });
 
   it('reports a share on disk that differs from the attested one as corrupt (K1)', () => {

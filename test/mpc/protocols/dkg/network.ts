@@ -216,7 +216,7 @@ export class Network {
       node,
       resumeKeygen(
         {
-          sealed,
+          signed: sealed,
           ...(attestation === undefined ? {} : { attestation }),
           ...(refusal === undefined ? {} : { refusal }),
           ...(certificate === undefined ? {} : { certificate }),
@@ -263,7 +263,7 @@ export class Network {
     // A running node without a record of the session: only an inquiry tells it of one.
     if (node.disk.sealed !== undefined || this.down.has(node)) return;
     const sealed = readInquiry(packet, CLUSTER, node.deps.open);
-    if (sealed !== undefined) this.#take(node, resumeKeygen({ sealed }, node.deps));
+    if (sealed !== undefined) this.#take(node, resumeKeygen({ signed: sealed }, node.deps));
   }
 
   /** Plans `what` for a process; nothing comes of it if that dies before. */

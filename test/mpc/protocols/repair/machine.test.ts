@@ -10,7 +10,7 @@ import {
   openRepair,
   type Payloads,
   type RepairKind,
-  sealRepair,
+  signRepair,
   unpackRepair,
 } from '../../../../src/mpc/protocols/repair/machine/messages.ts';
 import type {
@@ -112,7 +112,7 @@ function session(
     };
     const { signingShare } = shares[index - 1]!;
     const share = { index, signingShare: signingShare.slice() };
-    const start = { sealed, key, ...(index === 4 ? {} : { share }) };
+    const start = { signed: sealed, key, ...(index === 4 ? {} : { share }) };
     const state = createRepair(startOf(index, start), deps);
     const rest = { outcome: undefined, stored: undefined, broken: false, twist: undefined };
     members.set(index, { deps, state, ...rest });
@@ -174,7 +174,7 @@ function alterMessages<K extends RepairKind>(
   member(index).twist = (said, packet) => {
     if (said !== kind) return packet;
     const { payload } = openRepair(deps, sealed.sid, kind, unpackRepair(packet).body);
-    return sealRepair(deps, kind, change(payload));
+    return signRepair(deps, kind, change(payload));
   };
 }
 
@@ -229,7 +229,7 @@ describe('a repair', () => {
     net.member(3).twist = (kind, packet) => {
       if (kind !== 'sigma' || honest === undefined) return packet;
       const payload = { v: 1 as const, sid: net.sealed.sid, reason: 'bad-part' as const };
-      return sealRepair(net.member(3).deps, 'refusal', { ...payload, evidence: honest });
+      return signRepair(net.member(3).deps, 'refusal', { ...payload, evidence: honest });
     };
     net.run();
     expect(net.member(4).outcome).toMatchObject({ state: 'failed', culprits: [] });
@@ -312,7 +312,7 @@ describe('a repair', () => {
     const third = session();
     const sealed = signProposal<RepairProposal>(other, signers[0]!);
     const receiver = third.member(4);
-    let state = createRepair({ sealed, key: third.key }, receiver.deps);
+    let state = createRepair({ signed: sealed, key: third.key }, receiver.deps);
     for (const envelope of taken) {
       const from = signers[2]!.peerId;
       state = stepRepair(state, { type: 'message', from, envelope }, receiver.deps).state;

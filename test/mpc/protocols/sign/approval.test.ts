@@ -38,7 +38,7 @@ describe('holders that wait for their operators', () => {
     for (const one of ALL) expect(net.outcomes(one, sid)).toEqual([]);
     for (const one of [2, 3, 4, 5].map(peer)) {
       const { state } = net.machine(one, sid);
-      expect([state.counter, state.drive]).toEqual([0, undefined]);
+      expect([state.counter, state.coordination]).toEqual([0, undefined]);
     }
     const said = new Set(net.sent.filter(({ from }) => from !== peer(1)).map(({ from }) => from));
     expect([...said]).toEqual([]);

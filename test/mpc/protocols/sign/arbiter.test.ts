@@ -11,7 +11,7 @@ import {
   type ArbiterInput,
   type ArbiterState,
   NO_SESSIONS,
-  type StandBack,
+  type Supersession,
   stepArbiter,
 } from '../../../../src/mpc/protocols/sign/machine/arbiter.ts';
 
@@ -19,21 +19,22 @@ const sid = (n: number): SessionId => n.toString(16).padStart(64, '0') as Sessio
 const request = (n: number): RequestId => n.toString(16).padStart(64, 'e') as RequestId;
 
 const BINDS_MS = 500;
-const driver = (n: number): PeerId => `driver ${n}` as PeerId;
+const coordinator = (n: number): PeerId => `coordinator ${n}` as PeerId;
 
 /** A node's sessions, with who stands back for whom as the machines were told. */
 function desk() {
   let state: ArbiterState = NO_SESSIONS;
-  const told = new Map<SessionId, StandBack | undefined>();
+  const told = new Map<SessionId, Supersession | undefined>();
   let recheckMs: number | undefined;
   const feed = (type: ArbiterInput['type'], n: number, now = 0, r = 1, d = 1): void => {
-    const bond = { driver: driver(d), bindsMs: BINDS_MS };
+    const bond = { coordinator: coordinator(d), leaseMs: BINDS_MS };
     const where = { requestId: request(r), sid: sid(n), now: millis(now) };
     const step = stepArbiter(state, { type, ...bond, ...where });
     ({ state, recheckMs } = step);
     if (type === 'opened' && !told.has(sid(n))) told.set(sid(n), undefined);
     if (type === 'ended') told.delete(sid(n));
-    for (const { sid: ruled, standBack } of step.rulings) told.set(ruled, standBack);
+    for (const { sid: ruled, supersession: supersession } of step.decisions)
+      told.set(ruled, supersession);
   };
   const by = (n: number): SessionId | undefined => told.get(sid(n))?.by;
   return { feed, told, by, recheck: () => recheckMs, size: () => state.size };
@@ -50,7 +51,7 @@ describe('the arbiter', () => {
     const { feed, told, by } = desk();
     feed('opened', 5);
     feed('opened', 3);
-    expect(told.get(sid(5))).toEqual({ by: sid(3), bound: false });
+    expect(told.get(sid(5))).toEqual({ by: sid(3), leased: false });
     expect(by(3)).toBeUndefined();
     feed('opened', 9);
     expect(by(9)).toBe(sid(3));
@@ -61,8 +62,8 @@ describe('the arbiter', () => {
   it('S3: prefers the newest epoch of the key, whose holders join no older session', () => {
     const ask = { type: 'opened', requestId: request(1), now: millis(0) } as const;
     const old = stepArbiter(NO_SESSIONS, { ...ask, sid: sid(1) });
-    const { rulings } = stepArbiter(old.state, { ...ask, sid: sid(2), epoch: 2 });
-    expect(rulings).toEqual([{ sid: sid(1), standBack: { by: sid(2), bound: false } }]);
+    const { decisions: rulings } = stepArbiter(old.state, { ...ask, sid: sid(2), epoch: 2 });
+    expect(rulings).toEqual([{ sid: sid(1), supersession: { by: sid(2), leased: false } }]);
   });
 
   it('S3: ranks a stuck session after the others', () => {
@@ -96,10 +97,10 @@ describe('the arbiter', () => {
     feed('opened', 5, 0);
     feed('released', 5, 100);
     feed('opened', 3, 200);
-    expect(told.get(sid(3))).toEqual({ by: sid(5), bound: true });
+    expect(told.get(sid(3))).toEqual({ by: sid(5), leased: true });
     expect(by(5)).toBeUndefined();
     expect(recheck()).toBe(BINDS_MS - 100);
-    // Another share for the same driver does not renew the bond; one for another driver binds.
+    // Another share for the same coordinator does not renew the bond; one for another coordinator binds.
     feed('released', 5, 400);
     expect(recheck()).toBe(BINDS_MS - 300);
     feed('released', 5, 450, 1, 2);
@@ -108,7 +109,7 @@ describe('the arbiter', () => {
     expect(by(3)).toBe(sid(5));
     feed('tick', 5, 450 + BINDS_MS);
     expect(by(3)).toBeUndefined();
-    expect(told.get(sid(5))).toEqual({ by: sid(3), bound: false });
+    expect(told.get(sid(5))).toEqual({ by: sid(3), leased: false });
     expect(recheck()).toBeUndefined();
   });
 
@@ -117,13 +118,13 @@ describe('the arbiter', () => {
     feed('opened', 3, 0);
     feed('opened', 5, 0);
     feed('released', 3, 0);
-    expect(told.get(sid(5))).toEqual({ by: sid(3), bound: true });
+    expect(told.get(sid(5))).toEqual({ by: sid(3), leased: true });
     expect(recheck()).toBe(BINDS_MS);
     feed('tick', 3, BINDS_MS);
-    expect(told.get(sid(5))).toEqual({ by: sid(3), bound: false });
+    expect(told.get(sid(5))).toEqual({ by: sid(3), leased: false });
   });
 
-  it('is free at once when the driver with the share disconnects', () => {
+  it('is free at once when the coordinator with the share disconnects', () => {
     const { feed, by } = desk();
     feed('opened', 5, 0);
     feed('released', 5, 0);
@@ -158,10 +159,10 @@ describe('the arbiter', () => {
         for (const { type, n, d, wait } of list) {
           now += wait;
           feed(type, n, now, 1, d);
-          const atWork = [...told].filter(([, standBack]) => standBack === undefined);
+          const atWork = [...told].filter(([, supersession]) => supersession === undefined);
           expect(atWork.length).toBe(told.size === 0 ? 0 : 1);
-          for (const standBack of told.values()) {
-            if (standBack !== undefined) expect(standBack.by).toBe(atWork[0]?.[0]);
+          for (const supersession of told.values()) {
+            if (supersession !== undefined) expect(supersession.by).toBe(atWork[0]?.[0]);
           }
         }
         // In the end, when all bonds ran out, the lowest is at work.

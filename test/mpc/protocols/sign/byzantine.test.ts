@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { PeerId, SessionId } from '../../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { type MessageOf, packResult } from '../../../../src/mpc/protocols/sign/machine/messages.ts';
-import { sealResult } from '../../../../src/mpc/protocols/sign/machine/result.ts';
+import { signResult } from '../../../../src/mpc/protocols/sign/machine/result.ts';
 import { requestIdOf } from '../../../../src/mpc/request-id.ts';
 import { scalarBytes } from '../../../support/toy-suite.ts';
 import { CLUSTER, Net, peer, toySigner, type Wire } from './net.ts';
@@ -375,7 +375,7 @@ describe('a faulty holder', () => {
       const share = net.seal(peer(2), sid, { kind: 'share', attempt, share: scalarBytes(1n) });
       net.inject(peer(2), peer(3), sid, share);
     }
-    const { early } = net.machine(peer(3), sid).state;
+    const { earlyShares: early } = net.machine(peer(3), sid).state;
     expect([...early.values()].flat()).toHaveLength(4);
   });
 
@@ -386,7 +386,7 @@ describe('a faulty holder', () => {
     net.run(1);
     const { messageHash, requestId } = net.proposal(peer(1), message).proposal;
     expect(requestId).toBe(requestIdOf({ clusterId: CLUSTER, messageHash, ...key }));
-    const record = sealResult(
+    const record = signResult(
       {
         v: 1,
         requestId,

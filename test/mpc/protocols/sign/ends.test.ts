@@ -21,8 +21,8 @@ function expectNothingHeld({ net, sid }: ReturnType<typeof session>, nodes = ALL
   for (const one of nodes) {
     const { state, timers } = net.machine(one, sid);
     expect(timers.size).toBe(0);
-    expect([state.timers.size, state.attempts.size, state.early.size]).toEqual([0, 0, 0]);
-    expect(state.drive).toBeUndefined();
+    expect([state.timers.size, state.attempts.size, state.earlyShares.size]).toEqual([0, 0, 0]);
+    expect(state.coordination).toBeUndefined();
   }
   expect(net.toy.liveNonces()).toBe(0);
 }
@@ -149,10 +149,10 @@ describe('an ended session', () => {
     const before = net.machine(peer(2), sid).state;
     net.input(peer(2), sid, { type: 'start' });
     net.input(peer(2), sid, { type: 'timer', name: 'deadline' });
-    net.input(peer(2), sid, { type: 'timer', name: 'drive' });
+    net.input(peer(2), sid, { type: 'timer', name: 'coordinator' });
     net.input(peer(2), sid, { type: 'cancel', by: peer(1), reason: 'too late' });
     net.input(peer(2), sid, { type: 'withdraw', code: 'REFUSED_BY_POLICY' });
-    net.input(peer(2), sid, { type: 'superseded', by: sid, bound: false });
+    net.input(peer(2), sid, { type: 'superseded', by: sid, leased: false });
     net.input(peer(2), sid, { type: 'resumed' });
     for (const { to, envelope, from } of [...net.sent]) {
       if (to === peer(2)) net.inject(from, to, sid, envelope);

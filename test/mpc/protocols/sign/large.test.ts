@@ -1,7 +1,7 @@
 /** Messages that no host keeps in memory: each group commitment costs a pass over the file. */
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
-import { overPass, SIGNING_TIMING } from '../../../../src/mpc/protocols/sign/machine/timing.ts';
+import { SIGNING_TIMING, withHashTime } from '../../../../src/mpc/protocols/sign/machine/timing.ts';
 import { createRng } from '../../../sim/random.ts';
 import { scalarBytes } from '../../../support/toy-suite.ts';
 import { badWire, Net, type NetOptions, peer } from './net.ts';
@@ -13,7 +13,7 @@ const ALL = [1, 2, 3, 4, 5].map(peer);
 
 function setUp(more: Partial<NetOptions> = {}) {
   const net = new Net({ threshold: 3, n: 5, hashMs: HASH_MS, ...more });
-  net.timing = () => overPass(SIGNING_TIMING, 2 * HASH_MS);
+  net.timing = () => withHashTime(SIGNING_TIMING, 2 * HASH_MS);
   const sealed = net.proposal(peer(1), message);
   return { net, sealed, sid: sealed.sid };
 }
@@ -104,7 +104,7 @@ describe('a message that is hashed in parts', () => {
       }
     });
     net.run();
-    expect(net.machine(peer(2), sid).state.hashesFor.get(peer(5))).toBe(32);
+    expect(net.machine(peer(2), sid).state.hashesByPeer.get(peer(5))).toBe(32);
     expect(passes(net, 2)).toBeLessThan(64);
   });
 });

@@ -27,10 +27,10 @@ import {
 } from '../../../../src/mpc/protocols/sign/machine/arbiter.ts';
 import { openSigning, stepSigning } from '../../../../src/mpc/protocols/sign/machine/machine.ts';
 import {
-  type Draftable,
+  type MessageBody,
   openMessage,
   type SigningMessage,
-  sealMessage,
+  signMessage,
   unpackResult,
 } from '../../../../src/mpc/protocols/sign/machine/messages.ts';
 import {
@@ -163,21 +163,21 @@ export interface NetOptions {
   readonly hashMs?: number;
 }
 
-const partwiseOf = ({ partwise }: Suite) => {
-  if (partwise === undefined) throw new Error('the suite signs messages in memory only');
-  return partwise;
+const streamingOf = ({ streaming }: Suite) => {
+  if (streaming === undefined) throw new Error('the suite signs messages in memory only');
+  return streaming;
 };
 
 /** A message as a host has it that does not keep it in memory. */
 export function hashedMessage(suite: Suite, message: Uint8Array): HashedMessage {
-  const hash = partwiseOf(suite).bound();
+  const hash = streamingOf(suite).h4();
   hash.update(message);
   const { length } = message;
   return {
     length,
     sha256: sha256(message),
     head: message,
-    bound: hash.digest(),
+    h4: hash.digest(),
     challenges: new Map(),
   };
 }
@@ -302,7 +302,7 @@ export class Net extends VirtualTime {
     const { boot } = this.node(peerId);
     this.#messages.set(sealed.sid, message);
     return {
-      sealed,
+      signed: sealed,
       ...hashRequest(
         this.dealt.key,
         {
@@ -435,7 +435,7 @@ export class Net extends VirtualTime {
         case 'challenge': {
           const { groupCommitment } = effect;
           this.hashed.push({ peerId, groupCommitment: toHex(groupCommitment) });
-          const hash = partwiseOf(this.suite).challenge(groupCommitment, this.dealt.key.groupKey);
+          const hash = streamingOf(this.suite).challenge(groupCommitment, this.dealt.key.groupKey);
           hash.update(this.#messages.get(sid) ?? new Uint8Array());
           const digest = hash.digest();
           this.at(this.#options.hashMs ?? 0, () => {
@@ -466,8 +466,8 @@ export class Net extends VirtualTime {
     this.input(to, sid, { type: 'message', from, envelope });
   }
 
-  seal(from: PeerId, sid: SessionId, body: Draftable): Uint8Array {
-    return sealMessage(sid, body, this.deps(from));
+  seal(from: PeerId, sid: SessionId, body: MessageBody): Uint8Array {
+    return signMessage(sid, body, this.deps(from));
   }
 
   open(sid: SessionId, envelope: Uint8Array) {
@@ -506,7 +506,11 @@ export class Net extends VirtualTime {
     const requestId = this.#requestOf(node, sid);
     if (requestId === undefined) return;
     const now = this.now as Millis;
-    const { state, rulings, recheckMs } = stepArbiter(node.arbiter, {
+    const {
+      state,
+      decisions: rulings,
+      recheckMs,
+    } = stepArbiter(node.arbiter, {
       ...what,
       requestId,
       sid,
@@ -516,7 +520,7 @@ export class Net extends VirtualTime {
     if (recheckMs !== undefined) {
       this.at(recheckMs, () => node.alive && this.#arbitrate(node, { type: 'tick' }, sid));
     }
-    for (const { sid: ruled, standBack } of rulings) {
+    for (const { sid: ruled, supersession: standBack } of rulings) {
       const input =
         standBack === undefined
           ? { type: 'resumed' as const }
@@ -526,7 +530,7 @@ export class Net extends VirtualTime {
   }
 
   #requestOf(node: Node, sid: SessionId) {
-    const proposal = node.sessions.get(sid)?.state.session.start.sealed.proposal;
+    const proposal = node.sessions.get(sid)?.state.session.start.signed.proposal;
     return proposal === undefined || proposal.fresh ? undefined : proposal.requestId;
   }
 

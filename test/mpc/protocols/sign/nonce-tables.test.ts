@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { KeyId } from '../../../../src/base/brands.ts';
 import { CommitmentPool } from '../../../../src/mpc/protocols/sign/nonces/pool.ts';
-import { NonceStock } from '../../../../src/mpc/protocols/sign/nonces/stock.ts';
+import { NonceStore } from '../../../../src/mpc/protocols/sign/nonces/stock.ts';
 import {
   type KeyEpoch,
   NONCE_LIMITS,
@@ -11,7 +11,7 @@ import {
 } from '../../../../src/mpc/protocols/sign/nonces/types.ts';
 import { peer } from './net.ts';
 
-const LIMITS = { ...NONCE_LIMITS, stockPairs: 4, lists: 3 };
+const LIMITS = { ...NONCE_LIMITS, pairsPerList: 4, lists: 3 };
 const keyEpoch = (n = 1, epoch = 0): KeyEpoch => ({
   keyId: String(n).padStart(64, '0') as KeyId,
   epoch,
@@ -19,7 +19,7 @@ const keyEpoch = (n = 1, epoch = 0): KeyEpoch => ({
 
 function makeStock() {
   const wiped: TakenPair[] = [];
-  const stock = new NonceStock({ limits: LIMITS, wipe: (pair) => void wiped.push(pair) });
+  const stock = new NonceStore({ limits: LIMITS, wipe: (pair) => void wiped.push(pair) });
   return { stock, wiped };
 }
 const pair = (): TakenPair => ({

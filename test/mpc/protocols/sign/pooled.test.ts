@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { PeerId, SessionId } from '../../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
-import type { Draftable } from '../../../../src/mpc/protocols/sign/machine/messages.ts';
+import type { MessageBody } from '../../../../src/mpc/protocols/sign/machine/messages.ts';
 import { SIGNING_TIMING } from '../../../../src/mpc/protocols/sign/machine/timing.ts';
 import type { PooledCommitment } from '../../../../src/mpc/protocols/sign/nonces/types.ts';
 import { createRng } from '../../../sim/random.ts';
@@ -36,7 +36,7 @@ function packageOf(
   issued: readonly PooledCommitment[],
   holders: readonly PeerId[],
   counter = 1,
-): Draftable {
+): MessageBody {
   const pairs = holders.flatMap((holder) => {
     const one = issued.find(({ author }) => author === holder);
     return one === undefined ? [] : [pairOf(one)];

@@ -1,7 +1,7 @@
 /** Stocks and pools of the nodes of a {@link Net}, as the shell keeps them. */
 import type { PeerId } from '../../../../src/base/brands.ts';
 import { CommitmentPool } from '../../../../src/mpc/protocols/sign/nonces/pool.ts';
-import { NonceStock } from '../../../../src/mpc/protocols/sign/nonces/stock.ts';
+import { NonceStore } from '../../../../src/mpc/protocols/sign/nonces/stock.ts';
 import {
   NONCE_LIMITS,
   type NoncePort,
@@ -12,7 +12,7 @@ import type { Net } from './net.ts';
 
 interface Halves {
   readonly boot: number;
-  readonly stock: NonceStock;
+  readonly stock: NonceStore;
   readonly pool: CommitmentPool;
 }
 
@@ -50,7 +50,7 @@ export class Pools {
     const wipe = ({ nonces }: TakenPair): void => net.suite.wipeNonces(nonces);
     const fresh = {
       boot,
-      stock: new NonceStock({ limits: NONCE_LIMITS, wipe }),
+      stock: new NonceStore({ limits: NONCE_LIMITS, wipe }),
       pool: new CommitmentPool(NONCE_LIMITS),
     };
     this.#halves.set(peerId, fresh);

@@ -13,7 +13,7 @@ import {
   resultAddress,
   resultDomain,
   resultKind,
-  sealResult,
+  signResult,
   toSignatureResult,
   verifyResult,
   verifyResultOfAny,
@@ -42,7 +42,7 @@ const verify = (change: Partial<ResultRecord>, author: PeerId = peer(2)) =>
 function seal(change: Partial<ResultRecord>, author: PeerId = peer(2)): Uint8Array {
   const changed = { ...record, ...change };
   const requestId = change.requestId ?? requestIdOf(changed);
-  return sealResult({ ...changed, requestId }, toySigner(author));
+  return signResult({ ...changed, requestId }, toySigner(author));
 }
 
 describe('the request id', () => {
@@ -193,7 +193,7 @@ describe('several results', () => {
 describe('the record kind', () => {
   it('accepts a result only at its own address, and returns its author', async () => {
     const signer = await testSigner('holder');
-    const real = sealResult(record, signer);
+    const real = signResult(record, signer);
     const kind = resultKind('lab', CLUSTER);
     const at = (text: string) => {
       const address = parse(text);
@@ -217,7 +217,7 @@ describe('the record kind', () => {
     const signers = Array.from({ length: 16 }, (_, i) => peer(i + 1));
     const purpose = 'p'.repeat(128);
     const requestId = requestIdOf({ ...record, purpose });
-    const big = sealResult({ ...record, requestId, purpose, signers }, await testSigner('holder'));
+    const big = signResult({ ...record, requestId, purpose, signers }, await testSigner('holder'));
     expect(openResult(big, CLUSTER).record.signers).toHaveLength(16);
   });
 });

@@ -89,7 +89,7 @@ const SEEDS = Array.from({ length: 150 }, (_, seed) => seed);
 describe('two nodes that get a request that a third one has as well', () => {
   it.each([
     ['nobody falls silent: after a round of messages or two', 0, 50],
-    ['the first falls silent: after one wait for a driver', 1, 2 * PACED.rankMs],
+    ['the first falls silent: after one wait for a driver', 1, 2 * PACED.takeoverMs],
     ['a signer falls silent: after one wait for a signer', 4, 1.25 * PACED.sharesMs],
   ] as const)('%s', (what, victim, limitMs) => {
     const runs = SEEDS.map((seed) => {
@@ -145,7 +145,7 @@ describe('a driver whose share went to a session with a lower id', () => {
 
   it('makes no second signature while that session may still complete (S6)', () => {
     const { net, high } = held();
-    net.run(PACED.bindsMs - 60);
+    net.run(PACED.leaseMs - 60);
     expect(net.outcomes(peer(1), high.sid)).toEqual([]);
     net.run(20);
     net.completion(peer(1), high.sid);
@@ -187,7 +187,7 @@ describe('a signer that always stands back', () => {
     net.runUntil(() => net.outcomes(peer(1), sealed.sid).length > 0);
     net.completion(peer(1), sealed.sid);
     expect(net.named()).toEqual([]);
-    expect(net.now).toBeLessThan(2 * PACED.bindsMs);
+    expect(net.now).toBeLessThan(2 * PACED.leaseMs);
   });
 });
 
@@ -200,6 +200,6 @@ describe('a holder that takes over', () => {
     };
     net.beginAll(low, message);
     net.runUntil(() => [2, 3, 4, 5].some((i) => net.outcomes(peer(i), low.sid).length > 0));
-    expect(net.now).toBeLessThan(1.2 * PACED.rankMs);
+    expect(net.now).toBeLessThan(1.2 * PACED.takeoverMs);
   });
 });

@@ -2,15 +2,15 @@
 import { describe, expect, it } from 'vitest';
 import {
   type CommittedNonces,
-  NonceVault,
+  SessionNonces,
 } from '../../../../src/mpc/protocols/sign/machine/vault.ts';
 import { peer } from './net.ts';
 
 function make() {
   const wiped: unknown[] = [];
-  const vault = new NonceVault((nonces) => void wiped.push(nonces));
+  const vault = new SessionNonces((nonces) => void wiped.push(nonces));
   const entry = (driver: number, counter: number, boot = 1): CommittedNonces => ({
-    slot: { driver: peer(driver), boot, counter },
+    slot: { coordinator: peer(driver), boot, counter },
     nonces: { secret: 'nonces' },
     commitment: { index: 1, hiding: new Uint8Array(32), binding: new Uint8Array(32) },
     envelope: Uint8Array.of(driver, counter),

@@ -12,31 +12,33 @@ import { BzzzError, isBadMessage } from '../../../../base/errors.ts';
 import { transcriptOf } from '../../../certificate/statement.ts';
 import type { DkgPublic, Suite } from '../../../suites/types.ts';
 import type { KeyShare } from '../../../types.ts';
-import { type Draft, dealersOf } from './draft.ts';
+import { dealersOf, type StepContext } from './draft.ts';
 import type { Attestation, Round1Entry } from './types.ts';
 
 /** Returns all dealers' round 1 messages in index order, or undefined if any is missing. */
-export function allRound1(draft: Draft): readonly Round1Entry[] | undefined {
-  const entries = dealersOf(draft).flatMap((seat) => draft.state.round1.get(seat) ?? []);
-  return entries.length === dealersOf(draft).length ? entries : undefined;
+export function allRound1(context: StepContext): readonly Round1Entry[] | undefined {
+  const entries = dealersOf(context).flatMap(
+    (participant) => context.state.round1.get(participant) ?? [],
+  );
+  return entries.length === dealersOf(context).length ? entries : undefined;
 }
 
 /** Binds the public outcome to the session and to the agreed round 1 messages. */
 export function attestationOf(
-  { state }: Draft,
+  { state }: StepContext,
   outcome: DkgPublic,
   round1: readonly Round1Entry[],
 ): Attestation {
   return {
     keyId: state.dealing.keyId(outcome.groupKey),
     public: outcome,
-    transcript: transcriptOf(state.sealed.sid, round1),
+    transcript: transcriptOf(state.signed.sid, round1),
   };
 }
 
 /** Encodes a statement canonically, so that all honest participants sign the same bytes. */
-export const statementBytes = ({ state }: Draft, attestation: Attestation): Uint8Array =>
-  encode(statementOf(state.sealed.sid, attestation));
+export const statementBytes = ({ state }: StepContext, attestation: Attestation): Uint8Array =>
+  encode(statementOf(state.signed.sid, attestation));
 
 export const statementOf = <S>(sid: S, { keyId, transcript, public: outcome }: Attestation) => ({
   v: 1 as const,
@@ -53,14 +55,14 @@ export const statementOf = <S>(sid: S, { keyId, transcript, public: outcome }: A
  * it is known as soon as round 1 is agreed, even if subshares are missing.
  * @returns undefined before that point, or if the commitments cancel out and yield no key.
  */
-export function expectedStatement(draft: Draft): Uint8Array | undefined {
-  const { state } = draft;
-  if (state.attestation !== undefined) return statementBytes(draft, state.attestation);
-  const round1 = allRound1(draft);
+export function expectedStatement(context: StepContext): Uint8Array | undefined {
+  const { state } = context;
+  if (state.attestation !== undefined) return statementBytes(context, state.attestation);
+  const round1 = allRound1(context);
   if (state.phase !== 'round2' || round1 === undefined) return undefined;
   try {
     const outcome = state.dealing.outcome(state.round1);
-    return statementBytes(draft, attestationOf(draft, outcome, round1));
+    return statementBytes(context, attestationOf(context, outcome, round1));
   } catch (error) {
     // Each commitment is valid on its own, so no single participant can be blamed.
     if (isBadMessage(error)) return undefined;

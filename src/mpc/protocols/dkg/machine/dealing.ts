@@ -27,7 +27,7 @@ export type Rounds = ReadonlyMap<number, DkgRound1>;
 /** The secret sharing of one session. Its only state is this participant's secret polynomial. */
 export interface Dealing {
   /** The peers that must sign a statement. `participants[i]` has index i + 1. */
-  readonly seats: readonly PeerId[];
+  readonly participants: readonly PeerId[];
   /** Participants 1 to `receivers` get a share. */
   readonly receivers: number;
   /** Indices of the dealers, ascending. */
@@ -36,7 +36,10 @@ export interface Dealing {
    * Samples this participant's polynomial.
    * @throws INTERNAL unless it is a dealer.
    */
-  begin(seat: number, random: Random): { readonly secret: DkgSecret; readonly round1: DkgRound1 };
+  begin(
+    participant: number,
+    random: Random,
+  ): { readonly secret: DkgSecret; readonly round1: DkgRound1 };
   /**
    * Verifies a dealer's commitments and proof.
    * @throws BAD_MESSAGE.
@@ -53,7 +56,7 @@ export interface Dealing {
    * @param subshares the verified subshares from the other dealers, keyed by dealer.
    */
   finish(
-    seat: number,
+    participant: number,
     secret: DkgSecret | undefined,
     rounds: Rounds,
     subshares: ReadonlyMap<number, Uint8Array>,
@@ -75,12 +78,12 @@ export interface Dealing {
 
 export type DealingDeps = Pick<MachineDeps, 'clusterId' | 'open'> & { readonly suite: Suite };
 
-const without = <T>(map: ReadonlyMap<number, T>, seat: number): ReadonlyMap<number, T> =>
-  new Map([...map].filter(([index]) => index !== seat));
+const without = <T>(map: ReadonlyMap<number, T>, participant: number): ReadonlyMap<number, T> =>
+  new Map([...map].filter(([index]) => index !== participant));
 
 /** Returns the round 1 messages in dealer order. */
 export const inOrder = (dealers: readonly number[], rounds: Rounds): readonly DkgRound1[] =>
-  dealers.flatMap((seat) => rounds.get(seat) ?? []);
+  dealers.flatMap((participant) => rounds.get(participant) ?? []);
 
 /**
  * Pedersen's DKG for a new key (eprint 2020/852, figure 1). Every participant deals and gets a
@@ -94,24 +97,24 @@ export function keygenDealing(
   const dealers = parties.map(({ index }) => index);
   const suites = new Map([[suite.name, suite]]);
   /** Maps each secret to its owner's index, because `DkgSecret` is opaque. */
-  const seatOf = new WeakMap<DkgSecret, number>();
+  const ownerOf = new WeakMap<DkgSecret, number>();
   const others = (secret: DkgSecret, rounds: Rounds): Rounds =>
-    without(rounds, seatOf.get(secret) ?? 0);
+    without(rounds, ownerOf.get(secret) ?? 0);
   return {
-    seats: parties.map(({ peerId }) => peerId),
+    participants: parties.map(({ peerId }) => peerId),
     receivers: parties.length,
     dealers,
-    begin(seat, random) {
-      const begun = suite.dkgRound1(seat, threshold, parties.length, random);
-      seatOf.set(begun.secret, seat);
+    begin(participant, random) {
+      const begun = suite.dkgRound1(participant, threshold, parties.length, random);
+      ownerOf.set(begun.secret, participant);
       return begun;
     },
     check: (dealer, round1) => suite.checkRound1(dealer, threshold, round1),
     subshares: (secret, rounds) => suite.dkgRound2(secret, others(secret, rounds)),
-    finish(seat, secret, rounds, subshares) {
+    finish(participant, secret, rounds, subshares) {
       // Every participant deals, so the secret exists. The suite would reject the placeholder.
       const own = secret ?? { secret: 'dkg' };
-      return suite.dkgFinish(own, without(rounds, seat), subshares).share;
+      return suite.dkgFinish(own, without(rounds, participant), subshares).share;
     },
     outcome: (rounds) => suite.dkgPublic(threshold, inOrder(dealers, rounds)),
     wipe: (secret) => suite.wipeDkg(secret),

@@ -11,7 +11,7 @@ import {
   openMessage,
   type Payloads,
   type SignedKind,
-  sealMessage,
+  signMessage,
 } from './messages.ts';
 import type { KeygenDeps, KeygenEffect, KeygenOutcome, KeygenState } from './types.ts';
 
@@ -23,14 +23,14 @@ type Mutable<T> = {
       : T[K];
 };
 
-export interface Draft {
+export interface StepContext {
   readonly deps: KeygenDeps;
   readonly state: Mutable<KeygenState>;
   readonly effects: KeygenEffect[];
 }
 
 /** Copies the state for one step. Map values are shared, because steps never modify them. */
-export const openDraft = (state: KeygenState, deps: KeygenDeps): Draft => ({
+export const beginStep = (state: KeygenState, deps: KeygenDeps): StepContext => ({
   deps,
   effects: [],
   state: {
@@ -45,122 +45,124 @@ export const openDraft = (state: KeygenState, deps: KeygenDeps): Draft => ({
 });
 
 /** Returns all participants in index order. */
-export const seatsOf = ({ state }: Draft): readonly PeerId[] => state.dealing.seats;
+export const participantsOf = ({ state }: StepContext): readonly PeerId[] =>
+  state.dealing.participants;
 
 /** Returns the dealers' indices, ascending. */
-export const dealersOf = ({ state }: Draft): readonly number[] => state.dealing.dealers;
+export const dealersOf = ({ state }: StepContext): readonly number[] => state.dealing.dealers;
 
 /** True if this participant gets a share. */
-export const receives = ({ state }: Draft): boolean =>
+export const receivesShare = ({ state }: StepContext): boolean =>
   state.index > 0 && state.index <= state.dealing.receivers;
 
 /**
  * Returns the participant with an index.
  * @throws INTERNAL for an index outside 1..n.
  */
-export function peerOf(draft: Draft, index: number): PeerId {
-  const peer = seatsOf(draft)[index - 1];
+export function peerOf(context: StepContext, index: number): PeerId {
+  const peer = participantsOf(context)[index - 1];
   if (peer === undefined) throw new BzzzError('INTERNAL', `no party has index ${index}`);
   return peer;
 }
 
 /** Returns a peer's index, or 0 if it is not a participant. */
-export const indexOf = (draft: Draft, peer: PeerId): number => seatsOf(draft).indexOf(peer) + 1;
+export const indexOf = (context: StepContext, peer: PeerId): number =>
+  participantsOf(context).indexOf(peer) + 1;
 
 /** Returns the indices of the other participants. */
-export const othersOf = (draft: Draft): readonly number[] =>
-  seatsOf(draft)
+export const othersOf = (context: StepContext): readonly number[] =>
+  participantsOf(context)
     .map((_, i) => i + 1)
-    .filter((index) => index !== draft.state.index);
+    .filter((index) => index !== context.state.index);
 
 /**
  * Returns the other participants and the proposer, which needs the outcome even if it does not
  * participate.
  */
-function everyoneElse(draft: Draft): readonly PeerId[] {
-  const all = new Set([...seatsOf(draft), draft.state.sealed.proposal.proposer]);
-  all.delete(draft.deps.self);
+function everyoneElse(context: StepContext): readonly PeerId[] {
+  const all = new Set([...participantsOf(context), context.state.signed.proposal.proposer]);
+  all.delete(context.deps.self);
   return [...all];
 }
 
 /** Returns the fields common to all messages of this session. */
-export const head = ({ state }: Draft): { readonly v: 1; readonly sid: SessionId } => ({
+export const header = ({ state }: StepContext): { readonly v: 1; readonly sid: SessionId } => ({
   v: 1,
-  sid: state.sealed.sid,
+  sid: state.signed.sid,
 });
 
 /** Signs a message with this host's key. */
-export const seal = <K extends SignedKind>(
-  { deps }: Draft,
+export const sign = <K extends SignedKind>(
+  { deps }: StepContext,
   kind: K,
   payload: Payloads[K],
-): Uint8Array => sealMessage(deps.clusterId, deps.signer, kind, payload);
+): Uint8Array => signMessage(deps.clusterId, deps.signer, kind, payload);
 
 /**
  * Decodes and verifies a message of the given kind.
  * @throws BAD_MESSAGE.
  */
 export const open = <K extends SignedKind>(
-  draft: Draft,
+  context: StepContext,
   kind: K,
   envelope: Uint8Array,
-): OpenedMessage<K> => openMessage(draft.deps.clusterId, draft.deps.open, kind, envelope);
+): OpenedMessage<K> => openMessage(context.deps.clusterId, context.deps.open, kind, envelope);
 
 /** Sends to the other participants. */
-export function sendParties(draft: Draft, packet: Uint8Array): void {
-  const to = othersOf(draft).map((index) => peerOf(draft, index));
-  draft.effects.push({ type: 'send', to, envelope: packet });
+export function sendParties(context: StepContext, packet: Uint8Array): void {
+  const to = othersOf(context).map((index) => peerOf(context, index));
+  context.effects.push({ type: 'send', to, envelope: packet });
 }
 
 /** Sends to the other participants and the proposer. */
-export const sendAll = (draft: Draft, packet: Uint8Array): void =>
-  void draft.effects.push({ type: 'send', to: everyoneElse(draft), envelope: packet });
+export const sendAll = (context: StepContext, packet: Uint8Array): void =>
+  void context.effects.push({ type: 'send', to: everyoneElse(context), envelope: packet });
 
-export const sendTo = (draft: Draft, to: PeerId, packet: Uint8Array): void =>
-  void draft.effects.push({ type: 'send', to: [to], envelope: packet });
+export const sendTo = (context: StepContext, to: PeerId, packet: Uint8Array): void =>
+  void context.effects.push({ type: 'send', to: [to], envelope: packet });
 
 /** Emits a session event. `data` is logged and published, so it must never contain a secret. */
-export const event = (
-  draft: Draft,
+export const emit = (
+  context: StepContext,
   kind: string,
   data: Readonly<Record<string, unknown>> = {},
-): void => void draft.effects.push({ type: 'event', kind, data });
+): void => void context.effects.push({ type: 'event', kind, data });
 
 /**
  * Timeout of each of the phases round1, echo, round2 and attested: a quarter of the proposal's TTL.
  */
-export const phaseMs = ({ state }: Draft): number =>
-  Math.max(1, Math.floor(state.sealed.proposal.ttlMs / 4));
+export const phaseMs = ({ state }: StepContext): number =>
+  Math.max(1, Math.floor(state.signed.proposal.ttlMs / 4));
 
 /** Enters a phase, emits an event and starts the phase's timer. */
 export function enterPhase(
-  draft: Draft,
+  context: StepContext,
   phase: 'round1' | 'echo' | 'round2' | 'attested' | 'watching',
-  ms: number = phaseMs(draft),
+  ms: number = phaseMs(context),
 ): void {
-  draft.state.phase = phase;
-  event(draft, 'phase', { phase });
-  draft.effects.push({ type: 'timer', name: 'phase', ms });
+  context.state.phase = phase;
+  emit(context, 'phase', { phase });
+  context.effects.push({ type: 'timer', name: 'phase', ms });
 }
 
 /** Maps indices to peer ids, in index order. */
-export const peersOf = (draft: Draft, indices: Iterable<number>): readonly PeerId[] =>
-  [...indices].sort((a, b) => a - b).map((index) => peerOf(draft, index));
+export const peersOf = (context: StepContext, indices: Iterable<number>): readonly PeerId[] =>
+  [...indices].sort((a, b) => a - b).map((index) => peerOf(context, index));
 
 /** Builds a failure outcome that includes the culprits known so far. */
 export function failureOf(
-  draft: Draft,
+  context: StepContext,
   state: Failure['state'],
   error: ErrorShape,
   silent: Iterable<number> = [],
 ): Failure {
-  const { culprits } = draft.state;
+  const { culprits } = context.state;
   return {
     state,
     error,
-    culprits: peersOf(draft, culprits),
+    culprits: peersOf(context, culprits),
     silent: peersOf(
-      draft,
+      context,
       [...silent].filter((index) => !culprits.has(index)),
     ),
   };
@@ -170,37 +172,37 @@ export function failureOf(
  * Reports the session's outcome. An outcome is final, with three exceptions: a certificate changes
  * it to `completed`, culprits can be added, and `pending` can be cleared.
  */
-export function reportEnd(draft: Draft, outcome: KeygenOutcome, pending: boolean): void {
-  const { state } = draft;
+export function reportEnd(context: StepContext, outcome: KeygenOutcome, pending: boolean): void {
+  const { state } = context;
   const before = state.ended;
   let now = outcome;
   if (before !== undefined) {
     if (before.state === 'completed') return;
     if (outcome.state !== 'completed') {
-      now = { ...before, culprits: peersOf(draft, state.culprits) };
+      now = { ...before, culprits: peersOf(context, state.culprits) };
       const known = now.culprits.length === before.culprits.length;
       if (known && pending === state.pending) return;
     }
   }
   state.ended = now;
   state.pending = pending;
-  draft.effects.push({ type: 'done', outcome: now, pending });
+  context.effects.push({ type: 'done', outcome: now, pending });
 }
 
 /** Wipes the received subshares, which add up to nearly the whole key share. */
-export function dropSubshares({ state }: Draft): void {
+export function dropSubshares({ state }: StepContext): void {
   for (const { payload } of state.round2.values()) payload.subshare.fill(0);
   state.round2.clear();
 }
 
 /** Stops the session's timers and wipes its secrets. */
-export function closeSession(draft: Draft): void {
-  const { state } = draft;
+export function closeSession(context: StepContext): void {
+  const { state } = context;
   state.phase = 'over';
   if (state.secret !== undefined) state.dealing.wipe(state.secret);
   state.secret = undefined;
   state.share?.signingShare.fill(0);
   state.share = undefined;
-  dropSubshares(draft);
-  for (const name of ['phase', 'inquire']) draft.effects.push({ type: 'clearTimer', name });
+  dropSubshares(context);
+  for (const name of ['phase', 'inquire']) context.effects.push({ type: 'clearTimer', name });
 }

@@ -14,57 +14,57 @@ import { equalBytes } from '../../../../base/bytes.ts';
 import { allRound1 } from './attestation.ts';
 import { complain } from './complaint.ts';
 import {
-  type Draft,
   dealersOf,
+  emit,
   enterPhase,
-  event,
-  head,
+  header,
   indexOf,
   othersOf,
   peerOf,
-  seal,
+  type StepContext,
   sendParties,
+  sign,
 } from './draft.ts';
 import { type OpenedMessage, pack } from './messages.ts';
 
 /** Sends our echo once all round 1 messages have arrived, and checks any echoes that came early. */
-export function beginEcho(draft: Draft): void {
-  const hashes = (allRound1(draft) ?? []).map(({ hash }) => hash);
-  enterPhase(draft, 'echo');
-  sendParties(draft, pack('echo', seal(draft, 'echo', { ...head(draft), hashes })));
-  for (const message of draft.state.echoes.values()) dispute(draft, message);
+export function beginEcho(context: StepContext): void {
+  const hashes = (allRound1(context) ?? []).map(({ hash }) => hash);
+  enterPhase(context, 'echo');
+  sendParties(context, pack('echo', sign(context, 'echo', { ...header(context), hashes })));
+  for (const message of context.state.echoes.values()) dispute(context, message);
 }
 
-export function onEcho(draft: Draft, message: OpenedMessage<'echo'>): void {
-  const { state } = draft;
-  const author = indexOf(draft, message.author);
+export function onEcho(context: StepContext, message: OpenedMessage<'echo'>): void {
+  const { state } = context;
+  const author = indexOf(context, message.author);
   if (author === 0 || author === state.index) return;
   const known = state.echoes.get(author);
   if (known !== undefined) {
     if (equalBytes(known.bytes, message.bytes)) return;
-    complain(draft, author, 'two-echo', [known.envelope, message.envelope]);
+    complain(context, author, 'two-echo', [known.envelope, message.envelope]);
     return;
   }
   if (!['accepting', 'round1', 'echo'].includes(state.phase)) return;
-  if (message.payload.hashes.length !== dealersOf(draft).length) return;
+  if (message.payload.hashes.length !== dealersOf(context).length) return;
   state.echoes.set(author, message);
-  if (state.phase === 'echo') dispute(draft, message);
+  if (state.phase === 'echo') dispute(context, message);
 }
 
 /** Forwards each round 1 message that the other participant's echo disagrees with. */
-function dispute(draft: Draft, message: OpenedMessage<'echo'>): void {
-  for (const index of differences(draft, message)) {
-    const mine = draft.state.round1.get(index);
+function dispute(context: StepContext, message: OpenedMessage<'echo'>): void {
+  for (const index of differences(context, message)) {
+    const mine = context.state.round1.get(index);
     if (mine === undefined) continue;
-    event(draft, 'dispute', { with: message.author, about: peerOf(draft, index) });
-    sendParties(draft, pack('round1', mine.envelope));
+    emit(context, 'dispute', { with: message.author, about: peerOf(context, index) });
+    sendParties(context, pack('round1', mine.envelope));
   }
 }
 
 /** Returns the dealers whose round 1 hash differs in the other participant's echo. */
-function differences(draft: Draft, { payload }: OpenedMessage<'echo'>): readonly number[] {
-  return dealersOf(draft).filter((dealer, i) => {
-    const mine = draft.state.round1.get(dealer);
+function differences(context: StepContext, { payload }: OpenedMessage<'echo'>): readonly number[] {
+  return dealersOf(context).filter((dealer, i) => {
+    const mine = context.state.round1.get(dealer);
     const theirs = payload.hashes[i];
     return mine === undefined || theirs === undefined || !equalBytes(mine.hash, theirs);
   });
@@ -73,8 +73,8 @@ function differences(draft: Draft, { payload }: OpenedMessage<'echo'>): readonly
 /**
  * Returns the participants whose echo is missing or differs. Round 1 is agreed when there are none.
  */
-export const disagreeing = (draft: Draft): readonly number[] =>
-  othersOf(draft).filter((index) => {
-    const message = draft.state.echoes.get(index);
-    return message === undefined || differences(draft, message).length > 0;
+export const disagreeing = (context: StepContext): readonly number[] =>
+  othersOf(context).filter((index) => {
+    const message = context.state.echoes.get(index);
+    return message === undefined || differences(context, message).length > 0;
   });

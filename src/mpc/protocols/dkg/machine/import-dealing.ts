@@ -16,27 +16,27 @@ import { type Dealing, type DealingDeps, keygenDealing } from './dealing.ts';
  * has been discarded. Called after all participants have echoed the same proposal.
  */
 export function importDealing(
-  sealed: SignedProposal<KeygenProposal>,
+  signed: SignedProposal<KeygenProposal>,
   deps: DealingDeps,
   take: () => ImportedShare | undefined = () => undefined,
 ): Dealing {
-  const { imported, threshold } = sealed.proposal;
+  const { imported, threshold } = signed.proposal;
   assert(imported !== undefined, 'a proposal to import a key');
   const { suite } = deps;
   const noDealer = (): never => {
     throw new BzzzError('INTERNAL', 'nobody deals a key that is imported');
   };
   return {
-    ...keygenDealing(sealed, deps),
+    ...keygenDealing(signed, deps),
     dealers: [],
     begin: noDealer,
     check: noDealer,
     subshares: () => new Map(),
-    finish(seat) {
-      const brought = take();
-      const good = brought?.share.index === seat && isImport(imported, brought.public);
-      if (brought !== undefined && good) return brought.share;
-      brought?.share.signingShare.fill(0);
+    finish(participant) {
+      const taken = take();
+      const matches = taken?.share.index === participant && isImport(imported, taken.public);
+      if (taken !== undefined && matches) return taken.share;
+      taken?.share.signingShare.fill(0);
       throw new BzzzError('NOT_FOUND', 'the share to import is not here any more', {
         why: 'it is kept for an hour, and not over a restart',
         hint: 'run the same `bzzz key import` on this host again',

@@ -10,31 +10,31 @@ import { type OpenedEnvelope, openEnvelope } from '../../../../base/envelope.ts'
 import { BzzzError } from '../../../../base/errors.ts';
 import { dkgPeers, isDkg, openProposal } from '../../../proposal.ts';
 import type { DkgProposal, SignedProposal } from '../../../types.ts';
-import { type Draft, head, indexOf, seal, sendParties, sendTo } from './draft.ts';
+import { header, indexOf, type StepContext, sendParties, sendTo, sign } from './draft.ts';
 import { INQUIRE_MAX_MS } from './finish.ts';
 import { type OpenedMessage, openMessage, pack, unpack } from './messages.ts';
 import { refuseLate } from './refusal.ts';
 
 /** Resends our statement, asks all other participants and schedules the next inquiry. */
-export function inquire(draft: Draft): void {
-  const { state, effects } = draft;
-  for (const packet of question(draft)) sendParties(draft, packet);
+export function inquire(context: StepContext): void {
+  const { state, effects } = context;
+  for (const packet of inquiryPackets(context)) sendParties(context, packet);
   effects.push({ type: 'timer', name: 'inquire', ms: state.inquireMs });
   state.inquireMs = Math.min(state.inquireMs * 2, INQUIRE_MAX_MS);
 }
 
 /** Asks a participant as soon as it reconnects, without waiting for the timer. */
-export function onConnected(draft: Draft, peer: PeerId): void {
-  const { phase } = draft.state;
+export function onConnected(context: StepContext, peer: PeerId): void {
+  const { phase } = context.state;
   if (phase !== 'attested' && phase !== 'watching') return;
-  if (peer === draft.deps.self || indexOf(draft, peer) === 0) return;
-  for (const packet of question(draft)) sendTo(draft, peer, packet);
+  if (peer === context.deps.self || indexOf(context, peer) === 0) return;
+  for (const packet of inquiryPackets(context)) sendTo(context, peer, packet);
 }
 
-function question(draft: Draft): readonly Uint8Array[] {
-  const { state } = draft;
+function inquiryPackets(context: StepContext): readonly Uint8Array[] {
+  const { state } = context;
   const own = state.statements.get(state.index);
-  const inquiry = seal(draft, 'inquiry', { ...head(draft), proposal: state.sealed.envelope });
+  const inquiry = sign(context, 'inquiry', { ...header(context), proposal: state.signed.envelope });
   const statement = own === undefined ? [] : [pack('statement', own.envelope)];
   return [...statement, pack('inquiry', inquiry)];
 }
@@ -43,22 +43,22 @@ function question(draft: Draft): readonly Uint8Array[] {
  * Responds to an inquiry from a participant or the proposer with the most conclusive message
  * available: the certificate, a refusal or our statement. Sends nothing if there is none.
  */
-export function onInquiry(draft: Draft, { author }: OpenedMessage<'inquiry'>): void {
-  const { state } = draft;
-  const { proposer } = state.sealed.proposal;
-  if (author === draft.deps.self) return;
-  if (indexOf(draft, author) === 0 && author !== proposer) return;
+export function onInquiry(context: StepContext, { author }: OpenedMessage<'inquiry'>): void {
+  const { state } = context;
+  const { proposer } = state.signed.proposal;
+  if (author === context.deps.self) return;
+  if (indexOf(context, author) === 0 && author !== proposer) return;
   if (state.ended?.state === 'completed' && state.certificate !== undefined) {
-    sendTo(draft, author, pack('certificate', state.certificate));
+    sendTo(context, author, pack('certificate', state.certificate));
     return;
   }
   if (state.phase === 'over' && state.refusal !== undefined) {
-    sendTo(draft, author, pack('refusal', state.refusal));
+    sendTo(context, author, pack('refusal', state.refusal));
     return;
   }
-  refuseLate(draft);
+  refuseLate(context);
   const own = state.statements.get(state.index);
-  if (state.attested && own !== undefined) sendTo(draft, author, pack('statement', own.envelope));
+  if (state.attested && own !== undefined) sendTo(context, author, pack('statement', own.envelope));
 }
 
 /**
@@ -75,15 +75,15 @@ export function readInquiry(
   const { kind, body } = unpack(packet);
   if (kind !== 'inquiry') return undefined;
   const { author, payload } = openMessage(clusterId, open, 'inquiry', body);
-  const sealed = openProposal(payload.proposal, clusterId, open);
-  if (!isDkg(sealed) || sealed.sid !== payload.sid) {
+  const signed = openProposal(payload.proposal, clusterId, open);
+  if (!isDkg(signed) || signed.sid !== payload.sid) {
     throw new BzzzError(
       'BAD_MESSAGE',
       'a question about a session came with the request of another one',
     );
   }
-  if (author !== sealed.proposal.proposer && !dkgPeers(sealed.proposal).includes(author)) {
+  if (author !== signed.proposal.proposer && !dkgPeers(signed.proposal).includes(author)) {
     throw new BzzzError('BAD_MESSAGE', `${author} asks about a session in which it has no part`);
   }
-  return sealed;
+  return signed;
 }

@@ -15,17 +15,17 @@ import type { DkgProposal, SignedProposal } from '../../../types.ts';
 import { onComplaint } from './complaint.ts';
 import { type Dealing, keygenDealing } from './dealing.ts';
 import {
+  beginStep,
   closeSession,
-  type Draft,
   dealersOf,
+  emit,
   enterPhase,
-  event,
   failureOf,
   open,
-  openDraft,
+  participantsOf,
   peersOf,
   reportEnd,
-  seatsOf,
+  type StepContext,
   sendAll,
 } from './draft.ts';
 import { beginEcho, disagreeing, onEcho } from './echo.ts';
@@ -47,7 +47,7 @@ import { importDealing } from './import-dealing.ts';
 import { inquire, onConnected, onInquiry } from './inquiry.ts';
 import { type OpenedMessage, type PacketKind, pack, type SignedKind, unpack } from './messages.ts';
 import { failureOfRefusal, onRefusal } from './peer-refusal.ts';
-import { giveUp, onRefusalFailed, onRefusalStored } from './refusal.ts';
+import { abort, onRefusalFailed, onRefusalStored } from './refusal.ts';
 import { beginRound1, onRound1 } from './round1.ts';
 import { beginRound2, missingRound2, onRound2 } from './round2.ts';
 import type {
@@ -68,17 +68,17 @@ type KeygenStep = Step<KeygenState, KeygenEffect>;
  * started twice would sign two round 1 messages and be blamed for equivocation.
  */
 export const createKeygen = (
-  sealed: SignedProposal<DkgProposal>,
+  signed: SignedProposal<DkgProposal>,
   deps: KeygenDeps,
 ): KeygenState => {
   const { self, suite } = deps;
-  if (suite.name !== sealed.proposal.suite) {
-    throw new BzzzError('INTERNAL', `suite ${suite.name} for a ${sealed.proposal.suite} key`);
+  if (suite.name !== signed.proposal.suite) {
+    throw new BzzzError('INTERNAL', `suite ${suite.name} for a ${signed.proposal.suite} key`);
   }
-  const dealing = dealingOf(sealed, deps);
-  const index = dealing.seats.indexOf(self) + 1;
+  const dealing = dealingOf(signed, deps);
+  const index = dealing.participants.indexOf(self) + 1;
   return {
-    sealed,
+    signed,
     dealing,
     index,
     phase: index === 0 ? 'watching' : 'accepting',
@@ -102,11 +102,11 @@ export const createKeygen = (
   };
 };
 
-function dealingOf(sealed: SignedProposal<DkgProposal>, deps: KeygenDeps): Dealing {
+function dealingOf(signed: SignedProposal<DkgProposal>, deps: KeygenDeps): Dealing {
   if (deps.dealing !== undefined) return deps.dealing;
-  if (isKeygen(sealed)) {
-    const { imported } = sealed.proposal;
-    return imported === undefined ? keygenDealing(sealed, deps) : importDealing(sealed, deps);
+  if (isKeygen(signed)) {
+    const { imported } = signed.proposal;
+    return imported === undefined ? keygenDealing(signed, deps) : importDealing(signed, deps);
   }
   throw new BzzzError('INTERNAL', 'a reshare needs the dealing of its key');
 }
@@ -116,11 +116,11 @@ function dealingOf(sealed: SignedProposal<DkgProposal>, deps: KeygenDeps): Deali
  * a culprit, because anyone could have sent it.
  */
 export function stepKeygen(state: KeygenState, input: KeygenInput, deps: KeygenDeps): KeygenStep {
-  const draft = openDraft(state, deps);
-  handle(draft, input);
+  const context = beginStep(state, deps);
+  handle(context, input);
   // After a failed store, `advance` would retry in a tight loop. A timer retries instead.
-  if (input.type !== 'storeFailed') advance(draft);
-  return { state: draft.state, effects: draft.effects };
+  if (input.type !== 'storeFailed') advance(context);
+  return { state: context.state, effects: context.effects };
 }
 
 /**
@@ -129,94 +129,100 @@ export function stepKeygen(state: KeygenState, input: KeygenInput, deps: KeygenD
  * the outcome, and one that had refused resends its refusal.
  */
 export function resumeKeygen(persisted: PersistedKeygen, deps: KeygenDeps): KeygenStep {
-  const draft = openDraft(createKeygen(persisted.sealed, deps), deps);
-  const { state } = draft;
+  const context = beginStep(createKeygen(persisted.signed, deps), deps);
+  const { state } = context;
   const { certificate, refusal, attestation } = persisted;
-  event(draft, 'resumed');
+  emit(context, 'resumed');
   if (certificate !== undefined) {
     const { keyInfo } = state.dealing.verify(certificate);
     state.certificate = certificate;
     state.keyInfo = keyInfo;
-    closeSession(draft);
-    reportEnd(draft, { state: 'completed', keyInfo, certificate }, false);
+    closeSession(context);
+    reportEnd(context, { state: 'completed', keyInfo, certificate }, false);
   } else if (refusal !== undefined) {
-    const message = open(draft, 'refusal', refusal);
-    const failure = failureOfRefusal(draft, message);
+    const message = open(context, 'refusal', refusal);
+    const failure = failureOfRefusal(context, message);
     state.refusal = refusal;
-    sendAll(draft, pack('refusal', refusal));
-    if (message.author === deps.self) draft.effects.push({ type: 'wipe' });
-    closeSession(draft);
-    reportEnd(draft, failure, false);
+    sendAll(context, pack('refusal', refusal));
+    if (message.author === deps.self) context.effects.push({ type: 'wipe' });
+    closeSession(context);
+    reportEnd(context, failure, false);
   } else if (state.index === 0) {
-    enterPhase(draft, 'watching', state.sealed.proposal.ttlMs);
-    inquire(draft);
+    enterPhase(context, 'watching', state.signed.proposal.ttlMs);
+    inquire(context);
   } else if (attestation !== undefined) {
     state.attestation = attestation;
-    attest(draft);
-    inquire(draft);
+    attest(context);
+    inquire(context);
   } else {
     const error: ErrorShape = {
       code: 'SESSION_FAILED',
-      message: `this node was restarted during the ${state.sealed.proposal.kind}`,
+      message: `this node was restarted during the ${state.signed.proposal.kind}`,
     };
-    giveUp(draft, 'restarted', failureOf(draft, 'failed', error));
+    abort(context, 'restarted', failureOf(context, 'failed', error));
   }
-  return { state: draft.state, effects: draft.effects };
+  return { state: context.state, effects: context.effects };
 }
 
-function handle(draft: Draft, input: KeygenInput): void {
-  const { state } = draft;
+function handle(context: StepContext, input: KeygenInput): void {
+  const { state } = context;
   switch (input.type) {
     case 'start':
-      start(draft);
+      start(context);
       return;
     case 'message':
-      reportingBadMessages(draft, input.from, () => receive(draft, input.envelope));
+      reportingBadMessages(context, input.from, () => receive(context, input.envelope));
       return;
     case 'certificate':
-      reportingBadMessages(draft, draft.deps.self, () => onCertificate(draft, input.certificate));
+      reportingBadMessages(context, context.deps.self, () =>
+        onCertificate(context, input.certificate),
+      );
       return;
     case 'stored':
-      onStored(draft, input.name);
+      onStored(context, input.name);
       return;
     case 'storeFailed':
-      onStoreFailed(draft, input.name, input.error);
+      onStoreFailed(context, input.name, input.error);
       return;
     case 'cleared':
-      storeShare(draft);
+      storeShare(context);
       return;
     case 'withdraw':
-      onShareFailed(draft, input.error, 'withdrawn');
+      onShareFailed(context, input.error, 'withdrawn');
       return;
     case 'timer':
-      if (input.name === 'phase') onDeadline(draft);
-      else if (state.phase === 'attested' || state.phase === 'watching') inquire(draft);
+      if (input.name === 'phase') onDeadline(context);
+      else if (state.phase === 'attested' || state.phase === 'watching') inquire(context);
       return;
     case 'connected':
-      onConnected(draft, input.peer);
+      onConnected(context, input.peer);
       return;
     case 'cancel':
-      onCancel(draft, input.by, input.reason);
+      onCancel(context, input.by, input.reason);
   }
 }
 
-function start(draft: Draft): void {
-  const { sealed, phase } = draft.state;
-  if (phase === 'watching') enterPhase(draft, 'watching', sealed.proposal.ttlMs);
+function start(context: StepContext): void {
+  const { signed, phase } = context.state;
+  if (phase === 'watching') enterPhase(context, 'watching', signed.proposal.ttlMs);
   else if (phase === 'accepting') {
-    draft.effects.push({ type: 'store', name: 'accepted', sealed });
+    context.effects.push({ type: 'store', name: 'accepted', signed });
   }
 }
 
 /** Calls `run` and reports errors caused by the peer's input, at most once per sender. */
-function reportingBadMessages(draft: Draft, from: KeygenDeps['self'], run: () => void): void {
+function reportingBadMessages(
+  context: StepContext,
+  from: KeygenDeps['self'],
+  run: () => void,
+): void {
   try {
     run();
   } catch (error) {
     if (!(error instanceof BzzzError) || error.code === 'INTERNAL') throw error;
-    if (draft.state.reportedSenders.has(from)) return;
-    draft.state.reportedSenders.add(from);
-    event(draft, 'bad-message', { from, why: error.message });
+    if (context.state.reportedSenders.has(from)) return;
+    context.state.reportedSenders.add(from);
+    emit(context, 'bad-message', { from, why: error.message });
   }
 }
 
@@ -224,19 +230,23 @@ function reportingBadMessages(draft: Draft, from: KeygenDeps['self'], run: () =>
  * Dispatches a packet to its handler.
  * @throws BAD_MESSAGE.
  */
-function receive(draft: Draft, packet: Uint8Array): void {
+function receive(context: StepContext, packet: Uint8Array): void {
   const { kind, body } = unpack(packet);
-  RECEIVERS[kind](draft, body);
+  RECEIVERS[kind](context, body);
 }
 
 /**
  * Decodes and verifies a message.
  * @throws BAD_MESSAGE if it is invalid or for another session.
  */
-function openHere<K extends SignedKind>(draft: Draft, kind: K, body: Uint8Array): OpenedMessage<K> {
-  const message = open(draft, kind, body);
+function openInSession<K extends SignedKind>(
+  context: StepContext,
+  kind: K,
+  body: Uint8Array,
+): OpenedMessage<K> {
+  const message = open(context, kind, body);
   const { sid }: { readonly sid: string } = message.payload;
-  if (sid !== draft.state.sealed.sid) {
+  if (sid !== context.state.signed.sid) {
     throw new BzzzError(
       'BAD_MESSAGE',
       `a message about new shares (${kind}) is of another session`,
@@ -245,77 +255,78 @@ function openHere<K extends SignedKind>(draft: Draft, kind: K, body: Uint8Array)
   return message;
 }
 
-const RECEIVERS: { readonly [K in PacketKind]: (draft: Draft, body: Uint8Array) => void } = {
-  round1: (draft, body) => onRound1(draft, openHere(draft, 'round1', body)),
-  echo: (draft, body) => onEcho(draft, openHere(draft, 'echo', body)),
-  round2: (draft, body) => onRound2(draft, openHere(draft, 'round2', body)),
-  statement: (draft, body) => onStatement(draft, openHere(draft, 'statement', body)),
-  complaint: onComplaint,
-  refusal: (draft, body) => onRefusal(draft, openHere(draft, 'refusal', body)),
-  inquiry: (draft, body) => onInquiry(draft, openHere(draft, 'inquiry', body)),
-  certificate: onCertificate,
-};
+const RECEIVERS: { readonly [K in PacketKind]: (context: StepContext, body: Uint8Array) => void } =
+  {
+    round1: (context, body) => onRound1(context, openInSession(context, 'round1', body)),
+    echo: (context, body) => onEcho(context, openInSession(context, 'echo', body)),
+    round2: (context, body) => onRound2(context, openInSession(context, 'round2', body)),
+    statement: (context, body) => onStatement(context, openInSession(context, 'statement', body)),
+    complaint: onComplaint,
+    refusal: (context, body) => onRefusal(context, openInSession(context, 'refusal', body)),
+    inquiry: (context, body) => onInquiry(context, openInSession(context, 'inquiry', body)),
+    certificate: onCertificate,
+  };
 
 /** Moves through every phase whose messages have all arrived. */
-function advance(draft: Draft): void {
-  const { state } = draft;
-  const dealers = dealersOf(draft);
-  if (state.phase === 'round1' && state.round1.size === dealers.length) beginEcho(draft);
-  if (state.phase === 'echo' && disagreeing(draft).length === 0) beginRound2(draft);
-  if (state.phase === 'round2' && missingRound2(draft).length === 0) finish(draft);
-  if (state.phase === 'attested' && state.statements.size === seatsOf(draft).length) {
-    certify(draft);
+function advance(context: StepContext): void {
+  const { state } = context;
+  const dealers = dealersOf(context);
+  if (state.phase === 'round1' && state.round1.size === dealers.length) beginEcho(context);
+  if (state.phase === 'echo' && disagreeing(context).length === 0) beginRound2(context);
+  if (state.phase === 'round2' && missingRound2(context).length === 0) finish(context);
+  if (state.phase === 'attested' && state.statements.size === participantsOf(context).length) {
+    certify(context);
   }
 }
 
-function onStored(draft: Draft, name: string): void {
+function onStored(context: StepContext, name: string): void {
   if (name === 'accepted') {
-    if (draft.state.phase === 'accepting') beginRound1(draft);
-  } else if (name === 'share' || name === 'consent') onShareStored(draft);
-  else if (name === 'refusal') onRefusalStored(draft);
-  else if (name === 'certificate') onCertificateStored(draft);
+    if (context.state.phase === 'accepting') beginRound1(context);
+  } else if (name === 'share' || name === 'consent') onShareStored(context);
+  else if (name === 'refusal') onRefusalStored(context);
+  else if (name === 'certificate') onCertificateStored(context);
 }
 
-function onStoreFailed(draft: Draft, name: string, error: ErrorShape): void {
+function onStoreFailed(context: StepContext, name: string, error: ErrorShape): void {
   if (name === 'accepted') {
-    if (draft.state.phase !== 'accepting') return;
+    if (context.state.phase !== 'accepting') return;
     // Nothing has been sent yet, so we can leave without a refusal.
-    closeSession(draft);
-    reportEnd(draft, failureOf(draft, 'failed', error), false);
-  } else if (name === 'share' || name === 'consent') onShareFailed(draft, error, 'disk');
-  else if (name === 'refusal') onRefusalFailed(draft, error);
-  else if (name === 'certificate') onCertificateFailed(draft, error);
+    closeSession(context);
+    reportEnd(context, failureOf(context, 'failed', error), false);
+  } else if (name === 'share' || name === 'consent') onShareFailed(context, error, 'disk');
+  else if (name === 'refusal') onRefusalFailed(context, error);
+  else if (name === 'certificate') onCertificateFailed(context, error);
 }
 
 /** Returns the participants that the current phase is still waiting for. */
-function silent(draft: Draft): readonly number[] {
-  const { state } = draft;
-  if (state.phase === 'round1') return dealersOf(draft).filter((i) => !state.round1.has(i));
-  if (state.phase === 'echo') return disagreeing(draft);
-  if (state.phase === 'round2') return missingRound2(draft);
-  return state.phase === 'attested' ? missingStatements(draft) : [];
+function silent(context: StepContext): readonly number[] {
+  const { state } = context;
+  if (state.phase === 'round1') return dealersOf(context).filter((i) => !state.round1.has(i));
+  if (state.phase === 'echo') return disagreeing(context);
+  if (state.phase === 'round2') return missingRound2(context);
+  return state.phase === 'attested' ? missingStatements(context) : [];
 }
 
-function onDeadline(draft: Draft): void {
-  const { state } = draft;
+function onDeadline(context: StepContext): void {
+  const { state } = context;
   const { phase } = state;
   if (phase === 'over' || phase === 'refusing' || phase === 'certifying') return;
-  const waitedFor = silent(draft);
+  const waitedFor = silent(context);
   const error: ErrorShape = {
     code: 'SESSION_EXPIRED',
-    message: `${state.sealed.proposal.kind}: ${phase} did not end in time`,
-    details: { phase, silent: peersOf(draft, waitedFor) },
+    message: `${state.signed.proposal.kind}: ${phase} did not end in time`,
+    details: { phase, silent: peersOf(context, waitedFor) },
   };
-  giveUp(draft, 'deadline', failureOf(draft, 'expired', error, waitedFor));
+  abort(context, 'deadline', failureOf(context, 'expired', error, waitedFor));
 }
 
 /**
  * The proposer can cancel the session and this participant can withdraw. Other peers are ignored.
  */
-function onCancel(draft: Draft, by: KeygenDeps['self'], reason: string): void {
-  const { proposer } = draft.state.sealed.proposal;
-  if (by !== proposer && by !== draft.deps.self) return;
+function onCancel(context: StepContext, by: KeygenDeps['self'], reason: string): void {
+  const { proposer } = context.state.signed.proposal;
+  if (by !== proposer && by !== context.deps.self) return;
   const error: ErrorShape = { code: 'CANCELLED', message: reason, details: { by } };
-  const failure = failureOf(draft, 'cancelled', error);
-  giveUp(draft, by === proposer ? 'cancelled' : 'withdrawn', failure);
+  const failure = failureOf(context, 'cancelled', error);
+  abort(context, by === proposer ? 'cancelled' : 'withdrawn', failure);
 }

@@ -25,21 +25,21 @@ import {
 } from '../../../certificate/statement.ts';
 import type { DkgRound1 } from '../../../suites/types.ts';
 
-interface Head {
+interface Header {
   readonly v: 1;
   readonly sid: SessionId;
 }
 
 /** Round 1: a dealer's commitments and proof of knowledge. The proof is empty in a reshare. */
-interface Round1 extends Head, DkgRound1 {}
+interface Round1 extends Header, DkgRound1 {}
 
 /** Echo broadcast: the hashes of all round 1 payloads that the sender received, in index order. */
-interface Echo extends Head {
+interface Echo extends Header {
   readonly hashes: readonly Uint8Array[];
 }
 
 /** Round 2, sent privately: the dealer's polynomial evaluated at the receiver's index. */
-interface Round2 extends Head {
+interface Round2 extends Header {
   readonly receiver: number;
   readonly subshare: Uint8Array;
 }
@@ -60,7 +60,7 @@ const COMPLAINTS = [
 export type ComplaintKind = (typeof COMPLAINTS)[number];
 
 /** An accusation with evidence that each receiver verifies. */
-export interface Complaint extends Head {
+export interface Complaint extends Header {
   readonly accused: number;
   readonly kind: ComplaintKind;
   readonly evidence: readonly Uint8Array[];
@@ -80,14 +80,14 @@ const REFUSALS = [
 export type RefusalReason = (typeof REFUSALS)[number];
 
 /** A promise that the author has not attested this key and never will. Stored before it is sent. */
-interface Refusal extends Head {
+interface Refusal extends Header {
   readonly reason: RefusalReason;
   /** The complaint that caused the refusal, for receivers that missed it. */
   readonly complaint: Uint8Array | null;
 }
 
 /** Asks how the session ended. Includes the proposal for participants that have no record of it. */
-interface Inquiry extends Head {
+interface Inquiry extends Header {
   readonly proposal: Uint8Array;
 }
 
@@ -116,7 +116,7 @@ const KINDS = [
 export type PacketKind = (typeof KINDS)[number];
 
 /** A reshare can involve a full set of new holders and a full set of old ones. */
-const MAX_SEATS = 2 * LIMITS.parties;
+const MAX_PARTICIPANTS = 2 * LIMITS.parties;
 const envelope = field.bytesUpTo(LIMITS.sessionMessageBytes);
 const index = z.int().min(1).max(LIMITS.parties);
 
@@ -127,7 +127,7 @@ const schemas: { readonly [K in SignedKind]: z.ZodType<Payloads[K]> } = {
   statement: statementSchema,
   complaint: wireObject({
     ...head,
-    accused: z.int().min(1).max(MAX_SEATS),
+    accused: z.int().min(1).max(MAX_PARTICIPANTS),
     kind: z.enum(COMPLAINTS),
     evidence: z.array(envelope).min(1).max(2),
   }),
@@ -142,7 +142,7 @@ const schemas: { readonly [K in SignedKind]: z.ZodType<Payloads[K]> } = {
 const packetSchema = wireObject({ kind: z.enum(KINDS), body: envelope });
 
 /** Signs a message and returns its envelope. */
-export const sealMessage = <K extends SignedKind>(
+export const signMessage = <K extends SignedKind>(
   clusterId: ClusterId,
   signer: Signer,
   kind: K,

@@ -7,43 +7,43 @@
  */
 import type { Failure } from '../../../types.ts';
 import { onComplaint } from './complaint.ts';
-import { type Draft, event, failureOf, indexOf } from './draft.ts';
+import { emit, failureOf, indexOf, type StepContext } from './draft.ts';
 import type { OpenedMessage } from './messages.ts';
-import { giveUp, refuse } from './refusal.ts';
+import { abort, refuse } from './refusal.ts';
 
 /** Aborts the session, because no certificate can form without the refuser's statement. */
-export function onRefusal(draft: Draft, message: OpenedMessage<'refusal'>): void {
-  const { state } = draft;
+export function onRefusal(context: StepContext, message: OpenedMessage<'refusal'>): void {
+  const { state } = context;
   const { reason, complaint } = message.payload;
-  const author = indexOf(draft, message.author);
+  const author = indexOf(context, message.author);
   if (author === 0 || author === state.index) return;
   // We may not have received the complaint that caused the refusal.
-  if (complaint !== null) onComplaint(draft, complaint);
+  if (complaint !== null) onComplaint(context, complaint);
   if (state.phase === 'refusing' || state.phase === 'over') return;
   if (state.attested && state.statements.has(author)) {
     // We have the refuser's statement, so the refusal is a lie and a certificate may already exist.
-    event(draft, 'contradiction', { party: message.author });
+    emit(context, 'contradiction', { party: message.author });
     return;
   }
-  event(draft, 'refused', { party: message.author, reason });
-  const failure = failureOfRefusal(draft, message);
-  if (state.attested) refuse(draft, failure, message.envelope);
-  else giveUp(draft, 'peer-refused', failure, complaint);
+  emit(context, 'refused', { party: message.author, reason });
+  const failure = failureOfRefusal(context, message);
+  if (state.attested) refuse(context, failure, message.envelope);
+  else abort(context, 'peer-refused', failure, complaint);
 }
 
 /** Converts a refusal to the session's failure outcome. */
 export function failureOfRefusal(
-  draft: Draft,
+  context: StepContext,
   { author, payload }: OpenedMessage<'refusal'>,
 ): Failure {
   const { reason } = payload;
   const message = `party ${author} refused: ${reason}`;
   const details = { party: author, reason };
   if (reason === 'deadline') {
-    return failureOf(draft, 'expired', { code: 'SESSION_EXPIRED', message, details });
+    return failureOf(context, 'expired', { code: 'SESSION_EXPIRED', message, details });
   }
   if (reason === 'cancelled') {
-    return failureOf(draft, 'cancelled', { code: 'CANCELLED', message, details });
+    return failureOf(context, 'cancelled', { code: 'CANCELLED', message, details });
   }
-  return failureOf(draft, 'failed', { code: 'SESSION_FAILED', message, details });
+  return failureOf(context, 'failed', { code: 'SESSION_FAILED', message, details });
 }

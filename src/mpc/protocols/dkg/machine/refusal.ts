@@ -9,13 +9,13 @@ import { BzzzError, type ErrorShape } from '../../../../base/errors.ts';
 import type { Failure } from '../../../types.ts';
 import {
   closeSession,
-  type Draft,
-  event,
-  head,
+  emit,
+  header,
   peersOf,
   reportEnd,
-  seal,
+  type StepContext,
   sendAll,
+  sign,
 } from './draft.ts';
 import { pack, type RefusalReason } from './messages.ts';
 
@@ -23,29 +23,29 @@ import { pack, type RefusalReason } from './messages.ts';
  * Ends the session for this participant without a key.
  * @param complaint the complaint that caused the abort, for participants that missed it.
  */
-export function giveUp(
-  draft: Draft,
+export function abort(
+  context: StepContext,
   reason: RefusalReason,
   failure: Failure,
   complaint: Uint8Array | null = null,
 ): void {
-  const { state } = draft;
+  const { state } = context;
   switch (state.phase) {
     case 'watching':
-      closeSession(draft);
-      reportEnd(draft, failure, false);
+      closeSession(context);
+      reportEnd(context, failure, false);
       return;
     case 'attested':
     case 'certifying':
-      reportEnd(draft, failure, true);
+      reportEnd(context, failure, true);
       return;
     case 'refusing':
       return;
     case 'over':
-      reportEnd(draft, failure, state.pending);
+      reportEnd(context, failure, state.pending);
       return;
     default:
-      refuse(draft, failure, seal(draft, 'refusal', { ...head(draft), reason, complaint }));
+      refuse(context, failure, sign(context, 'refusal', { ...header(context), reason, complaint }));
   }
 }
 
@@ -53,8 +53,8 @@ export function giveUp(
  * Asks the shell to store a refusal. Nothing is sent, and no share is wiped, until it reports
  * `stored`.
  */
-export function refuse(draft: Draft, failure: Failure, refusal: Uint8Array): void {
-  const { state, effects } = draft;
+export function refuse(context: StepContext, failure: Failure, refusal: Uint8Array): void {
+  const { state, effects } = context;
   state.phase = 'refusing';
   state.failure = failure;
   state.refusal = refusal;
@@ -69,45 +69,49 @@ export function refuse(draft: Draft, failure: Failure, refusal: Uint8Array): voi
  * our own refusal allows us to wipe the share, because no certificate can exist without our
  * statement.
  */
-export function onRefusalStored(draft: Draft): void {
-  const { state } = draft;
+export function onRefusalStored(context: StepContext): void {
+  const { state } = context;
   if (state.phase !== 'refusing') return;
   if (state.refusal === undefined || state.failure === undefined) {
     throw new BzzzError('INTERNAL', 'refusing without a refusal');
   }
-  sendAll(draft, pack('refusal', state.refusal));
-  if (!state.attested) draft.effects.push({ type: 'wipe' });
-  closeSession(draft);
-  reportEnd(draft, { ...state.failure, culprits: peersOf(draft, state.culprits) }, false);
+  sendAll(context, pack('refusal', state.refusal));
+  if (!state.attested) context.effects.push({ type: 'wipe' });
+  closeSession(context);
+  reportEnd(context, { ...state.failure, culprits: peersOf(context, state.culprits) }, false);
 }
 
 /**
  * Ends the session silently. A refusal that is not on disk must not be sent, because after a
  * restart we could still attest a stored share. {@link refuseLate} retries when a peer asks.
  */
-export function onRefusalFailed(draft: Draft, error: ErrorShape): void {
-  const { state } = draft;
+export function onRefusalFailed(context: StepContext, error: ErrorShape): void {
+  const { state } = context;
   if (state.phase !== 'refusing' || state.failure === undefined) return;
-  event(draft, 'disk', { what: 'refusal', code: error.code });
+  emit(context, 'disk', { what: 'refusal', code: error.code });
   const { failure } = state;
   state.refusal = undefined;
   if (!state.attested) {
-    closeSession(draft);
-    reportEnd(draft, failure, false);
+    closeSession(context);
+    reportEnd(context, failure, false);
     return;
   }
   state.phase = 'attested';
-  draft.effects.push({ type: 'timer', name: 'inquire', ms: state.inquireMs });
-  reportEnd(draft, failure, true);
+  context.effects.push({ type: 'timer', name: 'inquire', ms: state.inquireMs });
+  reportEnd(context, failure, true);
 }
 
 /**
  * Retries a refusal that could not be stored, when a waiting participant sends an inquiry. This is
  * safe, because we have not attested and an ended session never attests.
  */
-export function refuseLate(draft: Draft): void {
-  const { attested, ended, index, phase, refusal } = draft.state;
+export function refuseLate(context: StepContext): void {
+  const { attested, ended, index, phase, refusal } = context.state;
   if (phase !== 'over' || attested || index === 0 || refusal !== undefined) return;
   if (ended === undefined || ended.state === 'completed') return;
-  refuse(draft, ended, seal(draft, 'refusal', { ...head(draft), reason: 'disk', complaint: null }));
+  refuse(
+    context,
+    ended,
+    sign(context, 'refusal', { ...header(context), reason: 'disk', complaint: null }),
+  );
 }

@@ -44,13 +44,13 @@ export function reshareDealing(
 ): Dealing {
   const { key } = old;
   const { threshold, parties } = proposal;
-  const seats = dkgPeers(proposal);
+  const participants = dkgPeers(proposal);
   const held = new Map(key.parties.map(({ peerId, index }) => [peerId, index]));
   /**
    * Maps each dealer's index in this session to its old index, which the Lagrange coefficients use.
    */
   const indexAt = new Map(
-    seats.flatMap((peer, i) => {
+    participants.flatMap((peer, i) => {
       const index = proposal.dealers.includes(peer) ? held.get(peer) : undefined;
       return index === undefined ? [] : [[i + 1, index] as const];
     }),
@@ -58,16 +58,16 @@ export function reshareDealing(
   const dealers = [...indexAt.keys()];
   const indices = [...indexAt.values()].sort((a, b) => a - b);
   const deals = new WeakMap<DkgSecret, Deal>();
-  const forget = (secret: DkgSecret): void => {
+  const wipeDeal = (secret: DkgSecret): void => {
     wipe(...(deals.get(secret)?.subshares.values() ?? []));
     deals.delete(secret);
   };
   const suites = new Map([[suite.name, suite]]);
   return {
-    seats,
+    participants,
     receivers: parties.length,
     dealers,
-    begin(_seat, random) {
+    begin(_participant, random) {
       const { share } = old;
       if (share === undefined) throw new BzzzError('INTERNAL', 'dealing without a share');
       const deal = suite.deal(share, indices, threshold, parties.length, random);
@@ -81,18 +81,20 @@ export function reshareDealing(
       if (index === undefined || proof.length > 0) {
         throw new BzzzError(
           'BAD_MESSAGE',
-          `${seats[dealer - 1]} deals new shares unasked, or with a needless proof`,
+          `${participants[dealer - 1]} deals new shares unasked, or with a needless proof`,
         );
       }
       suite.checkDeal(key, indices, index, threshold, commitments);
     },
     subshares: (secret) => deals.get(secret)?.subshares ?? new Map(),
-    finish(seat, secret, _rounds, subshares) {
-      const own = secret === undefined ? undefined : deals.get(secret)?.subshares.get(seat);
-      const all = new Map(own === undefined ? subshares : [...subshares, [seat, own] as const]);
+    finish(participant, secret, _rounds, subshares) {
+      const own = secret === undefined ? undefined : deals.get(secret)?.subshares.get(participant);
+      const all = new Map(
+        own === undefined ? subshares : [...subshares, [participant, own] as const],
+      );
       if (all.size !== dealers.length) throw new BzzzError('INTERNAL', 'a subshare is missing');
-      const share = suite.reshareFinish(seat, all);
-      if (secret !== undefined) forget(secret);
+      const share = suite.reshareFinish(participant, all);
+      if (secret !== undefined) wipeDeal(secret);
       return share;
     },
     outcome: (rounds) =>
@@ -102,7 +104,7 @@ export function reshareDealing(
         parties.length,
         inOrder(dealers, rounds).map(({ commitments }) => commitments),
       ),
-    wipe: forget,
+    wipe: wipeDeal,
     keyId: () => key.keyId,
     verify(certificate) {
       const link = openLink(certificate, clusterId, { open, suites });

@@ -27,12 +27,12 @@ export type ResharePlan = Pick<
  */
 export function planReshare(
   key: KeyInfo,
-  wish: { readonly threshold: number; readonly parties: readonly Party[] },
+  target: { readonly threshold: number; readonly parties: readonly Party[] },
   present: (peer: PeerId) => boolean,
-  unfit: ReadonlySet<PeerId> = new Set(),
+  excluded: ReadonlySet<PeerId> = new Set(),
   isMember: (peer: PeerId) => boolean = () => true,
 ): ResharePlan {
-  const { threshold, parties } = wish;
+  const { threshold, parties } = target;
   if (!Number.isInteger(threshold) || threshold < 2 || threshold > parties.length) {
     throw new BzzzError('INVALID_THRESHOLD', `threshold ${threshold} of ${parties.length} parties`);
   }
@@ -41,17 +41,17 @@ export function planReshare(
   const leaving = holders.filter((peer) => !next.has(peer));
   const witnesses = leaving.filter(present);
   const removed = leaving.filter((peer) => !present(peer));
-  const able = holders.filter((peer) => present(peer) && !unfit.has(peer));
-  if (able.length < key.threshold) {
-    throw tooFewHolders(`${able.length} of ${key.threshold} can deal`, {
+  const eligible = holders.filter((peer) => present(peer) && !excluded.has(peer));
+  if (eligible.length < key.threshold) {
+    throw tooFewHolders(`${eligible.length} of ${key.threshold} can deal`, {
       why: `a change of key ${key.name} takes ${key.threshold} of its holders`,
       need: key.threshold,
-      have: able.length,
-      missing: holders.filter((peer) => !able.includes(peer)),
+      have: eligible.length,
+      missing: holders.filter((peer) => !eligible.includes(peer)),
       isMember,
     });
   }
-  const dealers = able.slice(0, key.threshold);
+  const dealers = eligible.slice(0, key.threshold);
   const requesters = nextRequesters(key, parties);
   return { threshold, parties, dealers, witnesses, removed, requesters };
 }

@@ -64,21 +64,21 @@ export function checkReshare(
 ): void {
   checkEpoch(key, proposal.keyEpoch);
   const holders = peersOf(key.parties);
-  const wrong = (what: string): never => {
-    throw new BzzzError('BAD_MESSAGE', `the change of key ${key.name} is not valid: ${what}`);
+  const reject = (problem: string): never => {
+    throw new BzzzError('BAD_MESSAGE', `the change of key ${key.name} is not valid: ${problem}`);
   };
-  if (proposal.keyId !== key.keyId || proposal.suite !== key.suite) wrong('it is for another key');
+  if (proposal.keyId !== key.keyId || proposal.suite !== key.suite) reject('it is for another key');
   if (!equalBytes(proposal.previous, hash)) throw rivalLink(key);
   const { dealers, witnesses, removed, parties } = proposal;
   if (dealers.length !== key.threshold || dealers.some((peer) => !holders.includes(peer))) {
-    wrong('not as many holders deal as the threshold');
+    reject('not as many holders deal as the threshold');
   }
-  const placed = [...peersOf(parties), ...witnesses, ...removed];
-  if (holders.some((peer) => !placed.includes(peer))) wrong('it does not name every holder');
+  const listed = [...peersOf(parties), ...witnesses, ...removed];
+  if (holders.some((peer) => !listed.includes(peer))) reject('it does not name every holder');
   if ([...witnesses, ...removed].some((peer) => !holders.includes(peer)))
-    wrong('it names a host that holds no share');
+    reject('it names a host that holds no share');
   if (!samePeers(proposal.requesters, nextRequesters(key, parties)))
-    wrong('it changes who may ask');
+    reject('it changes who may ask');
   if (!isAgreed && !isRefresh(proposal, key)) {
     throw new BzzzError('REFUSED_BY_POLICY', `new holders of key ${key.name} need consent`, {
       why: `operators on ${key.threshold} of its holders have to agree to the new holders`,
@@ -128,11 +128,11 @@ function checkQuorum(
   { members }: Pick<RosterView, 'members'>,
 ): void {
   const present = peersOf(parties).filter((peer) => members.has(peer));
-  const asked = present.filter((peer) => !removed.includes(peer));
-  if (2 * asked.length > present.length) return;
+  const participating = present.filter((peer) => !removed.includes(peer));
+  if (2 * participating.length > present.length) return;
   throw new BzzzError(
     'REFUSED_BY_POLICY',
-    `${asked.length} of ${present.length} holders of key ${name} take part`,
+    `${participating.length} of ${present.length} holders of key ${name} take part`,
     {
       why: 'without a majority of them two changes at once could both be certified',
       hint: 'start those that are away; `bzzz roster remove PEER` takes off who is gone for good',

@@ -8,15 +8,15 @@
 import { equalBytes, taggedHash } from '../../../../base/bytes.ts';
 import { complain, isValidRound1 } from './complaint.ts';
 import {
-  type Draft,
   dealersOf,
+  emit,
   enterPhase,
-  event,
-  head,
+  header,
   indexOf,
   open,
-  seal,
+  type StepContext,
   sendParties,
+  sign,
 } from './draft.ts';
 import { type OpenedMessage, pack } from './messages.ts';
 import type { Round1Entry } from './types.ts';
@@ -33,43 +33,43 @@ const entryOf = ({ payload, bytes, envelope }: OpenedMessage<'round1'>): Round1E
  * Starts round 1 once the session is on disk. A dealer samples its polynomial and broadcasts the
  * commitments.
  */
-export function beginRound1(draft: Draft): void {
-  const { deps, state } = draft;
-  if (!dealersOf(draft).includes(state.index)) {
-    enterPhase(draft, 'round1');
+export function beginRound1(context: StepContext): void {
+  const { deps, state } = context;
+  if (!dealersOf(context).includes(state.index)) {
+    enterPhase(context, 'round1');
     return;
   }
   // Steps 1 to 3: "Every participant P_i samples t random values (a_i0, ..., a_i(t-1))", "computes
   // a proof of knowledge to the corresponding secret a_i0" and "a public commitment C_i".
   const { secret, round1 } = state.dealing.begin(state.index, deps.random);
   state.secret = secret;
-  const envelope = seal(draft, 'round1', { ...head(draft), ...round1 });
-  state.round1.set(state.index, entryOf(open(draft, 'round1', envelope)));
-  enterPhase(draft, 'round1');
+  const envelope = sign(context, 'round1', { ...header(context), ...round1 });
+  state.round1.set(state.index, entryOf(open(context, 'round1', envelope)));
+  enterPhase(context, 'round1');
   // Step 4: "Every P_i broadcasts C_i, σ_i to all other participants." See echo.ts.
-  sendParties(draft, pack('round1', envelope));
+  sendParties(context, pack('round1', envelope));
 }
 
 /**
  * Handles a round 1 message, sent by its dealer or forwarded after an echo mismatch. In any phase,
  * a second message that differs makes the dealer a culprit.
  */
-export function onRound1(draft: Draft, message: OpenedMessage<'round1'>): void {
-  const { state } = draft;
-  const dealer = indexOf(draft, message.author);
-  if (!dealersOf(draft).includes(dealer)) return;
+export function onRound1(context: StepContext, message: OpenedMessage<'round1'>): void {
+  const { state } = context;
+  const dealer = indexOf(context, message.author);
+  if (!dealersOf(context).includes(dealer)) return;
   const known = state.round1.get(dealer);
   if (known !== undefined) {
     if (equalBytes(known.bytes, message.bytes)) return;
     // Our key signed this message but this process did not, so a copy of our data directory is
     // running.
-    if (dealer === state.index) event(draft, 'copied-identity', { party: message.author });
-    else complain(draft, dealer, 'two-round1', [known.envelope, message.envelope]);
+    if (dealer === state.index) emit(context, 'copied-identity', { party: message.author });
+    else complain(context, dealer, 'two-round1', [known.envelope, message.envelope]);
     return;
   }
   if (state.phase !== 'accepting' && state.phase !== 'round1') return;
   if (dealer === state.index) return;
   // Step 5: "Upon receiving C_l, σ_l [...], participant P_i verifies σ_l, aborting on failure".
-  if (isValidRound1(draft, dealer, message)) state.round1.set(dealer, entryOf(message));
-  else complain(draft, dealer, 'round1', [message.envelope]);
+  if (isValidRound1(context, dealer, message)) state.round1.set(dealer, entryOf(message));
+  else complain(context, dealer, 'round1', [message.envelope]);
 }

@@ -8,63 +8,63 @@
  */
 import { complain } from './complaint.ts';
 import {
-  type Draft,
   dealersOf,
   enterPhase,
-  head,
+  header,
   indexOf,
   peerOf,
-  receives,
-  seal,
+  receivesShare,
+  type StepContext,
   sendTo,
+  sign,
 } from './draft.ts';
 import { type OpenedMessage, pack } from './messages.ts';
 
 /** Sends our subshares once round 1 is agreed, and verifies any that arrived early. */
-export function beginRound2(draft: Draft): void {
-  const { state } = draft;
-  enterPhase(draft, 'round2');
+export function beginRound2(context: StepContext): void {
+  const { state } = context;
+  enterPhase(context, 'round2');
   const { secret, round1, dealing } = state;
   // Step 1: "Each P_i securely sends to each other participant P_l a secret share (l, f_i(l)),
   // deleting f_i and each share afterward". The node's streams between peers are encrypted.
   const subshares = secret === undefined ? [] : dealing.subshares(secret, round1);
   for (const [receiver, subshare] of subshares) {
     if (receiver === state.index) continue;
-    const envelope = seal(draft, 'round2', { ...head(draft), receiver, subshare });
-    sendTo(draft, peerOf(draft, receiver), pack('round2', envelope));
+    const envelope = sign(context, 'round2', { ...header(context), receiver, subshare });
+    sendTo(context, peerOf(context, receiver), pack('round2', envelope));
     subshare.fill(0);
   }
-  for (const [dealer, message] of state.round2) verify(draft, dealer, message);
+  for (const [dealer, message] of state.round2) verify(context, dealer, message);
 }
 
 /** Accepts the first subshare from each dealer that is addressed to this participant. */
-export function onRound2(draft: Draft, message: OpenedMessage<'round2'>): void {
-  const { state } = draft;
-  const dealer = indexOf(draft, message.author);
-  if (!dealersOf(draft).includes(dealer) || dealer === state.index) return;
+export function onRound2(context: StepContext, message: OpenedMessage<'round2'>): void {
+  const { state } = context;
+  const dealer = indexOf(context, message.author);
+  if (!dealersOf(context).includes(dealer) || dealer === state.index) return;
   if (message.payload.receiver !== state.index || state.round2.has(dealer)) return;
   if (!['accepting', 'round1', 'echo', 'round2'].includes(state.phase)) return;
   state.round2.set(dealer, message);
-  if (state.phase === 'round2') verify(draft, dealer, message);
+  if (state.phase === 'round2') verify(context, dealer, message);
 }
 
 function verify(
-  draft: Draft,
+  context: StepContext,
   dealer: number,
   { payload, envelope }: OpenedMessage<'round2'>,
 ): void {
-  const { deps, state } = draft;
+  const { deps, state } = context;
   const round1 = state.round1.get(dealer);
   if (state.phase !== 'round2' || round1 === undefined) return;
   // Step 2: "Each P_i verifies their shares [...], aborting if the check fails."
   if (deps.suite.verifySubshare(round1.commitments, state.index, payload.subshare)) return;
-  complain(draft, dealer, 'subshare', [round1.envelope, envelope]);
+  complain(context, dealer, 'subshare', [round1.envelope, envelope]);
 }
 
 /**
  * Returns the dealers whose subshare has not arrived. A witness gets no share and waits for none.
  */
-export const missingRound2 = (draft: Draft): readonly number[] =>
-  receives(draft)
-    ? dealersOf(draft).filter((i) => i !== draft.state.index && !draft.state.round2.has(i))
+export const missingRound2 = (context: StepContext): readonly number[] =>
+  receivesShare(context)
+    ? dealersOf(context).filter((i) => i !== context.state.index && !context.state.round2.has(i))
     : [];

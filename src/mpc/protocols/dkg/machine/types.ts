@@ -107,7 +107,7 @@ export type KeygenEffect =
   | {
       readonly type: 'store';
       readonly name: 'accepted';
-      readonly sealed: SignedProposal<DkgProposal>;
+      readonly signed: SignedProposal<DkgProposal>;
     }
   /**
    * Write, sync, read back and run `checkPending`, then respond with `stored`. The machine wipes
@@ -142,7 +142,7 @@ export type KeygenEffect =
 
 /** The records of a session that were found on disk after a restart. */
 export interface PersistedKeygen {
-  readonly sealed: SignedProposal<DkgProposal>;
+  readonly signed: SignedProposal<DkgProposal>;
   /** Present only if the pending share was readable and passed `checkPending`. */
   readonly attestation?: Attestation;
   readonly refusal?: Uint8Array;
@@ -162,7 +162,7 @@ export interface Round1Entry extends DkgRound1 {
  * it.
  */
 export interface KeygenState {
-  readonly sealed: SignedProposal<DkgProposal>;
+  readonly signed: SignedProposal<DkgProposal>;
   readonly dealing: Dealing;
   /** This participant's index, or 0 for a proposer that only watches. */
   readonly index: number;

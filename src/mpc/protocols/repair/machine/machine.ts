@@ -20,7 +20,7 @@ import {
   type Payloads,
   type RepairKind,
   type RepairRefusal,
-  sealRepair,
+  signRepair,
   unpackRepair,
 } from './messages.ts';
 import type {
@@ -34,7 +34,7 @@ import type {
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 
-interface Draft {
+interface StepContext {
   readonly deps: RepairDeps;
   readonly state: Mutable<RepairState> & {
     readonly deltas: Map<number, OpenedMessage<'delta'>>;
@@ -46,7 +46,7 @@ interface Draft {
 /** Returns the initial state. The first input must be `start`. */
 export function createRepair(start: RepairStart, { self }: RepairDeps): RepairState {
   const index = start.key.parties.find(({ peerId }) => peerId === self)?.index ?? 0;
-  const { helpers, lost } = start.sealed.proposal;
+  const { helpers, lost } = start.signed.proposal;
   const phase = helpers.includes(index) ? 'deltas' : index === lost ? 'sigmas' : 'finishing';
   return {
     start,
@@ -68,41 +68,41 @@ export function stepRepair(
   deps: RepairDeps,
 ): Step<RepairState, RepairEffect> {
   const maps = { deltas: new Map(state.deltas), sigmas: new Map(state.sigmas) };
-  const draft: Draft = { deps, effects: [], state: { ...state, ...maps } };
-  if (draft.state.phase !== 'over') {
-    handle(draft, input);
-    advance(draft);
+  const context: StepContext = { deps, effects: [], state: { ...state, ...maps } };
+  if (context.state.phase !== 'over') {
+    handle(context, input);
+    advance(context);
   }
-  return { state: draft.state, effects: draft.effects };
+  return { state: context.state, effects: context.effects };
 }
 
-function handle(draft: Draft, input: SessionInput): void {
+function handle(context: StepContext, input: SessionInput): void {
   switch (input.type) {
     case 'start':
-      begin(draft);
+      begin(context);
       return;
     case 'message':
-      receive(draft, input.from, input.envelope);
+      receive(context, input.from, input.envelope);
       return;
     case 'timer':
-      onDeadline(draft);
+      onDeadline(context);
       return;
     case 'stored':
-      onStored(draft);
+      onStored(context);
       return;
     case 'storeFailed':
-      wipeRebuilt(draft);
-      giveUp(draft, 'disk', input.error);
+      wipeRebuilt(context);
+      abort(context, 'disk', input.error);
       return;
     case 'cancel':
-      onCancel(draft, input.by, input.reason);
+      onCancel(context, input.by, input.reason);
   }
 }
 
-function begin(draft: Draft): void {
-  const { state, deps, effects } = draft;
-  const { sealed, share, key, oldHelpers = [] } = state.start;
-  const { helpers, lost, ttlMs } = sealed.proposal;
+function begin(context: StepContext): void {
+  const { state, deps, effects } = context;
+  const { signed, share, key, oldHelpers = [] } = state.start;
+  const { helpers, lost, ttlMs } = signed.proposal;
   effects.push({ type: 'timer', name: 'phase', ms: ttlMs });
   if (state.phase !== 'deltas') return;
   if (share === undefined)
@@ -114,32 +114,36 @@ function begin(draft: Draft): void {
       state.own = part;
       continue;
     }
-    const helper = peerOf(draft, to);
+    const helper = peerOf(context, to);
     // Epoch 0 cannot have rival certificates, so its deltas need no link.
     const link = key.epoch === 0 || oldHelpers.includes(helper) ? {} : { link: key.sid };
-    send(draft, [helper], 'delta', { ...head(draft), to, part, ...link });
+    send(context, [helper], 'delta', { ...header(context), to, part, ...link });
     wipe(part);
   }
 }
 
-function receive(draft: Draft, from: PeerId, packet: Uint8Array): void {
-  const { deps, state } = draft;
-  const { sid } = state.start.sealed;
+function receive(context: StepContext, from: PeerId, packet: Uint8Array): void {
+  const { deps, state } = context;
+  const { sid } = state.start.signed;
   try {
     const { kind, body } = unpackRepair(packet);
-    if (kind === 'delta') onDelta(draft, openRepair(deps, sid, kind, body));
-    else if (kind === 'sigma') onSigma(draft, openRepair(deps, sid, kind, body));
-    else if (kind === 'done') onDone(draft, openRepair(deps, sid, kind, body));
-    else onRefusal(draft, openRepair(deps, sid, kind, body));
+    if (kind === 'delta') onDelta(context, openRepair(deps, sid, kind, body));
+    else if (kind === 'sigma') onSigma(context, openRepair(deps, sid, kind, body));
+    else if (kind === 'done') onDone(context, openRepair(deps, sid, kind, body));
+    else onRefusal(context, openRepair(deps, sid, kind, body));
   } catch (error) {
     if (!(error instanceof BzzzError) || error.code !== 'BAD_MESSAGE') throw error;
-    draft.effects.push({ type: 'event', kind: 'bad-message', data: { from, why: error.message } });
+    context.effects.push({
+      type: 'event',
+      kind: 'bad-message',
+      data: { from, why: error.message },
+    });
   }
 }
 
-function onDelta(draft: Draft, message: OpenedMessage<'delta'>): void {
-  const { state } = draft;
-  const from = helperOf(draft, message.author);
+function onDelta(context: StepContext, message: OpenedMessage<'delta'>): void {
+  const { state } = context;
+  const from = helperOf(context, message.author);
   const { key } = state.start;
   // Mixing shares of rival certificates leaks nothing at threshold 2, so only then may an older
   // helper omit the link.
@@ -149,49 +153,53 @@ function onDelta(draft: Draft, message: OpenedMessage<'delta'>): void {
   if (state.deltas.has(from)) return;
   if (link !== key.sid) {
     wipe(part);
-    giveUp(draft, 'mismatch', {
+    abort(context, 'mismatch', {
       code: 'SESSION_FAILED',
       message: `${message.author} has other shares of key ${key.name}, or runs version 0.2 or earlier`,
       try: `upgrade all holders, and check \`bzzz key show ${key.name}\` for conflicts`,
     });
-  } else if (isScalar(draft, part)) state.deltas.set(from, message);
-  else addCulprit(draft, message);
+  } else if (isScalar(context, part)) state.deltas.set(from, message);
+  else addCulprit(context, message);
 }
 
-function onSigma(draft: Draft, message: OpenedMessage<'sigma'>): void {
-  const { state } = draft;
-  const from = helperOf(draft, message.author);
+function onSigma(context: StepContext, message: OpenedMessage<'sigma'>): void {
+  const { state } = context;
+  const from = helperOf(context, message.author);
   if (state.phase !== 'sigmas' || from === 0 || state.sigmas.has(from)) return;
-  if (isScalar(draft, message.payload.part)) state.sigmas.set(from, message);
-  else addCulprit(draft, message);
+  if (isScalar(context, message.payload.part)) state.sigmas.set(from, message);
+  else addCulprit(context, message);
 }
 
 /** Only the party that lost its share can report success. */
-function onDone(draft: Draft, { author }: OpenedMessage<'done'>): void {
-  if (author === receiverOf(draft)) reportEnd(draft, { state: 'completed' });
+function onDone(context: StepContext, { author }: OpenedMessage<'done'>): void {
+  if (author === receiverOf(context)) reportEnd(context, { state: 'completed' });
 }
 
-function onRefusal(draft: Draft, { author, payload }: OpenedMessage<'refusal'>): void {
-  if (!participants(draft).includes(author)) return;
+function onRefusal(context: StepContext, { author, payload }: OpenedMessage<'refusal'>): void {
+  if (!participants(context).includes(author)) return;
   const { reason, evidence } = payload;
-  const culprit = evidence === null ? undefined : provenCulprit(draft, author, evidence);
+  const culprit = evidence === null ? undefined : provenCulprit(context, author, evidence);
   const error: ErrorShape = {
     code: reason === 'deadline' ? 'SESSION_EXPIRED' : 'SESSION_FAILED',
     message: `${author} ended the repair: ${reason}`,
     details: { party: author, reason },
   };
-  if (culprit !== undefined) draft.state.culprits = [culprit];
-  reportEnd(draft, failure(draft, reason, error));
+  if (culprit !== undefined) context.state.culprits = [culprit];
+  reportEnd(context, failure(context, reason, error));
 }
 
 /** Returns the author of the evidence if it is a helper's message with an invalid scalar. */
-function provenCulprit(draft: Draft, accuser: PeerId, evidence: Uint8Array): PeerId | undefined {
-  const { sid } = draft.state.start.sealed;
+function provenCulprit(
+  context: StepContext,
+  accuser: PeerId,
+  evidence: Uint8Array,
+): PeerId | undefined {
+  const { sid } = context.state.start.signed;
   for (const kind of ['delta', 'sigma'] as const) {
     try {
-      const { author, payload } = openRepair(draft.deps, sid, kind, evidence);
-      const isHelper = helperOf(draft, author) !== 0 && author !== accuser;
-      return isHelper && !isScalar(draft, payload.part) ? author : undefined;
+      const { author, payload } = openRepair(context.deps, sid, kind, evidence);
+      const isHelper = helperOf(context, author) !== 0 && author !== accuser;
+      return isHelper && !isScalar(context, payload.part) ? author : undefined;
     } catch (error) {
       // The evidence may be a message of the other kind.
       if (!(error instanceof BzzzError) || error.code !== 'BAD_MESSAGE') throw error;
@@ -200,108 +208,115 @@ function provenCulprit(draft: Draft, accuser: PeerId, evidence: Uint8Array): Pee
   return undefined;
 }
 
-function addCulprit(draft: Draft, { author, envelope }: OpenedMessage<'delta' | 'sigma'>): void {
-  draft.state.culprits = [author];
+function addCulprit(
+  context: StepContext,
+  { author, envelope }: OpenedMessage<'delta' | 'sigma'>,
+): void {
+  context.state.culprits = [author];
   const message = `party ${author} broke the protocol: bad-part`;
   const details = { culprit: author, crime: 'bad-part' };
-  draft.effects.push({ type: 'event', kind: 'culprit', data: { party: author, ...details } });
-  giveUp(draft, 'bad-part', { code: 'SESSION_FAILED', message, details }, envelope);
+  context.effects.push({ type: 'event', kind: 'culprit', data: { party: author, ...details } });
+  abort(context, 'bad-part', { code: 'SESSION_FAILED', message, details }, envelope);
 }
 
 /** Moves to the next phase once all messages of the current one have arrived. */
-function advance(draft: Draft): void {
-  const { state, deps } = draft;
-  const { helpers } = state.start.sealed.proposal;
+function advance(context: StepContext): void {
+  const { state, deps } = context;
+  const { helpers } = state.start.signed.proposal;
   if (state.phase === 'deltas' && state.own !== undefined) {
     if (state.deltas.size < helpers.length - 1) return;
     const parts = [...state.deltas].map(([i, { payload }]) => [i, payload.part] as const);
     const part = deps.suite.repairSigma(new Map([...parts, [state.index, state.own]]));
-    wipeParts(draft);
-    enterPhase(draft, 'finishing');
-    send(draft, [receiverOf(draft)], 'sigma', { ...head(draft), part });
+    wipeParts(context);
+    enterPhase(context, 'finishing');
+    send(context, [receiverOf(context)], 'sigma', { ...header(context), part });
     wipe(part);
-  } else if (state.phase === 'sigmas' && state.sigmas.size === helpers.length) rebuild(draft);
+  } else if (state.phase === 'sigmas' && state.sigmas.size === helpers.length) rebuild(context);
 }
 
-function enterPhase(draft: Draft, phase: RepairPhase): void {
-  draft.state.phase = phase;
-  draft.effects.push({ type: 'event', kind: 'phase', data: { phase } });
+function enterPhase(context: StepContext, phase: RepairPhase): void {
+  context.state.phase = phase;
+  context.effects.push({ type: 'event', kind: 'phase', data: { phase } });
 }
 
-function rebuild(draft: Draft): void {
-  const { state, deps, effects } = draft;
-  const { key, sealed } = state.start;
+function rebuild(context: StepContext): void {
+  const { state, deps, effects } = context;
+  const { key, signed } = state.start;
   const sigmas = new Map([...state.sigmas].map(([i, { payload }]) => [i, payload.part]));
   try {
-    const share = deps.suite.repairFinish(key, sealed.proposal.lost, sigmas);
-    enterPhase(draft, 'storing');
+    const share = deps.suite.repairFinish(key, signed.proposal.lost, sigmas);
+    enterPhase(context, 'storing');
     state.rebuilt = share;
     effects.push({ type: 'store', name: 'share', share });
   } catch (thrown) {
     const error = toBzzzError(thrown);
     if (error.code !== 'BAD_MESSAGE') throw thrown;
-    giveUp(draft, 'mismatch', {
+    abort(context, 'mismatch', {
       code: 'SESSION_FAILED',
       message: 'the parts of the helpers are not the lost share',
       why: 'one of them has lied or holds another share; which one cannot be told',
     });
   }
-  wipeParts(draft);
+  wipeParts(context);
 }
 
-function onStored(draft: Draft): void {
-  if (draft.state.phase !== 'storing') return;
-  wipeRebuilt(draft);
-  send(draft, others(draft), 'done', head(draft));
-  reportEnd(draft, { state: 'completed' });
+function onStored(context: StepContext): void {
+  if (context.state.phase !== 'storing') return;
+  wipeRebuilt(context);
+  send(context, others(context), 'done', header(context));
+  reportEnd(context, { state: 'completed' });
 }
 
-function onDeadline(draft: Draft): void {
-  if (draft.state.phase === 'storing') return;
-  const waitedFor = silent(draft);
-  giveUp(draft, 'deadline', {
+function onDeadline(context: StepContext): void {
+  if (context.state.phase === 'storing') return;
+  const waitedFor = silent(context);
+  abort(context, 'deadline', {
     code: 'SESSION_EXPIRED',
-    message: `repair: ${draft.state.phase} did not end in time`,
-    details: { phase: draft.state.phase, silent: waitedFor },
+    message: `repair: ${context.state.phase} did not end in time`,
+    details: { phase: context.state.phase, silent: waitedFor },
   });
 }
 
-function silent(draft: Draft): readonly PeerId[] {
-  const { phase, deltas, sigmas, index, start } = draft.state;
-  if (phase === 'finishing') return [receiverOf(draft)];
-  const here = phase === 'deltas' ? deltas : sigmas;
-  const { helpers } = start.sealed.proposal;
-  return helpers.filter((i) => i !== index && !here.has(i)).map((i) => peerOf(draft, i));
+function silent(context: StepContext): readonly PeerId[] {
+  const { phase, deltas, sigmas, index, start } = context.state;
+  if (phase === 'finishing') return [receiverOf(context)];
+  const received = phase === 'deltas' ? deltas : sigmas;
+  const { helpers } = start.signed.proposal;
+  return helpers.filter((i) => i !== index && !received.has(i)).map((i) => peerOf(context, i));
 }
 
-function onCancel(draft: Draft, by: PeerId, reason: string): void {
-  if (by !== draft.state.start.sealed.proposal.proposer && by !== draft.deps.self) return;
-  giveUp(draft, 'cancelled', { code: 'CANCELLED', message: reason, details: { by } });
+function onCancel(context: StepContext, by: PeerId, reason: string): void {
+  if (by !== context.state.start.signed.proposal.proposer && by !== context.deps.self) return;
+  abort(context, 'cancelled', { code: 'CANCELLED', message: reason, details: { by } });
 }
 
 /** Ends the session and sends the reason to all participants. */
-function giveUp(
-  draft: Draft,
+function abort(
+  context: StepContext,
   reason: RepairRefusal,
   error: ErrorShape,
   evidence: Uint8Array | null = null,
 ): void {
-  send(draft, others(draft), 'refusal', { ...head(draft), reason, evidence });
-  reportEnd(draft, failure(draft, reason, error));
+  send(context, others(context), 'refusal', { ...header(context), reason, evidence });
+  reportEnd(context, failure(context, reason, error));
 }
 
-const failure = (draft: Draft, reason: RepairRefusal, error: ErrorShape): RepairOutcome => ({
+const failure = (
+  context: StepContext,
+  reason: RepairRefusal,
+  error: ErrorShape,
+): RepairOutcome => ({
   state: reason === 'deadline' ? 'expired' : reason === 'cancelled' ? 'cancelled' : 'failed',
   error,
-  culprits: draft.state.culprits,
-  silent: reason === 'deadline' ? silent(draft) : [],
+  culprits: context.state.culprits,
+  silent: reason === 'deadline' ? silent(context) : [],
 });
 
-function reportEnd(draft: Draft, outcome: RepairOutcome): void {
-  const { state, effects } = draft;
+function reportEnd(context: StepContext, outcome: RepairOutcome): void {
+  const { state, effects } = context;
   if (state.ended !== undefined) return;
-  wipeParts(draft);
-  wipeRebuilt(draft);
+  wipeParts(context);
+  wipeRebuilt(context);
   if (state.start.share !== undefined) wipe(state.start.share.signingShare);
   state.phase = 'over';
   state.ended = outcome;
@@ -309,7 +324,7 @@ function reportEnd(draft: Draft, outcome: RepairOutcome): void {
 }
 
 /** Wipes all deltas and sigmas. */
-function wipeParts({ state }: Draft): void {
+function wipeParts({ state }: StepContext): void {
   for (const { payload } of state.deltas.values()) wipe(payload.part);
   for (const { payload } of state.sigmas.values()) wipe(payload.part);
   if (state.own !== undefined) wipe(state.own);
@@ -318,13 +333,13 @@ function wipeParts({ state }: Draft): void {
   state.sigmas.clear();
 }
 
-function wipeRebuilt({ state }: Draft): void {
+function wipeRebuilt({ state }: StepContext): void {
   if (state.rebuilt !== undefined) wipe(state.rebuilt.signingShare);
   state.rebuilt = undefined;
 }
 
 /** True if `part` is a valid scalar in the suite. */
-function isScalar({ deps }: Draft, part: Uint8Array): boolean {
+function isScalar({ deps }: StepContext, part: Uint8Array): boolean {
   try {
     wipe(deps.suite.repairSigma(new Map([[1, part]])));
     return true;
@@ -334,38 +349,39 @@ function isScalar({ deps }: Draft, part: Uint8Array): boolean {
   }
 }
 
-const head = ({ state }: Draft) => ({ v: 1 as const, sid: state.start.sealed.sid });
+const header = ({ state }: StepContext) => ({ v: 1 as const, sid: state.start.signed.sid });
 
-function peerOf({ state }: Draft, index: number): PeerId {
+function peerOf({ state }: StepContext, index: number): PeerId {
   const party = state.start.key.parties[index - 1];
   if (party === undefined) throw new BzzzError('INTERNAL', `no party has index ${index}`);
   return party.peerId;
 }
 
-const receiverOf = (draft: Draft): PeerId => peerOf(draft, draft.state.start.sealed.proposal.lost);
+const receiverOf = (context: StepContext): PeerId =>
+  peerOf(context, context.state.start.signed.proposal.lost);
 
 /** Returns a helper's index, or 0 if the peer is not a helper. */
-function helperOf({ state }: Draft, peer: PeerId): number {
-  const { helpers } = state.start.sealed.proposal;
+function helperOf({ state }: StepContext, peer: PeerId): number {
+  const { helpers } = state.start.signed.proposal;
   const index = state.start.key.parties.find(({ peerId }) => peerId === peer)?.index ?? 0;
   return helpers.includes(index) ? index : 0;
 }
 
 /** Returns the helpers, the party that lost its share, and the proposer. */
-function participants(draft: Draft): readonly PeerId[] {
-  const { helpers, lost, proposer } = draft.state.start.sealed.proposal;
-  return [...new Set([...[...helpers, lost].map((i) => peerOf(draft, i)), proposer])];
+function participants(context: StepContext): readonly PeerId[] {
+  const { helpers, lost, proposer } = context.state.start.signed.proposal;
+  return [...new Set([...[...helpers, lost].map((i) => peerOf(context, i)), proposer])];
 }
 
-const others = (draft: Draft): readonly PeerId[] =>
-  participants(draft).filter((peer) => peer !== draft.deps.self);
+const others = (context: StepContext): readonly PeerId[] =>
+  participants(context).filter((peer) => peer !== context.deps.self);
 
 function send<K extends RepairKind>(
-  draft: Draft,
+  context: StepContext,
   to: readonly PeerId[],
   kind: K,
   payload: Payloads[K],
 ): void {
   if (to.length === 0) return;
-  draft.effects.push({ type: 'send', to, envelope: sealRepair(draft.deps, kind, payload) });
+  context.effects.push({ type: 'send', to, envelope: signRepair(context.deps, kind, payload) });
 }

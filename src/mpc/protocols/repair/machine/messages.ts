@@ -14,13 +14,13 @@ import { LIMITS } from '../../../../base/limits.ts';
 import type { Signer } from '../../../../base/ports.ts';
 import { ELEMENT_BYTES } from '../../../suite-sizes.ts';
 
-interface Head {
+interface Header {
   readonly v: 1;
   readonly sid: SessionId;
 }
 
 /** Helper to helper: one additive part of the sender's weighted share. */
-interface Delta extends Head {
+interface Delta extends Header {
   /** Index of the receiving helper. */
   readonly to: number;
   readonly part: Uint8Array;
@@ -29,12 +29,12 @@ interface Delta extends Head {
 }
 
 /** Helper to the party that lost its share: the sum of the deltas that the helper received. */
-interface Sigma extends Head {
+interface Sigma extends Header {
   readonly part: Uint8Array;
 }
 
 /** Receiver to all: the repaired share is on disk and matches the certificate. */
-type Done = Head;
+type Done = Header;
 
 const REPAIR_REFUSALS = [
   /** `evidence` is a delta or sigma that is not a valid scalar. */
@@ -50,7 +50,7 @@ const REPAIR_REFUSALS = [
 export type RepairRefusal = (typeof REPAIR_REFUSALS)[number];
 
 /** Ends the session for all participants. */
-interface Refusal extends Head {
+interface Refusal extends Header {
   readonly reason: RepairRefusal;
   /** The signed message that contains the invalid part. Null for all other reasons. */
   readonly evidence: Uint8Array | null;
@@ -68,21 +68,21 @@ export type RepairKind = keyof Payloads;
 const KINDS = ['delta', 'sigma', 'done', 'refusal'] as const;
 /** Maximum size of a signed message. */
 const MESSAGE_BYTES = 8_192;
-const head = { v: z.literal(1), sid: field.hash<SessionId>() };
+const header = { v: z.literal(1), sid: field.hash<SessionId>() };
 const part = field.bytesUpTo(ELEMENT_BYTES);
 const envelope = field.bytesUpTo(MESSAGE_BYTES);
 
 const schemas: { readonly [K in RepairKind]: z.ZodType<Payloads[K]> } = {
   delta: wireObject({
-    ...head,
+    ...header,
     to: z.int().min(1).max(LIMITS.parties),
     part,
     link: field.hash<SessionId>().exactOptional(),
   }),
-  sigma: wireObject({ ...head, part }),
-  done: wireObject(head),
+  sigma: wireObject({ ...header, part }),
+  done: wireObject(header),
   refusal: wireObject({
-    ...head,
+    ...header,
     reason: z.enum(REPAIR_REFUSALS),
     evidence: field.bytesUpTo(MESSAGE_BYTES / 2).nullable(),
   }),
@@ -105,7 +105,7 @@ export interface OpenDeps {
 }
 
 /** Signs a message and encodes it as a packet. */
-export const sealRepair = <K extends RepairKind>(
+export const signRepair = <K extends RepairKind>(
   { clusterId, signer }: { readonly clusterId: ClusterId; readonly signer: Signer },
   kind: K,
   payload: Payloads[K],
@@ -130,7 +130,7 @@ export function openRepair<K extends RepairKind>(
 ): OpenedMessage<K> {
   const { signer, payload } = open(repairDomain(clusterId, kind), bytes);
   const read = decode(`a message of a repair (${kind})`, schemas[kind], payload, MESSAGE_BYTES);
-  if ((read satisfies Head).sid !== sid) {
+  if ((read satisfies Header).sid !== sid) {
     throw new BzzzError('BAD_MESSAGE', `a message of a repair (${kind}) is of another session`);
   }
   return { author: signer, payload: read, envelope: bytes };

@@ -44,7 +44,7 @@ export interface RepairDeps extends MachineDeps {
 }
 
 export interface RepairStart {
-  readonly sealed: SignedProposal<RepairProposal>;
+  readonly signed: SignedProposal<RepairProposal>;
   readonly key: KeyInfo;
   /** A helper's own share. It is wiped as soon as the deltas have been computed. */
   readonly share?: KeyShare;

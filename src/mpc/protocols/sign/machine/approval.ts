@@ -17,21 +17,21 @@
  */
 import { assert } from '../../../../base/errors.ts';
 import type { KeyShare } from '../../../types.ts';
-import { type Context, clearTimer, event } from './draft.ts';
+import { clearTimer, emit, type StepContext } from './draft.ts';
 import { startAttempt } from './drive.ts';
 
 /**
  * Starts signing with the key share that the operator released. Does nothing if the session has
  * ended.
  */
-export function onApproved(context: Context, share: KeyShare): void {
+export function onApproved(context: StepContext, share: KeyShare): void {
   const { state, deps } = context;
   const { session, phase } = state;
   if ((phase !== 'ready' && phase !== 'running') || session.start.share !== undefined) return;
   assert(session.holders.get(deps.self) === share.index, 'the share of this holder');
   state.session = { ...session, start: { ...session.start, share } };
-  event(context, 'approved');
+  emit(context, 'approved');
   if (phase !== 'running' || state.supersededBy !== undefined) return;
-  clearTimer(context, 'drive');
+  clearTimer(context, 'coordinator');
   startAttempt(context);
 }

@@ -29,8 +29,8 @@
 import type { Millis, PeerId, RequestId, SessionId } from '../../../../base/brands.ts';
 import { compareText } from '../../../../base/bytes.ts';
 
-interface Bond {
-  readonly driver: PeerId;
+interface Lease {
+  readonly coordinator: PeerId;
   readonly until: Millis;
 }
 
@@ -40,38 +40,38 @@ interface Bond {
  * @property leased true if this node has sent a share in that session, so that finishing the
  * yielding session could produce a second signature.
  */
-export interface StandBack {
+export interface Supersession {
   readonly by: SessionId;
-  readonly bound: boolean;
+  readonly leased: boolean;
 }
 
-interface LiveSession {
+interface ActiveSession {
   readonly sid: SessionId;
   readonly epoch: number;
   readonly stuck: boolean;
   /** One lease for each coordinator that was sent a share. Leases are never renewed. */
-  readonly bonds: readonly Bond[];
-  readonly standBack: StandBack | undefined;
+  readonly leases: readonly Lease[];
+  readonly supersession: Supersession | undefined;
 }
 
 /** The active sessions of each request. */
-export type ArbiterState = ReadonlyMap<RequestId, readonly LiveSession[]>;
+export type ArbiterState = ReadonlyMap<RequestId, readonly ActiveSession[]>;
 
 /**
  * A signature share is about to be sent. The arbiter must see this before the session's next input.
  */
 export interface Released {
   readonly type: 'released';
-  readonly driver: PeerId;
+  readonly coordinator: PeerId;
   /** How long this party waits for the coordinator's signature. */
-  readonly bindsMs: number;
+  readonly leaseMs: number;
 }
 
 export type ArbiterEvent =
   | { readonly type: 'opened' | 'stuck' | 'able' | 'ended' | 'tick' }
   | Released
   /** The coordinator is unreachable, so it cannot deliver a signature made from the share. */
-  | { readonly type: 'gone'; readonly driver: PeerId };
+  | { readonly type: 'gone'; readonly coordinator: PeerId };
 
 /** An event with its request and session. `now` is monotonic time. */
 export type ArbiterInput = ArbiterEvent & {
@@ -84,15 +84,15 @@ export type ArbiterInput = ArbiterEvent & {
 };
 
 /** A change of one session's status. The session may run if `supersession` is undefined. */
-export interface Ruling {
+export interface ArbiterDecision {
   readonly sid: SessionId;
-  readonly standBack: StandBack | undefined;
+  readonly supersession: Supersession | undefined;
 }
 
 /** The new state, and the decisions that the caller must deliver to the sessions. */
 export interface ArbiterStep {
   readonly state: ArbiterState;
-  readonly rulings: readonly Ruling[];
+  readonly decisions: readonly ArbiterDecision[];
   /**
    * If set, a lease expires after this delay, and the caller must then send a `tick` for the
    * request.
@@ -105,66 +105,79 @@ export const NO_SESSIONS: ArbiterState = new Map();
 /** Processes one input. Duplicate `opened` events and unknown sessions are ignored. */
 export function stepArbiter(state: ArbiterState, input: ArbiterInput): ArbiterStep {
   const { requestId, now } = input;
-  const live = change(state.get(requestId) ?? [], input);
-  const bound = live.filter((one) => boundMs(one, now) > 0);
-  const winner = lowest(bound.length > 0 ? bound : live);
-  const back = winner === undefined ? undefined : { by: winner, bound: bound.length > 0 };
-  const ruled = live.map((one) => ({ ...one, standBack: one.sid === winner ? undefined : back }));
-  const rulings = ruled
-    .filter((one, i) => !isSame(one.standBack, live[i]?.standBack))
-    .map(({ sid, standBack }) => ({ sid, standBack }));
+  const active = applyEvent(state.get(requestId) ?? [], input);
+  const leased = active.filter((session) => leaseRemainingMs(session, now) > 0);
+  const winner = pickWinner(leased.length > 0 ? leased : active);
+  const yieldTo = winner === undefined ? undefined : { by: winner, leased: leased.length > 0 };
+  const updated = active.map((session) => ({
+    ...session,
+    supersession: session.sid === winner ? undefined : yieldTo,
+  }));
+  const decisions = updated
+    .filter((session, i) => !isSame(session.supersession, active[i]?.supersession))
+    .map(({ sid, supersession }) => ({ sid, supersession: supersession }));
   const next = new Map(state);
-  if (ruled.length > 0) next.set(requestId, ruled);
+  if (updated.length > 0) next.set(requestId, updated);
   else next.delete(requestId);
-  const waits = bound.length > 0 && live.length > 1;
-  const untilFree = Math.max(1, ...bound.map((one) => boundMs(one, now)));
-  return { state: next, rulings, recheckMs: waits ? untilFree : undefined };
+  const needsRecheck = leased.length > 0 && active.length > 1;
+  const untilFree = Math.max(1, ...leased.map((session) => leaseRemainingMs(session, now)));
+  return { state: next, decisions, recheckMs: needsRecheck ? untilFree : undefined };
 }
 
-function change(live: readonly LiveSession[], input: ArbiterInput): readonly LiveSession[] {
+function applyEvent(
+  active: readonly ActiveSession[],
+  input: ArbiterInput,
+): readonly ActiveSession[] {
   const { sid, epoch = 0 } = input;
   switch (input.type) {
     case 'opened': {
-      const known = live.some((one) => one.sid === sid);
+      const known = active.some((session) => session.sid === sid);
       return known
-        ? live
-        : [...live, { sid, epoch, stuck: false, bonds: [], standBack: undefined }];
+        ? active
+        : [...active, { sid, epoch, stuck: false, leases: [], supersession: undefined }];
     }
     case 'released':
-      return live.map((one) => (one.sid === sid ? bind(one, input.driver, input) : one));
+      return active.map((session) =>
+        session.sid === sid ? addLease(session, input.coordinator, input) : session,
+      );
     case 'gone':
-      return live.map((one) => ({
-        ...one,
-        bonds: one.bonds.filter(({ driver }) => driver !== input.driver),
+      return active.map((session) => ({
+        ...session,
+        bonds: session.leases.filter(({ coordinator }) => coordinator !== input.coordinator),
       }));
     case 'stuck':
     case 'able':
-      return live.map((one) => (one.sid === sid ? { ...one, stuck: input.type === 'stuck' } : one));
+      return active.map((session) =>
+        session.sid === sid ? { ...session, stuck: input.type === 'stuck' } : session,
+      );
     case 'ended':
-      return live.filter((one) => one.sid !== sid);
+      return active.filter((session) => session.sid !== sid);
     case 'tick':
-      return live;
+      return active;
   }
 }
 
-function bind(
-  one: LiveSession,
-  driver: PeerId,
-  { now, bindsMs }: { readonly now: Millis; readonly bindsMs: number },
-): LiveSession {
-  if (one.bonds.some((bond) => bond.driver === driver)) return one;
-  return { ...one, bonds: [...one.bonds, { driver, until: (now + bindsMs) as Millis }] };
+function addLease(
+  session: ActiveSession,
+  coordinator: PeerId,
+  { now, leaseMs }: { readonly now: Millis; readonly leaseMs: number },
+): ActiveSession {
+  if (session.leases.some((lease) => lease.coordinator === coordinator)) return session;
+  return {
+    ...session,
+    leases: [...session.leases, { coordinator, until: (now + leaseMs) as Millis }],
+  };
 }
 
 /** Returns the time until the session's last lease expires, or 0 if it has none. */
-const boundMs = ({ bonds }: LiveSession, now: Millis): number =>
-  Math.max(0, ...bonds.map(({ until }) => until - now));
+const leaseRemainingMs = ({ leases }: ActiveSession, now: Millis): number =>
+  Math.max(0, ...leases.map(({ until }) => until - now));
 
 /** Picks by newest epoch, then not stuck, then lowest id. */
-const lowest = (live: readonly LiveSession[]): SessionId | undefined =>
-  [...live].sort(
+const pickWinner = (active: readonly ActiveSession[]): SessionId | undefined =>
+  [...active].sort(
     (a, b) => b.epoch - a.epoch || Number(a.stuck) - Number(b.stuck) || compareText(a.sid, b.sid),
   )[0]?.sid;
 
-const isSame = (a: StandBack | undefined, b: StandBack | undefined): boolean =>
-  a?.by === b?.by && a?.bound === b?.bound;
+const isSame = (a: Supersession | undefined, b: Supersession | undefined): boolean =>
+  a?.by === b?.by && a?.leased === b?.leased;

@@ -20,7 +20,7 @@ import type { SigningInput, SigningStart, SigningState, SigningStep } from './ty
 
 /** Limit on the hashes that one peer can trigger per session. An honest coordinator needs fewer. */
 const HASHES_PER_PEER = 32;
-const WAITING = 256;
+const MAX_DEFERRED_INPUTS = 256;
 
 /** Thrown by a handler and caught by `stepSigning`. */
 export class ChallengeNeeded extends Error {
@@ -32,22 +32,22 @@ export class ChallengeNeeded extends Error {
   }
 }
 
-type Asking = Pick<SigningStart, 'message' | 'key'>;
+type MessageAndKey = Pick<SigningStart, 'message' | 'key'>;
 
 /** @throws ChallengeNeeded if the challenge for these commitments is not known yet. */
 export function requireChallenge(
-  { message, key }: Asking,
-  { partwise }: Suite,
+  { message, key }: MessageAndKey,
+  { streaming }: Suite,
   members: readonly NonceCommitment[],
 ): void {
   if (message instanceof Uint8Array) return;
-  assert(partwise !== undefined, 'a suite that signs hashed messages');
-  requireKnown(message, partwise.groupCommitment(key, members, message.bound));
+  assert(streaming !== undefined, 'a suite that signs hashed messages');
+  requireKnown(message, streaming.groupCommitment(key, members, message.h4));
 }
 
 /** @throws ChallengeNeeded if the challenge needed to verify the signature is not known yet. */
 export function requireVerifiable(
-  { message }: Asking,
+  { message }: MessageAndKey,
   { pointBytes }: Suite,
   signature: Uint8Array,
 ): void {
@@ -66,42 +66,42 @@ function requireKnown(
  * Defers an input until its hash arrives.
  * @throws BAD_MESSAGE if too many inputs are deferred, or the sender has triggered too many hashes.
  */
-export function setAside(
+export function deferInput(
   state: SigningState,
   input: SigningInput,
   { groupCommitment }: ChallengeNeeded,
 ): SigningStep {
   const name = toHex(groupCommitment);
-  const waiting = state.unhashed.get(name);
-  const all = [...state.unhashed.values()].reduce((sum, inputs) => sum + inputs.length, 0);
+  const waiting = state.awaitingHash.get(name);
+  const all = [...state.awaitingHash.values()].reduce((sum, inputs) => sum + inputs.length, 0);
   const from = input.type === 'message' ? input.from : undefined;
-  const caused = (from && state.hashesFor.get(from)) ?? 0;
-  if (all >= WAITING || (waiting === undefined && caused >= HASHES_PER_PEER)) {
+  const caused = (from && state.hashesByPeer.get(from)) ?? 0;
+  if (all >= MAX_DEFERRED_INPUTS || (waiting === undefined && caused >= HASHES_PER_PEER)) {
     throw new BzzzError('BAD_MESSAGE', 'too many attempts to sign one large message');
   }
-  const unhashed = new Map(state.unhashed).set(name, [...(waiting ?? []), input]);
-  if (waiting !== undefined) return { state: { ...state, unhashed }, effects: [] };
-  const hashesFor: ReadonlyMap<PeerId, number> =
-    from === undefined ? state.hashesFor : new Map(state.hashesFor).set(from, caused + 1);
+  const awaitingHash = new Map(state.awaitingHash).set(name, [...(waiting ?? []), input]);
+  if (waiting !== undefined) return { state: { ...state, awaitingHash }, effects: [] };
+  const hashesByPeer: ReadonlyMap<PeerId, number> =
+    from === undefined ? state.hashesByPeer : new Map(state.hashesByPeer).set(from, caused + 1);
   return {
-    state: { ...state, unhashed, hashesFor },
+    state: { ...state, awaitingHash, hashesByPeer },
     effects: [{ type: 'challenge', groupCommitment }],
   };
 }
 
 /** Records a hash and returns the inputs that were waiting for it. */
-export function takeChallenge(
+export function recordChallenge(
   state: SigningState,
   { groupCommitment, digest }: Extract<SigningInput, { readonly type: 'challenge' }>,
 ): { readonly state: SigningState; readonly inputs: readonly SigningInput[] } {
   const name = toHex(groupCommitment);
   const { session } = state;
   const { message } = session.start;
-  const inputs = state.unhashed.get(name);
+  const inputs = state.awaitingHash.get(name);
   if (inputs === undefined || message instanceof Uint8Array) return { state, inputs: [] };
-  const unhashed = new Map(state.unhashed);
-  unhashed.delete(name);
+  const awaitingHash = new Map(state.awaitingHash);
+  awaitingHash.delete(name);
   const challenges = new Map(message.challenges).set(name, digest);
   const start = { ...session.start, message: { ...message, challenges } };
-  return { state: { ...state, unhashed, session: { ...session, start } }, inputs };
+  return { state: { ...state, awaitingHash, session: { ...session, start } }, inputs };
 }

@@ -4,8 +4,8 @@
  * @module
  */
 import { BzzzError } from '../../../../base/errors.ts';
-import { type Context, canSign, send, sendSealed, setTimer, slotName } from './draft.ts';
-import { type MessageOf, type Received, sealMessage } from './messages.ts';
+import { canSign, type StepContext, send, sendSigned, setTimer, slotName } from './draft.ts';
+import { type MessageOf, type Received, signMessage } from './messages.ts';
 import { slotOf } from './package.ts';
 import type { SignedCommitment } from './types.ts';
 import type { Slot } from './vault.ts';
@@ -15,7 +15,7 @@ import type { Slot } from './vault.ts';
  * one.
  */
 export function onCommitRequest(
-  context: Context,
+  context: StepContext,
   received: Received<MessageOf<'commitRequest'>>,
 ): void {
   const { state } = context;
@@ -34,19 +34,19 @@ export function onCommitRequest(
       },
     );
   }
-  const known = state.vault.commitmentFor(slot);
+  const known = state.sessionNonces.commitmentFor(slot);
   if (known !== undefined) {
-    sendSealed(context, [author], known);
+    sendSigned(context, [author], known);
     return;
   }
-  if (!state.vault.isOpen(slot)) {
+  if (!state.sessionNonces.isOpen(slot)) {
     throw new BzzzError(
       'BAD_MESSAGE',
       `${author} asks too late: its attempt ${slotName(slot)} is over`,
     );
   }
   const commitment = makeCommitment(context, slot);
-  if (commitment !== undefined) sendSealed(context, [author], commitment.envelope);
+  if (commitment !== undefined) sendSigned(context, [author], commitment.envelope);
   noteProgress(context, slot, 'request');
 }
 
@@ -54,18 +54,22 @@ export function onCommitRequest(
  * Generates and keeps the nonces for a slot. Returns their commitment, or undefined without a key
  * share.
  */
-export function makeCommitment({ state, deps }: Context, slot: Slot): SignedCommitment | undefined {
+export function makeCommitment(
+  { state, deps }: StepContext,
+  slot: Slot,
+): SignedCommitment | undefined {
   const { start, sid } = state.session;
   if (start.share === undefined) return undefined;
   const { nonces, commitment } = deps.suite.commit(start.share, deps.random);
   const { hiding, binding, index } = commitment;
+  const { coordinator, boot, counter } = slot;
   const holderBoot = start.boot;
-  const envelope = sealMessage(
+  const envelope = signMessage(
     sid,
-    { kind: 'commitment', ...slot, holderBoot, hiding, binding },
+    { kind: 'commitment', driver: coordinator, boot, counter, holderBoot, hiding, binding },
     deps,
   );
-  state.vault.put({ slot, nonces, commitment, envelope });
+  state.sessionNonces.put({ slot, nonces, commitment, envelope });
   return { author: deps.self, index, holderBoot, hiding, binding, envelope };
 }
 
@@ -74,12 +78,17 @@ export function makeCommitment({ state, deps }: Context, slot: Slot): SignedComm
  * coordinator gets a limited number of steps, so a faulty one cannot stall the session until its
  * deadline.
  */
-export function noteProgress(context: Context, slot: Slot, step: string): void {
+export function noteProgress(context: StepContext, slot: Slot, step: string): void {
   const { state, deps } = context;
-  if (state.session.rank === 0 || state.drive !== undefined || slot.driver === deps.self) return;
-  const steps = state.progress.get(slot.driver) ?? new Set<string>();
+  if (
+    state.session.rank === 0 ||
+    state.coordination !== undefined ||
+    slot.coordinator === deps.self
+  )
+    return;
+  const steps = state.progress.get(slot.coordinator) ?? new Set<string>();
   const name = `${slotName(slot)}/${step}`;
-  if (steps.has(name) || steps.size >= deps.timing.patienceSteps) return;
-  state.progress.set(slot.driver, new Set([...steps, name]));
-  setTimer(context, 'takeover', state.turn * deps.timing.rankMs);
+  if (steps.has(name) || steps.size >= deps.timing.maxProgressSteps) return;
+  state.progress.set(slot.coordinator, new Set([...steps, name]));
+  setTimer(context, 'takeover', state.takeoverRank * deps.timing.takeoverMs);
 }

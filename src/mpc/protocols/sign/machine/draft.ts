@@ -5,7 +5,7 @@
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';
-import { type Draftable, sealMessage } from './messages.ts';
+import { type MessageBody, signMessage } from './messages.ts';
 import type {
   Attempt,
   SigningDeps,
@@ -22,44 +22,44 @@ type Mutable<T> =
 /**
  * A shallow copy of the state. Handlers may change its maps and sets, but not the values in them.
  */
-type Draft = { -readonly [K in keyof SigningState]: Mutable<SigningState[K]> };
+type MutableState = { -readonly [K in keyof SigningState]: Mutable<SigningState[K]> };
 
-export interface Context {
-  readonly state: Draft;
+export interface StepContext {
+  readonly state: MutableState;
   readonly deps: SigningDeps;
   readonly effects: SigningEffect[];
 }
 
-export function beginStep(state: SigningState, deps: SigningDeps): Context {
-  const draft: Draft = {
+export function beginStep(state: SigningState, deps: SigningDeps): StepContext {
+  const copy: MutableState = {
     ...state,
     attempts: new Map(state.attempts),
-    early: new Map(state.early),
+    earlyShares: new Map(state.earlyShares),
     refused: new Map(state.refused),
     culprits: new Map(state.culprits),
     silent: new Set(state.silent),
-    aside: new Set(state.aside),
-    pledged: new Set(state.pledged),
+    skipped: new Set(state.skipped),
+    leasesGranted: new Set(state.leasesGranted),
     progress: new Map(state.progress),
     timers: new Set(state.timers),
-    unhashed: new Map(state.unhashed),
-    hashesFor: new Map(state.hashesFor),
+    awaitingHash: new Map(state.awaitingHash),
+    hashesByPeer: new Map(state.hashesByPeer),
   };
-  return { state: draft, deps, effects: [] };
+  return { state: copy, deps, effects: [] };
 }
 
-export const endStep = ({ state, effects }: Context): SigningStep => ({ state, effects });
+export const endStep = ({ state, effects }: StepContext): SigningStep => ({ state, effects });
 
 /** Signs a message and sends it to every peer in `to` except this one. Returns the envelope. */
-export function send(context: Context, to: Iterable<PeerId>, body: Draftable): Uint8Array {
-  const envelope = sealMessage(context.state.session.sid, body, context.deps);
-  sendSealed(context, to, envelope);
+export function send(context: StepContext, to: Iterable<PeerId>, body: MessageBody): Uint8Array {
+  const envelope = signMessage(context.state.session.sid, body, context.deps);
+  sendSigned(context, to, envelope);
   return envelope;
 }
 
 /** Sends an envelope that is already signed. */
-export function sendSealed(
-  { deps, effects }: Context,
+export function sendSigned(
+  { deps, effects }: StepContext,
   to: Iterable<PeerId>,
   envelope: Uint8Array,
 ): void {
@@ -68,19 +68,19 @@ export function sendSealed(
 }
 
 /** Starts a timer, or restarts it if it is running. */
-export function setTimer({ state, effects }: Context, name: string, ms: number): void {
+export function setTimer({ state, effects }: StepContext, name: string, ms: number): void {
   state.timers.add(name);
   effects.push({ type: 'timer', name, ms });
 }
 
 /** Stops a timer if it is running. */
-export function clearTimer({ state, effects }: Context, name: string): void {
+export function clearTimer({ state, effects }: StepContext, name: string): void {
   if (state.timers.delete(name)) effects.push({ type: 'clearTimer', name });
 }
 
 /** Emits a session event. `data` must be free of secrets and small enough for a log line. */
-export function event(
-  { effects }: Context,
+export function emit(
+  { effects }: StepContext,
   kind: SigningEvent,
   data: Readonly<Record<string, unknown>> = {},
 ): void {
@@ -88,7 +88,7 @@ export function event(
 }
 
 /** True if this party has its key share and may sign now. */
-export const canSign = ({ state, deps }: Context): boolean =>
+export const canSign = ({ state, deps }: StepContext): boolean =>
   state.session.start.share !== undefined &&
   state.phase === 'running' &&
   state.supersededBy === undefined &&
@@ -99,7 +99,7 @@ export const signersOf = ({ members }: Pick<Attempt, 'members'>): readonly PeerI
   members.map(({ author }) => author);
 
 /** Returns the holders that have neither refused nor been proven faulty, in index order. */
-export const usableHolders = ({ state }: Context): readonly PeerId[] =>
+export const usableHolders = ({ state }: StepContext): readonly PeerId[] =>
   [...state.session.holders.keys()].filter(
     (peer) => !state.culprits.has(peer) && !state.refused.has(peer),
   );

@@ -12,23 +12,23 @@ import { compareText } from '../../../../base/bytes.ts';
 import { BzzzError } from '../../../../base/errors.ts';
 import { makeCommitment } from './commit.ts';
 import {
-  type Context,
   canSign,
   clearTimer,
-  event,
+  emit,
+  type StepContext,
   send,
-  sendSealed,
+  sendSigned,
   setTimer,
   signersOf,
   usableHolders,
 } from './draft.ts';
 import { accuse } from './evidence.ts';
-import { type Draftable, type MessageOf, messagePayload, type Received } from './messages.ts';
+import { type MessageBody, type MessageOf, messagePayload, type Received } from './messages.ts';
 import { attemptId, readCommitment, slotOf } from './package.ts';
-import { GAVE_UP } from './pledge.ts';
+import { ABANDONED } from './pledge.ts';
 import { adoptAttempt, aggregate, shareTimer } from './share.ts';
 import type { SigningTiming } from './timing.ts';
-import type { Attempt, Commitment, Drive, SignedCommitment, SigningState } from './types.ts';
+import type { Attempt, Commitment, Coordination, SignedCommitment, SigningState } from './types.ts';
 import type { Slot } from './vault.ts';
 import { compareSlots } from './vault.ts';
 
@@ -36,31 +36,31 @@ import { compareSlots } from './vault.ts';
  * After this many shortened waits, a signer that still yields counts as silent, because an honest
  * signer's lease would have expired.
  */
-const CREDIBLE_YIELDS = 3;
+const MAX_EXCUSED_YIELDS = 3;
 
 /**
  * Starts this party's next attempt. Uses preprocessed commitments if there are enough, and
  * otherwise requests new ones.
  */
-export function startAttempt(context: Context): void {
+export function startAttempt(context: StepContext): void {
   const { state, deps } = context;
   const { boot, countFrom = 0 } = state.session.start;
   state.counter++;
   const counter = countFrom + state.counter;
-  const slot = { driver: deps.self, boot, counter };
+  const slot = { coordinator: deps.self, boot, counter };
   clearTimer(context, 'takeover');
-  event(context, 'driving', { attempt: state.counter });
+  emit(context, 'driving', { attempt: state.counter });
   if (startPooled(context, slot)) return;
   const request = send(context, usableHolders(context), { kind: 'commitRequest', boot, counter });
   const own = canSign(context) ? makeCommitment(context, slot) : undefined;
   const commitments = new Map(own === undefined ? [] : [[own.author, own]]);
-  const waitMs = deps.timing.askMs;
-  state.drive = { slot, request, commitments, waitMs, attempt: undefined };
-  setTimer(context, 'drive', waitMs);
+  const waitMs = deps.timing.commitRetryMs;
+  state.coordination = { slot, request, commitments, waitMs, attempt: undefined };
+  setTimer(context, 'coordinator', waitMs);
 }
 
 /** Skips round one by using preprocessed commitments. Returns false if there are too few. */
-function startPooled(context: Context, slot: Slot): boolean {
+function startPooled(context: StepContext, slot: Slot): boolean {
   const { state, deps } = context;
   if (deps.nonces === undefined || !canSign(context)) return false;
   const members = deps.nonces.draw(freeHolders(context));
@@ -73,18 +73,24 @@ function startPooled(context: Context, slot: Slot): boolean {
     binding,
   }));
   const { boot, counter } = slot;
-  state.drive = { slot, request: undefined, commitments: new Map(), waitMs: 0, attempt: undefined };
-  launch(context, state.drive, members, { kind: 'pooled', boot, counter, pairs });
+  state.coordination = {
+    slot,
+    request: undefined,
+    commitments: new Map(),
+    waitMs: 0,
+    attempt: undefined,
+  };
+  startRoundTwo(context, state.coordination, members, { kind: 'pooled', boot, counter, pairs });
   return true;
 }
 
 /**
  * Retries because a signer no longer has the nonce pair in our package. That is not a fault (N1).
  */
-export function onSpent(context: Context, received: Received<MessageOf<'spent'>>): void {
+export function onSpent(context: StepContext, received: Received<MessageOf<'spent'>>): void {
   const { state, deps } = context;
   const slot = slotOf({ ...received, author: deps.self });
-  const attempt = state.attempts.get(state.drive?.attempt ?? '');
+  const attempt = state.attempts.get(state.coordination?.attempt ?? '');
   const member = attempt?.members.find(({ author }) => author === received.author);
   if (
     attempt === undefined ||
@@ -101,9 +107,9 @@ export function onSpent(context: Context, received: Received<MessageOf<'spent'>>
 }
 
 /** Returns the holders that are expected to respond promptly. */
-const freeHolders = (context: Context): readonly PeerId[] => {
-  const { silent, aside } = context.state;
-  return usableHolders(context).filter((peer) => !silent.has(peer) && !aside.has(peer));
+const freeHolders = (context: StepContext): readonly PeerId[] => {
+  const { silent, skipped } = context.state;
+  return usableHolders(context).filter((peer) => !silent.has(peer) && !skipped.has(peer));
 };
 
 /**
@@ -115,24 +121,27 @@ const freeHolders = (context: Context): readonly PeerId[] => {
  * lower id, we will soon yield to it too.
  * @throws BAD_MESSAGE if we are not waiting for a share from the sender.
  */
-export function onStoodBack(context: Context, received: Received<MessageOf<'superseded'>>): void {
+export function onSignerYielded(
+  context: StepContext,
+  received: Received<MessageOf<'superseded'>>,
+): void {
   const { state } = context;
   const { author, message } = received;
   const { sid, start } = state.session;
-  if (!owesShare(state, author)) {
+  if (!awaitsShare(state, author)) {
     throw new BzzzError(
       'BAD_MESSAGE',
       `${author} withdrew in favour of session ${message.by}, without being asked`,
     );
   }
-  if (state.aside.has(author)) return;
-  state.aside.add(author);
-  const goesOn = compareText(sid, message.by) < 0;
+  if (state.skipped.has(author)) return;
+  state.skipped.add(author);
+  const hasPriority = compareText(sid, message.by) < 0;
   const enough = freeHolders(context).length >= start.key.threshold;
-  if (goesOn && enough) startAttempt(context);
-  else if (state.drive !== undefined) {
-    lookSoon(context, state.drive);
-    if (message.by === sid) freeSigners(context, state.drive, author);
+  if (hasPriority && enough) startAttempt(context);
+  else if (state.coordination !== undefined) {
+    shortenWait(context, state.coordination);
+    if (message.by === sid) abandonAttempt(context, state.coordination, author);
   }
 }
 
@@ -141,43 +150,43 @@ export function onStoodBack(context: Context, received: Received<MessageOf<'supe
  * Otherwise two coordinators with half of the signers each would deadlock. The retry delay depends
  * on rank, so they do not collide again.
  */
-function freeSigners(context: Context, drive: Drive, refuser: PeerId): void {
+function abandonAttempt(context: StepContext, coordination: Coordination, refuser: PeerId): void {
   const { state, deps } = context;
   const { rank, members } = state.session;
-  const attempt = state.attempts.get(drive.attempt ?? '');
+  const attempt = state.attempts.get(coordination.attempt ?? '');
   const signers = attempt === undefined ? [] : signersOf(attempt);
   // Abandoning is safe only while our own share is unsent, because then nobody else can aggregate.
-  const isOurs = signers.includes(deps.self) && state.pledgedTo !== deps.self;
-  if (attempt === undefined || !isOurs) return;
+  const canAbandon = signers.includes(deps.self) && state.leasedTo !== deps.self;
+  if (attempt === undefined || !canAbandon) return;
   clearTimer(context, shareTimer(attempt.id));
   state.attempts.delete(attempt.id);
   const others = signers.filter((peer) => peer !== refuser);
-  send(context, others, { kind: 'superseded', by: GAVE_UP });
+  send(context, others, { kind: 'superseded', by: ABANDONED });
   const waitMs = deps.timing.sharesMs * (0.1 + (0.8 * rank) / members.length);
-  state.drive = { ...drive, waitMs };
-  setTimer(context, 'drive', waitMs);
+  state.coordination = { ...coordination, waitMs };
+  setTimer(context, 'coordinator', waitMs);
 }
 
 /** Shortens the current wait, because signers that yielded will be free before it ends. */
-function lookSoon(context: Context, drive: Drive): void {
+function shortenWait(context: StepContext, coordination: Coordination): void {
   const waitMs = context.deps.timing.sharesMs / 2;
-  context.state.drive = { ...drive, waitMs };
-  setTimer(context, 'drive', waitMs);
+  context.state.coordination = { ...coordination, waitMs };
+  setTimer(context, 'coordinator', waitMs);
 }
 
 /** True if `peer` is a signer of our current attempt and has not sent its share. */
-function owesShare({ attempts, drive }: Context['state'], peer: PeerId): boolean {
-  const attempt = attempts.get(drive?.attempt ?? '');
-  const owes = attempt?.members.some(
+function awaitsShare({ attempts, coordination }: StepContext['state'], peer: PeerId): boolean {
+  const attempt = attempts.get(coordination?.attempt ?? '');
+  const isMissing = attempt?.members.some(
     ({ author, index }) => author === peer && !attempt.shares.has(index),
   );
-  return owes === true;
+  return isMissing === true;
 }
 
 /** Retries immediately if a signer whose share we are waiting for has disconnected. */
-export function onSignerGone(context: Context, peer: PeerId): void {
+export function onSignerGone(context: StepContext, peer: PeerId): void {
   const { state } = context;
-  if (!owesShare(state, peer)) return;
+  if (!awaitsShare(state, peer)) return;
   state.silent.add(peer);
   startAttempt(context);
 }
@@ -187,55 +196,60 @@ export function onSignerGone(context: Context, peer: PeerId): void {
  * nonces, so a commitment with a higher boot counter replaces the old one.
  * @throws BAD_MESSAGE if the commitment is late or for another coordinator.
  */
-export function onCommitment(context: Context, received: Received<MessageOf<'commitment'>>): void {
+export function onCommitment(
+  context: StepContext,
+  received: Received<MessageOf<'commitment'>>,
+): void {
   const { state, deps } = context;
-  const { drive, session } = state;
-  const { slot, commitment, points } = readCommitment(session, deps, received);
+  const { coordination, session } = state;
+  const { slot, commitment, pointError } = readCommitment(session, deps, received);
   if (
-    drive === undefined ||
-    drive.attempt !== undefined ||
-    slot.driver !== deps.self ||
-    compareSlots(slot, drive.slot) !== 0
+    coordination === undefined ||
+    coordination.attempt !== undefined ||
+    slot.coordinator !== deps.self ||
+    compareSlots(slot, coordination.slot) !== 0
   ) {
     throw new BzzzError(
       'BAD_MESSAGE',
       `${received.author} sent a commitment for which no attempt waits here`,
     );
   }
-  if (points !== undefined) {
+  if (pointError !== undefined) {
     accuse(context, { fault: 'badCommitment', commitment: received.envelope });
     return;
   }
-  const known = drive.commitments.get(commitment.author);
+  const known = coordination.commitments.get(commitment.author);
   if (known !== undefined && known.holderBoot >= commitment.holderBoot) return;
-  const commitments = new Map(drive.commitments);
+  const commitments = new Map(coordination.commitments);
   commitments.delete(commitment.author);
   commitments.set(commitment.author, commitment);
-  state.drive = { ...drive, commitments };
+  state.coordination = { ...coordination, commitments };
 }
 
 /**
  * Runs after every input. Starts a new attempt if the current one has a faulty signer, and sends
  * the signing package once there are enough commitments.
  */
-export function pursue(context: Context): void {
+export function advanceCoordination(context: StepContext): void {
   const { state } = context;
-  if (state.phase !== 'running' || state.drive === undefined) return;
-  const attempt = state.attempts.get(state.drive.attempt ?? '');
-  if (attempt !== undefined && isLost(context, attempt)) startAttempt(context);
-  if (state.drive.attempt !== undefined) return;
+  if (state.phase !== 'running' || state.coordination === undefined) return;
+  const attempt = state.attempts.get(state.coordination.attempt ?? '');
+  if (attempt !== undefined && hasFaultySigner(context, attempt)) startAttempt(context);
+  if (state.coordination.attempt !== undefined) return;
   const { threshold } = state.session.start.key;
-  const ready = candidates(context, state.drive).filter(({ author }) => !state.silent.has(author));
-  if (ready.length >= threshold) sendPackage(context, state.drive, ready);
+  const ready = candidates(context, state.coordination).filter(
+    ({ author }) => !state.silent.has(author),
+  );
+  if (ready.length >= threshold) sendPackage(context, state.coordination, ready);
 }
 
-const isLost = ({ state }: Context, attempt: Attempt): boolean =>
+const hasFaultySigner = ({ state }: StepContext, attempt: Attempt): boolean =>
   attempt.failed || attempt.members.some(({ author }) => state.culprits.has(author));
 
 /** Returns the usable commitments, with those of silent holders last. */
-function candidates(context: Context, drive: Drive): readonly SignedCommitment[] {
+function candidates(context: StepContext, coordination: Coordination): readonly SignedCommitment[] {
   const usable = new Set(usableHolders(context));
-  const all = [...drive.commitments.values()].filter(({ author }) => usable.has(author));
+  const all = [...coordination.commitments.values()].filter(({ author }) => usable.has(author));
   const { silent } = context.state;
   return [
     ...all.filter(({ author }) => !silent.has(author)),
@@ -246,32 +260,36 @@ function candidates(context: Context, drive: Drive): readonly SignedCommitment[]
 /**
  * Builds a signing package from the first `threshold` commitments and sends it to their authors.
  */
-function sendPackage(context: Context, drive: Drive, from: readonly SignedCommitment[]): void {
+function sendPackage(
+  context: StepContext,
+  coordination: Coordination,
+  from: readonly SignedCommitment[],
+): void {
   const { threshold } = context.state.session.start.key;
   const members = from.slice(0, threshold).sort((a, b) => a.index - b.index);
-  const { boot, counter } = drive.slot;
+  const { boot, counter } = coordination.slot;
   const commitments = members.map(({ envelope }) => envelope);
-  launch(context, drive, members, { kind: 'package', boot, counter, commitments });
+  startRoundTwo(context, coordination, members, { kind: 'package', boot, counter, commitments });
 }
 
 /** Sends a signing package to its signers and starts waiting for their shares. */
-function launch(
-  context: Context,
-  drive: Drive,
+function startRoundTwo(
+  context: StepContext,
+  coordination: Coordination,
   members: readonly Commitment[],
-  body: Extract<Draftable, { readonly kind: 'package' | 'pooled' }>,
+  body: Extract<MessageBody, { readonly kind: 'package' | 'pooled' }>,
 ): void {
   const { state, deps } = context;
   const { session } = state;
   const signers = signersOf({ members });
   const envelope = send(context, signers, body);
   const id = attemptId(session.sid, deps.self, messagePayload(session.sid, body));
-  const { slot } = drive;
+  const { slot } = coordination;
   adoptAttempt(context, { id, slot, envelope, members, shares: new Map(), failed: false });
   const { sharesMs, retryMaxMs } = deps.timing;
-  const waitMs = Math.min(retryMaxMs, sharesMs * 1.5 ** state.waits);
-  state.drive = { ...drive, waitMs, attempt: id };
-  setTimer(context, 'drive', waitMs);
+  const waitMs = Math.min(retryMaxMs, sharesMs * 1.5 ** state.timeouts);
+  state.coordination = { ...coordination, waitMs, attempt: id };
+  setTimer(context, 'coordinator', waitMs);
   // Compute our own share after sending, so that the other signers work in parallel.
   if (signers.includes(deps.self)) context.effects.push({ type: 'signOwn', attempt: id });
 }
@@ -280,25 +298,26 @@ function launch(
  * Handles the coordinator's timeout. In round one it uses the commitments of silent holders or
  * repeats its request. In round two it starts a new attempt.
  */
-export function onDriveTimer(context: Context): void {
+export function onCoordinatorTimer(context: StepContext): void {
   const { state, deps } = context;
-  const { drive } = state;
-  if (drive === undefined) return;
-  if (state.pledgedTo !== undefined && state.pledgedTo !== deps.self) {
-    setTimer(context, 'drive', deps.timing.sharesMs / 2);
+  const { coordination } = state;
+  if (coordination === undefined) return;
+  if (state.leasedTo !== undefined && state.leasedTo !== deps.self) {
+    setTimer(context, 'coordinator', deps.timing.sharesMs / 2);
     return;
   }
-  if (drive.attempt === undefined) {
-    const enough = candidates(context, drive);
-    if (enough.length >= state.session.start.key.threshold) sendPackage(context, drive, enough);
-    else askAgain(context, drive);
+  if (coordination.attempt === undefined) {
+    const enough = candidates(context, coordination);
+    if (enough.length >= state.session.start.key.threshold)
+      sendPackage(context, coordination, enough);
+    else repeatCommitRequest(context, coordination);
     return;
   }
-  const attempt = state.attempts.get(drive.attempt);
+  const attempt = state.attempts.get(coordination.attempt);
   const missing = signersOf({
     members: attempt?.members.filter(({ index }) => !attempt.shares.has(index)) ?? [],
   });
-  noteSilence(context, drive, missing);
+  markSilent(context, coordination, missing);
   // All shares have arrived but nobody aggregated them. Aggregating reveals any bad share.
   if (attempt !== undefined && missing.length === 0) aggregate(context, attempt);
   if (state.phase === 'running') startAttempt(context);
@@ -308,37 +327,46 @@ export function onDriveTimer(context: Context): void {
  * Marks the signers that missed a full wait as silent, so that they are picked last. A shortened
  * wait, or having yielded, excuses a signer, but only up to `MAX_EXCUSED_YIELDS` times.
  */
-function noteSilence(context: Context, { waitMs }: Drive, missing: readonly PeerId[]): void {
+function markSilent(
+  context: StepContext,
+  { waitMs }: Coordination,
+  missing: readonly PeerId[],
+): void {
   const { state, deps } = context;
-  const cut = waitMs < deps.timing.sharesMs;
-  if (cut) state.yields++;
-  const credible = state.yields <= CREDIBLE_YIELDS;
+  const shortened = waitMs < deps.timing.sharesMs;
+  if (shortened) state.yields++;
+  const credible = state.yields <= MAX_EXCUSED_YIELDS;
   const silent = missing.filter((peer) => {
-    const excused = credible && (cut || state.aside.has(peer));
+    const excused = credible && (shortened || state.skipped.has(peer));
     return peer !== deps.self && !excused;
   });
   for (const peer of silent) {
     state.silent.add(peer);
     deps.nonces?.slow(peer);
   }
-  if (silent.length > 0) state.waits++;
-  state.aside.clear();
+  if (silent.length > 0) state.timeouts++;
+  state.skipped.clear();
 }
 
 /** Returns the holders that have let at least one full wait pass without responding. */
-export function unanswering(
-  { session, drive, silent }: SigningState,
-  { askMs }: SigningTiming,
+export function unresponsiveHolders(
+  { session, coordination, silent }: SigningState,
+  { commitRetryMs }: SigningTiming,
 ): ReadonlySet<PeerId> {
-  const asks = drive !== undefined && drive.attempt === undefined && drive.waitMs > askMs;
-  const missing = [...session.holders.keys()].filter((peer) => !drive?.commitments.has(peer));
-  return new Set([...silent, ...(asks ? missing : [])]);
+  const hasRetried =
+    coordination !== undefined &&
+    coordination.attempt === undefined &&
+    coordination.waitMs > commitRetryMs;
+  const missing = [...session.holders.keys()].filter(
+    (peer) => !coordination?.commitments.has(peer),
+  );
+  return new Set([...silent, ...(hasRetried ? missing : [])]);
 }
 
-function askAgain(context: Context, drive: Drive): void {
-  const missing = usableHolders(context).filter((peer) => !drive.commitments.has(peer));
-  if (drive.request !== undefined) sendSealed(context, missing, drive.request);
-  const waitMs = Math.min(context.deps.timing.retryMaxMs, drive.waitMs * 2);
-  context.state.drive = { ...drive, waitMs };
-  setTimer(context, 'drive', waitMs);
+function repeatCommitRequest(context: StepContext, coordination: Coordination): void {
+  const missing = usableHolders(context).filter((peer) => !coordination.commitments.has(peer));
+  if (coordination.request !== undefined) sendSigned(context, missing, coordination.request);
+  const waitMs = Math.min(context.deps.timing.retryMaxMs, coordination.waitMs * 2);
+  context.state.coordination = { ...coordination, waitMs };
+  setTimer(context, 'coordinator', waitMs);
 }

@@ -11,7 +11,7 @@ import type { PeerId } from '../../../../base/brands.ts';
 import { equalBytes, toHex } from '../../../../base/bytes.ts';
 import { BzzzError } from '../../../../base/errors.ts';
 import { requireChallenge } from './challenge.ts';
-import { type Context, event, send } from './draft.ts';
+import { emit, type StepContext, send } from './draft.ts';
 import { type Evidence, type MessageOf, openKind, openPackage } from './messages.ts';
 import { packageId, readCommitment, readPackage } from './package.ts';
 import type { Session, SigningDeps } from './types.ts';
@@ -20,51 +20,51 @@ import type { Session, SigningDeps } from './types.ts';
  * Verifies evidence and returns the party that it proves faulty.
  * @throws BAD_MESSAGE if it proves nothing against a party of this session.
  */
-function judge(session: Session, deps: SigningDeps, evidence: Evidence): PeerId {
+function verifyEvidence(session: Session, deps: SigningDeps, evidence: Evidence): PeerId {
   switch (evidence.fault) {
     case 'badCommitment':
-      return judgeCommitment(session, deps, evidence.commitment);
+      return verifyBadCommitment(session, deps, evidence.commitment);
     case 'badPackage':
-      return judgePackage(session, deps, evidence.package);
+      return verifyBadPackage(session, deps, evidence.package);
     case 'twoPackages':
-      return judgePackages(session, deps, evidence.first, evidence.second);
+      return verifyEquivocation(session, deps, evidence.first, evidence.second);
     case 'badShare':
-      return judgeShare(session, deps, evidence.package, evidence.share);
+      return verifyBadShare(session, deps, evidence.package, evidence.share);
   }
 }
 
 /** Broadcasts evidence that this party found, and records the culprit. */
-export function accuse(context: Context, evidence: Evidence): void {
+export function accuse(context: StepContext, evidence: Evidence): void {
   const { state, deps } = context;
-  const culprit = judge(state.session, deps, evidence);
+  const culprit = verifyEvidence(state.session, deps, evidence);
   if (state.culprits.has(culprit)) return;
   send(context, state.session.members, { kind: 'blame', evidence });
-  convict(context, culprit, evidence);
+  recordCulprit(context, culprit, evidence);
 }
 
 /**
  * Verifies evidence from another party.
  * @throws BAD_MESSAGE if it proves nothing.
  */
-export function onBlame(context: Context, { evidence }: MessageOf<'blame'>): void {
+export function onBlame(context: StepContext, { evidence }: MessageOf<'blame'>): void {
   if (evidence.fault === 'twoUses') throw unproven('each holder numbers its commitments itself');
-  convict(context, judge(context.state.session, context.deps, evidence), evidence);
+  recordCulprit(context, verifyEvidence(context.state.session, context.deps, evidence), evidence);
 }
 
-function convict(context: Context, culprit: PeerId, { fault }: Evidence): void {
+function recordCulprit(context: StepContext, culprit: PeerId, { fault }: Evidence): void {
   const { culprits } = context.state;
   if (culprits.has(culprit)) return;
   culprits.set(culprit, fault);
-  event(context, 'culprit', { peerId: culprit, fault });
+  emit(context, 'culprit', { peerId: culprit, fault });
 }
 
 const unproven = (why: string): BzzzError =>
   new BzzzError('BAD_MESSAGE', `a host was accused without proof: ${why}`);
 
-function judgeCommitment(session: Session, deps: SigningDeps, envelope: Uint8Array): PeerId {
+function verifyBadCommitment(session: Session, deps: SigningDeps, envelope: Uint8Array): PeerId {
   const received = openKind('commitment', session.sid, envelope, deps);
-  const { points } = readCommitment(session, deps, received);
-  if (points === undefined) throw unproven('the commitment is valid');
+  const { pointError } = readCommitment(session, deps, received);
+  if (pointError === undefined) throw unproven('the commitment is valid');
   return received.author;
 }
 
@@ -74,13 +74,13 @@ function packageOf(session: Session, deps: SigningDeps, envelope: Uint8Array) {
   return received;
 }
 
-function judgePackage(session: Session, deps: SigningDeps, envelope: Uint8Array): PeerId {
+function verifyBadPackage(session: Session, deps: SigningDeps, envelope: Uint8Array): PeerId {
   const received = packageOf(session, deps, envelope);
   if (readPackage(session, deps, received).ok) throw unproven('the signing package is valid');
   return received.author;
 }
 
-function judgePackages(
+function verifyEquivocation(
   session: Session,
   deps: SigningDeps,
   first: Uint8Array,
@@ -101,18 +101,18 @@ function judgePackages(
  * An honest signer creates a share only for a valid package that contains its own commitment. An
  * invalid share is therefore its author's fault even if the coordinator lied.
  */
-function judgeShare(
+function verifyBadShare(
   session: Session,
   deps: SigningDeps,
   packageEnvelope: Uint8Array,
   shareEnvelope: Uint8Array,
 ): PeerId {
   const packaged = packageOf(session, deps, packageEnvelope);
-  const reading = readPackage(session, deps, packaged);
-  if (!reading.ok) throw unproven('the signing package itself is not valid');
+  const parsed = readPackage(session, deps, packaged);
+  if (!parsed.ok) throw unproven('the signing package itself is not valid');
   const { author, message } = openKind('share', session.sid, shareEnvelope, deps);
-  const { members } = reading.attempt;
-  const member = members.find((one) => one.author === author);
+  const { members } = parsed.attempt;
+  const member = members.find((candidate) => candidate.author === author);
   if (member === undefined || toHex(message.attempt) !== packageId(packaged)) {
     throw unproven('its part is of another signing package');
   }

@@ -10,12 +10,19 @@ import { BzzzError, ERRORS, type ErrorCode, type ErrorShape } from '../../../../
 import { refusalHint } from '../../../request-errors.ts';
 import type { Failure } from '../../../types.ts';
 import { requireVerifiable } from './challenge.ts';
-import { type Context, clearTimer, event, sendSealed, signersOf, usableHolders } from './draft.ts';
+import {
+  clearTimer,
+  emit,
+  type StepContext,
+  sendSigned,
+  signersOf,
+  usableHolders,
+} from './draft.ts';
 import { packResult } from './messages.ts';
 import {
   compareResults,
   openResult,
-  sealResult,
+  signResult,
   toSignatureResult,
   type VerifiedResult,
   verifyResultOfAny,
@@ -27,11 +34,11 @@ import type { Attempt, SigningState } from './types.ts';
  * @throws BAD_MESSAGE unless it is a valid result for this request. If the request asked for a
  * fresh signature, the result must come from this session.
  */
-export function acceptResult(context: Context, envelope: Uint8Array): void {
+export function acceptResult(context: StepContext, envelope: Uint8Array): void {
   const { state, deps } = context;
   if (state.result !== undefined && equalBytes(state.result.envelope, envelope)) return;
   const { start, sid } = state.session;
-  const { proposal } = start.sealed;
+  const { proposal } = start.signed;
   const opened = openResult(envelope, deps.clusterId, deps.open);
   if (opened.record.requestId !== proposal.requestId) {
     throw new BzzzError('BAD_MESSAGE', 'the signature that came is of another request');
@@ -54,12 +61,12 @@ export function acceptResult(context: Context, envelope: Uint8Array): void {
   if (first) complete(context, result);
 }
 
-function complete(context: Context, result: VerifiedResult): void {
+function complete(context: StepContext, result: VerifiedResult): void {
   const { state } = context;
-  const others = uninformed(context, result);
-  closeDown(context);
+  const others = forwardTargets(context, result);
+  cleanUp(context);
   state.phase = 'completed';
-  event(context, 'result', { author: result.author, sid: result.record.sid });
+  emit(context, 'result', { author: result.author, sid: result.record.sid });
   context.effects.push({
     type: 'done',
     outcome: {
@@ -79,27 +86,31 @@ function complete(context: Context, result: VerifiedResult): void {
  * crash while broadcasting. The holders that this coordinator contacted would then wait until their
  * takeover timers fire.
  */
-function uninformed(
-  { state, deps }: Context,
+function forwardTargets(
+  { state, deps }: StepContext,
   { author, record }: VerifiedResult,
 ): readonly PeerId[] {
   const { sid, rank, members } = state.session;
   const existed = record.sid !== sid || rank > 0;
-  return state.drive !== undefined && existed && author !== deps.self ? members : [];
+  return state.coordination !== undefined && existed && author !== deps.self ? members : [];
 }
 
 /**
  * Wraps an aggregated signature in a signed result, completes the session and broadcasts the
  * result.
  */
-export function releaseSignature(context: Context, attempt: Attempt, signature: Uint8Array): void {
+export function releaseSignature(
+  context: StepContext,
+  attempt: Attempt,
+  signature: Uint8Array,
+): void {
   const { session } = context.state;
-  const { key, sealed } = session.start;
-  const { requestId, messageHash, clusterId } = sealed.proposal;
+  const { key, signed } = session.start;
+  const { requestId, messageHash, clusterId } = signed.proposal;
   const { keyId, suite, purpose, groupKey } = key;
   const signers = signersOf(attempt);
   const { sid } = session;
-  const record = sealResult(
+  const record = signResult(
     {
       v: 1,
       requestId,
@@ -120,42 +131,42 @@ export function releaseSignature(context: Context, attempt: Attempt, signature: 
 }
 
 /** Sends the result, if there is one. */
-export function sendResult(context: Context, to: readonly PeerId[]): void {
+export function sendResult(context: StepContext, to: readonly PeerId[]): void {
   const { result } = context.state;
-  if (result !== undefined) sendSealed(context, to, packResult(result.envelope));
+  if (result !== undefined) sendSigned(context, to, packResult(result.envelope));
 }
 
 /** Ends the session without a signature. */
 export function fail(
-  context: Context,
+  context: StepContext,
   state: Failure['state'],
   error: ErrorShape,
   silent: readonly PeerId[] = [],
 ): void {
-  closeDown(context);
+  cleanUp(context);
   context.state.phase = state;
   const culprits = culpritList(context);
   context.effects.push({ type: 'done', outcome: { state, error, culprits, silent } });
 }
 
 /** Fails the session if fewer than `threshold` holders can still sign. */
-export function failIfTooFew(context: Context): void {
+export function failIfTooFew(context: StepContext): void {
   const { state } = context;
   const { key } = state.session.start;
   const left = usableHolders(context).length;
   if (state.phase !== 'running' || left >= key.threshold) return;
   const refused = [...state.refused].map(([peerId, refusal]) => ({ peerId, ...refusal }));
   const code: ErrorCode = refused.length > 0 ? 'REFUSED_BY_POLICY' : 'SESSION_FAILED';
-  const said = refused.flatMap(({ peerId, reason }) =>
+  const reasons = refused.flatMap(({ peerId, reason }) =>
     reason === undefined ? [] : [`${peerId}: ${reason}`],
   );
-  const [rule, ...rules] = new Set(refused.flatMap((one) => one.rule ?? []));
+  const [rule, ...rules] = new Set(refused.flatMap((entry) => entry.rule ?? []));
   const isMixed = rules.length > 0;
   const mixed = 'settle the reasons above with the operators of those hosts, then ask again';
   const error = new BzzzError(code, `${left} of ${key.parties.length} holders can sign`, {
     why: [
       `${refused.length} refused, ${state.culprits.size} proven faulty; ${key.threshold} needed`,
-      ...said,
+      ...reasons,
     ].join('; '),
     ...(isMixed ? { hint: mixed } : refusalHint(rule, key.name)),
     details: {
@@ -168,12 +179,12 @@ export function failIfTooFew(context: Context): void {
 }
 
 /** Ends the session at its deadline, with an error that lists the silent parties. */
-export function expire(context: Context): void {
+export function expire(context: StepContext): void {
   const silent = silentParties(context.state, context.deps.self);
-  const { sealed, key } = context.state.session.start;
-  const { proposal } = sealed;
+  const { signed, key } = context.state.session.start;
+  const { proposal } = signed;
   const by = context.state.supersededBy;
-  const isAsked = key.policy === 'approve' && by === undefined;
+  const needsApproval = key.policy === 'approve' && by === undefined;
   const hint =
     'ask again with a longer --timeout, in which operators there have to approve; ' +
     ERRORS.SESSION_EXPIRED.hint;
@@ -182,7 +193,7 @@ export function expire(context: Context): void {
     `no signature within ${durationText(proposal.ttlMs)}`,
     {
       why: by === undefined ? `silent: ${silent.join(', ') || 'nobody'}` : `stood back for ${by}`,
-      ...(isAsked ? { hint } : {}),
+      ...(needsApproval ? { hint } : {}),
       details: { silent },
     },
   );
@@ -191,16 +202,16 @@ export function expire(context: Context): void {
 
 /** Returns the parties whose response is missing. Culprits and refusals are reported separately. */
 export function silentParties(state: SigningState, self: PeerId): readonly PeerId[] {
-  const { drive, session } = state;
+  const { coordination, session } = state;
   const silent = new Set(state.silent);
-  if (drive === undefined) {
+  if (coordination === undefined) {
     if (!state.progress.has(session.proposer)) silent.add(session.proposer);
   } else {
-    const attempt = state.attempts.get(drive.attempt ?? '');
+    const attempt = state.attempts.get(coordination.attempt ?? '');
     for (const [peer, index] of session.holders) {
-      const member = attempt?.members.some((one) => one.author === peer) ?? false;
-      const owes = attempt === undefined ? !drive.commitments.has(peer) : member;
-      if (owes && !(attempt?.shares.has(index) ?? false)) silent.add(peer);
+      const member = attempt?.members.some((entry) => entry.author === peer) ?? false;
+      const isMissing = attempt === undefined ? !coordination.commitments.has(peer) : member;
+      if (isMissing && !(attempt?.shares.has(index) ?? false)) silent.add(peer);
     }
   }
   return [...silent]
@@ -208,21 +219,21 @@ export function silentParties(state: SigningState, self: PeerId): readonly PeerI
     .sort(compareText);
 }
 
-const culpritList = ({ state }: Context): readonly PeerId[] =>
+const culpritList = ({ state }: StepContext): readonly PeerId[] =>
   [...state.culprits.keys()].sort(compareText);
 
 /** Wipes the session's nonces, stops its timers and discards its attempts. */
-function closeDown(context: Context): void {
+function cleanUp(context: StepContext): void {
   const { state } = context;
-  state.vault.wipe();
+  state.sessionNonces.wipe();
   for (const name of [...state.timers]) clearTimer(context, name);
-  state.drive = undefined;
+  state.coordination = undefined;
   state.supersededBy = undefined;
-  state.bound = false;
-  state.pledgedTo = undefined;
+  state.leased = false;
+  state.leasedTo = undefined;
   state.attempts.clear();
-  state.early.clear();
+  state.earlyShares.clear();
   state.progress.clear();
   state.silent.clear();
-  state.aside.clear();
+  state.skipped.clear();
 }

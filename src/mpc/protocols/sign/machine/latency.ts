@@ -12,31 +12,31 @@ import type { SigningTiming } from './timing.ts';
 /** Durations of the most recent attempts in ms, oldest first. Never empty. */
 export type AttemptTimes = readonly number[];
 
-const ATTEMPTS = 9;
+const WINDOW_SIZE = 9;
 /** An attempt times out after this multiple of the median. */
-const PATIENCE = 2;
+const MEDIAN_FACTOR = 2;
 /**
  * Minimum timeout for a signer, excluding the round trip. A short pause does not count as silence.
  */
-const LEAST_MS = 240;
+const MIN_SHARES_MS = 240;
 /**
  * Maximum timeout for a signer, excluding the round trip. It lets a request finish within 1.5 s
  * even if a signer or coordinator crashes.
  */
-const PATIENT_MS = 600;
+const MAX_SHARES_MS = 600;
 /** Maximum for timeouts that do not delay a client. */
-const LONGEST_MS = 2_000;
+const MAX_ESTIMATE_MS = 2_000;
 
 /** Adds a duration to the sliding window. */
 export const addAttempt = (times: AttemptTimes | undefined, ms: number): AttemptTimes => [
-  ...(times ?? []).slice(1 - ATTEMPTS),
+  ...(times ?? []).slice(1 - WINDOW_SIZE),
   ms,
 ];
 
 /** Returns a time within which nearly all attempts finish. */
 function attemptMs(times: AttemptTimes): number {
   const median = [...times].sort((a, b) => a - b)[times.length >> 1] ?? 0;
-  return Math.min(LONGEST_MS, PATIENCE * median);
+  return Math.min(MAX_ESTIMATE_MS, MEDIAN_FACTOR * median);
 }
 
 /**
@@ -44,7 +44,7 @@ function attemptMs(times: AttemptTimes): number {
  * the same hosts as the attempt does.
  */
 export const sessionMs = (times: AttemptTimes): number =>
-  Math.min(LONGEST_MS, 2 * attemptMs(times));
+  Math.min(MAX_ESTIMATE_MS, 2 * attemptMs(times));
 
 /**
  * Adapts `timing` to a key's recent attempts. Returns it unchanged if there are none.
@@ -53,19 +53,22 @@ export const sessionMs = (times: AttemptTimes): number =>
 export function withLatency(
   timing: SigningTiming,
   times: AttemptTimes | undefined,
-  lineMs = 0,
+  roundTripMs = 0,
 ): SigningTiming {
   if (times === undefined) return timing;
-  const needMs = attemptMs(times);
-  const sharesMs = Math.min(PATIENT_MS + lineMs, Math.max(LEAST_MS + lineMs, needMs));
+  const estimateMs = attemptMs(times);
+  const sharesMs = Math.min(
+    MAX_SHARES_MS + roundTripMs,
+    Math.max(MIN_SHARES_MS + roundTripMs, estimateMs),
+  );
   return {
     ...timing,
     sharesMs,
     // The lease outlasts the coordinator's timeout, so it still holds while the coordinator retries
     // with other signers. It expires before the next party takes over.
-    bindsMs: 1.25 * sharesMs,
-    rankMs: 1.5 * sharesMs,
+    leaseMs: 1.25 * sharesMs,
+    takeoverMs: 1.5 * sharesMs,
     // This timeout delays no client, because a party that takes over builds its own package.
-    exchangeMs: Math.max(timing.exchangeMs, needMs),
+    exchangeMs: Math.max(timing.exchangeMs, estimateMs),
   };
 }

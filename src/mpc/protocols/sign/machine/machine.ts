@@ -12,42 +12,42 @@ import type { PeerId } from '../../../../base/brands.ts';
 import { BzzzError, isBadMessage } from '../../../../base/errors.ts';
 import { checkMessageHash, checkTerms } from '../../../policy/request.ts';
 import { onApproved } from './approval.ts';
-import type { StandBack } from './arbiter.ts';
-import { ChallengeNeeded, setAside, takeChallenge } from './challenge.ts';
+import type { Supersession } from './arbiter.ts';
+import { ChallengeNeeded, deferInput, recordChallenge } from './challenge.ts';
 import { onCommitRequest } from './commit.ts';
-import { beginStep, type Context, clearTimer, endStep, event, send, setTimer } from './draft.ts';
+import { beginStep, clearTimer, emit, endStep, type StepContext, send, setTimer } from './draft.ts';
 import {
+  advanceCoordination,
   onCommitment,
-  onDriveTimer,
+  onCoordinatorTimer,
   onSignerGone,
+  onSignerYielded,
   onSpent,
-  onStoodBack,
-  pursue,
   startAttempt,
 } from './drive.ts';
 import { onBlame } from './evidence.ts';
 import { acceptResult, expire, fail, failIfTooFew, sendResult } from './finish.ts';
 import type { Refusal } from './messages.ts';
 import {
-  NO_PART,
   openMessage,
   type Received,
+  SESSION_OVER_REFUSAL,
   type SigningMessage,
   shortReason,
   shortRefusal,
   unpackResult,
 } from './messages.ts';
-import { endPledge, GAVE_UP, PLEDGE } from './pledge.ts';
+import { ABANDONED, endLease, LEASE_TIMER } from './pledge.ts';
 import { rankHolders } from './rank.ts';
 import {
-  AGGREGATE,
-  finishHeld,
+  AGGREGATE_TIMER_PREFIX,
+  finishBlocked,
   onAggregateTimer,
   onPackage,
   onShare,
   onShareTimer,
   onSignOwn,
-  SHARE,
+  SHARE_TIMER_PREFIX,
 } from './share.ts';
 import type {
   Session,
@@ -57,7 +57,7 @@ import type {
   SigningState,
   SigningStep,
 } from './types.ts';
-import { NonceVault } from './vault.ts';
+import { SessionNonces } from './vault.ts';
 
 /**
  * Returns the initial state. The first input must be `start`.
@@ -69,36 +69,36 @@ export function openSigning(start: SigningStart, deps: SigningDeps): SigningStat
   return {
     session,
     phase: 'ready',
-    turn: session.rank,
-    vault: new NonceVault((nonces) => deps.suite.wipeNonces(nonces)),
-    drive: undefined,
+    takeoverRank: session.rank,
+    sessionNonces: new SessionNonces((nonces) => deps.suite.wipeNonces(nonces)),
+    coordination: undefined,
     counter: 0,
     attempts: new Map(),
     packages: 0,
-    early: new Map(),
+    earlyShares: new Map(),
     refused: new Map(),
     culprits: new Map(),
     silent: new Set(),
-    aside: new Set(),
+    skipped: new Set(),
     yields: 0,
-    waits: 0,
+    timeouts: 0,
     supersededBy: undefined,
-    bound: false,
-    pledgedTo: undefined,
-    pledged: new Set(),
+    leased: false,
+    leasedTo: undefined,
+    leasesGranted: new Set(),
     progress: new Map(),
     timers: new Set(),
     result: undefined,
-    unhashed: new Map(),
-    hashesFor: new Map(),
+    awaitingHash: new Map(),
+    hashesByPeer: new Map(),
   };
 }
 
 function checkStart(start: SigningStart, deps: SigningDeps): void {
-  const { sealed, key, share } = start;
-  const { proposal } = sealed;
-  const refuse = (what: string): never => {
-    throw new BzzzError('BAD_MESSAGE', `request ${sealed.sid} is not valid: ${what}`);
+  const { signed, key, share } = start;
+  const { proposal } = signed;
+  const refuse = (problem: string): never => {
+    throw new BzzzError('BAD_MESSAGE', `request ${signed.sid} is not valid: ${problem}`);
   };
   if (proposal.clusterId !== deps.clusterId) refuse('it is of another cluster');
   if (deps.suite.name !== key.suite) refuse('it is for another kind of key');
@@ -110,12 +110,12 @@ function checkStart(start: SigningStart, deps: SigningDeps): void {
 }
 
 function openSession(start: SigningStart, { self }: SigningDeps): Session {
-  const { proposer, requestId } = start.sealed.proposal;
+  const { proposer, requestId } = start.signed.proposal;
   const holders = new Map(start.key.parties.map(({ peerId, index }) => [peerId, index]));
   const ranked = rankHolders(requestId, proposer, holders.keys());
   const rank = self === proposer ? 0 : ranked.indexOf(self) + 1;
   const members = [...new Set([...holders.keys(), proposer])];
-  return { sid: start.sealed.sid, start, proposer, holders, members, ranked, rank };
+  return { sid: start.signed.sid, start, proposer, holders, members, ranked, rank };
 }
 
 /**
@@ -145,10 +145,10 @@ function stepOnce(state: SigningState, input: SigningInput, deps: SigningDeps): 
   try {
     handle(context, input);
     failIfTooFew(context);
-    pursue(context);
+    advanceCoordination(context);
     return endStep(context);
   } catch (error) {
-    if (error instanceof ChallengeNeeded) return setAside(state, input, error);
+    if (error instanceof ChallengeNeeded) return deferInput(state, input, error);
     throw error;
   }
 }
@@ -158,17 +158,17 @@ function onChallenge(
   input: Extract<SigningInput, { readonly type: 'challenge' }>,
   deps: SigningDeps,
 ): SigningStep {
-  const taken = takeChallenge(state, input);
+  const taken = recordChallenge(state, input);
   return taken.inputs.reduce<SigningStep>(
-    (before, waited) => {
-      const next = stepSigning(before.state, waited, deps);
+    (before, deferred) => {
+      const next = stepSigning(before.state, deferred, deps);
       return { state: next.state, effects: [...before.effects, ...next.effects] };
     },
     { state: taken.state, effects: [] },
   );
 }
 
-function handle(context: Context, input: SigningInput): void {
+function handle(context: StepContext, input: SigningInput): void {
   switch (input.type) {
     case 'start':
       onStart(context);
@@ -204,7 +204,7 @@ function handle(context: Context, input: SigningInput): void {
       onRefuse(context, input.from, input);
       break;
     case 'result':
-      onForeignResult(context, input.record);
+      onExternalResult(context, input.record);
       break;
     // Signing has no `store` effects, and `stepSigning` handles `challenge` itself.
     case 'challenge':
@@ -214,21 +214,21 @@ function handle(context: Context, input: SigningInput): void {
   }
 }
 
-function onStart(context: Context): void {
+function onStart(context: StepContext): void {
   const { state } = context;
   const { start, rank } = state.session;
   if (state.phase !== 'ready') return;
   state.phase = 'running';
-  event(context, 'started', { rank });
-  if (start.result !== undefined && isKnown(context, start.result)) return;
-  setTimer(context, 'deadline', start.sealed.proposal.ttlMs);
-  if (state.supersededBy === undefined) takeTurn(context);
+  emit(context, 'started', { rank });
+  if (start.result !== undefined && tryStoredResult(context, start.result)) return;
+  setTimer(context, 'deadline', start.signed.proposal.ttlMs);
+  if (state.supersededBy === undefined) coordinateOrWait(context);
 }
 
 /** Tries to complete the session with a locally stored result. Returns false if that is invalid. */
-function isKnown(context: Context, record: Uint8Array): boolean {
+function tryStoredResult(context: StepContext, record: Uint8Array): boolean {
   try {
-    onForeignResult(context, record);
+    onExternalResult(context, record);
     return true;
   } catch (error) {
     if (!isBadMessage(error)) throw error;
@@ -238,13 +238,13 @@ function isKnown(context: Context, record: Uint8Array): boolean {
 }
 
 /** The proposer coordinates immediately. The others start their takeover timers. */
-function takeTurn(context: Context): void {
-  const { session, turn } = context.state;
+function coordinateOrWait(context: StepContext): void {
+  const { session, takeoverRank } = context.state;
   if (session.rank === 0) startAttempt(context);
-  else setTimer(context, 'takeover', turn * context.deps.timing.rankMs);
+  else setTimer(context, 'takeover', takeoverRank * context.deps.timing.takeoverMs);
 }
 
-function onMessage(context: Context, from: PeerId, envelope: Uint8Array): void {
+function onMessage(context: StepContext, from: PeerId, envelope: Uint8Array): void {
   const { state, deps } = context;
   if (!state.session.members.includes(from)) {
     throw new BzzzError('BAD_MESSAGE', `${from} has no part in this signature`);
@@ -268,7 +268,7 @@ function onMessage(context: Context, from: PeerId, envelope: Uint8Array): void {
   else onEnded(context, received);
 }
 
-function onRunning(context: Context, received: Received): void {
+function onRunning(context: StepContext, received: Received): void {
   const { state } = context;
   const { author, message } = received;
   // Evidence can be verified on its own, so accept it even from a party that is proven faulty.
@@ -305,8 +305,8 @@ function onRunning(context: Context, received: Received): void {
       onCancel(context, author, message.reason);
       break;
     case 'superseded':
-      if (message.by === GAVE_UP) onGaveUp(context, author);
-      else onStoodBack(context, { ...received, message });
+      if (message.by === ABANDONED) onAbandoned(context, author);
+      else onSignerYielded(context, { ...received, message });
       break;
   }
 }
@@ -316,27 +316,29 @@ function onRunning(context: Context, received: Received): void {
  * missed the end is sent the result or a refusal. Without a reply it would wait until its deadline
  * and delay the request's next session (S4).
  */
-function onEnded(context: Context, { author, message }: Received): void {
+function onEnded(context: StepContext, { author, message }: Received): void {
   if (message.kind === 'blame') onBlame(context, message);
-  else if (!isDriving(message.kind)) return;
+  else if (!isCoordinatorRequest(message.kind)) return;
   else if (context.state.phase === 'completed') sendResult(context, [author]);
-  else send(context, [author], NO_PART);
+  else send(context, [author], SESSION_OVER_REFUSAL);
 }
 
 /** True for the messages with which a coordinator starts a round. */
-export const isDriving = (kind: SigningMessage['kind']): boolean =>
+export const isCoordinatorRequest = (kind: SigningMessage['kind']): boolean =>
   kind === 'commitRequest' || kind === 'package' || kind === 'pooled';
 
-function onTimer(context: Context, name: string): void {
+function onTimer(context: StepContext, name: string): void {
   const { state } = context;
   // Ignore a timer that had already fired when it was cleared.
   if (state.phase !== 'running' || !state.timers.delete(name)) return;
   if (name === 'deadline') expire(context);
-  else if (name === 'drive') onDriveTimer(context);
+  else if (name === 'coordinator') onCoordinatorTimer(context);
   else if (name === 'takeover') onTakeover(context);
-  else if (name === PLEDGE) onPledgeOver(context);
-  else if (name.startsWith(SHARE)) onShareTimer(context, name.slice(SHARE.length));
-  else if (name.startsWith(AGGREGATE)) onAggregateTimer(context, name.slice(AGGREGATE.length));
+  else if (name === LEASE_TIMER) onLeaseEnded(context);
+  else if (name.startsWith(SHARE_TIMER_PREFIX))
+    onShareTimer(context, name.slice(SHARE_TIMER_PREFIX.length));
+  else if (name.startsWith(AGGREGATE_TIMER_PREFIX))
+    onAggregateTimer(context, name.slice(AGGREGATE_TIMER_PREFIX.length));
 }
 
 /**
@@ -344,28 +346,28 @@ function onTimer(context: Context, name: string): void {
  * blocked.
  * @returns true if that ended the session.
  */
-function onPledgeOver(context: Context): boolean {
-  endPledge(context);
-  return finishHeld(context);
+function onLeaseEnded(context: StepContext): boolean {
+  endLease(context);
+  return finishBlocked(context);
 }
 
 /** Ends the lease of a coordinator that abandoned its attempt. */
-function onGaveUp(context: Context, driver: PeerId): void {
-  if (context.state.pledgedTo === driver) onPledgeOver(context);
+function onAbandoned(context: StepContext, coordinator: PeerId): void {
+  if (context.state.leasedTo === coordinator) onLeaseEnded(context);
 }
 
-function onTakeover(context: Context): void {
+function onTakeover(context: StepContext): void {
   const { state, deps } = context;
-  const idle = state.drive === undefined && state.supersededBy === undefined;
+  const idle = state.coordination === undefined && state.supersededBy === undefined;
   // A holder that is still waiting for approval leaves coordination to those that can sign.
   const able = state.session.start.share !== undefined || deps.self === state.session.proposer;
   if (!idle || !able || state.culprits.has(deps.self)) return;
-  if (state.pledgedTo !== undefined) {
-    setTimer(context, 'takeover', state.turn * deps.timing.goneMs);
+  if (state.leasedTo !== undefined) {
+    setTimer(context, 'takeover', state.takeoverRank * deps.timing.fastTakeoverMs);
     return;
   }
   // The earlier coordinators are silent or slow, so prefer other holders as signers.
-  for (const peer of [state.session.proposer, ...state.progress.keys()]) state.aside.add(peer);
+  for (const peer of [state.session.proposer, ...state.progress.keys()]) state.skipped.add(peer);
   startAttempt(context);
 }
 
@@ -373,51 +375,51 @@ function onTakeover(context: Context): void {
  * Handles a disconnect. A lost signer is replaced at once, and a lost coordinator shortens the
  * takeover timer.
  */
-function onGone(context: Context, peer: PeerId): void {
+function onGone(context: StepContext, peer: PeerId): void {
   const { state, deps } = context;
   if (state.phase !== 'running') return;
-  if (state.pledgedTo === peer && onPledgeOver(context)) return;
-  if (state.drive !== undefined) {
+  if (state.leasedTo === peer && onLeaseEnded(context)) return;
+  if (state.coordination !== undefined) {
     onSignerGone(context, peer);
     return;
   }
-  const drove = peer === state.session.proposer || state.progress.has(peer);
-  if (!drove || !state.timers.has('takeover')) return;
-  setTimer(context, 'takeover', state.turn * deps.timing.goneMs);
+  const wasCoordinator = peer === state.session.proposer || state.progress.has(peer);
+  if (!wasCoordinator || !state.timers.has('takeover')) return;
+  setTimer(context, 'takeover', state.takeoverRank * deps.timing.fastTakeoverMs);
 }
 
 /**
  * Yields to another session: stops coordinating and declines coordinators. Committed nonces stay
  * unused.
  */
-function onSuperseded(context: Context, { by, bound }: StandBack): void {
+function onSuperseded(context: StepContext, { by, leased }: Supersession): void {
   const { state } = context;
   if (state.phase !== 'ready' && state.phase !== 'running') return;
-  state.bound = bound;
-  if (!bound && finishHeld(context)) return;
+  state.leased = leased;
+  if (!leased && finishBlocked(context)) return;
   if (state.supersededBy === by) return;
   state.supersededBy = by;
-  state.drive = undefined;
-  clearTimer(context, 'drive');
+  state.coordination = undefined;
+  clearTimer(context, 'coordinator');
   clearTimer(context, 'takeover');
-  event(context, 'superseded', { by });
+  emit(context, 'superseded', { by });
 }
 
 /** Resumes after the other session ended without a result. */
-function onResumed(context: Context): void {
+function onResumed(context: StepContext): void {
   const { state } = context;
   if (state.supersededBy === undefined) return;
   state.supersededBy = undefined;
-  state.bound = false;
-  event(context, 'resumed');
-  if (state.phase === 'running' && !finishHeld(context)) takeTurn(context);
+  state.leased = false;
+  emit(context, 'resumed');
+  if (state.phase === 'running' && !finishBlocked(context)) coordinateOrWait(context);
 }
 
 /**
  * Only the proposer can cancel the session. A local cancellation on another node withdraws that
  * node.
  */
-function onCancel(context: Context, by: PeerId, reason: string): void {
+function onCancel(context: StepContext, by: PeerId, reason: string): void {
   const { state, deps } = context;
   const { proposer, members, sid } = state.session;
   if (state.phase !== 'running') return;
@@ -436,7 +438,7 @@ function onCancel(context: Context, by: PeerId, reason: string): void {
 }
 
 /** Leaves the session and broadcasts the refusal. */
-function onWithdraw(context: Context, refusal: Refusal): void {
+function onWithdraw(context: StepContext, refusal: Refusal): void {
   const { state, deps } = context;
   const { proposer, members, sid } = state.session;
   if (state.phase !== 'running' && state.phase !== 'ready') return;
@@ -453,21 +455,21 @@ function onWithdraw(context: Context, refusal: Refusal): void {
   fail(context, 'failed', error.toShape());
 }
 
-function onRefuse(context: Context, from: PeerId, refusal: Refusal): void {
+function onRefuse(context: StepContext, from: PeerId, refusal: Refusal): void {
   const { state, deps } = context;
   if (!state.session.holders.has(from) || from === deps.self) {
     throw new BzzzError('BAD_MESSAGE', `${from} refuses to sign, and was not asked to`);
   }
   if (state.phase !== 'running' || state.refused.has(from)) return;
   state.refused.set(from, shortRefusal(refusal));
-  event(context, 'refused', { peerId: from, ...shortRefusal(refusal) });
+  emit(context, 'refused', { peerId: from, ...shortRefusal(refusal) });
 }
 
 /**
  * Accepts a result from another session or from storage, and forwards it to the proposer, which may
  * have no other way to get it.
  */
-function onForeignResult(context: Context, record: Uint8Array): void {
+function onExternalResult(context: StepContext, record: Uint8Array): void {
   const { state } = context;
   const before = state.result;
   acceptResult(context, record);

@@ -66,7 +66,7 @@ const faults = [
  * A fault that older releases report: two packages of one coordinator use the same nonce pair. It
  * proves nothing, because the holder numbers its pairs and may have reused a number.
  */
-const claim = wireObject({ fault: z.literal('twoUses'), first: packaged, second: packaged });
+const legacyFault = wireObject({ fault: z.literal('twoUses'), first: packaged, second: packaged });
 
 const message = z.discriminatedUnion('kind', [
   /** Coordinator to all holders: requests nonce commitments for an attempt. */
@@ -119,7 +119,7 @@ const message = z.discriminatedUnion('kind', [
   wireObject({
     kind: z.literal('blame'),
     ...base,
-    evidence: z.discriminatedUnion('fault', [...faults, claim]),
+    evidence: z.discriminatedUnion('fault', [...faults, legacyFault]),
   }),
   /** Holder to all: refuses to sign. */
   wireObject({
@@ -152,10 +152,10 @@ type WithoutBase<M> = M extends SigningMessage ? Omit<M, 'v' | 'sid'> : never;
 /** A signing package of either kind. */
 export type PackageMessage = MessageOf<'package' | 'pooled'>;
 /** A message without its version and session id. */
-export type Draftable = WithoutBase<SigningMessage>;
+export type MessageBody = WithoutBase<SigningMessage>;
 
 /** The reply to a coordinator if this holder's session has ended without a result. */
-export const NO_PART: Draftable = {
+export const SESSION_OVER_REFUSAL: MessageBody = {
   kind: 'refuse',
   code: 'CONFLICT',
   reason: 'this node takes no part in the session any more',
@@ -169,13 +169,13 @@ export interface Received<M extends SigningMessage = SigningMessage> {
   readonly payload: Uint8Array;
 }
 
-type SealDeps = Pick<MachineDeps, 'clusterId' | 'signer'>;
+type SignDeps = Pick<MachineDeps, 'clusterId' | 'signer'>;
 
-export const messagePayload = (sid: SessionId, body: Draftable): Uint8Array =>
+export const messagePayload = (sid: SessionId, body: MessageBody): Uint8Array =>
   encode({ v: 1, sid, ...body });
 
 /** Signs a message for session `sid`. */
-export function sealMessage(sid: SessionId, body: Draftable, deps: SealDeps): Uint8Array {
+export function signMessage(sid: SessionId, body: MessageBody, deps: SignDeps): Uint8Array {
   return deps.signer.seal(signingDomain(deps.clusterId), messagePayload(sid, body));
 }
 
@@ -188,7 +188,7 @@ export const shortRefusal = ({ code, rule, reason }: Refusal): Refusal => ({
 
 const packedResult = z.strictObject({ result: upTo(LIMITS.candidateBytes) });
 /** First byte of a CBOR map with one entry. No envelope starts with it. */
-const PACKED = 0xa1;
+const PACKED_RESULT_PREFIX = 0xa1;
 
 /**
  * Wraps a signed result for sending. It is not signed again as a session message, which would cost
@@ -201,7 +201,7 @@ export const packResult = (record: Uint8Array): Uint8Array => encode({ result: r
  * @throws BAD_MESSAGE.
  */
 export const unpackResult = (message: Uint8Array): Uint8Array | undefined =>
-  message[0] === PACKED
+  message[0] === PACKED_RESULT_PREFIX
     ? decode('a finished signature', packedResult, message, LIMITS.sessionMessageBytes).result
     : undefined;
 

@@ -14,7 +14,7 @@ import type { Slot } from './vault.ts';
 import { compareSlots } from './vault.ts';
 
 /** The attempt that a valid package describes, or the reason why the package is invalid. */
-export type PackageReading =
+export type ParsedPackage =
   | { readonly ok: true; readonly attempt: Attempt }
   | { readonly ok: false; readonly reason: string };
 
@@ -23,14 +23,14 @@ export const slotOf = ({
   author,
   message,
 }: Received<PackageMessage | MessageOf<'commitRequest' | 'spent'>>) =>
-  ({ driver: author, boot: message.boot, counter: message.counter }) satisfies Slot;
+  ({ coordinator: author, boot: message.boot, counter: message.counter }) satisfies Slot;
 
 /**
  * Returns an attempt's id in hex. It binds the session, the coordinator and the whole package (S2).
  * @param payload the signed payload of the package, which includes `boot` and `counter`.
  */
-export const attemptId = (sid: SessionId, driver: PeerId, payload: Uint8Array): string =>
-  toHex(taggedHash('bzzz/sign/attempt/1', utf8Bytes(sid), utf8Bytes(driver), payload));
+export const attemptId = (sid: SessionId, coordinator: PeerId, payload: Uint8Array): string =>
+  toHex(taggedHash('bzzz/sign/attempt/1', utf8Bytes(sid), utf8Bytes(coordinator), payload));
 
 /** Returns the attempt id of a received package. */
 export const packageId = ({ author, message, payload }: Received<PackageMessage>): string =>
@@ -49,14 +49,14 @@ export function readCommitment(
 ): {
   readonly slot: Slot;
   readonly commitment: SignedCommitment;
-  readonly points: BzzzError | undefined;
+  readonly pointError: BzzzError | undefined;
 } {
   const { author, message, envelope } = received;
   const index = session.holders.get(author);
   if (index === undefined) {
     throw new BzzzError('BAD_MESSAGE', `${author} signs without a share of the key`);
   }
-  const { driver, boot, counter, holderBoot, hiding, binding } = message;
+  const { driver: coordinator, boot, counter, holderBoot, hiding, binding } = message;
   const commitment: SignedCommitment = {
     author,
     index,
@@ -66,9 +66,9 @@ export function readCommitment(
     envelope,
   };
   return {
-    slot: { driver, boot, counter },
+    slot: { coordinator, boot, counter },
     commitment,
-    points: pointError(deps, commitment),
+    pointError: checkPoints(deps, commitment),
   };
 }
 
@@ -85,7 +85,7 @@ export function readPackage(
   session: Session,
   deps: SigningDeps,
   received: Received<PackageMessage>,
-): PackageReading {
+): ParsedPackage {
   const { message } = received;
   const { threshold } = session.start.key;
   const count = message.kind === 'pooled' ? message.pairs.length : message.commitments.length;
@@ -114,8 +114,8 @@ export function readPackage(
 function readMember(session: Session, deps: SigningDeps, slot: Slot, envelope: Uint8Array) {
   const received = openKind('commitment', session.sid, envelope, deps);
   const read = readCommitment(session, deps, received);
-  if (read.points !== undefined) throw read.points;
-  if (read.slot.driver !== slot.driver || compareSlots(read.slot, slot) !== 0) {
+  if (read.pointError !== undefined) throw read.pointError;
+  if (read.slot.coordinator !== slot.coordinator || compareSlots(read.slot, slot) !== 0) {
     throw new BzzzError('BAD_MESSAGE', `${received.author} sent a commitment for another attempt`);
   }
   return read.commitment;
@@ -135,7 +135,7 @@ function readPair(
   return commitment;
 }
 
-function pointError(deps: SigningDeps, commitment: Commitment): BzzzError | undefined {
+function checkPoints(deps: SigningDeps, commitment: Commitment): BzzzError | undefined {
   try {
     deps.suite.checkCommitment(commitment);
     return undefined;

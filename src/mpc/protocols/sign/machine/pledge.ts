@@ -12,74 +12,74 @@
  * @module
  */
 import type { PeerId, SessionId } from '../../../../base/brands.ts';
-import { type Context, clearTimer, send, setTimer, signersOf } from './draft.ts';
+import { clearTimer, type StepContext, send, setTimer, signersOf } from './draft.ts';
 import type { Attempt, SigningState } from './types.ts';
 
 /**
  * Sentinel for `by` in a `superseded` message: the coordinator has abandoned its attempt and
  * releases its signers from their leases.
  */
-export const GAVE_UP = '0'.repeat(64) as SessionId;
-export const PLEDGE = 'pledge';
+export const ABANDONED = '0'.repeat(64) as SessionId;
+export const LEASE_TIMER = 'lease';
 
 /**
  * Grants a lease when a share is sent. Each coordinator gets only one, so a coordinator that never
  * finishes cannot monopolize this signer.
  */
-export function pledge(context: Context, driver: PeerId): void {
+export function grantLease(context: StepContext, coordinator: PeerId): void {
   const { state, deps } = context;
-  if (state.pledged.has(driver)) return;
-  state.pledged.add(driver);
-  state.pledgedTo = driver;
-  setTimer(context, PLEDGE, deps.timing.bindsMs);
+  if (state.leasesGranted.has(coordinator)) return;
+  state.leasesGranted.add(coordinator);
+  state.leasedTo = coordinator;
+  setTimer(context, LEASE_TIMER, deps.timing.leaseMs);
 }
 
 /** True if this party must not send a share to `coordinator` now. */
-export function isTaken({ state, deps }: Context, driver: PeerId): boolean {
-  const { pledgedTo, drive, waits, session } = state;
-  if (pledgedTo !== undefined) return pledgedTo !== driver;
+export function mustDecline({ state, deps }: StepContext, coordinator: PeerId): boolean {
+  const { leasedTo, coordination, timeouts, session } = state;
+  if (leasedTo !== undefined) return leasedTo !== coordinator;
   // Without this priority, three coordinators could sign for each other in a cycle and deadlock.
-  const isAtWork = drive?.attempt !== undefined && waits === 0;
-  return isAtWork && isBefore(session, deps.self, driver);
+  const isCoordinating = coordination?.attempt !== undefined && timeouts === 0;
+  return isCoordinating && isBefore(session, deps.self, coordinator);
 }
 
 /**
  * True if this party must not aggregate `attempt` now, because the lease holder may have a
  * signature.
  */
-export function isPledgedElsewhere({ state, deps }: Context, attempt: Attempt): boolean {
-  const { pledgedTo, session } = state;
-  const { driver } = attempt.slot;
-  if (pledgedTo === undefined || pledgedTo === driver) return false;
+export function isLeasedElsewhere({ state, deps }: StepContext, attempt: Attempt): boolean {
+  const { leasedTo, session } = state;
+  const { coordinator } = attempt.slot;
+  if (leasedTo === undefined || leasedTo === coordinator) return false;
   // If the lease holder has signed for our attempt, it has abandoned its own.
-  const index = session.holders.get(pledgedTo) ?? 0;
-  return !(driver === deps.self && attempt.shares.has(index));
+  const index = session.holders.get(leasedTo) ?? 0;
+  return !(coordinator === deps.self && attempt.shares.has(index));
 }
 
 /** Abandons our own attempt in favour of an earlier coordinator. Our own share is still unsent. */
-export function giveWay(context: Context, driver: PeerId): void {
+export function yieldToCoordinator(context: StepContext, coordinator: PeerId): void {
   const { state, deps } = context;
-  if (state.drive === undefined || !isBefore(state.session, driver, deps.self)) return;
-  if (state.pledged.has(driver)) return;
-  const own = [...state.attempts.values()].filter(({ slot }) => slot.driver === deps.self);
+  if (state.coordination === undefined || !isBefore(state.session, coordinator, deps.self)) return;
+  if (state.leasesGranted.has(coordinator)) return;
+  const own = [...state.attempts.values()].filter(({ slot }) => slot.coordinator === deps.self);
   for (const { id } of own) state.attempts.delete(id);
-  state.drive = undefined;
-  clearTimer(context, 'drive');
-  setTimer(context, 'takeover', state.turn * deps.timing.rankMs);
-  const signers = own.flatMap(signersOf).filter((peer) => peer !== driver);
-  send(context, signers, { kind: 'superseded', by: GAVE_UP });
+  state.coordination = undefined;
+  clearTimer(context, 'coordinator');
+  setTimer(context, 'takeover', state.takeoverRank * deps.timing.takeoverMs);
+  const signers = own.flatMap(signersOf).filter((peer) => peer !== coordinator);
+  send(context, signers, { kind: 'superseded', by: ABANDONED });
 }
 
-export function endPledge(context: Context): void {
-  context.state.pledgedTo = undefined;
-  clearTimer(context, PLEDGE);
+export function endLease(context: StepContext): void {
+  context.state.leasedTo = undefined;
+  clearTimer(context, LEASE_TIMER);
 }
 
 function isBefore(
   { proposer, ranked }: SigningState['session'],
-  one: PeerId,
+  peer: PeerId,
   other: PeerId,
 ): boolean {
   const order = [proposer, ...ranked];
-  return order.indexOf(one) < order.indexOf(other);
+  return order.indexOf(peer) < order.indexOf(other);
 }

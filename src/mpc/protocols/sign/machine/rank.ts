@@ -8,7 +8,7 @@ import type { PeerId, RequestId } from '../../../../base/brands.ts';
 import { utf8Bytes } from '../../../../base/bytes.ts';
 import { type Ranking, rankPeers } from '../../../../base/rendezvous.ts';
 
-const DRIVERS: Ranking = { tag: 'bzzz/sign/rank/1', first: 'smallest' };
+const TAKEOVER_RANKING: Ranking = { tag: 'bzzz/sign/rank/1', first: 'smallest' };
 
 /** Returns the holders other than the proposer, in takeover order. */
 export function rankHolders(
@@ -17,5 +17,5 @@ export function rankHolders(
   holders: Iterable<PeerId>,
 ): readonly PeerId[] {
   const others = [...holders].filter((peer) => peer !== proposer);
-  return rankPeers(DRIVERS, utf8Bytes(requestId), others);
+  return rankPeers(TAKEOVER_RANKING, utf8Bytes(requestId), others);
 }

@@ -88,7 +88,7 @@ export interface VerifiedResult extends OpenedResult {
 }
 
 /** Signs a result record with this holder's host key. */
-export const sealResult = (record: ResultRecord, signer: Signer): Uint8Array =>
+export const signResult = (record: ResultRecord, signer: Signer): Uint8Array =>
   signer.seal(resultDomain(record.clusterId), encode(record));
 
 /**
@@ -109,8 +109,8 @@ export function openResult(
   const bytes = new Uint8Array(envelope);
   const cid = contentCid(bytes).bytes;
   const name = `${clusterId} ${toHex(cid)}`;
-  const before = open === openEnvelope ? known.get(name) : undefined;
-  if (before !== undefined) return before;
+  const cached = open === openEnvelope ? openedCache.get(name) : undefined;
+  if (cached !== undefined) return cached;
   const { signer, payload } = open(resultDomain(clusterId), bytes);
   const record = decode('the record of a signature', schema, payload, LIMITS.candidateBytes);
   if (record.clusterId !== clusterId || requestIdOf(record) !== record.requestId) {
@@ -120,12 +120,12 @@ export function openResult(
     );
   }
   const opened = { author: signer, record, envelope: bytes, cid };
-  if (open === openEnvelope) known.set(name, opened);
+  if (open === openEnvelope) openedCache.set(name, opened);
   return opened;
 }
 
 /** Cache by cluster and CID. The session, the DHT and readers all decode the same result. */
-const known = new BoundedMap<string, OpenedResult>(512);
+const openedCache = new BoundedMap<string, OpenedResult>(512);
 
 /** The inputs needed to verify a result. */
 export interface ResultContext {
@@ -171,8 +171,11 @@ export function verifyResultOfAny(
   throw first;
 }
 
-const refuse = ({ author }: OpenedResult, what: string): never => {
-  throw new BzzzError('BAD_MESSAGE', `the signature that ${author} sent cannot be used: ${what}`);
+const refuse = ({ author }: OpenedResult, problem: string): never => {
+  throw new BzzzError(
+    'BAD_MESSAGE',
+    `the signature that ${author} sent cannot be used: ${problem}`,
+  );
 };
 
 /**
@@ -218,9 +221,9 @@ export const compareResults = (
 ): number => compareBytes(a.cid, b.cid);
 
 /** True if a result sorts before all the results that are already stored at its address. */
-export const replacesAll = (envelope: Uint8Array, standing: readonly Uint8Array[]): boolean => {
+export const replacesAll = (envelope: Uint8Array, stored: readonly Uint8Array[]): boolean => {
   const own = { cid: contentCid(envelope).bytes };
-  return standing.every((one) => compareResults(own, { cid: contentCid(one).bytes }) < 0);
+  return stored.every((other) => compareResults(own, { cid: contentCid(other).bytes }) < 0);
 };
 
 /**

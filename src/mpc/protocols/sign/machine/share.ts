@@ -15,19 +15,19 @@ import type { NonceCommitment } from '../../../suites/types.ts';
 import type { TakenPair } from '../nonces/types.ts';
 import { requireChallenge } from './challenge.ts';
 import { noteProgress } from './commit.ts';
-import { type Context, canSign, clearTimer, event, send, setTimer, signersOf } from './draft.ts';
+import { canSign, clearTimer, emit, type StepContext, send, setTimer, signersOf } from './draft.ts';
 import { accuse } from './evidence.ts';
 import { releaseSignature } from './finish.ts';
 import type { MessageOf, PackageMessage, Received } from './messages.ts';
 import { packageId, readPackage, slotOf } from './package.ts';
-import { giveWay, isPledgedElsewhere, isTaken, pledge } from './pledge.ts';
+import { grantLease, isLeasedElsewhere, mustDecline, yieldToCoordinator } from './pledge.ts';
 import type { Attempt, SignedShare } from './types.ts';
 import type { Slot } from './vault.ts';
 import { compareSlots } from './vault.ts';
 
 /** Maximum number of shares buffered per party for packages that have not arrived yet. */
 const EARLY_SHARES = 4;
-const ATTEMPTS_PER_DRIVER = 2;
+const ATTEMPTS_PER_COORDINATOR = 2;
 
 /**
  * Handles a signing package. The nonce pair is removed from its store before the package is
@@ -38,14 +38,14 @@ const ATTEMPTS_PER_DRIVER = 2;
  * gets a `spent` reply and continues without this signer.
  * @throws BAD_MESSAGE if there is no unused nonce pair for the package, or it lacks our commitment.
  */
-export function onPackage(context: Context, received: Received<PackageMessage>): void {
+export function onPackage(context: StepContext, received: Received<PackageMessage>): void {
   const { state, deps } = context;
   const slot = slotOf(received);
   if (state.supersededBy !== undefined) {
     send(context, [received.author], { kind: 'superseded', by: state.supersededBy });
     return;
   }
-  if (isTaken(context, slot.driver)) {
+  if (mustDecline(context, slot.coordinator)) {
     send(context, [received.author], { kind: 'superseded', by: state.session.sid });
     return;
   }
@@ -56,29 +56,29 @@ export function onPackage(context: Context, received: Received<PackageMessage>):
   }
   const entry = takeNonces(context, slot, received);
   const known = [...state.attempts.values()].find(
-    (one) => one.slot.driver === slot.driver && compareSlots(one.slot, slot) === 0,
+    (item) => item.slot.coordinator === slot.coordinator && compareSlots(item.slot, slot) === 0,
   );
   if (known !== undefined) {
     if (entry !== undefined) deps.suite.wipeNonces(entry.nonces);
-    if (known.id === packageId(received)) throw refusal('the same signing package came twice');
+    if (known.id === packageId(received)) throw badMessage('the same signing package came twice');
     accuse(context, { fault: 'twoPackages', first: known.envelope, second: received.envelope });
     return;
   }
-  const reading = readPackage(state.session, deps, received);
-  if (!reading.ok) {
+  const parsed = readPackage(state.session, deps, received);
+  if (!parsed.ok) {
     if (entry !== undefined) deps.suite.wipeNonces(entry.nonces);
     accuse(context, { fault: 'badPackage', package: received.envelope });
     return;
   }
   if (entry === undefined) {
-    onNothing(context, received);
+    onMissingNonces(context, received);
     return;
   }
-  giveWay(context, slot.driver);
-  adoptAttempt(context, reading.attempt);
-  state.turn = turnAmong(state.session.ranked, reading.attempt, deps.self);
+  yieldToCoordinator(context, slot.coordinator);
+  adoptAttempt(context, parsed.attempt);
+  state.takeoverRank = rankAmongSigners(state.session.ranked, parsed.attempt, deps.self);
   noteProgress(context, slot, 'package');
-  signShare(context, reading.attempt, entry);
+  signShare(context, parsed.attempt, entry);
 }
 
 /**
@@ -86,9 +86,13 @@ export function onPackage(context: Context, received: Received<PackageMessage>):
  * holders, because only they are sure to know about the session. Otherwise the only holders that
  * know might be those with the longest timers.
  */
-function turnAmong(ranked: readonly PeerId[], { slot, members }: Attempt, self: PeerId): number {
-  const know = ranked.filter((peer) => members.some(({ author }) => author === peer));
-  return know.filter((peer) => peer !== slot.driver).indexOf(self) + 1;
+function rankAmongSigners(
+  ranked: readonly PeerId[],
+  { slot, members }: Attempt,
+  self: PeerId,
+): number {
+  const signers = ranked.filter((peer) => members.some(({ author }) => author === peer));
+  return signers.filter((peer) => peer !== slot.coordinator).indexOf(self) + 1;
 }
 
 /**
@@ -96,20 +100,23 @@ function turnAmong(ranked: readonly PeerId[], { slot, members }: Attempt, self: 
  * ones.
  */
 function takeNonces(
-  { state, deps }: Context,
+  { state, deps }: StepContext,
   slot: Slot,
   { message }: Received<PackageMessage>,
 ): TakenPair | undefined {
-  if (message.kind === 'package') return state.vault.take(slot);
+  if (message.kind === 'package') return state.sessionNonces.take(slot);
   const own = message.pairs.find(({ holder }) => holder === deps.self);
-  const mine = own !== undefined && own.boot === state.session.start.boot;
-  return mine ? deps.nonces?.take(slot.driver, own.seq) : undefined;
+  const isFromThisRun = own !== undefined && own.boot === state.session.start.boot;
+  return isFromThisRun ? deps.nonces?.take(slot.coordinator, own.seq) : undefined;
 }
 
 /** Handles a package whose nonce pair was already used or was lost. */
-function onNothing(context: Context, { message, author }: Received<PackageMessage>): void {
+function onMissingNonces(
+  context: StepContext,
+  { message, author }: Received<PackageMessage>,
+): void {
   if (message.kind === 'package')
-    throw refusal(
+    throw badMessage(
       `${author} asked for a signature with a one-time value that is used up (commitment)`,
     );
   const { boot, counter } = message;
@@ -117,14 +124,14 @@ function onNothing(context: Context, { message, author }: Received<PackageMessag
 }
 
 /** Creates this party's share for an attempt that it coordinates. */
-export function onSignOwn(context: Context, id: string): void {
+export function onSignOwn(context: StepContext, id: string): void {
   const { state, deps } = context;
   const attempt = state.attempts.get(id);
   if (attempt === undefined || !canSign(context)) return;
   requireChallenge(state.session.start, deps.suite, attempt.members);
   const seq = attempt.members.find(({ author }) => author === deps.self)?.seq;
   if (seq === undefined) {
-    const entry = state.vault.take(attempt.slot);
+    const entry = state.sessionNonces.take(attempt.slot);
     if (entry !== undefined) signShare(context, attempt, entry);
     return;
   }
@@ -132,36 +139,37 @@ export function onSignOwn(context: Context, id: string): void {
   if (pair !== undefined) signShare(context, attempt, pair);
 }
 
-function signShare(context: Context, attempt: Attempt, entry: TakenPair): void {
+function signShare(context: StepContext, attempt: Attempt, entry: TakenPair): void {
   const { state, deps } = context;
   const { key, share, message } = state.session.start;
   const own = attempt.members.find(({ author }) => author === deps.self);
   const exact = own !== undefined && isSame(own, entry.commitment);
   if (!exact || share === undefined || !canSign(context)) {
     deps.suite.wipeNonces(entry.nonces);
-    throw refusal('the signing package lacks the commitment of this host');
+    throw badMessage('the signing package lacks the commitment of this host');
   }
   const bytes = deps.suite.signShare(key, share, entry.nonces, attempt.members, message);
-  const { driver } = attempt.slot;
+  const { coordinator } = attempt.slot;
   // A coordinator that is a holder can sign the result record, so at first only it needs the share.
-  if (driver !== deps.self) pledge(context, driver);
-  const alone = state.session.holders.has(driver);
-  if (!alone) releaseShare(context, attempt, [...signersOf(attempt), driver], bytes);
-  else if (driver !== deps.self) releaseShare(context, attempt, [driver], bytes);
-  if (alone) setTimer(context, shareTimer(attempt.id), deps.timing.exchangeMs);
-  event(context, 'share', { attempt: attempt.id });
+  if (coordinator !== deps.self) grantLease(context, coordinator);
+  const coordinatorIsHolder = state.session.holders.has(coordinator);
+  if (!coordinatorIsHolder)
+    releaseShare(context, attempt, [...signersOf(attempt), coordinator], bytes);
+  else if (coordinator !== deps.self) releaseShare(context, attempt, [coordinator], bytes);
+  if (coordinatorIsHolder) setTimer(context, shareTimer(attempt.id), deps.timing.exchangeMs);
+  emit(context, 'share', { attempt: attempt.id });
   addShare(context, attempt.id, own.index, { share: bytes });
 }
 
 /** Sends a share and reports the lease to the arbiter. */
 function releaseShare(
-  context: Context,
+  context: StepContext,
   { id, slot }: Pick<Attempt, 'id' | 'slot'>,
   to: readonly PeerId[],
   share: Uint8Array,
 ): void {
-  const { bindsMs } = context.deps.timing;
-  context.effects.push({ type: 'released', driver: slot.driver, bindsMs });
+  const { leaseMs } = context.deps.timing;
+  context.effects.push({ type: 'released', coordinator: slot.coordinator, leaseMs });
   send(context, to, { kind: 'share', attempt: idBytes(id), share });
 }
 
@@ -170,19 +178,19 @@ function releaseShare(
  * coordinator sends its own share here for the first time, unless it has yielded to another session
  * or coordinator.
  */
-export function onShareTimer(context: Context, id: string): void {
+export function onShareTimer(context: StepContext, id: string): void {
   const { state, deps } = context;
   const attempt = state.attempts.get(id);
   const own = attempt?.members.find(({ author }) => author === deps.self);
   const signed = attempt?.shares.get(own?.index ?? 0);
   if (attempt === undefined || attempt.failed || signed === undefined) return;
-  const { driver } = attempt.slot;
-  const isElsewhere = state.supersededBy !== undefined || isPledgedElsewhere(context, attempt);
-  if (driver === deps.self) {
-    if (isElsewhere) return;
-    pledge(context, driver);
+  const { coordinator } = attempt.slot;
+  const hasYielded = state.supersededBy !== undefined || isLeasedElsewhere(context, attempt);
+  if (coordinator === deps.self) {
+    if (hasYielded) return;
+    grantLease(context, coordinator);
   }
-  const others = signersOf(attempt).filter((peer) => peer !== driver);
+  const others = signersOf(attempt).filter((peer) => peer !== coordinator);
   releaseShare(context, attempt, others, signed.share);
 }
 
@@ -193,46 +201,46 @@ const isSame = (a: NonceCommitment, b: NonceCommitment): boolean =>
  * Records a share, or buffers it until its package arrives.
  * @throws BAD_MESSAGE.
  */
-export function onShare(context: Context, received: Received<MessageOf<'share'>>): void {
+export function onShare(context: StepContext, received: Received<MessageOf<'share'>>): void {
   const { state } = context;
   const { author, message, envelope } = received;
   if (!state.session.holders.has(author)) {
-    throw refusal(`${author} signs without a share of the key`);
+    throw badMessage(`${author} signs without a share of the key`);
   }
   const id = toHex(message.attempt);
   const signed = { share: message.share, envelope };
   const attempt = state.attempts.get(id);
   if (attempt === undefined) {
-    const early = state.early.get(author) ?? [];
-    state.early.set(author, [...early, { ...signed, attempt: id }].slice(-EARLY_SHARES));
+    const early = state.earlyShares.get(author) ?? [];
+    state.earlyShares.set(author, [...early, { ...signed, attempt: id }].slice(-EARLY_SHARES));
     return;
   }
-  const member = attempt.members.find((one) => one.author === author);
-  if (member === undefined) throw refusal(`${author} signs, and was not asked to`);
+  const member = attempt.members.find((item) => item.author === author);
+  if (member === undefined) throw badMessage(`${author} signs, and was not asked to`);
   addShare(context, id, member.index, signed);
 }
 
 /** Starts collecting shares for an attempt. Keeps only the latest attempts of each coordinator. */
-export function adoptAttempt(context: Context, attempt: Attempt): void {
+export function adoptAttempt(context: StepContext, attempt: Attempt): void {
   const { state } = context;
-  const { driver } = attempt.slot;
+  const { coordinator } = attempt.slot;
   state.packages++;
   state.attempts.set(attempt.id, attempt);
-  event(context, 'package', {
+  emit(context, 'package', {
     attempt: attempt.id,
-    driver,
+    driver: coordinator,
     signers: signersOf(attempt),
   });
-  const ofDriver = [...state.attempts.values()]
-    .filter(({ slot }) => slot.driver === driver)
+  const sameCoordinator = [...state.attempts.values()]
+    .filter(({ slot }) => slot.coordinator === coordinator)
     .sort((a, b) => compareSlots(a.slot, b.slot));
-  for (const { id } of ofDriver.slice(0, -ATTEMPTS_PER_DRIVER)) {
+  for (const { id } of sameCoordinator.slice(0, -ATTEMPTS_PER_COORDINATOR)) {
     state.attempts.delete(id);
     clearTimer(context, shareTimer(id));
     clearTimer(context, aggregateTimer(id));
   }
   for (const { author, index } of attempt.members) {
-    const early = state.early.get(author)?.find((one) => one.attempt === attempt.id);
+    const early = state.earlyShares.get(author)?.find((item) => item.attempt === attempt.id);
     if (early !== undefined) addShare(context, attempt.id, index, early);
   }
 }
@@ -241,39 +249,39 @@ export function adoptAttempt(context: Context, attempt: Attempt): void {
  * Records a signer's first share and ignores later ones. Aggregates or sets a timer once all have
  * arrived.
  */
-function addShare(context: Context, id: string, index: number, signed: SignedShare): void {
+function addShare(context: StepContext, id: string, index: number, signed: SignedShare): void {
   const { state, deps } = context;
   const attempt = state.attempts.get(id);
   if (attempt === undefined || attempt.failed || attempt.shares.has(index)) return;
   const shares = new Map(attempt.shares).set(index, signed);
   const next: Attempt = { ...attempt, shares };
   state.attempts.set(id, next);
-  const member = attempt.members.find((one) => one.index === index);
+  const member = attempt.members.find((item) => item.index === index);
   if (member !== undefined) state.silent.delete(member.author);
   if (shares.size < attempt.members.length) return;
-  event(context, 'gathered', { attempt: id });
-  const place = finishers(context, attempt).indexOf(deps.self);
-  if (place === 0 && !isHeld(context, next)) aggregate(context, next);
-  else if (place > 0) setTimer(context, aggregateTimer(id), place * deps.timing.aggregateMs);
+  emit(context, 'gathered', { attempt: id });
+  const position = aggregators(context, attempt).indexOf(deps.self);
+  if (position === 0 && !isBlockedByLease(context, next)) aggregate(context, next);
+  else if (position > 0) setTimer(context, aggregateTimer(id), position * deps.timing.aggregateMs);
 }
 
 /**
  * True if aggregation must wait, because we have since sent a share to another session or
  * coordinator that may still produce a signature (S6).
  */
-const isHeld = (context: Context, attempt: Attempt): boolean =>
-  (context.state.bound && attempt.slot.driver === context.deps.self) ||
-  isPledgedElsewhere(context, attempt);
+const isBlockedByLease = (context: StepContext, attempt: Attempt): boolean =>
+  (context.state.leased && attempt.slot.coordinator === context.deps.self) ||
+  isLeasedElsewhere(context, attempt);
 
 /** Aggregates an attempt that a lease had blocked. Returns true if that ended the session. */
-export function finishHeld(context: Context): boolean {
+export function finishBlocked(context: StepContext): boolean {
   const { state, deps } = context;
   const complete = [...state.attempts.values()].find(
-    (one) =>
-      one.slot.driver === deps.self &&
-      !one.failed &&
-      one.shares.size === one.members.length &&
-      !isHeld(context, one),
+    (item) =>
+      item.slot.coordinator === deps.self &&
+      !item.failed &&
+      item.shares.size === item.members.length &&
+      !isBlockedByLease(context, item),
   );
   if (complete !== undefined) aggregate(context, complete);
   return complete !== undefined && state.phase !== 'running';
@@ -283,28 +291,28 @@ export function finishHeld(context: Context): boolean {
  * Returns the parties that may aggregate, in order: the coordinator, then the signers. A
  * coordinator without a key share is left out, because it cannot sign the result record.
  */
-function finishers({ state }: Context, attempt: Attempt): readonly PeerId[] {
+function aggregators({ state }: StepContext, attempt: Attempt): readonly PeerId[] {
   const signers = signersOf(attempt);
-  const { driver } = attempt.slot;
-  if (!state.session.holders.has(driver)) return signers;
-  return [driver, ...signers.filter((peer) => peer !== driver)];
+  const { coordinator } = attempt.slot;
+  if (!state.session.holders.has(coordinator)) return signers;
+  return [coordinator, ...signers.filter((peer) => peer !== coordinator)];
 }
 
 /**
  * Name prefixes of the timers for {@link onShareTimer} and {@link onAggregateTimer}. The attempt id
  * follows.
  */
-export const SHARE = 'share/';
-export const AGGREGATE = 'aggregate/';
+export const SHARE_TIMER_PREFIX = 'share/';
+export const AGGREGATE_TIMER_PREFIX = 'aggregate/';
 
 /** Names the timer after which our share is sent to all signers. */
-export const shareTimer = (id: string): string => SHARE + id;
-const aggregateTimer = (id: string): string => AGGREGATE + id;
+export const shareTimer = (id: string): string => SHARE_TIMER_PREFIX + id;
+const aggregateTimer = (id: string): string => AGGREGATE_TIMER_PREFIX + id;
 
 /** Aggregates as a fallback, because no earlier party has delivered a result. */
-export function onAggregateTimer(context: Context, id: string): void {
+export function onAggregateTimer(context: StepContext, id: string): void {
   const attempt = context.state.attempts.get(id);
-  if (attempt === undefined || attempt.failed || isPledgedElsewhere(context, attempt)) return;
+  if (attempt === undefined || attempt.failed || isLeasedElsewhere(context, attempt)) return;
   aggregate(context, attempt);
 }
 
@@ -313,7 +321,7 @@ export function onAggregateTimer(context: Context, id: string): void {
  * signature before it is released. If it is invalid, the shares are verified one by one to find the
  * culprits.
  */
-export function aggregate(context: Context, attempt: Attempt): void {
+export function aggregate(context: StepContext, attempt: Attempt): void {
   const { state, deps } = context;
   const { key, message } = state.session.start;
   requireChallenge(state.session.start, deps.suite, attempt.members);
@@ -338,4 +346,4 @@ const idBytes = (id: string): Uint8Array => {
   return bytes;
 };
 
-const refusal = (reason: string): BzzzError => new BzzzError('BAD_MESSAGE', reason);
+const badMessage = (reason: string): BzzzError => new BzzzError('BAD_MESSAGE', reason);

@@ -6,21 +6,21 @@
 
 export interface SigningTiming {
   /** The holder of rank r takes over as coordinator after r times this long without progress. */
-  readonly rankMs: number;
+  readonly takeoverMs: number;
   /** Replaces `takeoverMs` once the connection to the coordinator is lost. */
-  readonly goneMs: number;
+  readonly fastTakeoverMs: number;
   /**
    * Delay before a coordinator repeats its commitment request. Doubles each time, up to
    * `retryMaxMs`.
    */
-  readonly askMs: number;
+  readonly commitRetryMs: number;
   /** How long a coordinator waits for signature shares. Grows by half after each timeout. */
   readonly sharesMs: number;
   /**
    * Duration of the lease that sending a share grants its coordinator. During the lease the signer
    * refuses other coordinators. Longer than `sharesMs` and shorter than `takeoverMs`.
    */
-  readonly bindsMs: number;
+  readonly leaseMs: number;
   readonly retryMaxMs: number;
   /** A signer that has seen no result after this long sends its share to the other signers. */
   readonly exchangeMs: number;
@@ -33,33 +33,33 @@ export interface SigningTiming {
    * How many steps of one coordinator can postpone a takeover. The limit keeps a faulty coordinator
    * from stalling the session until its deadline.
    */
-  readonly patienceSteps: number;
+  readonly maxProgressSteps: number;
 }
 
 /** Default timeouts, suitable for a LAN. */
 export const SIGNING_TIMING: SigningTiming = {
-  rankMs: 500,
-  goneMs: 50,
-  askMs: 100,
+  takeoverMs: 500,
+  fastTakeoverMs: 50,
+  commitRetryMs: 100,
   sharesMs: 300,
-  bindsMs: 400,
+  leaseMs: 400,
   retryMaxMs: 2_000,
   exchangeMs: 100,
   aggregateMs: 200,
-  patienceSteps: 9,
+  maxProgressSteps: 9,
 };
 
 /** Adds a round-trip time to every timeout. */
-export const overLine = (timing: SigningTiming, lineMs: number): SigningTiming => ({
+export const withRoundTrip = (timing: SigningTiming, roundTripMs: number): SigningTiming => ({
   ...timing,
-  rankMs: timing.rankMs + lineMs,
-  goneMs: timing.goneMs + lineMs,
-  askMs: timing.askMs + lineMs,
-  sharesMs: timing.sharesMs + lineMs,
-  bindsMs: timing.bindsMs + lineMs,
-  retryMaxMs: timing.retryMaxMs + lineMs,
-  exchangeMs: timing.exchangeMs + lineMs,
-  aggregateMs: timing.aggregateMs + lineMs,
+  takeoverMs: timing.takeoverMs + roundTripMs,
+  fastTakeoverMs: timing.fastTakeoverMs + roundTripMs,
+  commitRetryMs: timing.commitRetryMs + roundTripMs,
+  sharesMs: timing.sharesMs + roundTripMs,
+  leaseMs: timing.leaseMs + roundTripMs,
+  retryMaxMs: timing.retryMaxMs + roundTripMs,
+  exchangeMs: timing.exchangeMs + roundTripMs,
+  aggregateMs: timing.aggregateMs + roundTripMs,
 });
 
 /** Extra allowance for back-off while hosts are slow to hash, as a multiple of `hashMs`. */
@@ -70,8 +70,8 @@ const BUSY_PASSES = 8;
  * Abandoning an attempt too early would make all signers hash it again. `fastTakeoverMs` is
  * unchanged, because detecting a disconnect involves no hashing.
  */
-export const overPass = (timing: SigningTiming, passMs: number): SigningTiming => ({
-  ...overLine(timing, passMs),
-  goneMs: timing.goneMs,
-  retryMaxMs: timing.retryMaxMs + BUSY_PASSES * passMs,
+export const withHashTime = (timing: SigningTiming, hashMs: number): SigningTiming => ({
+  ...withRoundTrip(timing, hashMs),
+  fastTakeoverMs: timing.fastTakeoverMs,
+  retryMaxMs: timing.retryMaxMs + BUSY_PASSES * hashMs,
 });

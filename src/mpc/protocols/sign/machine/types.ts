@@ -39,15 +39,15 @@ import type {
   SignProposal,
 } from '../../../types.ts';
 import type { NoncePort } from '../nonces/types.ts';
-import type { Released, StandBack } from './arbiter.ts';
+import type { Released, Supersession } from './arbiter.ts';
 import type { Fault, Refusal } from './messages.ts';
 import type { VerifiedResult } from './result.ts';
 import type { SigningTiming } from './timing.ts';
-import type { NonceVault, Slot } from './vault.ts';
+import type { SessionNonces, Slot } from './vault.ts';
 
 /** The inputs of a session: the signed proposal and the request that it refers to. */
 export interface SigningStart extends SigningRequest {
-  readonly sealed: SignedProposal<SignProposal>;
+  readonly signed: SignedProposal<SignProposal>;
   /**
    * The key share. Absent on a proposer without one and on a holder that is waiting for approval.
    * The shell owns it and must wipe it.
@@ -117,7 +117,7 @@ interface EarlyShare extends SignedShare {
 }
 
 /** This party's current attempt as coordinator. */
-export interface Drive {
+export interface Coordination {
   readonly slot: Slot;
   /** The signed commitment request, kept for retries. Absent with preprocessed commitments. */
   readonly request: Uint8Array | undefined;
@@ -154,44 +154,44 @@ export interface SigningState {
   /**
    * Multiplier for the takeover timer: this party's rank, or its position among the latest signers.
    */
-  readonly turn: number;
+  readonly takeoverRank: number;
   /**
    * Deliberately shared by all states of the session, so that an old state cannot reuse a nonce.
    */
-  readonly vault: NonceVault;
-  readonly drive: Drive | undefined;
+  readonly sessionNonces: SessionNonces;
+  readonly coordination: Coordination | undefined;
   /** Number of attempts that this party has started. */
   readonly counter: number;
   /** Keyed by attempt id. At most two per coordinator. */
   readonly attempts: ReadonlyMap<string, Attempt>;
   /** Number of packages seen. Reported as the number of attempts on completion. */
   readonly packages: number;
-  readonly early: ReadonlyMap<PeerId, readonly EarlyShare[]>;
+  readonly earlyShares: ReadonlyMap<PeerId, readonly EarlyShare[]>;
   readonly refused: ReadonlyMap<PeerId, Refusal>;
   readonly culprits: ReadonlyMap<PeerId, Fault>;
   /** Parties that failed to respond in time. They are still asked, but picked last. */
   readonly silent: ReadonlySet<PeerId>;
   /** Parties that our attempts skip until the current wait ends. */
-  readonly aside: ReadonlySet<PeerId>;
+  readonly skipped: ReadonlySet<PeerId>;
   /** Number of waits that were shortened because signers yielded. */
   readonly yields: number;
   /** Number of times that waiting for shares timed out. */
-  readonly waits: number;
+  readonly timeouts: number;
   readonly supersededBy: SessionId | undefined;
   /** True if we have sent a share in the session that supersedes this one. */
-  readonly bound: boolean;
+  readonly leased: boolean;
   /** The coordinator that holds our lease. Until it ends, we sign for no other coordinator. */
-  readonly pledgedTo: PeerId | undefined;
+  readonly leasedTo: PeerId | undefined;
   /** The coordinators that have had a lease. Each gets only one. */
-  readonly pledged: ReadonlySet<PeerId>;
+  readonly leasesGranted: ReadonlySet<PeerId>;
   /** Each coordinator's steps that have postponed a takeover. A step counts only once. */
   readonly progress: ReadonlyMap<PeerId, ReadonlySet<string>>;
   readonly timers: ReadonlySet<string>;
   readonly result: VerifiedResult | undefined;
   /** Inputs that are waiting for a large message to be hashed, keyed by group commitment in hex. */
-  readonly unhashed: ReadonlyMap<string, readonly SigningInput[]>;
+  readonly awaitingHash: ReadonlyMap<string, readonly SigningInput[]>;
   /** Number of hash computations that each peer has triggered. */
-  readonly hashesFor: ReadonlyMap<PeerId, number>;
+  readonly hashesByPeer: ReadonlyMap<PeerId, number>;
 }
 
 /** How a session ended. `done` is emitted again if a valid result arrives after a failure. */
@@ -212,7 +212,7 @@ export type SigningInput =
   | { readonly type: 'signOwn'; readonly attempt: string }
   /**
    * The asynchronous response to a `challenge` effect. `digest` is the output of
-   * `PartwiseHashing.challenge`.
+   * `StreamingHashes.challenge`.
    */
   | {
       readonly type: 'challenge';
@@ -222,7 +222,7 @@ export type SigningInput =
   /** The last stream to a peer was closed. The peer may reconnect. */
   | { readonly type: 'gone'; readonly peer: PeerId }
   /** The arbiter gave priority to another session for the same request. */
-  | ({ readonly type: 'superseded' } & StandBack)
+  | ({ readonly type: 'superseded' } & Supersession)
   | { readonly type: 'resumed' }
   /** This node will not sign, because of its policy or operator or because it is draining. */
   | ({ readonly type: 'withdraw' } & Refusal)

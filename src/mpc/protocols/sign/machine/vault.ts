@@ -14,7 +14,7 @@ import type { NonceCommitment, SigningNonces } from '../../../suites/types.ts';
  * commitment is bound to one slot.
  */
 export interface Slot {
-  readonly driver: PeerId;
+  readonly coordinator: PeerId;
   readonly boot: number;
   readonly counter: number;
 }
@@ -35,7 +35,7 @@ export const compareSlots = (a: Slot, b: Slot): number => a.boot - b.boot || a.c
  * Holds at most one nonce pair per coordinator, and commits to each slot at most once. A slot
  * closes permanently when its nonces are used or a later slot replaces it.
  */
-export class NonceVault {
+export class SessionNonces {
   readonly #wipe: (nonces: SigningNonces) => void;
   readonly #held = new Map<PeerId, CommittedNonces>();
   readonly #latest = new Map<PeerId, Slot>();
@@ -50,17 +50,17 @@ export class NonceVault {
    * commitment.
    */
   isOpen(slot: Slot): boolean {
-    const latest = this.#latest.get(slot.driver);
+    const latest = this.#latest.get(slot.coordinator);
     return latest === undefined || compareSlots(slot, latest) > 0;
   }
 
   /** Stores a pair and wipes the same coordinator's previous pair. */
   put(entry: CommittedNonces): void {
-    const { driver } = entry.slot;
-    const before = this.#held.get(driver);
+    const { coordinator } = entry.slot;
+    const before = this.#held.get(coordinator);
     if (before !== undefined) this.#wipe(before.nonces);
-    this.#held.set(driver, entry);
-    this.#latest.set(driver, entry.slot);
+    this.#held.set(coordinator, entry);
+    this.#latest.set(coordinator, entry.slot);
   }
 
   /** Returns the signed commitment for a slot if its nonces are still unused. */
@@ -71,7 +71,7 @@ export class NonceVault {
   /** Removes and returns a slot's pair. It cannot be retrieved again. */
   take(slot: Slot): CommittedNonces | undefined {
     const entry = this.#find(slot);
-    if (entry !== undefined) this.#held.delete(slot.driver);
+    if (entry !== undefined) this.#held.delete(slot.coordinator);
     return entry;
   }
 
@@ -82,7 +82,7 @@ export class NonceVault {
   }
 
   #find(slot: Slot): CommittedNonces | undefined {
-    const entry = this.#held.get(slot.driver);
+    const entry = this.#held.get(slot.coordinator);
     return entry !== undefined && compareSlots(entry.slot, slot) === 0 ? entry : undefined;
   }
 }

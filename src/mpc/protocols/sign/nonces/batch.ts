@@ -61,7 +61,7 @@ export const decodeNonceRequest = (bytes: Uint8Array): NonceRequest =>
   decode('a request for commitments', requestSchema, bytes, REQUEST_BYTES);
 
 /** Signs a batch with the holder's host key. */
-export const sealBatch = (
+export const signBatch = (
   batch: Omit<NonceBatch, 'v'>,
   clusterId: ClusterId,
   signer: Signer,
@@ -74,7 +74,7 @@ export const sealBatch = (
  */
 export function openBatch(
   envelope: Uint8Array,
-  { clusterId, holder, driver }: { clusterId: ClusterId; holder: PeerId; driver: PeerId },
+  { clusterId, holder, coordinator }: { clusterId: ClusterId; holder: PeerId; coordinator: PeerId },
   open: (domain: string, envelope: Uint8Array) => OpenedEnvelope = openEnvelope,
 ): NonceBatch {
   if (envelope.length > BATCH_BYTES) {
@@ -85,7 +85,7 @@ export function openBatch(
   }
   const { signer, payload } = open(nonceDomain(clusterId), envelope);
   const batch = decode('commitments for signatures', batchSchema, payload, BATCH_BYTES);
-  if (signer !== holder || batch.driver !== driver) {
+  if (signer !== holder || batch.driver !== coordinator) {
     throw new BzzzError(
       'BAD_MESSAGE',
       `${holder} sent commitments that ${signer} made for ${batch.driver}`,

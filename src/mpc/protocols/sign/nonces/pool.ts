@@ -20,7 +20,7 @@ interface HolderList {
   readonly pairs: PooledCommitment[];
 }
 
-const nameOf = ({ keyId, epoch }: KeyEpoch, holder: PeerId): string =>
+const listKey = ({ keyId, epoch }: KeyEpoch, holder: PeerId): string =>
   `${keyId}/${epoch}/${holder}`;
 
 /** When the pool is full, the least recently used lists are evicted. */
@@ -34,12 +34,12 @@ export class CommitmentPool {
 
   /** Returns the number of a holder's unused commitments. */
   left(keyEpoch: KeyEpoch, holder: PeerId): number {
-    return this.#lists.get(nameOf(keyEpoch, holder))?.pairs.length ?? 0;
+    return this.#lists.get(listKey(keyEpoch, holder))?.pairs.length ?? 0;
   }
 
   /** Adds a holder's commitments. The caller must have validated their points. */
   add(keyEpoch: KeyEpoch, holder: PeerId, pairs: readonly PooledCommitment[]): void {
-    const name = nameOf(keyEpoch, holder);
+    const name = listKey(keyEpoch, holder);
     const list = this.#lists.get(name) ?? {
       keyEpoch,
       holder,
@@ -50,7 +50,7 @@ export class CommitmentPool {
     this.#lists.delete(name);
     this.#lists.set(name, list);
     for (const pair of pairs) put(list, pair);
-    list.pairs.splice(0, list.pairs.length - this.#limits.stockPairs);
+    list.pairs.splice(0, list.pairs.length - this.#limits.pairsPerList);
     for (const oldest of this.#lists.keys()) {
       if (this.#lists.size <= this.#limits.lists) break;
       this.#lists.delete(oldest);
@@ -70,11 +70,11 @@ export class CommitmentPool {
     others: ReadonlyMap<PeerId, number>,
     count: number,
   ): readonly PooledCommitment[] | undefined {
-    const own = this.#lists.get(nameOf(keyEpoch, self));
+    const own = this.#lists.get(listKey(keyEpoch, self));
     const distance = ({ holder }: HolderList): number => others.get(holder) ?? 0;
     const nearest = [...others.keys()]
       .filter((peer) => peer !== self)
-      .flatMap((peer) => this.#lists.get(nameOf(keyEpoch, peer)) ?? [])
+      .flatMap((peer) => this.#lists.get(listKey(keyEpoch, peer)) ?? [])
       .filter(({ pairs }) => pairs.length > 0)
       .sort((a, b) => distance(a) - distance(b) || b.pairs.length - a.pairs.length)
       .slice(0, count - 1);
@@ -86,13 +86,13 @@ export class CommitmentPool {
 
   /** Discards a holder's commitments after it has lost the matching nonces. */
   drop(keyEpoch: KeyEpoch, holder: PeerId): void {
-    this.#lists.get(nameOf(keyEpoch, holder))?.pairs.splice(0);
+    this.#lists.get(listKey(keyEpoch, holder))?.pairs.splice(0);
   }
 
   /** Discards the lists for which `isStale` returns true. */
-  prune(useless: (keyEpoch: KeyEpoch, holder: PeerId) => boolean): void {
+  prune(isStale: (keyEpoch: KeyEpoch, holder: PeerId) => boolean): void {
     for (const [name, { keyEpoch, holder }] of this.#lists) {
-      if (useless(keyEpoch, holder)) this.#lists.delete(name);
+      if (isStale(keyEpoch, holder)) this.#lists.delete(name);
     }
   }
 }

@@ -11,33 +11,33 @@ import type { KeyId, PeerId } from '../../../../base/brands.ts';
 import type { KeyEpoch, NonceLimits, TakenPair } from './types.ts';
 
 /** The pairs issued to one coordinator for one key epoch. */
-interface DriverList {
+interface CoordinatorList {
   /** The coordinator's boot counter when the pairs were issued. */
-  readonly driverBoot: number;
+  readonly coordinatorBoot: number;
   readonly keyId: KeyId;
   readonly epoch: number;
-  readonly driver: PeerId;
+  readonly coordinator: PeerId;
   /** Keyed by sequence number, oldest first. */
   readonly pairs: Map<number, TakenPair>;
 }
 
 /** @property wipe erases a pair, using `Suite.wipeNonces` of the key's suite. */
-export interface StockDeps {
+export interface NonceStoreDeps {
   readonly limits: NonceLimits;
   readonly wipe: (pair: TakenPair) => void;
 }
 
-const nameOf = ({ keyId, epoch }: KeyEpoch, driver: PeerId): string =>
-  `${keyId}/${epoch}/${driver}`;
+const listKey = ({ keyId, epoch }: KeyEpoch, coordinator: PeerId): string =>
+  `${keyId}/${epoch}/${coordinator}`;
 
 /** When the store is full, the oldest pairs are wiped. */
-export class NonceStock {
-  readonly #deps: StockDeps;
+export class NonceStore {
+  readonly #deps: NonceStoreDeps;
   /** Least recently used first. */
-  readonly #lists = new Map<string, DriverList>();
+  readonly #lists = new Map<string, CoordinatorList>();
   #seq = 0;
 
-  constructor(deps: StockDeps) {
+  constructor(deps: NonceStoreDeps) {
     this.#deps = deps;
   }
 
@@ -50,38 +50,38 @@ export class NonceStock {
    * Stores a pair and returns its sequence number. If the coordinator has restarted, it has lost
    * its old commitments, so the matching pairs are wiped.
    */
-  add(keyEpoch: KeyEpoch, driver: PeerId, driverBoot: number, pair: TakenPair): number {
-    const name = nameOf(keyEpoch, driver);
+  add(keyEpoch: KeyEpoch, coordinator: PeerId, coordinatorBoot: number, pair: TakenPair): number {
+    const name = listKey(keyEpoch, coordinator);
     const known = this.#lists.get(name);
-    if (known !== undefined && known.driverBoot !== driverBoot) this.#drop(name, known);
+    if (known !== undefined && known.coordinatorBoot !== coordinatorBoot) this.#drop(name, known);
     const { keyId, epoch } = keyEpoch;
     const list = this.#lists.get(name) ?? {
       keyId,
       epoch,
-      driver,
-      driverBoot,
+      coordinator,
+      coordinatorBoot,
       pairs: new Map<number, TakenPair>(),
     };
     this.#lists.delete(name);
     this.#lists.set(name, list);
     const seq = ++this.#seq;
     list.pairs.set(seq, pair);
-    this.#bound(list);
+    this.#evict(list);
     return seq;
   }
 
   /** Removes and returns a pair. No later call can return it again (N1, N2). */
-  take(keyEpoch: KeyEpoch, driver: PeerId, seq: number): TakenPair | undefined {
-    const pairs = this.#lists.get(nameOf(keyEpoch, driver))?.pairs;
+  take(keyEpoch: KeyEpoch, coordinator: PeerId, seq: number): TakenPair | undefined {
+    const pairs = this.#lists.get(listKey(keyEpoch, coordinator))?.pairs;
     const pair = pairs?.get(seq);
     pairs?.delete(seq);
     return pair;
   }
 
   /** Wipes the lists for which `isStale` returns true. */
-  prune(useless: (keyEpoch: KeyEpoch, driver: PeerId) => boolean): void {
+  prune(isStale: (keyEpoch: KeyEpoch, coordinator: PeerId) => boolean): void {
     for (const [name, list] of this.#lists) {
-      if (useless(list, list.driver)) this.#drop(name, list);
+      if (isStale(list, list.coordinator)) this.#drop(name, list);
     }
   }
 
@@ -90,10 +90,10 @@ export class NonceStock {
     this.prune(() => true);
   }
 
-  #bound({ pairs }: DriverList): void {
+  #evict({ pairs }: CoordinatorList): void {
     const { limits, wipe } = this.#deps;
     for (const [seq, pair] of pairs) {
-      if (pairs.size <= limits.stockPairs) break;
+      if (pairs.size <= limits.pairsPerList) break;
       pairs.delete(seq);
       wipe(pair);
     }
@@ -103,7 +103,7 @@ export class NonceStock {
     }
   }
 
-  #drop(name: string, { pairs }: DriverList): void {
+  #drop(name: string, { pairs }: CoordinatorList): void {
     this.#lists.delete(name);
     for (const pair of pairs.values()) this.#deps.wipe(pair);
     pairs.clear();

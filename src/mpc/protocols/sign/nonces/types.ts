@@ -56,7 +56,7 @@ export interface NoncePort {
    * Removes and returns a pair that this holder issued to `coordinator` (N1, N2).
    * @returns undefined if the pair was used, wiped or never issued to that coordinator.
    */
-  take(driver: PeerId, seq: number): TakenPair | undefined;
+  take(coordinator: PeerId, seq: number): TakenPair | undefined;
   /** Reports that `holder` has lost a pair, because it restarted or its store was full. */
   lost(holder: PeerId): void;
   /**
@@ -67,7 +67,7 @@ export interface NoncePort {
 
 export interface NonceLimits {
   /** Maximum unused pairs per peer and key epoch. The oldest are dropped first. */
-  readonly stockPairs: number;
+  readonly pairsPerList: number;
   /**
    * Maximum lists per table. There is one per peer and key epoch, and the least recently used is
    * evicted.
@@ -83,7 +83,7 @@ export interface NonceLimits {
 
 /** Sized for about 500 signatures per second from one coordinator. */
 export const NONCE_LIMITS: NonceLimits = {
-  stockPairs: 96,
+  pairsPerList: 96,
   lists: 128,
   batchPairs: 32,
   lowWater: 48,

@@ -10,7 +10,7 @@ const LONG = 40 * TTL_MS;
 
 /** Checks the end state, after all parties are back and no message is on its way. */
 function expectOneEpoch(net: Network, what: string): 'old' | 'new' {
-  const seated = net.nodes.filter(({ deps }) => deps.dealing!.seats.includes(deps.self));
+  const seated = net.nodes.filter(({ deps }) => deps.dealing!.participants.includes(deps.self));
   for (const { state, outcome, pending } of seated) {
     if (state === undefined) continue;
     expect(outcome, what).toBeDefined();

@@ -5,7 +5,7 @@ import { verifyCertificate } from '../../../../../src/mpc/certificate/certificat
 import { encodeCertificate } from '../../../../../src/mpc/certificate/link.ts';
 import {
   pack,
-  sealMessage,
+  signMessage,
   unpack,
 } from '../../../../../src/mpc/protocols/dkg/machine/messages.ts';
 import type { ReshareProposal } from '../../../../../src/mpc/types.ts';
@@ -27,7 +27,7 @@ const verify = (bytes: Uint8Array) => verifyCertificate(bytes, CLUSTER, certific
 /** All seats have completed the next epoch of the same key, and all parties have a share. */
 function expectHandedOn(held: Held, net: Network): void {
   const { groupKey, keyId, epoch } = held.certified.keyInfo;
-  const seated = net.nodes.filter(({ deps }) => deps.dealing!.seats.includes(deps.self));
+  const seated = net.nodes.filter(({ deps }) => deps.dealing!.participants.includes(deps.self));
   for (const node of seated) {
     const info = keyInfoOf(node);
     expect([info.keyId, info.epoch]).toEqual([keyId, epoch + 1]);
@@ -105,7 +105,7 @@ describe.each([
     const net = handOn(two3, { ...wish, seed });
     const { dealing } = net.node(1).deps;
     const liar = net.nodes.findLast(({ peerId }) =>
-      dealing!.dealers.includes(dealing!.seats.indexOf(peerId) + 1),
+      dealing!.dealers.includes(dealing!.participants.indexOf(peerId) + 1),
     )!;
     return { net, liar };
   };
@@ -231,12 +231,12 @@ describe('the certificate of the next epoch', () => {
 
   it('S3: needs the statements of all seats, including old holders without a new share', () => {
     const { dealing } = net.node(1).deps;
-    expect(dealing!.seats).toHaveLength(statements + 1);
+    expect(dealing!.participants).toHaveLength(statements + 1);
     const own = (seat: number) => {
-      const node = net.nodes.find(({ peerId }) => peerId === dealing!.seats[seat - 1])!;
+      const node = net.nodes.find(({ peerId }) => peerId === dealing!.participants[seat - 1])!;
       return node.state!.statements.get(seat)!.envelope;
     };
-    const all = dealing!.seats.map((_, i) => own(i + 1));
+    const all = dealing!.participants.map((_, i) => own(i + 1));
     expect(extend(two3.certificate, encodeCertificate(net.sealed.envelope, all))).toBeDefined();
     for (const [i] of all.entries()) {
       const less = encodeCertificate(net.sealed.envelope, all.toSpliced(i, 1));
@@ -273,7 +273,7 @@ describe('the certificate of the next epoch', () => {
     ['follows another', (p: ReshareProposal) => ({ ...p, previous: new Uint8Array(32) })],
   ])('is refused where %s', (why, change) => {
     const forged = handOn(two3, { threshold: 3, parties: [1, 2, 3, 4], change });
-    const seats = forged.node(1).deps.dealing!.seats;
+    const seats = forged.node(1).deps.dealing!.participants;
     const { payload } = openPacket(
       net.node(2),
       'statement',
@@ -281,7 +281,7 @@ describe('the certificate of the next epoch', () => {
     );
     const words = seats.map((peer) => {
       const { signer } = forged.nodes.find(({ peerId }) => peerId === peer)!.deps;
-      return sealMessage(CLUSTER, signer, 'statement', { ...payload, sid: forged.sealed.sid });
+      return signMessage(CLUSTER, signer, 'statement', { ...payload, sid: forged.sealed.sid });
     });
     const bytes = encodeCertificate(forged.sealed.envelope, words);
     expect(() => extend(two3.certificate, bytes)).toThrow(new RegExp(why));
