@@ -124,7 +124,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     name: 'silence is blamed',
     edits: [
       {
-        file: 'src/mpc/protocols/sign/machine/drive.ts',
+        file: 'src/mpc/protocols/sign/machine/coordinator.ts',
         snippet: '    state.silent.add(peer);\n',
         replacement: "    state.culprits.set(peer, 'badShare');\n",
       },

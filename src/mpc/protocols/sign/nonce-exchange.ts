@@ -25,7 +25,7 @@ import {
   signBatch,
 } from './nonces/batch.ts';
 import { CommitmentPool } from './nonces/pool.ts';
-import { NonceStore } from './nonces/stock.ts';
+import { NonceStore } from './nonces/store.ts';
 import {
   type KeyEpoch,
   NONCE_LIMITS,

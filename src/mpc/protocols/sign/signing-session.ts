@@ -22,7 +22,7 @@ import type { LatencyReader } from './attempt-latency.ts';
 import type { SignContext } from './context.ts';
 import { deniedText } from './denied-text.ts';
 import type { Released, Supersession } from './machine/arbiter.ts';
-import { unresponsiveHolders } from './machine/drive.ts';
+import { unresponsiveHolders } from './machine/coordinator.ts';
 import { silentParties } from './machine/finish.ts';
 import { openSigning, stepSigning } from './machine/machine.ts';
 import type { Refusal } from './machine/messages.ts';

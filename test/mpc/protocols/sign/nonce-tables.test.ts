@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { KeyId } from '../../../../src/base/brands.ts';
 import { CommitmentPool } from '../../../../src/mpc/protocols/sign/nonces/pool.ts';
-import { NonceStore } from '../../../../src/mpc/protocols/sign/nonces/stock.ts';
+import { NonceStore } from '../../../../src/mpc/protocols/sign/nonces/store.ts';
 import {
   type KeyEpoch,
   NONCE_LIMITS,

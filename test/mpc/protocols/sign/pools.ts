@@ -1,7 +1,7 @@
 /** Stocks and pools of the nodes of a {@link Net}, as the shell keeps them. */
 import type { PeerId } from '../../../../src/base/brands.ts';
 import { CommitmentPool } from '../../../../src/mpc/protocols/sign/nonces/pool.ts';
-import { NonceStore } from '../../../../src/mpc/protocols/sign/nonces/stock.ts';
+import { NonceStore } from '../../../../src/mpc/protocols/sign/nonces/store.ts';
 import {
   NONCE_LIMITS,
   type NoncePort,

@@ -12,7 +12,7 @@ import { BzzzError, isBadMessage } from '../../../../base/errors.ts';
 import { transcriptOf } from '../../../certificate/statement.ts';
 import type { DkgPublic, Suite } from '../../../suites/types.ts';
 import type { KeyShare } from '../../../types.ts';
-import { dealersOf, type StepContext } from './draft.ts';
+import { dealersOf, type StepContext } from './step-context.ts';
 import type { Attestation, Round1Entry } from './types.ts';
 
 /** Returns all dealers' round 1 messages in index order, or undefined if any is missing. */

@@ -9,6 +9,9 @@
 import { equalBytes } from '../../../../base/bytes.ts';
 import { BzzzError, isBadMessage } from '../../../../base/errors.ts';
 import { expectedStatement } from './attestation.ts';
+import type { Complaint, ComplaintKind, OpenedMessage, Payloads } from './messages.ts';
+import { pack } from './messages.ts';
+import { abort } from './refusal.ts';
 import {
   emit,
   failureOf,
@@ -20,10 +23,7 @@ import {
   type StepContext,
   sendAll,
   sign,
-} from './draft.ts';
-import type { Complaint, ComplaintKind, OpenedMessage, Payloads } from './messages.ts';
-import { pack } from './messages.ts';
-import { abort } from './refusal.ts';
+} from './step-context.ts';
 
 /** Broadcasts evidence against a participant, records it as a culprit and aborts the session. */
 export function complain(

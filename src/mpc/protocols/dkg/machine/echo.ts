@@ -13,6 +13,7 @@
 import { equalBytes } from '../../../../base/bytes.ts';
 import { allRound1 } from './attestation.ts';
 import { complain } from './complaint.ts';
+import { type OpenedMessage, pack } from './messages.ts';
 import {
   dealersOf,
   emit,
@@ -24,8 +25,7 @@ import {
   type StepContext,
   sendParties,
   sign,
-} from './draft.ts';
-import { type OpenedMessage, pack } from './messages.ts';
+} from './step-context.ts';
 
 /** Sends our echo once all round 1 messages have arrived, and checks any echoes that came early. */
 export function beginEcho(context: StepContext): void {

@@ -18,6 +18,8 @@ import {
   statementOf,
 } from './attestation.ts';
 import { complain } from './complaint.ts';
+import { type OpenedMessage, pack, type RefusalReason } from './messages.ts';
+import { abort } from './refusal.ts';
 import {
   closeSession,
   dropSubshares,
@@ -35,9 +37,7 @@ import {
   sendAll,
   sendParties,
   sign,
-} from './draft.ts';
-import { type OpenedMessage, pack, type RefusalReason } from './messages.ts';
-import { abort } from './refusal.ts';
+} from './step-context.ts';
 
 /** Delay before first asking the others for the outcome. It doubles with each inquiry. */
 export const INQUIRE_MIN_MS = 2_000;

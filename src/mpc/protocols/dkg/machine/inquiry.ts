@@ -10,10 +10,10 @@ import { type OpenedEnvelope, openEnvelope } from '../../../../base/envelope.ts'
 import { BzzzError } from '../../../../base/errors.ts';
 import { dkgPeers, isDkg, openProposal } from '../../../proposal.ts';
 import type { DkgProposal, SignedProposal } from '../../../types.ts';
-import { header, indexOf, type StepContext, sendParties, sendTo, sign } from './draft.ts';
 import { INQUIRE_MAX_MS } from './finish.ts';
 import { type OpenedMessage, openMessage, pack, unpack } from './messages.ts';
 import { refuseLate } from './refusal.ts';
+import { header, indexOf, type StepContext, sendParties, sendTo, sign } from './step-context.ts';
 
 /** Resends our statement, asks all other participants and schedules the next inquiry. */
 export function inquire(context: StepContext): void {

@@ -14,20 +14,6 @@ import { isKeygen } from '../../../proposal.ts';
 import type { DkgProposal, SignedProposal } from '../../../types.ts';
 import { onComplaint } from './complaint.ts';
 import { type Dealing, keygenDealing } from './dealing.ts';
-import {
-  beginStep,
-  closeSession,
-  dealersOf,
-  emit,
-  enterPhase,
-  failureOf,
-  open,
-  participantsOf,
-  peersOf,
-  reportEnd,
-  type StepContext,
-  sendAll,
-} from './draft.ts';
 import { beginEcho, disagreeing, onEcho } from './echo.ts';
 import {
   attest,
@@ -50,6 +36,20 @@ import { failureOfRefusal, onRefusal } from './peer-refusal.ts';
 import { abort, onRefusalFailed, onRefusalStored } from './refusal.ts';
 import { beginRound1, onRound1 } from './round1.ts';
 import { beginRound2, missingRound2, onRound2 } from './round2.ts';
+import {
+  beginStep,
+  closeSession,
+  dealersOf,
+  emit,
+  enterPhase,
+  failureOf,
+  open,
+  participantsOf,
+  peersOf,
+  reportEnd,
+  type StepContext,
+  sendAll,
+} from './step-context.ts';
 import type {
   KeygenDeps,
   KeygenEffect,

@@ -7,9 +7,9 @@
  */
 import type { Failure } from '../../../types.ts';
 import { onComplaint } from './complaint.ts';
-import { emit, failureOf, indexOf, type StepContext } from './draft.ts';
 import type { OpenedMessage } from './messages.ts';
 import { abort, refuse } from './refusal.ts';
+import { emit, failureOf, indexOf, type StepContext } from './step-context.ts';
 
 /** Aborts the session, because no certificate can form without the refuser's statement. */
 export function onRefusal(context: StepContext, message: OpenedMessage<'refusal'>): void {

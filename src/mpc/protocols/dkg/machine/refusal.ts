@@ -7,6 +7,7 @@
  */
 import { BzzzError, type ErrorShape } from '../../../../base/errors.ts';
 import type { Failure } from '../../../types.ts';
+import { pack, type RefusalReason } from './messages.ts';
 import {
   closeSession,
   emit,
@@ -16,8 +17,7 @@ import {
   type StepContext,
   sendAll,
   sign,
-} from './draft.ts';
-import { pack, type RefusalReason } from './messages.ts';
+} from './step-context.ts';
 
 /**
  * Ends the session for this participant without a key.

@@ -7,6 +7,7 @@
  */
 import { equalBytes, taggedHash } from '../../../../base/bytes.ts';
 import { complain, isValidRound1 } from './complaint.ts';
+import { type OpenedMessage, pack } from './messages.ts';
 import {
   dealersOf,
   emit,
@@ -17,8 +18,7 @@ import {
   type StepContext,
   sendParties,
   sign,
-} from './draft.ts';
-import { type OpenedMessage, pack } from './messages.ts';
+} from './step-context.ts';
 import type { Round1Entry } from './types.ts';
 
 const entryOf = ({ payload, bytes, envelope }: OpenedMessage<'round1'>): Round1Entry => ({

@@ -7,6 +7,7 @@
  * @module
  */
 import { complain } from './complaint.ts';
+import { type OpenedMessage, pack } from './messages.ts';
 import {
   dealersOf,
   enterPhase,
@@ -17,8 +18,7 @@ import {
   type StepContext,
   sendTo,
   sign,
-} from './draft.ts';
-import { type OpenedMessage, pack } from './messages.ts';
+} from './step-context.ts';
 
 /** Sends our subshares once round 1 is agreed, and verifies any that arrived early. */
 export function beginRound2(context: StepContext): void {

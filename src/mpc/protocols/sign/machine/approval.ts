@@ -17,8 +17,8 @@
  */
 import { assert } from '../../../../base/errors.ts';
 import type { KeyShare } from '../../../types.ts';
-import { clearTimer, emit, type StepContext } from './draft.ts';
-import { startAttempt } from './drive.ts';
+import { startAttempt } from './coordinator.ts';
+import { clearTimer, emit, type StepContext } from './step-context.ts';
 
 /**
  * Starts signing with the key share that the operator released. Does nothing if the session has

@@ -4,11 +4,11 @@
  * @module
  */
 import { BzzzError } from '../../../../base/errors.ts';
-import { canSign, type StepContext, send, sendSigned, setTimer, slotName } from './draft.ts';
 import { type MessageOf, type Received, signMessage } from './messages.ts';
 import { slotOf } from './package.ts';
+import type { Slot } from './session-nonces.ts';
+import { canSign, type StepContext, send, sendSigned, setTimer, slotName } from './step-context.ts';
 import type { SignedCommitment } from './types.ts';
-import type { Slot } from './vault.ts';
 
 /**
  * Replies to a coordinator. A repeated request gets the same commitment; a later attempt gets a new

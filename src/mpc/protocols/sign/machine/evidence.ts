@@ -11,9 +11,9 @@ import type { PeerId } from '../../../../base/brands.ts';
 import { equalBytes, toHex } from '../../../../base/bytes.ts';
 import { BzzzError } from '../../../../base/errors.ts';
 import { requireChallenge } from './challenge.ts';
-import { emit, type StepContext, send } from './draft.ts';
 import { type Evidence, type MessageOf, openKind, openPackage } from './messages.ts';
 import { packageId, readCommitment, readPackage } from './package.ts';
+import { emit, type StepContext, send } from './step-context.ts';
 import type { Session, SigningDeps } from './types.ts';
 
 /**

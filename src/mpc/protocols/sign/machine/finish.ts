@@ -10,14 +10,6 @@ import { BzzzError, ERRORS, type ErrorCode, type ErrorShape } from '../../../../
 import { refusalHint } from '../../../request-errors.ts';
 import type { Failure } from '../../../types.ts';
 import { requireVerifiable } from './challenge.ts';
-import {
-  clearTimer,
-  emit,
-  type StepContext,
-  sendSigned,
-  signersOf,
-  usableHolders,
-} from './draft.ts';
 import { packResult } from './messages.ts';
 import {
   compareResults,
@@ -27,6 +19,14 @@ import {
   type VerifiedResult,
   verifyResultOfAny,
 } from './result.ts';
+import {
+  clearTimer,
+  emit,
+  type StepContext,
+  sendSigned,
+  signersOf,
+  usableHolders,
+} from './step-context.ts';
 import type { Attempt, SigningState } from './types.ts';
 
 /**

@@ -15,7 +15,6 @@ import { onApproved } from './approval.ts';
 import type { Supersession } from './arbiter.ts';
 import { ChallengeNeeded, deferInput, recordChallenge } from './challenge.ts';
 import { onCommitRequest } from './commit.ts';
-import { beginStep, clearTimer, emit, endStep, type StepContext, send, setTimer } from './draft.ts';
 import {
   advanceCoordination,
   onCommitment,
@@ -24,9 +23,10 @@ import {
   onSignerYielded,
   onSpent,
   startAttempt,
-} from './drive.ts';
+} from './coordinator.ts';
 import { onBlame } from './evidence.ts';
 import { acceptResult, expire, fail, failIfTooFew, sendResult } from './finish.ts';
+import { ABANDONED, endLease, LEASE_TIMER } from './lease.ts';
 import type { Refusal } from './messages.ts';
 import {
   openMessage,
@@ -37,8 +37,8 @@ import {
   shortRefusal,
   unpackResult,
 } from './messages.ts';
-import { ABANDONED, endLease, LEASE_TIMER } from './pledge.ts';
 import { rankHolders } from './rank.ts';
+import { SessionNonces } from './session-nonces.ts';
 import {
   AGGREGATE_TIMER_PREFIX,
   finishBlocked,
@@ -49,6 +49,15 @@ import {
   onSignOwn,
   SHARE_TIMER_PREFIX,
 } from './share.ts';
+import {
+  beginStep,
+  clearTimer,
+  emit,
+  endStep,
+  type StepContext,
+  send,
+  setTimer,
+} from './step-context.ts';
 import type {
   Session,
   SigningDeps,
@@ -57,7 +66,6 @@ import type {
   SigningState,
   SigningStep,
 } from './types.ts';
-import { SessionNonces } from './vault.ts';
 
 /**
  * Returns the initial state. The first input must be `start`.

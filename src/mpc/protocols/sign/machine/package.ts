@@ -9,9 +9,9 @@ import type { PeerId, SessionId } from '../../../../base/brands.ts';
 import { taggedHash, toHex, utf8Bytes } from '../../../../base/bytes.ts';
 import { BzzzError, isBadMessage } from '../../../../base/errors.ts';
 import { type MessageOf, openKind, type PackageMessage, type Received } from './messages.ts';
+import type { Slot } from './session-nonces.ts';
+import { compareSlots } from './session-nonces.ts';
 import type { Attempt, Commitment, Session, SignedCommitment, SigningDeps } from './types.ts';
-import type { Slot } from './vault.ts';
-import { compareSlots } from './vault.ts';
 
 /** The attempt that a valid package describes, or the reason why the package is invalid. */
 export type ParsedPackage =

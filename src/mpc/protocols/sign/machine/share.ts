@@ -15,15 +15,23 @@ import type { NonceCommitment } from '../../../suites/types.ts';
 import type { TakenPair } from '../nonces/types.ts';
 import { requireChallenge } from './challenge.ts';
 import { noteProgress } from './commit.ts';
-import { canSign, clearTimer, emit, type StepContext, send, setTimer, signersOf } from './draft.ts';
 import { accuse } from './evidence.ts';
 import { releaseSignature } from './finish.ts';
+import { grantLease, isLeasedElsewhere, mustDecline, yieldToCoordinator } from './lease.ts';
 import type { MessageOf, PackageMessage, Received } from './messages.ts';
 import { packageId, readPackage, slotOf } from './package.ts';
-import { grantLease, isLeasedElsewhere, mustDecline, yieldToCoordinator } from './pledge.ts';
+import type { Slot } from './session-nonces.ts';
+import { compareSlots } from './session-nonces.ts';
+import {
+  canSign,
+  clearTimer,
+  emit,
+  type StepContext,
+  send,
+  setTimer,
+  signersOf,
+} from './step-context.ts';
 import type { Attempt, SignedShare } from './types.ts';
-import type { Slot } from './vault.ts';
-import { compareSlots } from './vault.ts';
 
 /** Maximum number of shares buffered per party for packages that have not arrived yet. */
 const EARLY_SHARES = 4;

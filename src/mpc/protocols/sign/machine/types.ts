@@ -42,8 +42,8 @@ import type { NoncePort } from '../nonces/types.ts';
 import type { Released, Supersession } from './arbiter.ts';
 import type { Fault, Refusal } from './messages.ts';
 import type { VerifiedResult } from './result.ts';
+import type { SessionNonces, Slot } from './session-nonces.ts';
 import type { SigningTiming } from './timing.ts';
-import type { SessionNonces, Slot } from './vault.ts';
 
 /** The inputs of a session: the signed proposal and the request that it refers to. */
 export interface SigningStart extends SigningRequest {

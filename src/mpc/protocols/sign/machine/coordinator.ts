@@ -11,6 +11,13 @@ import type { PeerId } from '../../../../base/brands.ts';
 import { compareText } from '../../../../base/bytes.ts';
 import { BzzzError } from '../../../../base/errors.ts';
 import { makeCommitment } from './commit.ts';
+import { accuse } from './evidence.ts';
+import { ABANDONED } from './lease.ts';
+import { type MessageBody, type MessageOf, messagePayload, type Received } from './messages.ts';
+import { attemptId, readCommitment, slotOf } from './package.ts';
+import type { Slot } from './session-nonces.ts';
+import { compareSlots } from './session-nonces.ts';
+import { adoptAttempt, aggregate, shareTimer } from './share.ts';
 import {
   canSign,
   clearTimer,
@@ -21,16 +28,9 @@ import {
   setTimer,
   signersOf,
   usableHolders,
-} from './draft.ts';
-import { accuse } from './evidence.ts';
-import { type MessageBody, type MessageOf, messagePayload, type Received } from './messages.ts';
-import { attemptId, readCommitment, slotOf } from './package.ts';
-import { ABANDONED } from './pledge.ts';
-import { adoptAttempt, aggregate, shareTimer } from './share.ts';
+} from './step-context.ts';
 import type { SigningTiming } from './timing.ts';
 import type { Attempt, Commitment, Coordination, SignedCommitment, SigningState } from './types.ts';
-import type { Slot } from './vault.ts';
-import { compareSlots } from './vault.ts';
 
 /**
  * After this many shortened waits, a signer that still yields counts as silent, because an honest

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import {
   type CommittedNonces,
   SessionNonces,
-} from '../../../../src/mpc/protocols/sign/machine/vault.ts';
+} from '../../../../src/mpc/protocols/sign/machine/session-nonces.ts';
 import { peer } from './net.ts';
 
 function make() {

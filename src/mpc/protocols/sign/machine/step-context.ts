@@ -6,6 +6,7 @@
  */
 import type { PeerId } from '../../../../base/brands.ts';
 import { type MessageBody, signMessage } from './messages.ts';
+import type { Slot } from './session-nonces.ts';
 import type {
   Attempt,
   SigningDeps,
@@ -14,7 +15,6 @@ import type {
   SigningState,
   SigningStep,
 } from './types.ts';
-import type { Slot } from './vault.ts';
 
 type Mutable<T> =
   T extends ReadonlyMap<infer K, infer V> ? Map<K, V> : T extends ReadonlySet<infer V> ? Set<V> : T;

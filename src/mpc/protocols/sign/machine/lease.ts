@@ -12,7 +12,7 @@
  * @module
  */
 import type { PeerId, SessionId } from '../../../../base/brands.ts';
-import { clearTimer, type StepContext, send, setTimer, signersOf } from './draft.ts';
+import { clearTimer, type StepContext, send, setTimer, signersOf } from './step-context.ts';
 import type { Attempt, SigningState } from './types.ts';
 
 /**
