@@ -141,7 +141,7 @@ export function checkAllowed(
   context: Pick<SignContext, 'deps' | 'options' | 'shares'>,
 ): void {
   const { deps } = context;
-  const { proposer } = start.sealed.proposal;
+  const { proposer } = start.signed.proposal;
   checkMember(proposer, deps.roster());
   const entry = deps.keyring.byId(start.key.keyId);
   if (entry === undefined) return;
@@ -162,7 +162,7 @@ export function checkStart(
 ): SigningStart {
   const { deps, self } = context;
   const { share, ...question } = start;
-  const { proposal } = start.sealed;
+  const { proposal } = start.signed;
   try {
     checkAllowed(start, context);
     const asks = wantsApproval(start.key, proposal.proposer, self) && !isApproved(proposal, deps);

@@ -28,8 +28,8 @@ import type { SignContext, SignDeps } from './context.ts';
 import { describeSigning } from './describe.ts';
 import { acceptFinishedResult } from './finished-result.ts';
 import { LargeMessages } from './large-messages.ts';
-import { isDriving } from './machine/machine.ts';
-import { NO_PART, openMessage, packResult, sealMessage } from './machine/messages.ts';
+import { isCoordinatorRequest } from './machine/machine.ts';
+import { openMessage, packResult, SESSION_OVER_REFUSAL, signMessage } from './machine/messages.ts';
 import { NonceExchange } from './nonce-exchange.ts';
 import { servePieces } from './pieces.ts';
 import type { CheckedRequest } from './plan-signature.ts';
@@ -138,7 +138,7 @@ export class SignKind implements SessionKind<SignProposal> {
       const result = known === undefined ? {} : { result: known.envelope };
       // The uptime in microseconds exceeds the number of attempts that this process has made.
       const countFrom = Math.floor(deps.clock.now() * 1_000);
-      const start = { sealed, boot: options.boot, countFrom, ...admitted, ...result };
+      const start = { signed: sealed, boot: options.boot, countFrom, ...admitted, ...result };
       await this.#sessions.open(start, body, [from]);
     } catch (error) {
       // Allow a retry, so that a transient disk error does not cost the request a signer (S3).
@@ -174,11 +174,15 @@ export class SignKind implements SessionKind<SignProposal> {
   ): Promise<void> {
     const { results, clusterId, deps, registry } = this.context;
     const opened = tryRead(() => openMessage(sid, message, { clusterId, open: openEnvelope }));
-    if (opened?.author !== from || !isDriving(opened.message.kind)) return;
+    if (opened?.author !== from || !isCoordinatorRequest(opened.message.kind)) return;
     const record = results.ofSession(sid, from) ?? (await results.stored(proposal));
     if (record !== undefined) registry.send(sid, [from], packResult(record));
     else if (!refusalSent) {
-      registry.send(sid, [from], sealMessage(sid, NO_PART, { clusterId, signer: deps.signer }));
+      registry.send(
+        sid,
+        [from],
+        signMessage(sid, SESSION_OVER_REFUSAL, { clusterId, signer: deps.signer }),
+      );
     }
   }
 

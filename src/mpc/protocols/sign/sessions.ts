@@ -24,8 +24,8 @@ export class SigningSessions {
   readonly #arbitration: Arbitration;
 
   constructor(context: SignContext) {
-    this.#arbitration = new Arbitration(context.deps.clock, ({ sid, standBack }) =>
-      this.find(sid)?.rule(standBack),
+    this.#arbitration = new Arbitration(context.deps.clock, ({ sid, supersession }) =>
+      this.find(sid)?.rule(supersession),
     );
     this.#context = {
       ...context,
@@ -33,7 +33,7 @@ export class SigningSessions {
       ended: ({ sealed }) => this.#arbitration.step({ type: 'ended' }, sealed),
       released: ({ sealed }, effect) => this.#arbitration.step(effect, sealed),
       refused: ({ sealed }) => this.#rankStuck(sealed.proposal.requestId),
-      learnResult: (start, result) => this.learnResult(start.sealed, result, start),
+      learnResult: (start, result) => this.learnResult(start.signed, result, start),
     };
   }
 

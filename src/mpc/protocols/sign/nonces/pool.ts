@@ -3,7 +3,7 @@
  * in advance. To build a signing package, the coordinator takes one commitment per signer.
  *
  * Taking a commitment removes it, so an honest coordinator never uses one twice. The pool has only
- * public points. The secret nonces stay in each holder's {@link NonceStore}.
+ * public points. The secret nonces stay in each holder's nonce store.
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';
