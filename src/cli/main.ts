@@ -1,21 +1,21 @@
 /**
- * The `bzzz` program. bin/start.mjs runs it with the compile cache on.
+ * The entry point of the `bzzz` program. bin/start.mjs runs it with the compile cache enabled.
  * @module
  */
 import { run } from './run.ts';
 
-// A reader such as `head` may close the pipe early. That is no error.
+// A reader such as `head` may close the pipe early, which is not an error.
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (error.code !== 'EPIPE') throw error;
   process.exit(0);
 });
-// If stderr is closed, the exit code must stay the same, and a daemon must go on.
+// A closed stderr must neither change the exit code nor stop a daemon.
 process.stderr.on('error', () => undefined);
 
 const { code, exitNow } = await run(process.argv.slice(2), {
   out: process.stdout,
   err: process.stderr,
-  // Opened only when it is read, because an open stdin keeps the process running.
+  // Open stdin lazily, because an open stdin keeps the process alive.
   get stdin() {
     return process.stdin;
   },

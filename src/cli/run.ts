@@ -1,6 +1,6 @@
 /**
- * Runs one command of `bzzz`: parses the arguments, executes the command, and turns its result or
- * error into text and an exit code. main.ts and tests call it.
+ * Runs one `bzzz` command. It parses the arguments with commander, executes the command, and
+ * converts its result or error to output and an exit code. main.ts and the tests call it.
  * @module
  */
 import { Command, CommanderError, Option } from 'commander';
@@ -39,13 +39,13 @@ import { addExamples } from './terminal/examples.ts';
 import { failureJson, failureLines } from './terminal/failure-text.ts';
 import { plainWords, usageError } from './terminal/usage.ts';
 
-/** Time for a command to end after Ctrl-C. The demo needs more, because it stops daemons. */
+/** The grace period after Ctrl-C. The demo needs a longer one to stop its daemons. */
 const INTERRUPT_MS = 500;
 const INTERRUPT_DEMO_MS = 15_000;
 /** Commands that handle signals themselves. */
 const HANDLE_SIGNALS: ReadonlySet<string> = new Set(['daemon', 'edit']);
 
-/** Defines all commands. @param act runs the function of a command; see terminal/command.ts. */
+/** Registers all commands. */
 export function buildProgram(act: Act, io: Io): Command {
   const program = new Command('bzzz')
     .description('Threshold signing for a handful of hosts, with nothing in the middle.')
@@ -98,7 +98,10 @@ export function buildProgram(act: Act, io: Io): Command {
   return program;
 }
 
-/** Aborts the command at Ctrl-C, and ends the process if the command does not end in time. */
+/**
+ * Aborts the command on Ctrl-C, and exits the process if the command does not finish within a grace
+ * period.
+ */
 class Interrupt {
   readonly #abort = new AbortController();
   #listener: (() => void) | undefined;
@@ -122,9 +125,9 @@ class Interrupt {
 
 /**
  * Runs one command.
- * @param words what follows the program's name.
- * @returns the exit code, and whether to end although timers and calls may be left: those of a
- *   stopped libp2p linger for a second.
+ * @param words the arguments after the program name.
+ * @returns the exit code, and whether to exit immediately instead of waiting for the event loop to
+ * drain. A stopped libp2p node leaves timers behind for about a second.
  */
 export async function run(
   words: readonly string[],
@@ -135,7 +138,7 @@ export async function run(
   const interrupt = new Interrupt();
   const signal = (command: Command): AbortSignal => {
     const isDaemon = command.name() === 'daemon';
-    // The doctor may have asked a disk or a name server that never answers.
+    // `doctor` may have pending calls to a disk or name server that never responds.
     exitNow = isDaemon || command.name() === 'doctor';
     if (!HANDLE_SIGNALS.has(command.name())) {
       interrupt.listen(command.name() === 'demo' ? INTERRUPT_DEMO_MS : INTERRUPT_MS);

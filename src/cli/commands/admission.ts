@@ -1,5 +1,6 @@
 /**
- * Waits for the daemon of a host that has just joined, so that the next command finds a member.
+ * Polls the local daemon after `bzzz join` until the host has been admitted, so that the next
+ * command can rely on its membership.
  * @module
  */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -7,13 +8,13 @@ import { BzzzError } from '../../base/errors.ts';
 import type { StatusBeforeDocument, StatusDocument } from '../../node/schemas/schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 
-/** Hosts of a LAN find each other within a second or two. */
+/** Generous, because hosts on a LAN normally find each other within two seconds. */
 const PATIENCE_MS = 15_000;
 const LOOK_MS = 200;
 
 /**
- * @returns whether the host is a member; false when none has answered it so far.
- * @throws NOT_A_MEMBER with the reason when it was refused.
+ * Returns true once the host is a member, or false if no member responds before the timeout.
+ * @throws NOT_A_MEMBER if the join was refused.
  */
 export async function isAdmitted(daemon: ControlClient, signal: AbortSignal): Promise<boolean> {
   const end = performance.now() + PATIENCE_MS;

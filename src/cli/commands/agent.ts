@@ -1,5 +1,6 @@
 /**
- * The command `agent`: where ssh and git find the keys of this node.
+ * The `agent` command. Like `ssh-agent`, it prints a shell command that sets `SSH_AUTH_SOCK`, so
+ * that ssh and git can use the cluster's keys.
  * @module
  */
 import { basename } from 'node:path';
@@ -17,7 +18,7 @@ import { oneOf } from '../terminal/input.ts';
 
 const exportLine = (word: string): string => `SSH_AUTH_SOCK=${word}; export SSH_AUTH_SOCK;`;
 
-/** How a shell sets a variable for the programs that it starts. */
+/** The command that exports the variable, for each shell. */
 const LINES = {
   sh: exportLine,
   bash: exportLine,
@@ -28,7 +29,7 @@ const LINES = {
 type Shell = keyof typeof LINES;
 const SHELLS = Object.keys(LINES) as Shell[];
 
-/** By the user's login shell, as ssh-agent does it. */
+/** Chooses the syntax from the user's login shell, as `ssh-agent` does. */
 function shellOf(path = ''): Shell {
   const name = basename(path);
   return name.endsWith('csh') ? 'csh' : name === 'fish' ? 'fish' : 'sh';
@@ -47,7 +48,7 @@ async function agent(context: Context, { shell }: AgentOptions): Promise<void> {
   }
   const { sshFingerprint, sshKeyBlob } = await import('../../mpc/formats/ssh-key.ts');
   const { agentPath } = await import('../../frontends/ssh-agent/agent.ts');
-  // A shell that starts must not wait for a daemon that does.
+  // This often runs from a shell profile, so it must not block while the daemon is starting.
   const client = await context.client({ patient: false });
   const [keys, { peerId }] = await Promise.all([
     client.call<readonly KeyDocument[]>('GET', '/v1/keys'),
@@ -75,7 +76,6 @@ async function agent(context: Context, { shell }: AgentOptions): Promise<void> {
   if (context.io.out.isTTY === true) context.chatter('for this shell: eval "$(bzzz agent)"');
 }
 
-/** Defines the command. */
 export function addAgent(program: Command, act: Act): void {
   program
     .command('agent')

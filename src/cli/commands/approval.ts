@@ -1,5 +1,6 @@
 /**
- * The prompt of `session approve`: on a terminal, show the request and ask.
+ * The confirmation prompt of `session approve`. On a terminal, it shows the signing request or key
+ * change and asks the operator to confirm.
  * @module
  */
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
@@ -18,7 +19,10 @@ import { signingText } from './texts/sessions-text.ts';
 const getSession = (client: ControlClient, id: string): Promise<SessionDocument> =>
   client.call<SessionDocument>('GET', `/v1/sessions/${encodeURIComponent(id)}`);
 
-/** A long request runs in consecutive sessions. The ID of any of them means the current one. */
+/**
+ * A long-running request is retried in consecutive sessions. This resolves the ID of any of them to
+ * the current one.
+ */
 async function currentSession(client: ControlClient, id: string): Promise<SessionDocument> {
   const session = await getSession(client, id);
   if (session.kind !== 'sign' || session.approval?.state === 'waiting') return session;
@@ -32,7 +36,10 @@ async function currentSession(client: ControlClient, id: string): Promise<Sessio
   }
 }
 
-/** @throws CONFLICT if the session needs no approval here. */
+/**
+ * Describes the request for the operator.
+ * @throws CONFLICT if the session needs no approval on this host.
+ */
 async function requestText(
   context: Context,
   client: ControlClient,

@@ -1,6 +1,6 @@
 /**
- * What `bzzz audit` adds for a person: that older lines were left out, and which word of the
- * question fits nothing.
+ * Notices that `bzzz audit` prints after its results. They say that older rows were omitted, or
+ * that a filter matches nothing and may be misspelled.
  * @module
  */
 import type { AuditPage } from '../../audit/documents.ts';
@@ -9,7 +9,7 @@ import { matchesMember } from '../../net/members/reference.ts';
 import type { RosterDocument } from '../../node/schemas/schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 
-/** Lines of an answer without `--limit`. */
+/** The number of rows returned without `--limit`. */
 export const USUAL_LINES = 50;
 const MOST_LINES = 1_000;
 
@@ -24,7 +24,10 @@ export interface Filters {
 
 type Query = Readonly<Record<string, string | number | undefined>>;
 
-/** @param query what `found` answers. */
+/**
+ * Returns the notices for a page of results.
+ * @param query the query that produced the page.
+ */
 export async function noticesAbout(
   client: ControlClient,
   query: Filters & Query,
@@ -42,7 +45,7 @@ export async function noticesAbout(
     return strangeWords(isUsed ? others : query, newest.rows, members);
   }
   if (query.after !== undefined || rows.length < Number(query.limit ?? USUAL_LINES)) return [];
-  // Lines of one moment are told apart by their number only.
+  // The query can only select by time, so allow for rows that share the first row's timestamp.
   const equal = rows.filter(({ time }) => time === first.time).length;
   const until = new Date(Date.parse(first.time) + 1).toISOString();
   const before = await page({ ...query, until, limit: Math.min(MOST_LINES, equal + 1) });
@@ -51,10 +54,10 @@ export async function noticesAbout(
     : [];
 }
 
-/** Who acts without being a member. */
+/** Actors that are not members. */
 const ACTORS: readonly string[] = ['owner', 'group', 'self'];
 
-/** Words that stand in no line and name no member, each with the nearest that does. Pure. */
+/** Reports each filter value that matches no row and no member, and suggests the closest match. */
 function strangeWords(
   { actor, action, key, peer }: Filters,
   rows: AuditPage['rows'],
@@ -83,7 +86,7 @@ function strangeWords(
 
 const dotted = (action: string): string => (action.endsWith('.') ? action : `${action}.`);
 
-/** People leave out the group: `signed` for `key.signed`. */
+/** Also matches an action without its prefix, such as `signed` for `key.signed`. */
 const nearestAction = (word: string, actions: readonly string[]): string | undefined =>
   nearest(word, actions) ??
   actions.find((name) => nearest(word, [name.slice(name.indexOf('.') + 1)]) !== undefined);

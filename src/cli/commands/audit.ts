@@ -1,5 +1,6 @@
 /**
- * The commands `audit`, `audit verify`, `audit archive` and `audit score`.
+ * The commands that query, verify, archive and score the audit log: `audit`, `audit verify`, `audit
+ * archive` and `audit score`.
  * @module
  */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -25,7 +26,7 @@ interface Asked extends Filters {
 }
 
 const FOLLOW_MS = 1_000;
-/** A long log takes its time, which `--timeout` can change. */
+/** The default timeout. It is long because the log may be large, and `--timeout` overrides it. */
 const VERIFY_MS = 600_000;
 const PAGE = 1_000;
 
@@ -62,15 +63,15 @@ async function list(context: Context, asked: Asked): Promise<void> {
 }
 
 const HEAD = ['LINE', 'TIME', 'ACTOR', 'ACTION', 'OUTCOME', 'ABOUT'];
-/** Widths of columns for lines that come one by one. */
+/** Fixed column widths for `--follow`, where rows are printed as they arrive. */
 const WIDTHS = [6, 24, 16, 18, 7];
 const padded = (cell: string, column: number): string => cell.padEnd(WIDTHS[column] ?? 0);
 
-/** Half a detail helps nobody. */
+/** With `--full`, rows are never truncated. */
 const widthOf = ({ full, tableWidth }: Context): number =>
   full ? Number.POSITIVE_INFINITY : tableWidth;
 
-/** With `--full` the details follow without a head, because they have many names. */
+/** With `--full`, the details are appended as `name=value` pairs, without a column heading. */
 const cellsOf = (
   context: Context,
   rows: readonly AuditRow[],
@@ -91,10 +92,13 @@ const detailsText = ({ details = {} }: AuditRow): string =>
     .map(([name, value]) => `${name}=${delimited(String(value))}`)
     .join(' ');
 
-/** Quotes a text that could pass for further details. Clients choose some, such as `meta`. */
+/**
+ * Quotes a value that could be mistaken for further `name=value` pairs. Clients control some
+ * values, such as `meta`.
+ */
 const delimited = (text: string): string => (/^"|\s.*=/s.test(text) ? JSON.stringify(text) : text);
 
-/** Checks a file without a daemon, or the log of the daemon. */
+/** Verifies an archive file offline or, without a file, the daemon's log. */
 async function verify(
   context: Context,
   file: string | undefined,
@@ -135,7 +139,10 @@ function faultText({ line, to = line, what, sealedAt, witness }: AuditVerified['
   return `${lines}: not what was sealed at ${sealedAt}${by}`;
 }
 
-/** Writes the file, reads it back, and only then lets the daemon delete what is in it. */
+/**
+ * Writes the archive and verifies it. Only then does it tell the daemon to delete the archived
+ * rows.
+ */
 async function archive(context: Context, file: string, before: string): Promise<void> {
   const client = await context.client({ patient: true, lasting: true });
   const query = { before: timeOf('--before', before) };
@@ -197,7 +204,6 @@ async function score(context: Context): Promise<void> {
   );
 }
 
-/** Defines the commands. */
 export function addAudit(program: Command, act: Act): void {
   const command = program
     .command('audit')
@@ -214,7 +220,10 @@ export function addAudit(program: Command, act: Act): void {
     .option('--after <line>', 'the lines that follow this one')
     .option('-f, --follow', 'and what happens from now on')
     .action(act<Asked>((context, asked) => list(context, asked)));
-  /** The options of `audit` stand before or behind the commands below it, but few are for them. */
+  /**
+   * The parser accepts the options of `audit` on its subcommands too. This rejects those that do
+   * not apply.
+   */
   const given = (...allowed: readonly (keyof Asked)[]): Asked => {
     const asked = command.opts<Asked>();
     const other = (Object.keys(asked) as (keyof Asked)[]).find((name) => !allowed.includes(name));

@@ -1,5 +1,6 @@
 /**
- * The commands `backend`, `isolate` and `metrics`.
+ * The `backend`, `isolate` and `metrics` commands. They show and switch the backend (local, network
+ * or hybrid) of each component, and print per-backend request metrics.
  * @module
  */
 import type { Command } from 'commander';
@@ -53,7 +54,6 @@ async function metrics(context: Context): Promise<void> {
   );
 }
 
-/** Defines the commands. */
 export function addBackends(program: Command, act: Act): void {
   const backend = program
     .command('backend')

@@ -1,6 +1,6 @@
 /**
- * The commands `backup` and `restore`. A backup counts as made only after the written file was
- * opened again with the passphrase.
+ * The `backup` and `restore` commands. A backup is reported as successful only after the written
+ * file has been read back and decrypted with the passphrase.
  * @module
  */
 import type { Command } from 'commander';
@@ -23,7 +23,7 @@ interface Options {
   readonly yes?: string;
 }
 
-/** Time limit. Deriving a key takes half a second, and each share is opened. */
+/** The default timeout. Key derivation takes half a second, and the daemon decrypts every share. */
 const BACKUP_MS = 60_000;
 
 type Summary = BackupSummary & { readonly file: string };
@@ -42,7 +42,7 @@ async function backup(context: Context, file: string, o: Options): Promise<void>
     import('../../node/backup/file-io.ts'),
     import('../../node/backup/contents.ts'),
   ]);
-  // Fails early. `writeBackup` also refuses to replace a file.
+  // Fail early. `writeBackup` also refuses to overwrite a file.
   if (await exists(file)) {
     throw new BzzzError('CONFLICT', `${file} exists`, {
       why: 'a backup is never written over another file',
@@ -55,7 +55,7 @@ async function backup(context: Context, file: string, o: Options): Promise<void>
   const summary = await writeBackup({
     path: file,
     parts: fileFrom(client, call),
-    // Opens the file as `restore` will, with the passphrase file as it is now.
+    // Decrypt the file exactly as `restore` will, reading the passphrase file again.
     check: async (written) => {
       const opened = await open(written, o.passphraseFile);
       opened.close();
@@ -70,7 +70,10 @@ async function backup(context: Context, file: string, o: Options): Promise<void>
   );
 }
 
-/** Sends a passphrase that is not UTF-8 as octets, which daemons of earlier versions refuse. */
+/**
+ * Sends the passphrase as JSON if it is valid UTF-8. Otherwise it sends raw bytes, which older
+ * daemons reject.
+ */
 function bodyOf([passphrase = new Uint8Array(0)]: readonly Uint8Array[]): ClientCall {
   try {
     const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
@@ -80,7 +83,10 @@ function bodyOf([passphrase = new Uint8Array(0)]: readonly Uint8Array[]): Client
   }
 }
 
-/** Requests the file. After an upgrade, a daemon that still runs may answer with JSON only. */
+/**
+ * Streams the backup from the daemon. Falls back to JSON for an older daemon that is still running
+ * after an upgrade.
+ */
 async function* fileFrom(client: ControlClient, call: ClientCall): AsyncGenerator<Uint8Array> {
   try {
     yield* client.octets('POST', '/v1/backup', call);
@@ -91,7 +97,7 @@ async function* fileFrom(client: ControlClient, call: ClientCall): AsyncGenerato
   }
 }
 
-/** Tells the daemon that the backup is safe. Daemons of earlier versions do not have this route. */
+/** Tells the daemon that the backup was stored. Older daemons do not have this route. */
 async function reportKept(client: ControlClient, { createdAt }: BackupSummary): Promise<void> {
   await client.call('POST', '/v1/backup/kept', { json: { createdAt } }).catch((thrown) => {
     if (!(thrown instanceof BzzzError) || thrown.code !== 'NOT_FOUND') throw thrown;
@@ -102,7 +108,7 @@ const wipe = (forms: readonly Uint8Array[]): void => {
   for (const form of forms) form.fill(0);
 };
 
-/** @throws the errors of `readPassphrase` and `decryptBackup`. */
+/** Decrypts a backup. Throws the errors of `readPassphrase` and `decryptBackup`. */
 async function open(source: BackupSource, passphraseFile: string): Promise<DecryptedBackup> {
   const [{ decryptBackup }, { readPassphrase }] = await Promise.all([
     import('../../node/backup/file.ts'),
@@ -149,7 +155,6 @@ async function restore(context: Context, file: string, o: Options): Promise<void
   context.chatter('next: bzzz daemon. Never run the former node and this one at once.');
 }
 
-/** Defines the commands. */
 export function addBackup(program: Command, act: Act): void {
   program
     .command('backup')

@@ -1,5 +1,6 @@
 /**
- * The command `bundle`.
+ * The `bundle` command. It writes a support bundle: a tar.gz archive of diagnostic data that
+ * contains no secrets.
  * @module
  */
 import { resolve } from 'node:path';
@@ -27,7 +28,6 @@ async function bundle(context: Context, out: string): Promise<void> {
   );
 }
 
-/** Defines the command. */
 export function addBundle(program: Command, act: Act): void {
   program
     .command('bundle')

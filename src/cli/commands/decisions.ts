@@ -1,5 +1,6 @@
 /**
- * The command `links`, which follows the links between decisions.
+ * The `links` command. It traverses the links between decision records, which are JSON documents
+ * stored at UCXL addresses.
  * @module
  */
 import type { Command } from 'commander';
@@ -23,7 +24,7 @@ why: this host lacks the content of some decisions, or is out of touch with most
 try: \`bzzz peers\` shows who is away
 `;
 
-/** Of a page, which the next one follows without a head. */
+/** Formats one page of results. Only the first page has a heading. */
 function linksText({ found }: LinkedDocument, isFirst: boolean): string {
   const rows = found.map(({ address, depth, type, status, kind }) => [
     `${depth}`.padEnd('DEPTH'.length),
@@ -47,7 +48,6 @@ async function links(context: Context, address: string, o: LinksFlags): Promise<
   await printPages(context, read, linksText, PARTIAL);
 }
 
-/** Defines the command. */
 export function addDecisions(program: Command, act: Act): void {
   program
     .command('links')

@@ -1,5 +1,6 @@
 /**
- * The command `doctor`.
+ * The `doctor` command. It prints the problems that were found with their remedies, and a table of
+ * each member's reachability.
  * @module
  */
 import type { Command } from 'commander';
@@ -7,7 +8,6 @@ import type { DiagnosisDocument } from '../../node/schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import { fields, table } from '../terminal/text.ts';
 
-/** What `doctor` prints. */
 function diagnosisText({ findings, ways }: DiagnosisDocument, width: number): string {
   const rows = findings.flatMap(({ level, text, remedy }) => [
     [level, text] as const,
@@ -24,7 +24,6 @@ function diagnosisText({ findings, ways }: DiagnosisDocument, width: number): st
   return `${found}\n${table(['MEMBER', 'THERE', 'BACK', 'RTT'], all, width)}`;
 }
 
-/** Defines the command. */
 export function addDoctor(program: Command, act: Act): void {
   program
     .command('doctor')

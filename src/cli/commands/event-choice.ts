@@ -1,10 +1,10 @@
 /**
- * The options by which `events` and `session watch` choose among the events of the node.
+ * The event filter options that `events` and `session watch` share.
  * @module
  */
 import type { Command } from 'commander';
 
-/** As the daemon takes them, see control/event-filter.ts. */
+/** The filter, as the daemon's event stream accepts it. */
 export interface EventChoice {
   readonly kind?: string;
   readonly session?: string;
@@ -12,7 +12,6 @@ export interface EventChoice {
   readonly role?: string;
 }
 
-/** Adds the options that both commands have. */
 export const addEventChoice = (command: Command): Command =>
   command
     .option('--session <id>', 'events of one session, by its id or the beginning of it')

@@ -1,6 +1,6 @@
 /**
- * Shows operators a new key that waits for its parties while discovery fails, and implements the
- * command `session join`, with which other hosts take part in it.
+ * Manual enrollment in a key generation, for when discovery cannot find enough participants. `key
+ * create` prints a join token, and operators pass it to `session join` on other hosts.
  * @module
  */
 import { counted } from '../../base/counted.ts';
@@ -10,7 +10,10 @@ import type { Context } from '../terminal/context.ts';
 import { fields } from '../terminal/text.ts';
 import { whileWaiting } from '../terminal/while-waiting.ts';
 
-/** Writes to stderr even without a terminal, because the command needs an operator to go on. */
+/**
+ * Writes to stderr even without a terminal, because the command cannot finish until an operator
+ * acts.
+ */
 function tell(context: Context, { name, reason, need, have, token }: GatheringDocument): void {
   const hosts = counted(need - have, 'more host');
   context.io.err.write(
@@ -19,7 +22,9 @@ function tell(context: Context, { name, reason, need, have, token }: GatheringDo
   );
 }
 
-/** Waits for the request for a key. If the key waits for parties, prints once what to do. */
+/**
+ * Waits for a key creation request. If it needs more participants, prints the instructions once.
+ */
 export const whileGathering = <T>(
   context: Context,
   client: ControlClient,
@@ -34,7 +39,7 @@ export const whileGathering = <T>(
     return true;
   });
 
-/** `session join TOKEN`. */
+/** Implements `session join TOKEN`. */
 export async function joinSession(context: Context, token: string): Promise<void> {
   const client = await context.client({ patient: true });
   const joined = await client.call<JoinedDocument>('POST', '/v1/sessions/join', {

@@ -1,5 +1,6 @@
 /**
- * The commands `job ls` and `job submit`.
+ * The `job ls` and `job submit` commands, for the background jobs that the leader assigns to
+ * members.
  * @module
  */
 import type { Command } from 'commander';
@@ -8,7 +9,7 @@ import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { fields, table, visible } from '../terminal/text.ts';
 
-/** Whole reasons, which no column has room for. */
+/** Lists the reasons for failed jobs, which are too long for a table column. */
 const reasonsText = (jobs: readonly JobView[]): string =>
   jobs
     .filter(({ state, result }) => state === 'failed' && result !== null)
@@ -61,7 +62,7 @@ async function submit(
   id: string | undefined,
 ): Promise<void> {
   const client = await context.client({ patient: true });
-  // The name or id of the key, and maybe its epoch. Other jobs are about records.
+  // The subject of a refresh is `KEY` or `KEY@EPOCH`. Check first that the key exists.
   const [key = ''] = subject.split('@');
   if (kind === 'refresh') await client.call('GET', `/v1/keys/${encodeURIComponent(key)}`);
   const json = { kind, subject, ...(id === undefined ? {} : { id }) };
@@ -70,7 +71,6 @@ async function submit(
   ]);
 }
 
-/** Defines the commands. */
 export function addJobs(program: Command, act: Act): void {
   const job = program.command('job').description('work that the leader gives out');
   job

@@ -1,5 +1,6 @@
 /**
- * The commands for hosts that disagree about a key: `key resolve`, `key trust` and `key forget`.
+ * The commands for hosts that disagree about a key's configuration: `key resolve`, `key trust` and
+ * `key forget`. See docs/key-history.md.
  * @module
  */
 import type { Command } from 'commander';
@@ -50,7 +51,7 @@ async function resolve(context: Context, name: string, options: ResolveOptions):
     const text = `You consent to give every holder of key ${visible(key.name)} the configuration of ${called(peerId)}.\n${difference}`;
     return { text, of: 'key', names: [key.name, key.keyId] };
   });
-  // The daemon signs only the configuration that `key show` has for that host.
+  // Send the hash of the configuration that was displayed, so that the daemon signs no other.
   const json = {
     with: peerId,
     from: options.from,
@@ -128,7 +129,7 @@ async function forget(
   });
 }
 
-/** Defines the commands. @param key the command `key`. */
+/** Adds the subcommands to the `key` command. */
 export function addKeyConflicts(key: Command, act: Act): void {
   key
     .command('resolve')

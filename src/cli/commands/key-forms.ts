@@ -1,6 +1,6 @@
 /**
- * The commands `key export`, `key share` and `key import`, which exchange keys and shares with
- * other tools. A share may be written only to a file that no other user can read.
+ * The `key export`, `key share` and `key import` commands, which exchange public keys and shares
+ * with other tools. A share is only ever written to a file that no other user can read.
  * @module
  */
 import type { Command } from 'commander';
@@ -25,7 +25,10 @@ import { commaList, oneOf, readInput } from '../terminal/input.ts';
 import { addTerms, type TermOptions, termsIn } from './key-options.ts';
 import { keyText } from './texts/keys-text.ts';
 
-/** A key package has a few hundred bytes, a public one a few thousand. */
+/**
+ * The size limit for imported files. A key package has a few hundred bytes, and a public key
+ * package a few thousand.
+ */
 const PACKAGE_BYTES = 8_192;
 const IMPORT_MS = 120_000;
 const EXPORT_FORMATS = ['pem', 'ssh', 'minisign', 'signify', 'openpgp', 'zf-json'];
@@ -94,7 +97,10 @@ async function exportShare(context: Context, name: string, o: ExportOptions): Pr
   );
 }
 
-/** Writes a delegate's share to a file. Afterwards the daemon wipes its copy. */
+/**
+ * Writes a delegate's share to a file, after which the daemon wipes its copy. A delegate is a host
+ * whose user keeps the share and supplies it for each signature.
+ */
 async function takeShare(context: Context, name: string, out: string): Promise<void> {
   const client = await context.client({ patient: true, lasting: true });
   const lent = await client
@@ -103,7 +109,7 @@ async function takeShare(context: Context, name: string, out: string): Promise<v
       if (thrown instanceof BzzzError && thrown.code === 'NOT_FOUND') return undefined;
       throw thrown;
     });
-  // Either a daemon of an earlier version still runs, or there is no share.
+  // Either the daemon is too old for the two-step handover, or there is no share.
   if (lent === undefined) await takeAtOnce(client, name, out);
   else await keepLent(context, client, { name, out, ...lent });
   const document = { file: out, warning: WARNING };
@@ -128,7 +134,8 @@ async function keepLent(
       throw context.signal.reason;
     }
   } catch (thrown) {
-    // If the daemon cannot be told, it keeps the share unused, and gives it out again on request.
+    // If this call fails, the daemon keeps the share without using it, and returns it on the next
+    // request.
     await settle(false).catch(() => {});
     throw thrown;
   }
@@ -140,14 +147,17 @@ async function keepLent(
       await removePrivateFile(out);
       throw error;
     }
-    // The file must stay: if the daemon has ended, it is the only copy.
+    // Keep the file: if the daemon has exited, it is the only copy.
     context.io.err.write(
       `warning: ${out} is the share, but the daemon was not told so: ${error.message}\n`,
     );
   }
 }
 
-/** Creates the file before the request, because the answer is the only copy of the share. */
+/**
+ * The one-step handover of older daemons. It creates the file first, because the response is the
+ * only copy of the share.
+ */
 async function takeAtOnce(client: ControlClient, name: string, out: string): Promise<void> {
   await writePrivateFile(out, new Uint8Array(0), 'create');
   try {
@@ -170,7 +180,7 @@ interface ImportOptions extends TermOptions {
   readonly participants: readonly string[];
 }
 
-/** Returns a package in JSON unchanged, and one in binary form as hex. */
+/** Returns a JSON key package unchanged, and a binary one as hex. */
 function packageText(bytes: Uint8Array): string {
   const text = fileText(bytes);
   return text.trimStart().startsWith('{') ? text : Buffer.from(bytes).toString('hex');
@@ -209,7 +219,7 @@ async function importKey(context: Context, file: string, o: ImportOptions): Prom
   );
 }
 
-/** Defines the commands. @param key the command `key`. */
+/** Adds the subcommands to the `key` command. */
 export function addKeyForms(key: Command, act: Act): void {
   key
     .command('export')

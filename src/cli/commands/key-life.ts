@@ -1,6 +1,6 @@
 /**
- * The commands that change or end an existing key: `key refresh`, `reshare`, `rules`, `repair`,
- * `stop`, `start` and `retire`.
+ * The commands that manage an existing key: `key refresh`, `reshare`, `rules`, `repair`, `stop`,
+ * `start` and `retire`.
  * @module
  */
 import type { Command } from 'commander';
@@ -120,7 +120,7 @@ async function reshare(context: Context, name: string, o: ReshareOptions): Promi
   await change(context, name, 'reshare', { threshold, participants });
 }
 
-/** Defines the commands. @param key the command `key`. */
+/** Adds the subcommands to the `key` command. */
 export function addKeyLife(key: Command, act: Act): void {
   key
     .command('refresh')

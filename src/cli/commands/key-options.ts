@@ -1,5 +1,6 @@
 /**
- * Options that several commands for keys have.
+ * Options that several `key` subcommands share: purpose, requesters, policy, limits and signing
+ * rules.
  * @module
  */
 import type { Command } from 'commander';
@@ -8,7 +9,7 @@ import { POLICIES } from '../../mpc/types.ts';
 import type { Context } from '../terminal/context.ts';
 import { commaList, oneOf, wholeNumber } from '../terminal/input.ts';
 
-/** What `--allow` does, for the help of commands. */
+/** The help text of `--allow`. */
 export const ALLOW = 'sign only this, such as openpgp or ssh-cert:max=8h; repeatable';
 
 /** Collects the values of `--allow`. */
@@ -23,7 +24,7 @@ export function warnAboutRules(context: Context, rules: readonly string[] = []):
   if (warning !== undefined && !context.json) context.io.err.write(`warning: ${warning}\n`);
 }
 
-/** The terms of a key that is new on this cluster. */
+/** The configuration options for a new or imported key. */
 export interface TermOptions {
   readonly purpose?: string;
   readonly requester?: readonly string[];
@@ -32,7 +33,6 @@ export interface TermOptions {
   readonly maxRate?: string;
 }
 
-/** Adds them to a command. */
 export const addTerms = (command: Command): Command =>
   command
     .option('--purpose <text>', 'what the key is for')
@@ -45,7 +45,10 @@ export const addTerms = (command: Command): Command =>
     .option('--max-message <bytes>', 'longest message that holders sign')
     .option('--max-rate <n>', 'requests of one requester in a minute');
 
-/** Converts them to fields of a request. @throws BAD_USAGE. */
+/**
+ * Converts the options to request fields.
+ * @throws BAD_USAGE.
+ */
 export function termsIn({ purpose, requester, policy, maxMessage, maxRate }: TermOptions) {
   const limits = {
     ...(maxMessage === undefined ? {} : { messageBytes: wholeNumber('--max-message', maxMessage) }),

@@ -1,6 +1,6 @@
 /**
- * The command `key passphrase`, which encrypts the shares of this node under another passphrase. No
- * daemon may run meanwhile.
+ * The `key passphrase` command, which re-encrypts this node's shares with a new passphrase. It
+ * works directly on the data directory, so the daemon must be stopped.
  * @module
  */
 import { resolve } from 'node:path';
@@ -53,7 +53,7 @@ async function passphrase(context: Context, { file, none = false }: Options): Pr
   context.chatter(`next: ${setting} BZZZ_KEY_PASSPHRASE_FILE${value}, then bzzz daemon`);
 }
 
-/** Defines the command. @param key the command `key`. */
+/** Adds the subcommand to the `key` command. */
 export function addKeyPassphrase(key: Command, act: Act): void {
   const command = key
     .command('passphrase')

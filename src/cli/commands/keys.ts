@@ -1,5 +1,6 @@
 /**
- * The commands `key create`, `key ls` and `key show`.
+ * The `key create`, `key ls` and `key show` commands. This file also registers the other `key`
+ * subcommands.
  * @module
  */
 import type { Command } from 'commander';
@@ -79,7 +80,10 @@ async function createKey(context: Context, name: string, o: CreateOptions): Prom
   );
 }
 
-/** Whether signatures follow RFC 8032 or BIP 340. Only RFC 9591 specifies those of other suites. */
+/**
+ * Whether common tools can verify the suite's signatures (RFC 8032 or BIP 340). The other suites
+ * are specified only by RFC 9591.
+ */
 const hasStandardVerifier = (suite: string): boolean =>
   suite === 'ed25519' || suite === 'secp256k1-tr';
 
@@ -116,7 +120,6 @@ async function showKey(context: Context, name: string): Promise<void> {
   );
 }
 
-/** Defines the commands. */
 export function addKeys(program: Command, act: Act): void {
   const key = program.command('key').description('keys that exist nowhere in whole');
   const creating = key

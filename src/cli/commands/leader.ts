@@ -1,5 +1,6 @@
 /**
- * The commands `leader`, `leader transfer` and `leader step-down`.
+ * The `leader`, `leader transfer` and `leader step-down` commands, which show the elected leader
+ * and move leadership to another voter.
  * @module
  */
 import type { Command } from 'commander';
@@ -64,7 +65,6 @@ async function stepDown(context: Context): Promise<void> {
   context.result(ended, (e) => fields([['ended term', e.term]]));
 }
 
-/** Defines the commands. */
 export function addLeader(program: Command, act: Act): void {
   const command = program
     .command('leader')

@@ -1,6 +1,6 @@
 /**
- * The commands `config`, `demo`, `completion` and `version`. Only what `settings.ts` adds to
- * `config` needs a daemon.
+ * Commands that need no running daemon: `config show`, `config check`, `demo`, `completion` and
+ * `version`.
  * @module
  */
 import { stat } from 'node:fs/promises';
@@ -39,11 +39,11 @@ async function showConfig(context: Context, origin: boolean): Promise<void> {
   );
 }
 
-/** Tests everything that the daemon tests at its start, by the same function. */
+/** Validates the configuration with the same code that the daemon runs at startup. */
 async function checkConfig(context: Context): Promise<void> {
   const { effective, isOfService } = await settingsToShow(context);
   const { dataDir, configFile } = effective.config;
-  // Only its own user may read the files of the service.
+  // Only the service's own user can read its files.
   const isClosed = isOfService && !(await isOwner(dataDir));
   const { loadStartFiles } = await import('../../daemon/start-files.ts');
   if (!isClosed) {
@@ -56,7 +56,7 @@ async function checkConfig(context: Context): Promise<void> {
   const warnings = isProduction ? productionWarnings(effective) : [];
   const document = {
     ok: true,
-    // Every setting has an effect today; scripts may look for the field.
+    // Always empty. The field remains because scripts may read it.
     unused: [],
     ...(ignored.length === 0 ? {} : { ignored }),
     ...(warnings.length === 0 ? {} : { warnings }),
@@ -81,7 +81,10 @@ const isOwner = async (path: string): Promise<boolean> =>
     () => false,
   );
 
-/** A passphrase file that cannot be used is a wrong setting here: no key store was opened. */
+/**
+ * Reports an unusable passphrase file as a configuration error, because this command opens no key
+ * store.
+ */
 function asConfigError(thrown: unknown, { origins }: EffectiveConfig): unknown {
   if (!(thrown instanceof BzzzError) || thrown.code !== 'KEYSTORE_LOCKED') return thrown;
   const setting = SETTINGS.keyPassphraseFile.yaml;
@@ -89,7 +92,7 @@ function asConfigError(thrown: unknown, { origins }: EffectiveConfig): unknown {
   return new BzzzError('BAD_CONFIG', `${setting} (${label}): ${thrown.message}`, { cause: thrown });
 }
 
-/** Bootstrap peers, or the file of them, that the daemon logs at its start and leaves out. */
+/** Returns a warning for each bootstrap peer, or bootstrap file, that the daemon would ignore. */
 async function ignoredPeers({
   bootstrapNodes: nodes,
   bootstrapFile: file,
@@ -105,7 +108,7 @@ async function ignoredPeers({
   return ignored;
 }
 
-/** What to type now that the cluster stays. */
+/** Returns the instructions for using and removing a demo cluster that was kept running. */
 function afterDemo(folder: string): string {
   const host = shellQuote(join(folder, 'node1'));
   return `the cluster runs on; data and logs are in ${visible(folder)}
@@ -119,7 +122,6 @@ async function endDemo(context: Context, folder: string): Promise<void> {
   context.result(ended, ({ daemons }) => `${daemons} daemons stopped, ${folder} removed\n`);
 }
 
-/** Defines the commands. */
 export function addLocal(program: Command, act: Act): void {
   const config = program.command('config').description('settings and where they come from');
   const show = config
@@ -143,7 +145,7 @@ export function addLocal(program: Command, act: Act): void {
       act<{ nodes: string; keep?: boolean; end?: string }>(async (context, o) => {
         if (o.end !== undefined) return endDemo(context, o.end);
         const nodes = wholeNumber('--nodes', o.nodes);
-        // The lines are the result of the command, except with `--json`.
+        // The progress lines are the command's output, except with `--json`.
         const print = (line: string): void =>
           context.json ? context.chatter(line) : context.data(`${line}\n`);
         const { runDemo } = await import('../demo/demo.ts');
@@ -159,7 +161,7 @@ export function addLocal(program: Command, act: Act): void {
     .argument('<shell>')
     .action(
       act(async (context, _o, [shell = '']) => {
-        // The scripts themselves ask for names of keys and hosts so.
+        // Completion scripts call this command to get the names of keys and hosts.
         const { completionWords } = await import('../terminal/completion-words.ts');
         const words = await completionWords(context, shell);
         if (words !== undefined) {

@@ -1,5 +1,7 @@
 /**
- * Says what commands that cannot be undone take away, for the question before them.
+ * Builds the confirmation prompts of destructive commands. Each prompt describes what will be lost,
+ * and gives the name that the user must type to confirm. A function returns undefined if there is
+ * nothing to confirm.
  * @module
  */
 import type { KeyDocument, SessionDocument } from '../../mpc/api/documents.ts';
@@ -22,8 +24,9 @@ const keyCalled = (client: ControlClient, name: string): Promise<KeyDocument> =>
   client.call<KeyDocument>('GET', `/v1/keys/${encodeURIComponent(name)}`);
 
 /**
- * The keys of which a host has a share, such as `release (2 of 3 sign)`, and those that need it.
- * @param called the host, in the words of the question.
+ * Lists the keys of which a host holds a share, such as `release (2 of 3 sign)`, and those that
+ * cannot sign without it.
+ * @param hostName how the prompt refers to the host.
  */
 async function sharesOf(client: ControlClient, peerId: string, called: string): Promise<string> {
   const keys = await client.call<KeyDocument[]>('GET', '/v1/keys');
@@ -48,7 +51,7 @@ async function sharesOf(client: ControlClient, peerId: string, called: string): 
   );
 }
 
-/** `leave`. */
+/** The prompt for `leave`. */
 export async function leaving(client: ControlClient): Promise<Question> {
   const { peerId, cluster } = await client.call<StatusDocument>('GET', '/v1/status');
   const text =
@@ -57,7 +60,7 @@ export async function leaving(client: ControlClient): Promise<Question> {
   return { text, of: 'cluster', names: [cluster] };
 }
 
-/** `roster remove`. */
+/** The prompt for `roster remove`. */
 export async function removing(client: ControlClient, who: string): Promise<Question> {
   const { members } = await rosterOf(client);
   const peerId = resolveMember(members, who);
@@ -72,7 +75,7 @@ export async function removing(client: ControlClient, who: string): Promise<Ques
   return { text, of: 'host', names: [isClear ? called : end, name ?? peerId, peerId] };
 }
 
-/** `key retire`. */
+/** The prompt for `key retire`. */
 export async function retiring(
   client: ControlClient,
   who: string,
@@ -87,7 +90,7 @@ export async function retiring(
   return { text, of: 'key', names: [name, keyId] };
 }
 
-/** `session approve`, which loses something where a key ends, or this host's share of it. */
+/** The prompt for `session approve`, if the change retires the key or removes this host's share. */
 export async function consenting(client: ControlClient, id: string): Promise<Question | undefined> {
   const path = `/v1/sessions/${encodeURIComponent(id)}`;
   const { change, keyId } = await client.call<SessionDocument>('GET', path);
@@ -108,7 +111,7 @@ export async function consenting(client: ControlClient, id: string): Promise<Que
   return { text: `This host loses its share of key ${visible(key)}.\n`, of: 'key', names };
 }
 
-/** `key reshare`, which loses something only where holders are left out. */
+/** The prompt for `key reshare`, if it removes any holders. */
 export async function handingOn(
   client: ControlClient,
   who: string,
@@ -124,11 +127,11 @@ export async function handingOn(
   return { text, of: 'key', names: [name, keyId] };
 }
 
-/** `rm`. */
+/** The prompt for `rm` of large content. */
 export async function givingUp(client: ControlClient, what: string): Promise<Question | undefined> {
   const all = await client.call<ContentDocument[]>('GET', '/v1/records/contents');
   const found = all.find(({ pin }) => what.includes(pin));
-  // The daemon says what is wrong with it.
+  // Unknown content needs no prompt: the daemon will report the error.
   if (found === undefined) return undefined;
   const { pin, size, holders } = found;
   const end = pin.slice(-6);
@@ -138,7 +141,7 @@ export async function givingUp(client: ControlClient, what: string): Promise<Que
   return { text, of: 'content', names: [end, pin, what] };
 }
 
-/** `restore --force`. */
+/** The prompt for `restore --force`, if the data directory already has an identity. */
 export async function replacing(dataDir: string, cluster: string): Promise<Question | undefined> {
   if (!(await hasIdentity(dataDir))) return undefined;
   const text =

@@ -1,5 +1,6 @@
 /**
- * The command `mcp`: offers this host to an assistant over standard input and output.
+ * The `mcp` command. It runs a Model Context Protocol server on standard input and output, through
+ * which an AI assistant can read, write and sign.
  * @module
  */
 import { once } from 'node:events';
@@ -21,7 +22,7 @@ async function serve(context: Context, may: readonly string[]): Promise<void> {
       hint: 'for one key or address alone, use a token: `bzzz token create --may sign:KEY`',
     });
   }
-  // Loaded here, because no other command needs the schemas.
+  // Import lazily, because no other command needs the schemas.
   const [{ AssistantServer }, { TOOLS }, { SIGN_WAIT_MS, SignRequests }] = await Promise.all([
     import('../mcp/protocol.ts'),
     import('../mcp/tools.ts'),
@@ -40,7 +41,7 @@ async function serve(context: Context, may: readonly string[]): Promise<void> {
   const answerAll = async (): Promise<void> => {
     const running = new Set<Promise<void>>();
     for await (const { text, defect } of readLines(context.io.stdin)) {
-      // Concurrently, because a signature may wait for operators.
+      // Handle requests concurrently, because a signature may wait for approval.
       const answered = server.answer(text, defect).then((answer) => {
         if (answer !== undefined) send(answer);
         running.delete(answered);
@@ -57,7 +58,6 @@ async function serve(context: Context, may: readonly string[]): Promise<void> {
   }
 }
 
-/** Adds the command. */
 export function addMcp(program: Command, act: Act): void {
   program
     .command('mcp')

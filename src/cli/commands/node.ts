@@ -1,5 +1,5 @@
 /**
- * The commands `status`, `peers`, `health` and `events`.
+ * The commands that report on the local node: `status`, `peers`, `health` and `events`.
  * @module
  */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -50,7 +50,7 @@ const nodeText = (s: StatusDocument): string =>
     ['voters', s.voters],
     ['peers', s.peers],
     ['keys', s.keys],
-    // A daemon that runs on after an upgrade says nothing of it.
+    // An older daemon that is still running after an upgrade does not report this.
     ...(s.backup === undefined ? [] : [['backup', s.backup.createdAt ?? 'none'] as const]),
     ...(s.recordStoreUsed === undefined
       ? []
@@ -61,14 +61,14 @@ const nodeText = (s: StatusDocument): string =>
     ...s.warnings.map((text) => ['warning', text] as const),
   ]) + (s.components.length === 0 ? '' : `\n${healthText(s.components)}`);
 
-/** Shown only if hosts run different versions, as during an update. */
+/** Shown only if hosts run different versions, as during a rolling upgrade. */
 function versionsRow(versions: StatusDocument['versions']): readonly (readonly [string, string])[] {
   const all = Object.entries(versions);
   if (all.length < 2) return [];
   return [['versions', all.map(([version, hosts]) => `${version} on ${hosts}`).join(', ')]];
 }
 
-/** The components whose backend users choose. */
+/** The components whose backend is selectable. */
 const SWITCHED: ReadonlySet<string> = new Set(['dht', 'discovery']);
 
 const healthText = (list: readonly Health[]): string =>
@@ -82,7 +82,7 @@ const healthText = (list: readonly Health[]): string =>
       `${Math.round(h.latency_ms)}ms`,
       h.reason ?? '',
     ]),
-    // Half a reason helps nobody.
+    // Never truncate the reasons.
     Number.POSITIVE_INFINITY,
   );
 
@@ -92,7 +92,7 @@ interface StatusOptions {
 }
 
 async function status(context: Context, { watch, ready }: StatusOptions): Promise<number> {
-  // Does not wait for a daemon that is starting, because scripts poll with this command.
+  // Do not wait for a daemon that is starting, because scripts poll with this command.
   const client = await context.client({ patient: false });
   for (;;) {
     const now = await client.call<StatusDocument | StatusBeforeDocument>('GET', '/v1/status');
@@ -158,7 +158,6 @@ async function events(
   }
 }
 
-/** Defines the commands. */
 export function addNode(program: Command, act: Act): void {
   program
     .command('status')

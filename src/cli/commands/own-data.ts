@@ -1,5 +1,6 @@
 /**
- * Whose node a command is about that works without a daemon: this user's, or that of the service.
+ * Decides which node an offline command applies to: the user's own, or the system service that the
+ * Debian package installs.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -13,10 +14,10 @@ import {
 import type { Context } from '../terminal/context.ts';
 
 /**
- * @param command for the hint, such as `restore FILE`.
- * @returns the settings of this user's node.
- * @throws BAD_USAGE where the service is installed and neither a directory was named nor this user
- * has a node: a second one, in the user's home, would serve nobody.
+ * Returns the settings of this user's node.
+ * @param command the command line for the hint, such as `restore FILE`.
+ * @throws BAD_USAGE if the service is installed, no data directory was given, and the user has no
+ * node. The command would otherwise create a useless second node in the user's home directory.
  */
 export async function ownSettings(context: Context, command: string): Promise<EffectiveConfig> {
   const effective = await context.settings();
@@ -33,13 +34,13 @@ export async function ownSettings(context: Context, command: string): Promise<Ef
 
 export interface ShownSettings {
   readonly effective: EffectiveConfig;
-  /** Whether they are those of the service. */
+  /** Whether these are the settings of the system service. */
   readonly isOfService: boolean;
 }
 
 /**
- * The settings of the node that this user's other commands go to: of the service, if it is
- * installed, the user has no node and names none.
+ * Returns the settings of the node that this user's other commands reach. That is the system
+ * service if it is installed and the user neither has nor names another node.
  */
 export async function settingsToShow(
   context: Context,
@@ -50,7 +51,7 @@ export async function settingsToShow(
   const isNamed = isNodeNamed(effective) || isGiven(effective, 'configFile');
   const isOwn = isNamed || (await hasIdentity(effective.config.dataDir));
   if (isOwn || !(await isInstalled())) return { effective, isOfService: false };
-  // As in its unit. The variables of this shell do not reach it.
+  // Use the environment of the systemd unit. This shell's variables do not affect the service.
   const env = {
     BZZZ_DATA_DIR: service.dataDir,
     BZZZ_CONFIG: service.config,

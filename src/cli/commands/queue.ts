@@ -1,6 +1,6 @@
 /**
- * The commands `queue ls`, `queue retry` and `queue drop`: writes of this user's programs that wait
- * for a daemon.
+ * The `queue ls`, `queue retry` and `queue drop` commands. They manage the client library's outbox,
+ * where programs queue their writes while no daemon is reachable.
  * @module
  */
 import type { Command } from 'commander';
@@ -9,9 +9,9 @@ import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { fields, table } from '../terminal/text.ts';
 
-/** The outbox is the same for all programs of a user, whichever daemons they use. */
+/** All of a user's programs share one outbox, whichever daemons they use. */
 async function withOutbox<T>(use: (connector: Connector) => Promise<T>): Promise<T> {
-  // No other command needs the connector.
+  // Import lazily, because no other command needs the client library.
   const { connect, fromSettings } = await import('../../daemon/connector.ts');
   const connector = connect(await fromSettings());
   try {
@@ -54,7 +54,6 @@ async function change(context: Context, what: 'retry' | 'drop', id: string): Pro
   );
 }
 
-/** Adds these commands. */
 export function addQueue(program: Command, act: Act): void {
   const queue = program
     .command('queue')

@@ -1,5 +1,6 @@
 /**
- * The commands `get`, `rm` and `resolve` for records at UCXL addresses.
+ * The `get`, `rm` and `resolve` commands, which read, delete and inspect the content at a UCXL
+ * address.
  * @module
  */
 import type { Command } from 'commander';
@@ -67,12 +68,15 @@ async function get(context: Context, address: string, o: GetOptions): Promise<vo
   };
   await whileSlow(context, read(), () => {
     if (size === 0) return 'looks for the content on other hosts';
-    // On a terminal, the content itself shows it.
+    // On a terminal, the content itself shows the progress.
     return context.io.out.isTTY === true ? '' : `${mebibytes(size)} so far`;
   });
 }
 
-/** A bare pin, or an address that selects one. A file name may also look like a pin. */
+/**
+ * Matches a bare pin (a content hash) or an address that selects one, but not a file name that
+ * resembles one.
+ */
 const HAS_PIN = /(?:^|\/\*=)bafkrei/;
 
 interface RemoveOptions extends WriteFlags {
@@ -129,7 +133,6 @@ const removedText = (context: Context, r: RemovedDocument, names: Names): string
   ]);
 };
 
-/** Defines the commands. */
 export function addRecords(program: Command, act: Act): void {
   program
     .command('get')

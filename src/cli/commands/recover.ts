@@ -1,7 +1,7 @@
 /**
- * The command `roster recover`, which replaces the voters after a majority of them was lost. If the
- * old voters still run, it splits the cluster. Therefore an operator must confirm it on each
- * surviving host by typing the name of the cluster.
+ * The `roster recover` command, which replaces the set of voters after a majority of them has been
+ * lost. If the old voters are in fact still running, this causes a split brain. An operator must
+ * therefore confirm it on each surviving host by typing the cluster's name.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -12,11 +12,11 @@ import { cutMiddle, fields, visible } from '../terminal/text.ts';
 
 export interface RecoverOptions {
   readonly voters: readonly string[];
-  /** The name of the cluster, which confirms the command without a question. */
+  /** The cluster's name, which confirms the command without a prompt. */
   readonly yes?: string;
 }
 
-/** @throws BAD_USAGE without the confirmation; errors of the daemon. */
+/** @throws BAD_USAGE if it is not confirmed, or the daemon's error. */
 export async function recover(context: Context, options: RecoverOptions): Promise<void> {
   if (options.voters.length === 0) {
     throw new BzzzError('BAD_USAGE', 'no voter is named', { hint: 'give --voters PEER,...' });
@@ -35,7 +35,7 @@ export async function recover(context: Context, options: RecoverOptions): Promis
   context.result(done, (d) => recoveryText(d, roster));
 }
 
-/** Explains the effect. */
+/** Builds the confirmation prompt. */
 function question(roster: RosterDocument, voters: readonly string[]): Question {
   const list = (peers: readonly string[]): string => visible(peers.join(', '));
   const before = roster.members.filter(({ voter }) => voter).map(nameOf);
@@ -51,7 +51,8 @@ const nameOf = ({ peerId, name }: RosterDocument['members'][number]): string =>
   name === undefined ? cutMiddle(peerId) : `${name} (${cutMiddle(peerId)})`;
 
 /**
- * Shows the result and the command for the other hosts. Ids are whole, so that it can be copied.
+ * Formats the result and the command to run on the other hosts. Ids are printed in full, so that
+ * the command can be copied.
  */
 function recoveryText(done: RecoveryDocument, roster: RosterDocument): string {
   const command = `  bzzz roster recover --voters ${done.voters.join(',')}\n`;

@@ -1,5 +1,6 @@
 /**
- * The commands `roster`, `roster promote`, `roster demote`, `roster remove` and `roster recover`.
+ * The commands that show and change the cluster's membership list: `roster`, `roster promote`,
+ * `roster demote`, `roster remove` and `roster recover`.
  * @module
  */
 import type { Command } from 'commander';
@@ -68,7 +69,6 @@ async function changeVote(
   context.result(done, (d) => fields([[`${verb}d at epoch`, d.epoch]]));
 }
 
-/** Defines the commands. */
 export function addRoster(program: Command, act: Act): void {
   const members = program
     .command('roster')

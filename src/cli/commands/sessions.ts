@@ -1,5 +1,6 @@
 /**
- * The commands `session ls`, `show`, `watch`, `approve`, `deny`, `cancel` and `join`.
+ * The `session` commands: `ls`, `show`, `watch`, `approve`, `deny`, `cancel` and `join`. A session
+ * is one run of a threshold protocol, such as a signature or a key generation.
  * @module
  */
 import { writeFile } from 'node:fs/promises';
@@ -32,7 +33,7 @@ async function list(context: Context): Promise<void> {
   );
 }
 
-/** Documents have ids alone. */
+/** JSON output contains only ids, so the names are not fetched for it. */
 const namesFor = async (context: Context, client: ControlClient): Promise<Naming> =>
   context.json ? (peerId) => peerId : namingOf(context, client);
 
@@ -48,8 +49,8 @@ async function show(
 }
 
 /**
- * Writes what a signature is asked for to files of its own: the message, and beside it what the
- * message has the hash of.
+ * Writes the message of a signing request to `out`, and its preimage, if there is one, to
+ * `out.shown`.
  */
 async function writeMessage(
   context: Context,
@@ -66,7 +67,7 @@ async function writeMessage(
   context.chatter(`what the message has the hash of is in ${visible(out)}.shown`);
 }
 
-/** @throws CONFLICT for a file that is there; DISK_FAILED. */
+/** @throws CONFLICT if the file exists, or DISK_FAILED. */
 async function writeNew(path: string, bytes: Uint8Array): Promise<void> {
   try {
     await writeFile(path, bytes, { flag: 'wx', mode: 0o600 });
@@ -78,7 +79,7 @@ async function writeNew(path: string, bytes: Uint8Array): Promise<void> {
   }
 }
 
-/** Changes a session, and prints its new state. */
+/** Applies an action to a session, and prints its new state. */
 async function change(context: Context, id: string, verb: string, json?: object): Promise<void> {
   const client = await context.client({ patient: true });
   const path = `/v1/sessions/${encodeURIComponent(id)}/${verb}`;
@@ -106,7 +107,6 @@ async function watch(context: Context, only: EventChoice): Promise<void> {
   for await (const event of events) context.data(eventLine(event, context));
 }
 
-/** Defines the commands. */
 export function addSessions(program: Command, act: Act): void {
   const session = program.command('session').description('key generations and signings');
   session

@@ -1,5 +1,5 @@
 /**
- * The commands `config set`, `config unset` and `config diff`, which ask the daemon.
+ * The `config` commands that need a running daemon: `config set`, `config unset` and `config diff`.
  * @module
  */
 import type { Command } from 'commander';
@@ -19,7 +19,7 @@ interface SetOptions {
   readonly temporary?: boolean;
 }
 
-/** @param value undefined for the default. */
+/** @param value undefined resets the setting to its default. */
 async function set(context: Context, o: SetOptions, key: string, value?: string): Promise<void> {
   const client = await context.client({ patient: true });
   const { afterRestart = false, temporary = false } = o;
@@ -52,7 +52,7 @@ function unsetText(done: ChangedSettingDocument): string {
     : `${key} is not in ${file}, and ${when}`;
 }
 
-/** The value before, and the command that goes back to it. */
+/** Describes the previous value, and the command that restores it. */
 function wayBack({ key, ...before }: ChangedSettingDocument, afterRestart: boolean): string {
   const { was, wasDefault, wasInFile } = before;
   const usual = wasDefault ? ', the default' : '';
@@ -74,13 +74,13 @@ async function diff(context: Context, all: boolean): Promise<void> {
     .flatMap(({ key, values }) =>
       values.map(({ value, hosts }, i) => [i === 0 ? key : '', value, called(hosts)]),
     );
-  // Names of hosts are never shortened: they say where to look.
+  // Never truncate the host names, because they tell the operator where to look.
   if (rows.length > 0) context.data(table(['KEY', 'VALUE', 'HOSTS'], rows, 1_000));
   else context.data('no setting differs that should be the same on every host\n');
   if (found.unknown.length > 0) context.data(`not known: ${called(found.unknown)}\n`);
 }
 
-/** Adds them to `config`. */
+/** Adds the subcommands to the `config` command. */
 export function addSettings(config: Command, act: Act): void {
   config
     .command('set')

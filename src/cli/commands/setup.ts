@@ -1,5 +1,6 @@
 /**
- * The commands `init`, `join`, `invite`, `leave` and `daemon`.
+ * The commands that create, join, leave and run a cluster: `init`, `join`, `invite`, `leave` and
+ * `daemon`.
  * @module
  */
 
@@ -38,7 +39,7 @@ async function init(context: Context): Promise<void> {
   const daemon = await daemonToSetUp(context);
   let made: FoundedDocument;
   if (daemon !== undefined) {
-    // The daemon has settings of its own for what was not given here.
+    // Send only what was given explicitly. The daemon uses its own settings for the rest.
     const nodeName = isGiven(effective, 'nodeName') ? config.nodeName : undefined;
     const json = { cluster: config.cluster, nodeName };
     made = await daemon.call<FoundedDocument>('POST', '/v1/setup/init', { json });
@@ -65,7 +66,7 @@ async function init(context: Context): Promise<void> {
   context.chatter(made.created ? next : 'nothing changed');
 }
 
-/** Longest text that may be an invitation. */
+/** The maximum length of an invitation string. */
 const MAX_TEXT = 65_536;
 
 async function join(context: Context, given: string): Promise<void> {
@@ -113,7 +114,9 @@ async function join(context: Context, given: string): Promise<void> {
   );
 }
 
-/** Writes the node into the data directory of this user. */
+/**
+ * Joins without a daemon, by writing the identity and the invitation to this user's data directory.
+ */
 async function joinHere(context: Context, text: string): Promise<AcceptedDocument> {
   const { config } = await context.settings();
   const [{ joinNode }, { dropInvitation }] = await Promise.all([
@@ -127,12 +130,18 @@ async function joinHere(context: Context, text: string): Promise<AcceptedDocumen
 }
 
 /**
- * The daemon that is to set its host up, if one answers. The command does the work itself where the
- * data directory has a node, where no daemon runs, and in a directory that was named while the
- * daemon is a node already: that one has another directory. Where the service is installed it never
- * does, unless a directory was named: a second node beside the service's would serve nobody.
- * @throws UNAUTHORISED for a daemon whose group this user is not in; BUSY, TIMEOUT, INTERRUPTED;
- * DAEMON_UNREACHABLE for the service, and for a daemon that is starting.
+ * Returns a client if a running daemon should perform `init` or `join`, or undefined if this
+ * process should write the data directory itself. It writes the directory if any of these holds:
+ *
+ * - The directory already has an identity.
+ * - No daemon is running.
+ * - A directory was named, and the running daemon already has a node, which must be in another
+ *   directory.
+ *
+ * If the system service is installed and no directory was named, the service's daemon must do the
+ * work, because a second node beside it would be useless.
+ * @throws UNAUTHORISED if this user is not in the daemon's group; DAEMON_UNREACHABLE if the service
+ * is down or a daemon is starting; BUSY, TIMEOUT or INTERRUPTED.
  */
 async function daemonToSetUp(context: Context): Promise<ControlClient | undefined> {
   const effective = await context.settings();
@@ -152,7 +161,10 @@ async function daemonToSetUp(context: Context): Promise<ControlClient | undefine
   }
 }
 
-/** Whether a running daemon of this node is a member; undefined if none is known to run. */
+/**
+ * Asks this node's daemon whether it is already a member. Returns undefined if it is not known to
+ * be running.
+ */
 async function runningAs(
   context: Context,
   peerId: string,
@@ -187,7 +199,7 @@ async function invite(context: Context, options: InviteOptions): Promise<void> {
     ...(options.role === undefined ? {} : { role: options.role }),
     noVoter: !options.voter,
     ...(ttl === undefined ? {} : { ttlMs: durationMs('--ttl', ttl) }),
-    // Absent for one host, so that a daemon that runs on after an upgrade knows all fields.
+    // Omitted unless given, because an older daemon that is still running would reject the field.
     ...(hosts === undefined ? {} : { hosts: wholeNumber('--hosts', hosts) }),
   };
   if (out !== undefined) await mayReplace(context, out, isInvitation);
@@ -211,7 +223,7 @@ async function invite(context: Context, options: InviteOptions): Promise<void> {
   const life = durationText(Math.max(0, Date.parse(expiresAt) - Date.now()));
   const admitted = counted(Number(hosts ?? 1), 'host');
   context.chatter(`it admits ${admitted} within ${life}: bzzz join STRING`);
-  // A daemon that runs on after an upgrade says no id.
+  // An older daemon that is still running after an upgrade returns no id.
   if (id !== undefined) context.chatter(`to take it back: bzzz invite revoke ${id.slice(0, 16)}`);
 }
 
@@ -242,7 +254,6 @@ async function daemon(context: Context, wait: boolean): Promise<void> {
   await runDaemon(effective, (fileText) => context.settings(undefined, fileText), wait);
 }
 
-/** Defines the commands. */
 export function addSetup(program: Command, act: Act): void {
   const founding = program
     .command('init')

@@ -1,5 +1,6 @@
 /**
- * The commands `token create`, `token ls` and `token revoke`.
+ * The `token` commands: `create`, `certificate`, `ls` and `revoke`. Tokens give remote programs
+ * scoped access to this host's API over HTTPS.
  * @module
  */
 import { writeFile } from 'node:fs/promises';
@@ -33,7 +34,7 @@ async function create(context: Context, options: CreateOptions): Promise<void> {
     try {
       await writePrivateFile(out, Buffer.from(`${made.token}\n`), 'create');
     } catch (thrown) {
-      // Nobody has its secret, and it would keep its name.
+      // Revoke the token: nobody has its secret, and its name would stay taken.
       await client.call('DELETE', `/v1/tokens/${made.id}`);
       throw thrown;
     }
@@ -81,7 +82,7 @@ async function list(context: Context): Promise<void> {
 
 async function revoke(context: Context, what: string): Promise<void> {
   const client = await context.client({ patient: true });
-  // Whoever has the whole token at hand types that. Its secret stays here.
+  // Accept a complete token too, but send only its id.
   const id = what.startsWith('bzzz-token1.') ? parseToken(what).id : what;
   const path = `/v1/tokens/${encodeURIComponent(id)}`;
   const gone = await client.call<TokenDocument>('DELETE', path);
@@ -103,7 +104,6 @@ async function certificate(context: Context, out: string | undefined): Promise<v
   );
 }
 
-/** Adds these commands. */
 export function addTokens(program: Command, act: Act): void {
   const tokens = program
     .command('token')

@@ -1,5 +1,6 @@
 /**
- * The command `top`: the overview of the cluster at a terminal, kept up to date.
+ * The `top` command, a full-screen view of the cluster overview that refreshes periodically.
+ * Without a terminal it prints the overview once.
  * @module
  */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -69,14 +70,13 @@ async function snapshot(
   const overview = await client.call<OverviewDocument>('GET', '/v1/overview', { query: { find } });
   const pending = json || quiet ? [] : overview.questions;
   const ids = pending.flatMap(({ sessionId, message }) => (message === null ? [] : sessionId));
-  // A session's message never changes, so the details are fetched only for a new list.
+  // A session's message never changes, so refetch the details only when a new approval appears.
   const decoded = ids.every((id) => known.has(id)) ? known : await fetchAllDetails(client, ids);
   return { overview, decoded };
 }
 
 const keyNames = ({ keys }: OverviewDocument): string[] => keys.rows.map(({ name }) => name);
 
-/** Adds the command. */
 export function addTop(program: Command, act: Act): void {
   program
     .command('top')

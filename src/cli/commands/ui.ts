@@ -1,5 +1,6 @@
 /**
- * The command `ui`: opens the page.
+ * The `ui` command. It serves the web UI on a loopback port and opens it in a browser with a
+ * one-time link.
  * @module
  */
 import { once } from 'node:events';
@@ -28,9 +29,9 @@ function portOf(text = '0'): number {
 }
 
 async function ui(context: Context, { port, open }: UiOptions): Promise<void> {
-  // No other command needs an HTTP server.
+  // Import lazily, because no other command needs an HTTP server.
   const { serveUi } = await import('../ui/server.ts');
-  // Says at once if there is no daemon.
+  // Fail early if the daemon is not running.
   await (await context.client({ patient: true })).call('GET', '/livez');
   const effective = await context.settings();
   const socketPath = async (): Promise<string> => (await findSocket(effective)).path;
@@ -44,7 +45,7 @@ async function ui(context: Context, { port, open }: UiOptions): Promise<void> {
     ({ url }) => `${url}\n`,
     ({ url }) => [url],
   );
-  // Snap and Flatpak browsers have a private /tmp, and do not find the redirect file.
+  // Snap and Flatpak browsers have a private /tmp, so they cannot open the redirect file.
   context.chatter('if the page does not open, paste this link into your browser');
   context.chatter('the link is good once; Ctrl-C closes the page');
   const { DISPLAY, WAYLAND_DISPLAY } = context.io.env;
@@ -59,7 +60,6 @@ async function ui(context: Context, { port, open }: UiOptions): Promise<void> {
   deleteRedirect?.();
 }
 
-/** Adds the command. */
 export function addUi(program: Command, act: Act): void {
   program
     .command('ui')

@@ -1,6 +1,7 @@
 /**
- * A temporary cluster for `bzzz demo`: daemons as child processes on the loopback interface, with
- * their data in one temporary folder. Afterwards no process may be left.
+ * A temporary cluster for `bzzz demo`. Its daemons are child processes that listen on the loopback
+ * interface and keep their data in one temporary folder. None of them may outlive the demo unless
+ * `--keep` was given.
  * @module
  */
 
@@ -17,25 +18,31 @@ import { installationRoot } from '../../system/version.ts';
 import { ControlClient } from '../terminal/client.ts';
 import { DEMO_FOLDER } from './end.ts';
 
-/** Time limit of a call to a daemon. */
+/** The timeout of one call to a daemon. */
 const CALL_MS = 90_000;
-/** Time limit of a step. Long, because a busy machine is no error, and users can stop the demo. */
+/**
+ * The timeout of one step. It is long because the machine may be busy, and the user can always
+ * interrupt.
+ */
 const WAIT_MS = 600_000;
-/** First pause between two polls. */
+/** The initial polling interval. */
 const POLL_MS = 50;
-/** Longest pause. Frequent polls would take processor time from the daemons. */
+/** The longest polling interval. Frequent polling would take CPU time from the daemons. */
 const SLOWEST_POLL_MS = 250;
-/** Election time-out for each process that waits for a core. */
+/** The base election timeout, which is multiplied by the load per core. */
 const ELECTION_MS = 1_000;
 const LONGEST_ELECTION_MS = 20_000;
-/** Ports below the ephemeral range, so that no outgoing connection takes the port of a node. */
+/**
+ * These ports are below the ephemeral range, so that an outgoing connection cannot take a node's
+ * port.
+ */
 const FIRST_PORT = 24_000;
 const LAST_PORT = 31_000;
 
-/** One host of the demo. */
+/** One daemon of the demo. */
 export class DemoNode {
   readonly name: string;
-  /** Data directory. */
+  /** The data directory. */
   readonly dir: string;
   readonly client: ControlClient;
   peerId = '';
@@ -57,8 +64,9 @@ export class DemoNode {
   }
 
   /**
-   * Runs a command that needs no daemon, such as `init` and `join`.
-   * @param input for its stdin. Secrets go here, because every user can read command lines.
+   * Runs a command that needs no daemon, such as `init` or `join`.
+   * @param input written to its stdin. Pass secrets here, because every user can read command
+   * lines.
    */
   async command(args: readonly string[], input = ''): Promise<void> {
     const child = await this.#spawn([...args, '--json'], input, 'ignore');
@@ -68,13 +76,13 @@ export class DemoNode {
     }
   }
 
-  /** Starts the daemon; its log goes to a file beside the data directory. */
+  /** Starts the daemon. Its log goes to a file next to the data directory. */
   async start(): Promise<void> {
     await using log = await open(`${this.dir}.log`, 'a', 0o600);
     this.#child = await this.#spawn(['daemon'], '', log.fd);
   }
 
-  /** Lets this process end while the daemon runs on. */
+  /** Detaches the daemon, so that it keeps running after this process exits. */
   release(): void {
     this.#child?.release();
   }
@@ -93,7 +101,7 @@ export class DemoNode {
     this.#child?.signal(signal);
   }
 
-  /** Sends a signal that ends the process, and waits for the end. */
+  /** Sends a terminating signal and waits for the process to exit. */
   async end(signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
     const child = this.#child;
     if (child === undefined || !this.running) return;
@@ -107,7 +115,7 @@ export class DemoNode {
       stdout: output,
       stderr: output,
       leftovers: 'keep',
-      // In a session of its own, a released daemon outlives the terminal.
+      // A separate session lets a detached daemon outlive the terminal.
       isolated: output !== 'ignore',
       env: {
         ...withoutSettings(process.env),
@@ -129,7 +137,7 @@ export class DemoNode {
 
 type Role = 'persistent' | 'observer';
 
-/** All hosts of the demo and the folder that they live in. */
+/** All daemons of the demo, and their folder. */
 export class DemoCluster {
   readonly folder: string;
   readonly nodes: DemoNode[] = [];
@@ -144,7 +152,7 @@ export class DemoCluster {
     return new DemoCluster(await mkdtemp(join(tmpdir(), DEMO_FOLDER)));
   }
 
-  /** The first host: makes the cluster. */
+  /** Starts the first host, which creates the cluster. */
   async found(): Promise<DemoNode> {
     const founder = await this.#add('node1');
     await founder.command(['init', '--cluster', 'demo']);
@@ -183,14 +191,17 @@ export class DemoCluster {
     });
   }
 
-  /** Starts the daemons that were killed, and lets all run on without this process. */
+  /** Restarts the daemons that were killed, and detaches all of them. */
   async release(): Promise<void> {
     await Promise.all(this.nodes.filter(({ running }) => !running).map((node) => node.start()));
     await this.meshed();
     for (const node of this.nodes) node.release();
   }
 
-  /** Ends all processes. @param keep whether to keep the files. */
+  /**
+   * Stops all daemons.
+   * @param keep whether to keep their files.
+   */
   async remove(keep: boolean): Promise<void> {
     for (const node of this.nodes) node.signal('SIGCONT');
     await Promise.all(this.nodes.map((node) => node.end(keep ? 'SIGTERM' : 'SIGKILL')));
@@ -217,12 +228,13 @@ export class DemoCluster {
   }
 }
 
-/** HTTP statuses of errors that a later attempt may not have. */
+/** The HTTP statuses of transient errors. */
 const PASSING: ReadonlySet<number> = new Set([404, 502, 503, 504]);
 
 /**
- * Calls `probe` until it returns a value.
- * @throws TIMEOUT with the last error as its cause; at once any error that will not pass.
+ * Polls `probe` until it returns a value. Transient errors are retried, and others are thrown
+ * immediately.
+ * @throws TIMEOUT, with the last error as its cause.
  */
 export async function eventually<T>(what: string, probe: () => Promise<T | undefined>): Promise<T> {
   const end = performance.now() + WAIT_MS;
@@ -243,8 +255,8 @@ export async function eventually<T>(what: string, probe: () => Promise<T | undef
 }
 
 /**
- * The election time-out of the daemons. On a busy machine a living leader can be silent for longer
- * than usual, and with the normal time-out there would be one election after the other.
+ * Scales the election timeout with the load. On a busy machine a healthy leader can be silent for
+ * so long that the normal timeout would cause endless elections.
  */
 function electionMs(): number {
   const waiting = Math.ceil((loadavg()[0] ?? 0) / availableParallelism());

@@ -1,6 +1,6 @@
 /**
- * `bzzz demo`: creates a cluster on this machine, signs with it, kills two of its daemons during a
- * request, and shows that the others finish it. Prints one line for each step.
+ * Implements `bzzz demo`. It creates a cluster on this machine, signs with it, kills two daemons
+ * during a request, and shows that the others complete it. It prints one line per step.
  * @module
  */
 import { createPublicKey, verify } from 'node:crypto';
@@ -14,9 +14,9 @@ import { DemoCluster, type DemoNode, eventually } from './cluster.ts';
 import { Progress } from './progress.ts';
 
 export interface DemoOptions {
-  /** Number of persistent nodes, 5 to 10. There is also an observer. */
+  /** The number of persistent nodes, from 5 to 10. An observer runs in addition. */
   readonly nodes: number;
-  /** Whether the cluster stays. After a failure only its files do. */
+  /** Whether to leave the cluster running. If the demo fails, only its files are kept. */
   readonly keep: boolean;
   readonly signal: AbortSignal;
   readonly print: (line: string) => void;
@@ -30,7 +30,7 @@ export interface DemoReport {
   readonly signature: string;
   readonly address: string | null;
   readonly meshMs: number;
-  /** Time until five members were voters. */
+  /** The time until five members had become voters. */
   readonly votersMs: number;
   /** The leader at the end. */
   readonly leader: { readonly peerId: string; readonly term: number };
@@ -45,7 +45,10 @@ export interface DemoReport {
 const KEY = 'demo';
 const VOTERS = 5;
 
-/** @throws BAD_USAGE for a bad number of nodes; INTERRUPTED; the error of the step that failed. */
+/**
+ * @throws BAD_USAGE for an invalid number of nodes, INTERRUPTED, or the error of the step that
+ * failed.
+ */
 export async function runDemo(options: DemoOptions): Promise<DemoReport> {
   if (!Number.isInteger(options.nodes) || options.nodes < 5 || options.nodes > 10) {
     throw new BzzzError('BAD_USAGE', `--nodes ${options.nodes} is not between 5 and 10`, {
@@ -207,7 +210,7 @@ class Demo {
     return this.#persistently('signing', () => this.#ask(node, message));
   }
 
-  /** Repeats a step that failed, because on a busy machine the daemons may be too slow. */
+  /** Retries a step, because the daemons may time out on a busy machine. */
   #persistently<T>(what: string, work: () => Promise<T>): Promise<T> {
     this.#progress.doing(what);
     return eventually(what, () =>
@@ -219,9 +222,9 @@ class Demo {
   }
 
   /**
-   * Requests a signature at one node while all others except one are frozen, so that it cannot be
-   * finished. Then kills that node and the frozen leader. The rest continue, elect a leader, and
-   * must finish the request.
+   * Demonstrates failover. It freezes all signers but two, so that a signing request cannot
+   * complete, and then kills the requester and the leader. The other nodes are resumed, and must
+   * elect a leader and complete the request.
    */
   async #signThroughKills(message: Uint8Array): Promise<SignDocument> {
     const leader = await this.#leader();
@@ -257,7 +260,8 @@ class Demo {
 
   async #resolveAt(observer: DemoNode, address: string): Promise<void> {
     this.#progress.doing('the observer looks the address up');
-    // Results are published after the answer. If their author died, another node does so.
+    // A result is published after the response. If its author was killed, another node publishes
+    // it.
     const found = await eventually(`${address} at the observer`, () =>
       observer.client.call<ResolveDocument>('GET', '/v1/records/resolve', { query: { address } }),
     );

@@ -1,6 +1,6 @@
 /**
- * `bzzz demo --end FOLDER`: stops the daemons that `bzzz demo --keep` left running, and removes
- * their folder.
+ * Implements `bzzz demo --end FOLDER`, which stops the daemons that `bzzz demo --keep` left running
+ * and deletes their folder.
  * @module
  */
 import type { Dirent } from 'node:fs';
@@ -13,15 +13,17 @@ import { type DataDirPaths, dataDirPaths, exists } from '../../storage/datadir.t
 import { openStore } from '../../storage/store.ts';
 import { ControlClient } from '../terminal/client.ts';
 
-/** Name of each folder, up to its random part. */
+/** The prefix of a demo folder's name. */
 export const DEMO_FOLDER = 'bzzz-demo-';
 
 const CALL_MS = 10_000;
-/** A daemon ends what it does before it stops. */
+/** A daemon drains its sessions before it exits. */
 const STOP_MS = 60_000;
 const POLL_MS = 100;
 
-/** @throws BAD_USAGE if `given` is no folder of a demo: nothing was removed; TIMEOUT. */
+/**
+ * @throws BAD_USAGE if `given` is not a demo folder, in which case nothing is deleted; or TIMEOUT.
+ */
 export async function endDemo(given: string): Promise<{ folder: string; daemons: number }> {
   const folder = resolve(given);
   const hosts = basename(folder).startsWith(DEMO_FOLDER) ? await hostsIn(folder) : [];
@@ -46,7 +48,7 @@ async function hostsIn(folder: string): Promise<DataDirPaths[]> {
   return found;
 }
 
-/** @returns whether a daemon ran there. */
+/** Stops the daemon of a data directory. Returns false if none was running. */
 async function stop({ dir, socket, db }: DataDirPaths): Promise<boolean> {
   const client = new ControlClient({ socketPath: socket, dataDir: dir, timeoutMs: CALL_MS });
   const ran = await client.call('POST', '/v1/shutdown').then(
@@ -57,7 +59,7 @@ async function stop({ dir, socket, db }: DataDirPaths): Promise<boolean> {
       throw thrown;
     },
   );
-  // The daemon closes its socket first and its store last.
+  // Wait for the store's lock, because the daemon closes its socket first and its store last.
   const end = performance.now() + STOP_MS;
   while (ran && (await isOpenElsewhere(db))) {
     if (performance.now() > end) {

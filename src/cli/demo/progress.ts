@@ -1,14 +1,14 @@
 /**
- * Prints the progress of the demo. A step may take a minute on a busy machine. After a few seconds
- * without a line, this prints the present step, to show that the program still works.
+ * Prints the progress of the demo. A step may take a minute on a busy machine, so after a few
+ * seconds without output it prints the current step, to show that the program is still working.
  * @module
  */
 
-/** Longest time without a line. Some seconds less than users should ever wait. */
+/** The longest time without output. */
 const SILENT_MS = 3_000;
 const CHECK_MS = 250;
 
-/** Prints until `end` is called. */
+/** Call `end` to stop its timer. */
 export class Progress {
   readonly #print: (line: string) => void;
   readonly #started = performance.now();
@@ -21,13 +21,12 @@ export class Progress {
     this.#timer = setInterval(() => this.#check(), CHECK_MS);
   }
 
-  /** Prints a line. */
   say(line: string): void {
     this.#spokeAt = performance.now();
     this.#print(line);
   }
 
-  /** Sets the present step, which is printed if it takes long. */
+  /** Sets the current step, which is printed if it takes long. */
   doing(what: string): void {
     this.#doing = what;
   }

@@ -1,6 +1,6 @@
 /**
- * Collects for `bzzz bundle` what somebody needs who helps from afar. Every document passes
- * `redactDocument`, which leaves out what may be a secret; sessions show no purpose and no message.
+ * Collects the files of a support bundle for `bzzz bundle`. Everything is redacted to remove
+ * possible secrets, and sessions are included without their purpose or message.
  * @module
  */
 
@@ -22,7 +22,7 @@ const LOG_MS = 5_000;
 const LOG_BYTES = 16 * 1_048_576;
 const ANSWER_MS = 5_000;
 
-/** A part that could not be had, and why. */
+/** A file that could not be collected, and why. */
 interface Missing {
   readonly name: string;
   readonly why: string;
@@ -33,7 +33,10 @@ interface Collected {
   readonly missing: readonly Missing[];
 }
 
-/** For `JSON.stringify`. What was to be signed keeps its form only: its text quotes messages. */
+/**
+ * A `JSON.stringify` replacer. It reduces each description of a signed message to its format,
+ * because the other fields quote the message.
+ */
 function formOnly(_name: string, value: unknown): unknown {
   if (typeof value !== 'object' || value === null || !('form' in value)) return value;
   const {
@@ -47,7 +50,7 @@ function formOnly(_name: string, value: unknown): unknown {
 
 const json = (value: unknown): string => `${JSON.stringify(redactDocument(value), formOnly, 2)}\n`;
 
-/** Lines of the daemon are JSON; systemd adds some of its own. */
+/** Redacts one log line. The daemon's lines are JSON, but systemd adds plain text. */
 function logLine(line: string): string {
   try {
     return redactText(JSON.stringify(JSON.parse(line), formOnly));
@@ -71,7 +74,9 @@ async function eventsOf(client: ControlClient): Promise<string> {
   return lines.join('');
 }
 
-/** The service's log; any other daemon writes where its operator wanted it. */
+/**
+ * Reads the service's log from the journal. The log of any other daemon is in an unknown location.
+ */
 async function logOf(): Promise<string> {
   if (!(await hasService())) {
     throw new BzzzError(
@@ -95,7 +100,7 @@ async function logOf(): Promise<string> {
   return stdout.toString().split('\n').map(logLine).join('\n');
 }
 
-/** Takes what can be had, with and without a daemon. */
+/** Collects whatever is available, whether or not the daemon is running. */
 export async function collect(context: Context): Promise<Collected> {
   const client = await context.client({ patient: false });
   const get = async (path: string): Promise<unknown> =>
@@ -123,7 +128,7 @@ export async function collect(context: Context): Promise<Collected> {
       const sessions = await client.call<SessionDocument[]>('GET', '/v1/sessions');
       return json(sessions.map(sessionOf));
     },
-    // Also memory and processor time.
+    // The metrics include memory and CPU usage.
     'metrics.txt': () => client.text('GET', '/metrics', { timeoutMs: ANSWER_MS }),
     'events.jsonl': () => eventsOf(client),
     'log.txt': logOf,

@@ -1,6 +1,6 @@
 /**
- * Finds out for `bzzz doctor` what is wrong. The daemon looks at the cluster and at its own host;
- * where none answers, the command looks for the reason.
+ * Runs the diagnosis for `bzzz doctor`. It asks the daemon, which examines the cluster and its own
+ * host. If the daemon does not respond, it runs the local checks itself to find out why.
  * @module
  */
 import { stat } from 'node:fs/promises';
@@ -27,9 +27,9 @@ import { lastFailure } from '../../storage/last-failure.ts';
 import type { Context } from '../terminal/context.ts';
 import { whileSlow } from '../terminal/while-waiting.ts';
 
-/** The daemon needs 6 s where nobody answers it. */
+/** The daemon needs up to 6 s when other hosts do not respond. */
 const DAEMON_MS = 9_000;
-/** For everything, whatever hangs. */
+/** The overall timeout, in case a disk or a name server hangs. */
 const ALL_MS = 14_000;
 
 const silent: Logger = {
@@ -52,11 +52,11 @@ const HANGING: DiagnosisDocument = {
   ways: [],
 };
 
-/** @returns what was found, within 15 s. */
+/** Returns the findings within 15 s. */
 export async function examine(context: Context): Promise<DiagnosisDocument> {
   const limit = new AbortController();
   const late = sleep(ALL_MS, HANGING, { signal: limit.signal });
-  // It is aborted when it is not needed any more.
+  // The timer rejects when it is aborted below.
   late.catch(() => {});
   try {
     const found = Promise.race([look(context), late]);
@@ -87,7 +87,10 @@ async function look(context: Context): Promise<DiagnosisDocument> {
 
 const shapeOf = (thrown: unknown): ErrorShape => toBzzzError(thrown).toShape();
 
-/** Those of the service, for whoever has no node of his own. @throws BAD_CONFIG. */
+/**
+ * Returns the service's settings if the user has no node of their own.
+ * @throws BAD_CONFIG.
+ */
 async function settingsOfNode(own: EffectiveConfig, { io }: Context): Promise<EffectiveConfig> {
   if (isNodeNamed(own) || (await hasIdentity(own.config.dataDir)) || !(await hasService())) {
     return own;
@@ -116,7 +119,7 @@ async function withoutDaemon(
     ...(typeof group === 'string' ? { group } : {}),
     ...(isBusyOrStarting(error) ? { busy: error.toShape() } : {}),
     ...(other === undefined ? {} : { other }),
-    // A directory that this user may not enter is that of a node.
+    // If this user may not enter the directory, assume that it holds a node.
     hasNode: await exists(dataDirPaths(dataDir).identityKey).catch(() => true),
     ...files,
   };
@@ -142,7 +145,10 @@ async function startFacts(
   };
 }
 
-/** Root sees the files as the user sees them who runs the daemon. */
+/**
+ * When run as root, temporarily drops to the owner of `dir`, so that permission checks match the
+ * daemon's.
+ */
 async function asOwner<T>(dir: string, work: () => Promise<T>): Promise<T> {
   const owner = await stat(dir).catch(() => undefined);
   const { setegid, seteuid } = process;
@@ -157,7 +163,10 @@ async function asOwner<T>(dir: string, work: () => Promise<T>): Promise<T> {
   }
 }
 
-/** Where a daemon of this data directory listens, if the settings name another socket. */
+/**
+ * If the settings name another socket, returns the default socket of the data directory if a daemon
+ * listens there.
+ */
 async function otherSocket(effective: EffectiveConfig): Promise<string | undefined> {
   if (!isGiven(effective, 'controlSocket')) return undefined;
   const { controlSocket, dataDir } = effective.config;

@@ -14,7 +14,9 @@ const END_BYTES = 256;
 const LINE_FEED = 0x0a;
 
 export interface Line {
-  /** Without a byte order mark. With a `defect` it is good only for finding the request id. */
+  /**
+   * The line without a byte order mark. If there is a `defect`, use it only to find the request id.
+   */
   readonly text: string;
   readonly defect?: 'encoding' | 'size';
 }
@@ -51,7 +53,10 @@ export async function* readLines(input: AsyncIterable<string | Buffer>): AsyncGe
   yield* finish();
 }
 
-/** JSON without a line feed. Unicode line breaks are escaped for clients that split at them. */
+/**
+ * Serializes a message as one line. Unicode line breaks are escaped, because some clients split at
+ * them.
+ */
 export const toLine = (message: unknown): string =>
   JSON.stringify(message).replaceAll(
     /[\u0085\u2028\u2029]/g,

@@ -37,11 +37,14 @@ const META = {
   server: 'io.modelcontextprotocol/serverInfo',
 } as const;
 const CAPABILITIES = { tools: {} };
-/** The tools depend on `--may`, so a list must not outlive the process. */
+/** The tool list depends on `--may`, so clients must not cache it. */
 const UNCACHED = { ttlMs: 0, cacheScope: 'private' };
 const PROGRESS_MS = 2_000;
 const MAX_BATCH = 100;
-/** A whole batch of such responses fits between `MAX_LINE_BYTES` and the SDK's limit. */
+/**
+ * Responses up to this size are always sent. A full batch of them fits between `MAX_LINE_BYTES` and
+ * the SDK's limit.
+ */
 const SMALL_RESPONSE_BYTES = 4_096;
 
 const CODE = {
@@ -113,7 +116,7 @@ function batchLine(responses: readonly Response[]): string {
   return `[${parts.join(',')}]`;
 }
 
-/** Answers requests concurrently, and tracks them so that the client can cancel them. */
+/** Handles requests concurrently, and tracks them so that the client can cancel them. */
 export class AssistantServer {
   readonly #info: ServerInfo;
   readonly #running = new Map<RequestId, AbortController>();
@@ -123,8 +126,8 @@ export class AssistantServer {
   }
 
   /**
-   * Answers one line, which holds a message or a batch. Never throws.
-   * @returns undefined for notifications and cancelled requests.
+   * Handles one line, which holds a message or a batch. Never throws.
+   * @returns the response, or undefined for notifications and cancelled requests.
    */
   async answer(line: string, defect?: Line['defect']): Promise<string | undefined> {
     let parsed: unknown;
@@ -178,7 +181,10 @@ export class AssistantServer {
     if (asked.success) this.#running.get(asked.data.requestId)?.abort();
   }
 
-  /** Reports the seconds waited, if the client has asked for progress. @returns what stops it. */
+  /**
+   * Reports the seconds waited, if the client asked for progress. Returns a function that stops the
+   * reports.
+   */
   #reportProgress(progressToken: RequestId | undefined, cancelled: AbortSignal): () => void {
     if (progressToken === undefined) return () => {};
     let progress = 0;
@@ -210,7 +216,7 @@ const LEADING_ID = new RegExp(String.raw`^\s*\{\s*(?:${VERSION_FIELD}\s*,\s*)?${
 const TRAILING_ID = new RegExp(String.raw`${ID}\s*(?:,\s*${VERSION_FIELD}\s*)?\}\s*$`);
 
 /**
- * The id of a request that cannot be parsed, if it is at either end, where SDKs put it. A client
+ * Extracts the id of an unparsable request if it is at either end, where SDKs put it. A client
  * cannot match an error without an id to its request, and would wait until its timeout.
  */
 function idInDamaged(line: string): RequestId | null {
@@ -223,7 +229,7 @@ const serverInfo = ({ version }: ServerInfo): object => ({ name: 'bzzz', version
 const unknownMethod = (method: string): RpcError =>
   new RpcError(CODE.method, `unknown method ${method}`);
 
-/** Answers as the revisions up to 2025-11-25 require. */
+/** Handles a request under the revisions up to 2025-11-25. */
 async function handshakeResult(
   method: string,
   params: Params,
@@ -249,7 +255,7 @@ async function handshakeResult(
   }
 }
 
-/** Answers as revision 2026-07-28 requires. */
+/** Handles a request under revision 2026-07-28. */
 async function statelessResult(
   method: string,
   params: Params,

@@ -1,7 +1,7 @@
 /**
- * Signing requests that outlive a tool call. Operators may take hours to approve a request, and MCP
- * clients give up after a minute. So a call reports "pending" before that. The request
- * stays open at the daemon, and a later call with the same arguments collects its outcome.
+ * Tracks signing requests that outlive an MCP tool call. Operators may take hours to approve a
+ * request, but MCP clients time out after a minute, so a call returns "pending" before that. The
+ * request stays open at the daemon, and a later call with the same arguments collects its result.
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -18,7 +18,7 @@ import type { ControlClient } from '../terminal/client.ts';
 export const SIGN_WAIT_MS = 45_000;
 /** Each open request occupies one of the daemon's 256 connections. */
 export const MAX_PENDING = 64;
-/** Further requests of a burst wait for a connection, but only as long as their call waits. */
+/** Requests beyond `MAX_PENDING` queue for a connection, but only until their call times out. */
 const MAX_QUEUED = 1_024;
 /** Outcomes that nobody has collected are evicted beyond this number, oldest first. */
 const MAX_UNCOLLECTED = 1_024;
@@ -46,7 +46,7 @@ export interface PendingSignature {
   readonly reason: string;
   readonly next: string;
   readonly sessionId?: string;
-  /** Hosts whose operators have not answered. */
+  /** Hosts whose operators have not decided yet. */
   readonly waitingFor?: readonly string[];
 }
 
@@ -61,7 +61,7 @@ export class SignRequests {
   readonly #client: ControlClient;
   readonly #clock: Clock;
   readonly #waitMs: number;
-  /** By message hash and key, oldest first. */
+  /** Keyed by message hash and key name, oldest first. */
   readonly #requests = new Map<string, Request>();
   readonly #connections = new Semaphore(MAX_PENDING, MAX_QUEUED);
 

@@ -1,16 +1,16 @@
 /**
- * What `bzzz mcp` offers to an assistant: reads, signatures and writes at addresses, each as a call
- * of the control API. Nothing that cannot be undone is among them.
+ * The tools that `bzzz mcp` offers to an AI assistant: reading, signing, and writing to addresses.
+ * Each tool calls the control API, and none is destructive.
  * @module
  */
 import { z } from 'zod';
 import type { ControlClient } from '../terminal/client.ts';
 import type { SignRequests } from './sign-requests.ts';
 
-/** What `--may` can leave out. */
+/** The groups of tools that `--may` selects. */
 export type ToolKind = 'read' | 'sign' | 'write';
 
-/** What a tool call may use besides the control API. */
+/** Further dependencies of a tool call. */
 interface ToolContext {
   readonly signing: Pick<SignRequests, 'sign'>;
   /** Aborts when the client cancels the call. */
@@ -20,12 +20,12 @@ interface ToolContext {
 export interface Tool<I extends z.ZodType = z.ZodType> {
   readonly name: string;
   readonly kind: ToolKind;
-  /** For the assistant. */
+  /** The description that the assistant sees. */
   readonly doc: string;
   readonly input: I;
-  /** @returns what the control API answers. */
+  /** Returns the response of the control API. */
   call(client: ControlClient, input: z.output<I>, context: ToolContext): Promise<unknown>;
-  /** Whether a result of `call` is to be marked with `isError`. */
+  /** Whether a result of `call` should be marked with `isError`. */
   isError?(result: unknown): boolean;
 }
 
@@ -47,7 +47,7 @@ interface Got {
   readonly bytes: string;
 }
 
-/** Content that is not UTF-8 stays in hex. A byte order mark is part of the text. */
+/** Decodes the content as UTF-8, keeping any byte order mark. Other content stays in hex. */
 function asText({ bytes, ...meta }: Got): object {
   const octets = Buffer.from(bytes, 'hex');
   try {

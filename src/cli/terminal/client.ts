@@ -1,5 +1,7 @@
 /**
- * HTTP client of the control socket. The command line reaches the daemon through it only.
+ * The command line's HTTP client for the control API. It connects through the daemon's Unix socket
+ * or to a remote endpoint, retries while the daemon is starting, resumes event streams, and
+ * explains connection errors.
  * @module
  */
 import { type IncomingMessage, request } from 'node:http';
@@ -19,35 +21,35 @@ import type { SocketPlace } from '../../node/control-socket/socket.ts';
 import type { WatchedVersion } from '../../ucxl/versions/watching.ts';
 
 export interface ClientOptions {
-  /** The socket, or what finds it at each attempt to connect. */
+  /** The socket path, or a function that locates the socket before each connection attempt. */
   readonly socketPath: string | (() => Promise<SocketPlace>);
-  /** The daemon's data directory, by which a daemon that is still starting is recognised. */
+  /** The daemon's data directory. It is used to detect a daemon that is still starting. */
   readonly dataDir?: string | undefined;
-  /** A daemon elsewhere, in place of the socket. */
+  /** A remote daemon to use instead of the socket. */
   readonly endpoint?: Endpoint | undefined;
-  /** Time limit of one call, ms. */
+  /** The timeout of one call. */
   readonly timeoutMs: number;
-  /** How long to retry connecting, because a daemon may be starting or busy, ms. @default 0 */
+  /** How long to retry connecting, because the daemon may be starting or busy. @default 0 */
   readonly patienceMs?: number;
-  /** What to do where no daemon answers, in place of the general advice. */
+  /** Replaces the default hint when no daemon is running. */
   readonly startHint?: string;
-  /** Called at the first retry. */
+  /** Called on the first retry. */
   readonly onWait?: () => void;
-  /** Ends every call with INTERRUPTED. */
+  /** Aborts every call with INTERRUPTED. */
   readonly signal?: AbortSignal;
 }
 
-/** One call. `json` and `octets` exclude each other. */
+/** The parameters of one call. `json` and `octets` are mutually exclusive. */
 export interface ClientCall {
   readonly query?: QueryValues;
   readonly json?: unknown;
   readonly octets?: Uint8Array | readonly Uint8Array[];
   readonly timeoutMs?: number;
-  /** Gets the headers of an answer in octets, before its first byte. */
+  /** Receives the headers of a streamed response, before its first byte. */
   readonly heard?: (headers: IncomingMessage['headers']) => void;
 }
 
-/** An event of the node. The event `lagged` reports that some were lost. */
+/** An event from the daemon. The event `lagged` reports that some were lost. */
 export interface ControlEvent {
   readonly event: string;
   readonly data: unknown;
@@ -57,21 +59,21 @@ type Method = 'GET' | 'POST' | 'DELETE';
 
 const OCTETS = 'application/octet-stream';
 
-/** Pause between attempts to connect while no daemon listens. */
+/** The delay between connection attempts. */
 const RETRY_MS = 50;
-/** Pause before an event stream that ended is opened again. */
+/** The delay before reopening an event stream. */
 const RECONNECT_MS = 500;
-/** An event stream gives up after this time without a daemon. A restart takes a few seconds. */
+/** An event stream fails after this long without a daemon. A restart takes a few seconds. */
 const RECONNECT_FOR_MS = 30_000;
 
-/** For whoever looks for an installed node, which may also have no socket for its group. */
+/** The hint for users of the system service, which may be running without a group socket. */
 const GROUP_HINT = '`sudo systemctl status bzzz` shows whether it runs; `sudo bzzz` needs no group';
 
 /** Each call opens its own connection. */
 export class ControlClient {
   readonly #options: ClientOptions;
   #hasWaited = false;
-  /** The socket of the last attempt. */
+  /** The socket of the last connection attempt. */
   #place: SocketPlace;
 
   constructor(options: ClientOptions) {
@@ -81,7 +83,7 @@ export class ControlClient {
     this.#place = { path, access: 'owner' };
   }
 
-  /** The same daemon, for calls that end with the signal too. */
+  /** Returns a client for the same daemon whose calls are also aborted by `signal`. */
   until(signal: AbortSignal): ControlClient {
     return new ControlClient({
       ...this.#options,
@@ -91,15 +93,14 @@ export class ControlClient {
 
   /**
    * Calls a route.
-   * @returns the JSON document, without the UCXI envelope if there is one.
-   * @throws the error that the daemon answered with; DAEMON_UNREACHABLE, BUSY, UNAUTHORISED,
-   *   TIMEOUT, INTERRUPTED.
+   * @returns the JSON response, unwrapped from the UCXI envelope if there is one.
+   * @throws the daemon's error, DAEMON_UNREACHABLE, BUSY, UNAUTHORISED, TIMEOUT or INTERRUPTED.
    */
   async call<T>(method: Method, path: string, call: ClientCall = {}): Promise<T> {
     return documentOf(await this.text(method, path, call)) as T;
   }
 
-  /** Calls a route whose answer is text. @throws as `call`. */
+  /** Calls a route that returns text. Throws the same errors as `call`. */
   async text(method: Method, path: string, call: ClientCall = {}): Promise<string> {
     const limitMs = this.#limitMs(call);
     const timeout = AbortSignal.timeout(limitMs);
@@ -115,10 +116,9 @@ export class ControlClient {
   }
 
   /**
-   * Calls a route and streams the bytes of its answer. The time limit applies to each part, and a
-   * slow reader slows the daemon down.
-   * @throws as `call`; DAEMON_UNREACHABLE also if the answer is incomplete; UNSUPPORTED_MEDIA if an
-   *   earlier version of the daemon answers with JSON only.
+   * Calls a route and streams its response, with backpressure. The timeout applies to each chunk.
+   * @throws the same errors as `call`; DAEMON_UNREACHABLE if the response is truncated;
+   * UNSUPPORTED_MEDIA if an older daemon can only respond with JSON.
    */
   async *octets(method: Method, path: string, call: ClientCall = {}): AsyncGenerator<Uint8Array> {
     const limitMs = this.#limitMs(call);
@@ -152,14 +152,14 @@ export class ControlClient {
   }
 
   /**
-   * Streams the node's events. If the connection ends, it reconnects and resumes after the last
-   * event that it received.
-   * @param options.after id of the event to begin after: `0.0` gives the whole history, `undefined`
-   *   new events only.
+   * Streams the daemon's events. If the connection is lost, it reconnects and resumes after the
+   * last event received.
+   * @param options.after the id of the event to start after. `0.0` replays the whole history, and
+   * `undefined` gives only new events.
    * @param options.follow whether to wait for further events at the end of the history.
-   * @param options.only which events; see event-filter.ts.
+   * @param options.only filters the events.
    * @throws DAEMON_UNREACHABLE or BUSY if the first connection fails, or after 30 s without one;
-   *   INTERRUPTED.
+   * INTERRUPTED.
    */
   events(options: {
     readonly after?: string;
@@ -171,8 +171,9 @@ export class ControlClient {
   }
 
   /**
-   * Streams new versions of the addresses that match, and resumes as `events` does.
-   * @param from a cursor to begin at. @throws as `events`; INVALID_ADDRESS, BAD_REQUEST.
+   * Streams new versions of the matching addresses, and resumes like `events`.
+   * @param from the cursor to start at.
+   * @throws the same errors as `events`, INVALID_ADDRESS or BAD_REQUEST.
    */
   async *watch(address: string, from?: string): AsyncGenerator<WatchedVersion, void, undefined> {
     const events = this.#resuming('/v1/records/watch', { address }, from, true);
@@ -209,7 +210,7 @@ export class ControlClient {
     }
   }
 
-  /** @param seen the id of the newest event that the stream has passed; kept up to date. */
+  /** @param seen is updated with the id of the latest event in the stream. */
   async *#eventsOnce(
     path: string,
     query: QueryValues,
@@ -229,14 +230,14 @@ export class ControlClient {
         seen.id = parser.id ?? seen.id;
       }
     } catch (thrown) {
-      // If the daemon disconnected, `events` resumes. If this client aborted, the error counts.
+      // If the daemon disconnected, the caller resumes. If this client aborted, report that.
       if (signal.aborted) throw thrown;
     } finally {
       response.destroy();
     }
   }
 
-  /** The time limit of a call. Timers cannot run for longer than `LIMITS.timerMs`. */
+  /** Returns the timeout of a call, capped at the longest that a timer supports. */
   #limitMs(call: ClientCall): number {
     return Math.min(LIMITS.timerMs, call.timeoutMs ?? this.#options.timeoutMs);
   }
@@ -245,7 +246,7 @@ export class ControlClient {
     return this.#options.signal === undefined ? [] : [this.#options.signal];
   }
 
-  /** Sends a request. While it cannot connect, it tries again for `patienceMs`. */
+  /** Sends a request, retrying the connection for up to `connectRetryMs`. */
   async #open(
     method: Method,
     path: string,
@@ -256,7 +257,7 @@ export class ControlClient {
     const { socketPath, endpoint, dataDir, patienceMs = 0 } = this.#options;
     if (endpoint !== undefined) {
       checkRecipient(call.json, endpoint.bearers.size);
-      // TLS takes its time to load, and most commands are for this host.
+      // Import lazily: TLS is slow to load, and most commands use the local socket.
       const { dial } = await import('../../client/node/dialling.ts');
       return send(await dial(endpoint, { signal }), method, path, call, headers, signal);
     }
@@ -277,7 +278,7 @@ export class ControlClient {
         return await send(line, method, path, call, headers, signal);
       } catch (thrown) {
         if (sent && signal.aborted) throw thrown;
-        // If the time runs out between attempts, the error to report is still that of the last one.
+        // If the timeout expires between attempts, report the error of the last attempt.
         if (sent || !signal.aborted || failure === undefined) failure = thrown;
         const isBacklogFull = systemCode(thrown) === 'EAGAIN';
         if ((isNobody(thrown) || isBacklogFull) && performance.now() < end) {
@@ -334,7 +335,9 @@ export class ControlClient {
   }
 }
 
-/** Whether no daemon listens on the socket. Then nothing was sent, and a retry is safe. */
+/**
+ * Whether no daemon is listening on the socket. Nothing was sent in that case, so a retry is safe.
+ */
 const isNobody = (thrown: unknown): boolean =>
   ['ENOENT', 'ECONNREFUSED'].includes(systemCode(thrown));
 
@@ -359,7 +362,7 @@ function send(
   const content =
     body === undefined ? {} : { 'content-type': type, 'content-length': lengthOf(body) };
   return new Promise((done, fail) => {
-    // An agent would keep the connection open, and an open connection keeps the command running.
+    // Use no HTTP agent: a kept-alive connection would keep the process running.
     const outgoing = request({
       createConnection: () => socket,
       method,

@@ -1,6 +1,7 @@
 /**
- * Connects commands to the library commander: gives each a `Context`, and returns its exit code. It
- * also adds the flags of settings to commands.
+ * Adapts command handlers to the commander library: each handler gets a `Context`, and its return
+ * value becomes the exit code. This file also generates command-line flags from the setting
+ * definitions.
  * @module
  */
 import { type Command, Option } from 'commander';
@@ -9,20 +10,26 @@ import type { RawValue } from '../../config/values.ts';
 import { Context, type Io, type SharedOptions } from './context.ts';
 import { withNames } from './naming.ts';
 
-/** The function of a command. If it returns a number, that is the exit code; otherwise it is 0. */
+/**
+ * The implementation of a command. If it returns a number, that is the exit code. Otherwise the
+ * exit code is 0.
+ */
 export type Work<O> = (
   context: Context,
   options: O,
   args: readonly (string | undefined)[],
 ) => Promise<unknown>;
 
-/** Makes a callback for commander: `program.command('x').action(act(async (context) => ...))`. */
+/** Wraps a handler for commander: `program.command('x').action(act(async (context) => ...))`. */
 export type Act = <O = object>(work: Work<O>) => (...all: unknown[]) => Promise<void>;
 
-/** Settings whose flags every command has. */
+/** Settings whose flags are global options. */
 const SHARED: ReadonlySet<SettingKey> = new Set(['dataDir', 'configFile', 'controlSocket']);
 
-/** Adds flags of settings to a command. @param only by default all settings. */
+/**
+ * Adds a flag for each setting to a command.
+ * @param only limits the flags to these settings.
+ */
 export function settingOptions(command: Command, only?: readonly SettingKey[]): Command {
   for (const [key, setting] of SETTING_LIST) {
     if (SHARED.has(key) || (only !== undefined && !only.includes(key))) continue;
@@ -32,7 +39,7 @@ export function settingOptions(command: Command, only?: readonly SettingKey[]): 
   return command;
 }
 
-/** The settings that were given to `command` as flags. */
+/** Returns the settings that were given to `command` as flags. */
 function settingFlags(command: Command): Map<SettingKey, RawValue> {
   const flags = new Map<SettingKey, RawValue>();
   for (const option of command.options) {
@@ -40,13 +47,16 @@ function settingFlags(command: Command): Map<SettingKey, RawValue> {
       (k) => SETTINGS[k].flag === option.long,
     );
     const value = command.getOptionValue(option.attributeName());
-    // Options such as `key create --threshold` have no setting behind them.
+    // Some options, such as `key create --threshold`, are not settings.
     if (key !== undefined && !SHARED.has(key) && typeof value === 'string') flags.set(key, value);
   }
   return flags;
 }
 
-/** Makes the function `act` of one run. @param finish receives the exit code. */
+/**
+ * Creates the {@link Act} for one run.
+ * @param finish receives the exit code.
+ */
 export const binder =
   (io: Io, signal: (command: Command) => AbortSignal, finish: (code: number) => void): Act =>
   <O>(work: Work<O>) =>

@@ -1,6 +1,6 @@
 /**
- * The names that a shell completes, as the daemon knows them. Where none answers at once there are
- * no names: whoever presses Tab waits.
+ * Fetches the names of keys, hosts, sessions and settings for shell completion. The user is waiting
+ * at the prompt, so if the daemon does not respond at once, there are no completions.
  * @module
  */
 import type { KeyDocument, SessionDocument } from '../../mpc/api/documents.ts';
@@ -34,7 +34,7 @@ const SOURCES = {
   },
   backends: async () => ['local', 'dht', 'hybrid'],
   settings: async (client) => (await settingsOf(client)).map(({ key }) => key),
-  // Those in the configuration file.
+  // The settings that are set in the configuration file.
   written: async (client) => {
     const settings = await settingsOf(client);
     return settings.filter(({ origin }) => origin.startsWith('file ')).map(({ key }) => key);
@@ -44,12 +44,15 @@ const SOURCES = {
 export type WordKind = keyof typeof SOURCES;
 
 const ANSWER_MS = 300;
-/** Others could end the word, or be run by the shell. */
+/** Only these characters are safe. Others could split the word or be executed by the shell. */
 const PLAIN = /^[\w.:-]+$/;
 
 const isKind = (text: string): text is WordKind => Object.hasOwn(SOURCES, text);
 
-/** @param kinds such as `keys,hosts`. @returns undefined if they are none. */
+/**
+ * @param kinds a list such as `keys,hosts`.
+ * @returns undefined if it contains no known kind.
+ */
 export async function completionWords(
   context: Context,
   kinds: string,
@@ -61,7 +64,7 @@ export async function completionWords(
     const found = await Promise.all(asked.map((kind) => SOURCES[kind](client)));
     return found.flat().filter((word) => PLAIN.test(word));
   } catch {
-    // A message in the middle of a line that somebody types helps nobody.
+    // An error message would corrupt the line that the user is typing.
     return [];
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Generates completion scripts for shells from the defined commands. Names of keys, hosts and
- * sessions come from the daemon, by `bzzz completion KIND`; see completion-words.ts. Pure.
+ * Generates bash, zsh and fish completion scripts from the command definitions. The scripts get the
+ * names of keys, hosts and sessions at run time, by calling `bzzz completion KIND`.
  * @module
  */
 import type { Command } from 'commander';
@@ -12,18 +12,18 @@ interface Place {
   /** The command, such as `key create`. */
   readonly path: string;
   readonly words: readonly string[];
-  /** What its arguments are. */
+  /** The kinds of names that its arguments accept. */
   readonly kinds: readonly WordKind[];
 }
 
-/** Arguments by their names in the definitions. */
+/** The kind of completion for each argument name. */
 const ARGUMENTS: Readonly<Record<string, WordKind>> = {
   key: 'keys',
   peer: 'hosts',
   component: 'components',
   backend: 'backends',
 };
-/** Commands whose argument `name` is that of a new key. */
+/** Commands whose `name` argument is a new key, so there is nothing to complete. */
 const NEW_NAMES: ReadonlySet<string> = new Set(['key create']);
 /** Commands whose argument `key` is a setting. */
 const SETTINGS: Readonly<Record<string, WordKind>> = {
@@ -41,7 +41,7 @@ function kindsOf(command: Command): readonly WordKind[] {
   });
 }
 
-/** What can follow each command. */
+/** Returns the completions that can follow each command. */
 function placesOf(program: Command): readonly Place[] {
   const shared = program.options.filter(({ hidden }) => !hidden).map((o) => o.long ?? '');
   const visit = (command: Command): readonly Place[] => {
@@ -58,7 +58,7 @@ function placesOf(program: Command): readonly Place[] {
   return visit(program);
 }
 
-/** Options whose value is `<name>` for one of `names`, such as `--file` for `file`. */
+/** Returns the options whose flags match `names`, such as those that take a `<file>`. */
 function optionsWith(program: Command, names: RegExp): readonly string[] {
   const all = (command: Command): readonly string[] => [
     ...command.options.filter(({ flags }) => names.test(flags)).map(({ long }) => long ?? ''),
@@ -112,7 +112,10 @@ function fishScript(program: Command): string {
   return `${lines.join('\n')}\n`;
 }
 
-/** Serves `eval`, and as a file `_bzzz` in zsh's path, which is read at the first completion. */
+/**
+ * Works both with `eval` and as a file `_bzzz` in zsh's `fpath`, which is loaded at the first
+ * completion.
+ */
 const zshScript = (program: Command): string => `#compdef bzzz
 autoload -U +X bashcompinit && bashcompinit
 ${bashScript(program)}if [ "$funcstack[1]" = _bzzz ]; then _bash_complete -o default -F _bzzz; fi

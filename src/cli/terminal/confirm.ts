@@ -1,6 +1,7 @@
 /**
- * Asks before a command that cannot be undone: the user types the name of what is lost. Scripts are
- * not asked, because those of earlier versions have no answer.
+ * Confirmation prompts for destructive commands. The user confirms by typing the name of what will
+ * be lost. Non-interactive runs are not prompted, because existing scripts would not supply an
+ * answer.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -8,25 +9,28 @@ import type { Context } from './context.ts';
 import { readLine } from './input.ts';
 
 export interface Question {
-  /** What happens and what is lost, in whole lines; also a name that the user does not know. */
+  /**
+   * Describes the consequences, in complete lines. It includes the name to type if the user may not
+   * know it.
+   */
   readonly text: string;
-  /** What the name belongs to, such as `key`. */
+  /** The kind of thing that is named, such as `key`. */
   readonly of: string;
-  /** The answer that counts. Further ones count too, and are not shown. */
+  /** The accepted answers. Only the first is shown. */
   readonly names: readonly [string, ...string[]];
 }
 
-/** The option with which a command is confirmed in advance. */
+/** The option that confirms a command in advance. */
 export const YES = [
   '--yes <name>',
   'confirm without a question: the name that it asks for',
 ] as const;
 
 /**
- * Returns if the command may go on: the user typed the name, `yes` is the name, or nobody is there
- * to ask.
- * @param ask prepares the question; undefined if nothing would be lost.
- * @throws BAD_USAGE for another name.
+ * Returns normally if the command may proceed: the user typed the name, `yes` is the name, or the
+ * run is non-interactive.
+ * @param prepare builds the prompt, or returns undefined if nothing would be lost.
+ * @throws BAD_USAGE for a wrong name.
  */
 export async function confirm(
   context: Context,
@@ -38,7 +42,7 @@ export async function confirm(
   if (question !== undefined) await answered(context, yes, question);
 }
 
-/** The same for a command that also scripts must confirm. */
+/** Like {@link confirm}, but requires the name in non-interactive runs too. */
 export async function answered(
   context: Context,
   yes: string | undefined,

@@ -1,7 +1,7 @@
 /**
- * The context of a command: the options that all commands have, the connection to the daemon, and
- * functions for output. Results go to stdout and everything else to stderr, so that scripts can
- * read the results.
+ * The context that every command handler receives: the global options, the client for the daemon,
+ * and the output functions. Results go to stdout and everything else to stderr, so that scripts can
+ * parse the results.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -14,7 +14,7 @@ import { ControlClient } from './client.ts';
 import { durationMs } from './input.ts';
 import { cutMiddle, visible, WIDTH } from './text.ts';
 
-/** Options of every command, as commander gives them. */
+/** The global options, as parsed by commander. */
 export interface SharedOptions {
   readonly json?: boolean;
   readonly full?: boolean;
@@ -37,29 +37,31 @@ export interface Io {
   readonly startupMs?: number;
 }
 
-/** Without a node there is nothing that a daemon could run. */
+/** The hint for a host that has not been initialised, where starting a daemon would not help. */
 const BEGIN = 'first `bzzz init --cluster NAME` or `bzzz join STRING`, then `bzzz daemon`';
-/** Time limit of a call without `--timeout`. */
+/** The timeout of a call without `--timeout`. */
 const ANSWER_MS = 30_000;
-/** The same for calls that run a session. Longer than a session, whose error has a reason. */
+/**
+ * The default timeout of calls that run a session. It exceeds the session's own, whose error is
+ * more informative.
+ */
 const SESSION_MS = 120_000;
-/** Additional time for content, which is hashed, split and copied before the answer. */
+/** Extra time for content, which is hashed, split and replicated before the daemon responds. */
 const MS_PER_MIB = 2_000;
 /**
- * How long to wait for a daemon that is starting, as in `bzzz daemon & bzzz invite`: 5 s, or so
- * many times as long as this command took to start. On a slow or busy host a daemon takes longer
- * too.
+ * How long to wait for a daemon that is starting, as in `bzzz daemon & bzzz invite`: 20 times as
+ * long as this command took to start, but at least 5 s. That scales the wait on a slow or busy
+ * host.
  */
 const PATIENCE = { leastMs: 5_000, starts: 20 } as const;
-/** Time that the client waits longer than the daemon, whose error has a reason. */
+/** The client waits this much longer than the daemon, whose error is more informative. */
 const SLACK_MS = 2_000;
 
-/** Made for each command that runs. */
 export class Context {
   readonly options: SharedOptions;
   readonly signal: AbortSignal;
   readonly io: Io;
-  /** Settings from flags other than the shared ones. */
+  /** Settings from flags other than the global ones. */
   readonly #flags: ReadonlyMap<SettingKey, RawValue>;
 
   constructor(
@@ -74,12 +76,12 @@ export class Context {
     this.io = io;
   }
 
-  /** The same with messages for people elsewhere. */
+  /** Returns a copy that writes its messages to `err`. */
   withErrors(err: Io['err']): Context {
     return new Context(this.options, this.#flags, this.signal, { ...this.io, err });
   }
 
-  /** The same with another signal for aborting its calls. */
+  /** Returns a copy whose calls are aborted by `signal`. */
   withSignal(signal: AbortSignal): Context {
     return new Context(this.options, this.#flags, signal, this.io);
   }
@@ -102,19 +104,19 @@ export class Context {
     return this.full ? text : cutMiddle(text);
   }
 
-  /** Width of tables in characters. With `--full` it is large enough for whole ids. */
+  /** The width of tables in characters. With `--full` it is large enough for complete ids. */
   get tableWidth(): number {
     return this.full ? 1_000 : WIDTH;
   }
 
-  /** Width of the terminal in columns; unlimited if neither stdout nor stderr is one. */
+  /** The width of the terminal in columns. Unlimited if neither stdout nor stderr is a terminal. */
   get columns(): number {
     const terminal = [this.io.out, this.io.err].find(({ isTTY }) => isTTY === true);
     if (terminal === undefined) return Number.POSITIVE_INFINITY;
     return ('columns' in terminal && Number(terminal.columns)) || 80;
   }
 
-  /** Whether the command can ask the user a question. */
+  /** Whether the command can prompt the user. */
   get interactive(): boolean {
     return this.io.err.isTTY === true && this.io.stdin.isTTY === true;
   }
@@ -125,13 +127,14 @@ export class Context {
     return timeout === undefined ? undefined : durationMs('--timeout', timeout);
   }
 
-  /** Time limit in ms of a call whose request has `bytes` bytes. */
+  /** Returns the timeout for a call that uploads `bytes` bytes. */
   answerMs(bytes: number): number {
     return this.timeoutMs ?? ANSWER_MS + Math.ceil((bytes / 1_048_576) * MS_PER_MIB);
   }
 
   /**
-   * Time limits in ms of a call that runs a session: for the daemon, if set, and for the client.
+   * Returns the timeouts in ms for a call that runs a session: the daemon's, if `--timeout` is set,
+   * and the client's.
    */
   sessionTimes(defaultMs = SESSION_MS): { readonly server?: number; readonly client: number } {
     const ms = this.timeoutMs;
@@ -139,9 +142,9 @@ export class Context {
   }
 
   /**
-   * The settings in force for this command.
-   * @param env by default the variables of this process.
-   * @param fileText stands for the text of the configuration file.
+   * Loads the effective settings for this command.
+   * @param env defaults to the process environment.
+   * @param fileText replaces the contents of the configuration file.
    * @throws BAD_CONFIG.
    */
   settings(env = this.io.env, fileText?: string): Promise<EffectiveConfig> {
@@ -154,12 +157,12 @@ export class Context {
   }
 
   /**
-   * Makes a client of this node's daemon.
-   * @param options.patient whether to wait for a daemon that is starting.
-   * @param options.lasting whether calls continue after Ctrl-C, so that the command can finish what
-   *   it must not leave half done.
-   * @param options.timeoutMs time limit of each call.
-   * @param options.startHint what to do where no daemon runs, other than to start one.
+   * Creates a client for the daemon.
+   * @param options.waitForStart whether to wait for a daemon that is starting.
+   * @param options.uninterruptible whether calls continue after Ctrl-C, for work that must not be
+   * left half done.
+   * @param options.timeoutMs the timeout of each call.
+   * @param options.startHint replaces the hint that is shown when no daemon is running.
    */
   async client(options: {
     readonly patient: boolean;
@@ -186,8 +189,9 @@ export class Context {
   }
 
   /**
-   * The daemon of another host, if one is named. Settings of the connector never lead a command
-   * there: `leave` must not reach the wrong host.
+   * Returns the remote daemon named by `--endpoint` or `--token-file`. The client library's
+   * settings are deliberately not enough to select one, so that a command such as `leave` cannot
+   * reach the wrong host.
    */
   async #elsewhere(effective: EffectiveConfig): Promise<Endpoint | undefined> {
     const { endpoint, tokenFile } = this.options;
@@ -205,8 +209,8 @@ export class Context {
   }
 
   /**
-   * Prints the result: as a JSON document with `--json`, otherwise as the text from `human`.
-   * @param bare what `--quiet` prints in its place: what a script passes on, one item a line.
+   * Prints the result: as JSON with `--json`, and otherwise as formatted by `human`.
+   * @param bare returns the values that `--quiet` prints instead, one per line.
    */
   result<T>(
     document: T,
@@ -228,12 +232,12 @@ export class Context {
     this.io.out.write(text);
   }
 
-  /** Prints progress and advice to stderr, for a person: on a terminal, and not for a script. */
+  /** Prints progress or advice to stderr, but only for an interactive user. */
   chatter(text: string): void {
     if (this.isRead) this.io.err.write(`${text}\n`);
   }
 
-  /** Whether a person reads stderr. */
+  /** Whether stderr is a terminal, and neither `--json` nor `--quiet` is set. */
   get isRead(): boolean {
     return this.io.err.isTTY === true && !this.json && !this.quiet;
   }

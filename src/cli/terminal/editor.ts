@@ -1,6 +1,7 @@
 /**
- * Runs the user's editor on a text, and merges texts with `diff3`. The text is in a private
- * temporary directory. It stays there if the command fails or is killed, so that it is never lost.
+ * Runs the user's editor on a text, and merges concurrent changes with the system's `diff3`. The
+ * text is kept in a private temporary directory. If the command fails or is killed, the file stays
+ * there, so that the user's work is never lost.
  * @module
  */
 import { mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
@@ -24,14 +25,17 @@ export interface Merged {
 }
 
 const MARK = /^(?:<{7}|>{7}) /m;
-/** Larger than two contents. */
+/** The size limit for the output of `diff3`. It exceeds two contents of maximum size. */
 const MERGED_BYTES = 256 * 1_048_576;
 
 /** One editing session. End it with `close` or `abandon`. */
 export class Editor {
   readonly #folder: string;
   readonly #command: string;
-  /** The user's text. All other files have a `+` in their name, which no address can have. */
+  /**
+   * The file with the user's text. All other files have a `+` in their name, which an address
+   * cannot contain.
+   */
   readonly #file: string;
   readonly #stopListening: () => void;
   #hasText = false;
@@ -45,26 +49,26 @@ export class Editor {
       () => {
         if (this.#hasText) err.write(`interrupted; your text is in ${this.#file}\n`);
       },
-      // Ctrl-C is for the editor.
+      // While the editor runs, Ctrl-C is meant for the editor.
       (signal) => signal === 'SIGINT' && this.#isEditorRunning,
     );
   }
 
-  /** @param name of the file. Editors choose the syntax by its extension. */
+  /** @param name the file name. Editors choose the syntax by its extension. */
   static async open(io: Io, name: string): Promise<Editor> {
     return new Editor(io, await mkdtemp(join(tmpdir(), 'bzzz-edit-')), name);
   }
 
   /**
-   * Opens the text, and returns it as it is when the editor has ended.
-   * @throws BAD_USAGE if the editor fails; CONFLICT if it leaves conflict markers.
+   * Opens the text in the editor, and returns the edited text when the editor exits.
+   * @throws BAD_USAGE if the editor fails, or CONFLICT if conflict markers remain.
    */
   async edit({ text, hasMarks }: Merged): Promise<Buffer> {
     const isFirstRun = !this.#hasText;
     await this.keep(text);
     const fault = await this.#run();
     if (fault !== undefined) {
-      // The page may be encrypted, so no copy stays unless it contains the user's work.
+      // The text may have been decrypted, so keep no copy unless it contains the user's work.
       if (isFirstRun && (await this.#holdsOnly(text))) this.#hasText = false;
       throw new BzzzError('BAD_USAGE', `the editor failed: ${this.#command}: ${fault}`, {
         why: 'nothing was written',
@@ -79,17 +83,20 @@ export class Editor {
     });
   }
 
-  /** Whether the file still has this text, and the editor left no swap file beside it. */
+  /** Whether the file is unchanged and the editor left no swap file next to it. */
   async #holdsOnly(text: Buffer): Promise<boolean> {
     const paths = (await readdir(this.#folder)).map((name) => join(this.#folder, name));
     return paths.join() === this.#file && text.equals(await readFile(this.#file));
   }
 
-  /** A shell runs it, because people set it to a command with options. @returns why it failed. */
+  /**
+   * Runs the editor through a shell, because `EDITOR` may include options. Returns the reason if it
+   * failed.
+   */
   async #run(): Promise<string | undefined> {
     const args = ['-c', `${this.#command} "$1"`, this.#command, this.#file];
     this.#isEditorRunning = true;
-    // An editor may start a server or a clipboard helper that is meant to stay.
+    // An editor may start a server or a clipboard helper that should keep running.
     const fault = await Program.run('sh', args, { leftovers: 'keep' }).then(failureOf, errorText);
     this.#isEditorRunning = false;
     return fault;
@@ -97,7 +104,7 @@ export class Editor {
 
   /**
    * Three-way merge of two texts that were derived from `base`.
-   * @throws CONFLICT if they are binary, or this host has no program `diff3`.
+   * @throws CONFLICT if they are binary, or if `diff3` is not installed.
    */
   async merge(mine: Side, base: Buffer, theirs: Side): Promise<Merged> {
     const paths: string[] = [];
@@ -146,6 +153,6 @@ export class Editor {
 const unmerged = (why: string, cause: unknown): BzzzError =>
   new BzzzError('CONFLICT', 'what two people wrote cannot be put together', { why, cause });
 
-/** `diff3` would join a last line that has no end with the one that follows. */
+/** Adds a final newline. Without it, `diff3` would join the last line to a conflict marker. */
 const ended = (text: Buffer): Buffer =>
   text.length === 0 || text.at(-1) === 10 ? text : Buffer.concat([text, Buffer.from('\n')]);

@@ -1,11 +1,12 @@
 /**
- * Formats an event of the node as one line. Pure.
+ * Formats one event from the daemon's event stream as a line of text or JSON, for `events` and
+ * `session watch`.
  * @module
  */
 import type { ControlEvent } from './client.ts';
 import { cutMiddle, visible } from './text.ts';
 
-/** Explanations of kinds of events whose names do not explain themselves. */
+/** Explanations for event kinds whose names are not self-explanatory. */
 const MEANING: Readonly<Record<string, string>> = {
   'leader.elected': 'this node leads',
   'leader.changed': 'there is a leader',

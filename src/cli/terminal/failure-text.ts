@@ -1,5 +1,5 @@
 /**
- * Formats errors for users, as three lines or as JSON. Pure.
+ * Formats a command's error, either as three lines for the terminal or as JSON.
  * @module
  */
 import type { BzzzError } from '../../base/errors.ts';
@@ -7,7 +7,7 @@ import { visible } from './text.ts';
 
 const oneLine = (text: string): string => visible(text.replaceAll(/\s*\n\s*/g, ' '));
 
-/** The lines `error:`, `why:` with the code in brackets, and `try:`. */
+/** Returns the lines `error:`, `why:` (with the code in parentheses) and `try:`. */
 export function failureLines(error: BzzzError, colour: boolean): string {
   const why = oneLine(error.reason);
   const word = colour ? '\u001b[31merror:\u001b[0m' : 'error:';
@@ -20,6 +20,6 @@ export function failureLines(error: BzzzError, colour: boolean): string {
   return lines.map((line) => `${line}\n`).join('');
 }
 
-/** The same as one JSON document, with every field of docs/cli.md. */
+/** Returns the error as one JSON object, with every field that docs/cli.md documents. */
 export const failureJson = (error: BzzzError): string =>
   `${JSON.stringify({ error: { details: {}, why: error.reason, ...error.toShape() } })}\n`;

@@ -1,5 +1,5 @@
 /**
- * Lets a command clean up before a signal ends it.
+ * Lets a command clean up before a signal such as SIGTERM terminates it.
  * @module
  */
 

@@ -1,6 +1,6 @@
 /**
- * Reads the input of commands: messages, files and stdin with a limited size, and the values of
- * options. Errors name the option or file.
+ * Reads and validates the input of commands: messages, files and stdin with a size limit, and
+ * option values such as numbers and durations. Errors name the option or file.
  * @module
  */
 import { open } from 'node:fs/promises';
@@ -20,9 +20,9 @@ const usage = (message: string, hint?: string): BzzzError =>
   new BzzzError('BAD_USAGE', message, hint === undefined ? {} : { hint });
 
 /**
- * Finds where a message comes from.
- * @param dash the argument `-` if it was given, which means stdin.
- * @returns its bytes, or the path of a file; undefined is stdin.
+ * Determines the source of a message.
+ * @param dash the positional argument, which may only be `-` (stdin).
+ * @returns the bytes, a file path, or undefined for stdin.
  * @throws BAD_USAGE unless exactly one source is given.
  */
 function sourceOf(
@@ -46,8 +46,8 @@ function sourceOf(
 
 /**
  * Reads the message to sign or verify.
- * @param dash as for `sourceOf`.
- * @throws BAD_USAGE unless exactly one source is given; TOO_LARGE over `mostBytes`; NOT_FOUND.
+ * @param dash the positional argument, which may only be `-` (stdin).
+ * @throws BAD_USAGE unless exactly one source is given, TOO_LARGE above `maxBytes`, or NOT_FOUND.
  */
 export async function readMessage(
   options: MessageOptions,
@@ -64,8 +64,8 @@ export async function readMessage(
 }
 
 /**
- * Reads a message of any size. @param take gets it piece by piece.
- * @throws BAD_USAGE unless exactly one source is given; NOT_FOUND, DISK_FAILED.
+ * Streams a message of any size to `onChunk`.
+ * @throws BAD_USAGE unless exactly one source is given, NOT_FOUND or DISK_FAILED.
  */
 export async function eachPiece(
   options: MessageOptions,
@@ -85,7 +85,7 @@ export async function eachPiece(
 const DIGEST_INSTEAD =
   'sign its digest instead, as `sha256sum FILE` prints it, with --hex; verify that one too';
 
-/** The error for a message that no signature can be of. */
+/** Creates the error for a message that is too large to sign. */
 export const tooLargeToSign =
   (mostBytes: number) =>
   (what: string): BzzzError =>
@@ -93,7 +93,10 @@ export const tooLargeToSign =
       hint: DIGEST_INSTEAD,
     });
 
-/** Parses hex. @param hint of the error. @throws BAD_USAGE that names the option. */
+/**
+ * Parses hex.
+ * @throws BAD_USAGE, which names the option and carries `hint`.
+ */
 export function hexBytes(option: string, text: string, hint?: string): Uint8Array {
   if (!/^(?:[0-9a-fA-F]{2})*$/.test(text))
     throw usage(`${option} takes pairs of the digits 0-9 and a-f`, hint);
@@ -120,7 +123,7 @@ async function opened<T>(
     const info = await file.stat();
     if (info.isDirectory()) throw usage(`${path} is a directory`, 'name a file');
     if (info.size > max) throw tooLarge(path);
-    // A pipe has no size. Therefore `read` also counts the bytes.
+    // A pipe has no size, so `read` must enforce the limit too.
     return await read(file.createReadStream());
   } catch (thrown) {
     const code: ErrorCode = systemCode(thrown) === 'ENOENT' ? 'NOT_FOUND' : 'DISK_FAILED';
@@ -137,14 +140,13 @@ export const readStdin = (
   tooLarge: (what: string) => BzzzError,
 ): Promise<Uint8Array> => collect(stdin, max, () => tooLarge('stdin'));
 
-/** Changes what is read while it is read. */
+/** Transforms a stream while it is read. */
 export type Recode = (parts: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>;
 
 /**
- * Reads a file, or stdin without a path. Returns the pieces as they were read, because joining them
- * would need twice the memory.
- * @param max applies to what is read, not to what `recode` makes of it.
- * @throws as `readInput`.
+ * Reads a file, or stdin if `path` is undefined. Returns the separate chunks, because joining them
+ * would double the memory. Throws the same errors as `readInput`.
+ * @param max limits the input, not the output of `transform`.
  */
 export async function readPieces(
   path: string | undefined,
@@ -157,7 +159,7 @@ export async function readPieces(
   return opened(path, max, tooLarge, (stream) => pieces(stream, max, () => tooLarge(path), recode));
 }
 
-/** Longest answer to a question. */
+/** The maximum length of an answer to a prompt. */
 const LINE_BYTES = 1_024;
 
 /** Reads one line and trims it. Returns `''` if the input has ended. */
@@ -205,7 +207,7 @@ async function* limited(
   }
 }
 
-/** Parses an option that accepts only certain words. @throws BAD_USAGE that lists them. */
+/** Creates a parser for an option with a fixed set of values. Its error lists them. */
 export const oneOf =
   (option: string, words: readonly string[]) =>
   (text: string): string => {
@@ -215,15 +217,18 @@ export const oneOf =
   };
 
 /**
- * Parses a whole number, whose range the daemon checks.
- * @throws BAD_USAGE that names the option.
+ * Parses an integer. The daemon checks the range.
+ * @throws BAD_USAGE, which names the option.
  */
 export function wholeNumber(option: string, text: string): number {
   if (!/^-?\d{1,9}$/.test(text)) throw usage(`${option} ${text} is not a whole number`);
   return Number(text);
 }
 
-/** Parses a duration to ms. @throws BAD_USAGE that names the option. */
+/**
+ * Parses a duration to ms.
+ * @throws BAD_USAGE, which names the option.
+ */
 export function durationMs(option: string, text: string): number {
   const ms = parseDuration(text);
   if (ms !== undefined && ms >= 1) return ms;
@@ -231,9 +236,8 @@ export function durationMs(option: string, text: string): number {
 }
 
 /**
- * Parses an option that is a time, or how long ago it was.
- * @returns ISO 8601.
- * @throws BAD_USAGE that names the option.
+ * Parses an absolute time, or a duration before now, to ISO 8601.
+ * @throws BAD_USAGE, which names the option.
  */
 export function timeOf(option: string, text: string): string {
   const agoMs = parseDuration(text);
@@ -242,11 +246,11 @@ export function timeOf(option: string, text: string): string {
   throw usage(`${option} ${text} is no time`, 'give 2h, 7d, 2026-01-31 or 2026-01-31T08:00:00Z');
 }
 
-/** {@link timeOf} for an option that was given. */
+/** Like {@link parseTime}, for an option that may be absent. */
 export const timeIf = (option: string, text: string | undefined): string | undefined =>
   text === undefined ? undefined : timeOf(option, text);
 
-/** Parses an option with a list such as `a,b,c`, which may be given several times. */
+/** Parses a comma-separated list. The option may be repeated. */
 export const commaList = (text: string, before: readonly string[] = []): readonly string[] => [
   ...before,
   ...text

@@ -1,5 +1,5 @@
 /**
- * Prints a result that comes in pages.
+ * Fetches and prints a paginated result, for `discover` and `links`.
  * @module
  */
 import type { Context } from './context.ts';
@@ -11,8 +11,8 @@ interface Page {
 }
 
 /**
- * Prints one page after the other, then a warning if any of them was partial.
- * @param read gets the page after an address, or the first one.
+ * Prints all pages, and then `warning` if any page was incomplete.
+ * @param read fetches the page after a cursor, or the first page.
  */
 export async function printPages<P extends Page>(
   context: Context,
@@ -32,6 +32,6 @@ export async function printPages<P extends Page>(
     isPartial ||= page.partial;
     after = page.next ?? undefined;
   } while (after !== undefined);
-  // With `--json` the document shows it.
+  // With `--json`, the response already contains this information.
   if (isPartial && !context.json) context.io.err.write(warning);
 }

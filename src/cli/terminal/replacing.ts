@@ -1,5 +1,6 @@
 /**
- * Keeps `--out` from destroying a file by mistake, such as the one that was to be signed.
+ * Writes output files safely. It keeps `--out` from overwriting an unrelated file by mistake, such
+ * as the file that is being signed.
  * @module
  */
 import { access, constants, open, realpath, stat, writeFile } from 'node:fs/promises';
@@ -10,7 +11,7 @@ import { answered, confirm, type Question } from './confirm.ts';
 import type { Context } from './context.ts';
 import { visible } from './text.ts';
 
-/** So much of a file tells whether an earlier command wrote it. */
+/** This many bytes are enough to recognise a file that the same command wrote earlier. */
 const HEAD_BYTES = 256;
 
 export interface Found {
@@ -18,7 +19,10 @@ export interface Found {
   readonly head: Uint8Array;
 }
 
-/** @returns undefined for what cannot be lost: no file, an empty one, a pipe or a device. */
+/**
+ * Inspects a file. Returns undefined if there is nothing to lose: no file, an empty file, a pipe or
+ * a device.
+ */
 async function find(path: string): Promise<Found | undefined> {
   try {
     await using file = await open(path, 'r');
@@ -27,7 +31,7 @@ async function find(path: string): Promise<Found | undefined> {
     const { buffer, bytesRead } = await file.read(Buffer.alloc(HEAD_BYTES), 0, HEAD_BYTES, 0);
     return { size: info.size, head: buffer.subarray(0, bytesRead) };
   } catch {
-    // Writing to it fails with the reason, or nobody could read it anyway.
+    // The later write will report the error, or else nobody could read the file anyway.
     return undefined;
   }
 }
@@ -39,8 +43,8 @@ const question = (path: string, { size }: Found): Question => ({
 });
 
 /**
- * Asks, on a terminal, before a file is replaced that is not of the kind that the command writes.
- * @throws BAD_USAGE unless the user types the name of the file.
+ * On a terminal, asks before overwriting a file of a different kind than the command writes.
+ * @throws BAD_USAGE unless the user types the file's name.
  */
 export async function mayReplace(
   context: Context,
@@ -57,9 +61,9 @@ export async function mayReplace(
 }
 
 /**
- * The same where no earlier version of a command wrote files: what is of another kind is replaced
- * only after a question, and never by a script.
- * @throws CONFLICT, BAD_USAGE.
+ * Like {@link confirmOverwrite}, but a non-interactive run never overwrites a file of a different
+ * kind. Use it for new options, where no existing script depends on overwriting.
+ * @throws CONFLICT or BAD_USAGE.
  */
 export async function mustBeOfKind(
   context: Context,
@@ -83,10 +87,11 @@ export async function mustBeOfKind(
 }
 
 /**
- * Writes a file in one step, so that nobody finds half of it. Keeps the mode of one that is there,
- * and of a symbolic link the target is replaced. A new file is world-readable whatever the umask,
- * because other users, such as a web server or apt, read it.
- * @param hint what to do if that fails. @throws DISK_FAILED.
+ * Writes a file atomically. An existing file keeps its mode, and for a symbolic link the target is
+ * replaced. A new file is world-readable regardless of the umask, because other users, such as a
+ * web server or apt, must read it.
+ * @param hint the hint for the error.
+ * @throws DISK_FAILED.
  */
 export async function writeInOneStep(path: string, bytes: Uint8Array, hint: string): Promise<void> {
   try {

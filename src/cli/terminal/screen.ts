@@ -97,7 +97,7 @@ export class Screen {
       process.kill(process.pid, 'SIGQUIT');
     } else if (keys.includes(CTRL_Z)) {
       this.close();
-      // Stops the whole job. The call returns when the shell continues it.
+      // Suspend the whole job. The call returns when the shell resumes it.
       process.kill(0, 'SIGTSTP');
       this.#enter();
       this.#draw();
@@ -105,7 +105,9 @@ export class Screen {
   };
 }
 
-/** A background job, such as one under `timeout`, is stopped if it touches the keyboard. */
+/**
+ * A background job, such as one run under `timeout`, is suspended if it reads from the terminal.
+ */
 function isInBackground(): boolean {
   const stat = readFileSync('/proc/self/stat', 'utf8');
   // Fields 5 and 8 of proc_pid_stat(5). The second is -1 without a controlling terminal.

@@ -1,18 +1,21 @@
 /**
- * Formats text for terminals: tables, shortened ids, durations. Text from other hosts must not
- * contain control characters when it is printed. Pure.
+ * Formats text for the terminal: tables, field lists, line wrapping and abbreviated ids. It escapes
+ * control characters, because some of the text comes from other hosts.
  * @module
  */
 
-/** Longest line of a table, in characters. */
+/** The default maximum width of a table, in characters. */
 export const WIDTH = 100;
 
 const CUT_TO = 16;
 
-/** Width below which a column is shortened only if all others are as narrow. */
+/** Protected columns are narrowed only after all others have been reduced to this width. */
 const LEAST = 10;
 
-/** Times, and ids that {@link cutMiddle} cut and commands take so: less of them says nothing. */
+/**
+ * Matches timestamps and ids abbreviated by {@link cutMiddle}, which are useless if shortened
+ * further.
+ */
 const WHOLE = /^(?:\d{4}-\d\d-\d\dT[\d:.]+Z|\w{8}\.\.\w{6})$/;
 
 /** Escapes control characters, which could move the cursor or hide text. */
@@ -21,7 +24,10 @@ export const visible = (text: string): string =>
     return `\\u${(c.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`;
   });
 
-/** An upper bound for the columns of a text: characters from U+1100 on can be two columns wide. */
+/**
+ * Returns an upper bound for the display width of a text. Characters from U+1100 on can be two
+ * columns wide.
+ */
 export const widthOf = (text: string): number =>
   text.replaceAll(/[\u1100-\u{10ffff}]/gu, '..').length;
 
@@ -45,7 +51,7 @@ export function clip(line: string, columns: number): string {
 
 /** Breaks a line that is wider than `columns`, at a space if possible. */
 export function fold(line: string, columns: number, indent: string): readonly string[] {
-  // Too narrow to make progress behind the indent.
+  // There is no space for text after the indent.
   if (columns < 2 * (indent.length + 2)) return [clip(line, columns)];
   const lines: string[] = [];
   let rest = line;
@@ -58,7 +64,7 @@ export function fold(line: string, columns: number, indent: string): readonly st
   return [...lines, rest];
 }
 
-/** Shortens an id to its two ends, because ids of one kind begin with the same characters. */
+/** Abbreviates an id to its two ends, because ids of one kind share a prefix. */
 export const cutMiddle = (id: string, length = CUT_TO): string =>
   id.length <= length ? id : `${id.slice(0, 8)}..${id.slice(-(length - 10))}`;
 
@@ -69,9 +75,9 @@ export const ids = (list: readonly string[], full: boolean): string =>
   list.map((id) => (full ? id : cutMiddle(id))).join(' ');
 
 /**
- * Plain columns, two blanks between them; without a head when `head` is empty. No line is wider
- * than `width`: the widest column gives way first. The first one names the thing, so it gives way
- * only when the others are down to {@link LEAST}, and so do times and ids.
+ * Formats a table with two spaces between columns. An empty `head` omits the heading. To fit
+ * `width`, the widest column is narrowed first. The first column, and columns of timestamps or ids,
+ * are narrowed only after the others are down to {@link MIN_COLUMN}.
  */
 export function table(
   head: readonly string[],

@@ -1,6 +1,6 @@
 /**
- * Puts errors into the words of the person who typed the command: its form, and the option that has
- * the wrong value. Pure.
+ * Rewrites API errors in terms of the command line. It replaces the name of a request field with
+ * the option that supplied it, and adds the command's usage line to usage errors.
  * @module
  */
 import type { Command } from 'commander';
@@ -8,7 +8,6 @@ import { durationText } from '../../base/duration-text.ts';
 import { BzzzError, ERRORS } from '../../base/errors.ts';
 import { pathOf } from './examples.ts';
 
-/** The error in the words of the command line. */
 export const inTypedWords = (
   error: BzzzError,
   command: Command,
@@ -17,7 +16,7 @@ export const inTypedWords = (
 
 const nameOf = (command: Command): string => `bzzz ${pathOf(command)}`.trim();
 
-/** Such as `bzzz key create <name> --threshold <t> [options]`. */
+/** Returns a usage line, such as `bzzz key create <name> --threshold <t> [options]`. */
 function formOf(command: Command): string {
   const shown = command.options.filter(({ hidden }) => !hidden);
   const isGroup =
@@ -52,7 +51,10 @@ function changed(error: BzzzError, changes: Changes): BzzzError {
   });
 }
 
-/** Usage errors without a reason show the form of the command. General advice leads to its help. */
+/**
+ * Adds the usage line to a usage error without a reason, and points generic hints to the command's
+ * help.
+ */
 function withForm(error: BzzzError, command: Command): BzzzError {
   const isUsage = error.code === 'BAD_USAGE';
   const isGeneral = isUsage || error.code === 'BAD_REQUEST';
@@ -64,7 +66,7 @@ function withForm(error: BzzzError, command: Command): BzzzError {
   });
 }
 
-/** Options whose name is not that of the request's field. */
+/** Request fields whose option has a different name. */
 const OPTIONS: Readonly<Record<string, string>> = {
   messageBytes: 'max-message',
   perMinute: 'max-rate',
@@ -76,7 +78,7 @@ const wordOf = (field: string): string =>
   OPTIONS[field] ??
   field.replace(/Ms$/, '').replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 
-/** Where a field of the request is wrong, names the option or argument that it came from. */
+/** If the daemon rejected a request field, names the option or argument that it came from. */
 function ofOption(error: BzzzError, command: Command, argv: readonly string[]): BzzzError {
   const { field, wants } = error.details;
   if (error.code !== 'BAD_REQUEST' || typeof field !== 'string') return error;
@@ -102,7 +104,7 @@ function namedIn(command: Command, word: string): string | undefined {
   return undefined;
 }
 
-/** What was typed for an option, as it was typed. */
+/** Returns the value that the user typed for an option. */
 function typedFor(option: string, argv: readonly string[]): string | undefined {
   const at = argv.findLastIndex((word) => word === option || word.startsWith(`${option}=`));
   const word = argv[at];

@@ -1,6 +1,7 @@
 /**
- * What people type beside a command: the usual words for version and help, and mistakes. Errors
- * name the nearest word that there is, and the help to read. Pure.
+ * Handles the arguments around the command parser. It accepts the usual spellings of help and
+ * version, and turns commander's errors into messages that suggest the closest valid command or
+ * option.
  * @module
  */
 import { type Command, CommanderError } from 'commander';
@@ -22,7 +23,10 @@ export function plainWords(argv: readonly string[], program: Command): readonly 
   return first === 'help' ? wordsOfHelp(rest, program) : argv;
 }
 
-/** A word that is no command stays, and is refused; what a command would take does not count. */
+/**
+ * Keeps an unknown command name, so that the parser reports it. Drops the arguments of a known
+ * command.
+ */
 function wordsOfHelp(asked: readonly string[], program: Command): readonly string[] {
   const path: string[] = [];
   let command = program;
@@ -38,7 +42,7 @@ function wordsOfHelp(asked: readonly string[], program: Command): readonly strin
   return [...path, '--help'];
 }
 
-/** The command in `argv`, as far as it exists. */
+/** Returns the most specific existing command that `argv` names. */
 function typedIn(program: Command, argv: readonly string[]): Command {
   let command = program;
   for (const word of argv) {
@@ -47,7 +51,7 @@ function typedIn(program: Command, argv: readonly string[]): Command {
   return command;
 }
 
-/** The error of a command for the person who typed it. */
+/** Converts any error of a command into the form that is shown to the user. */
 export function usageError(thrown: unknown, program: Command, argv: readonly string[]): BzzzError {
   const typed = typedIn(program, argv);
   return inTypedWords(forOwner(asError(thrown, typed, argv), argv), typed, argv);
@@ -55,16 +59,19 @@ export function usageError(thrown: unknown, program: Command, argv: readonly str
 
 const helpOf = (typed: Command): string => `see \`${`bzzz ${pathOf(typed)}`.trim()} --help\``;
 
-/** Options that lead to a daemon by another way than its owner's. */
+/** Options that connect to a daemon other than through its owner's socket. */
 const WAYS = ['--socket', '--token-file', '--endpoint'];
 
-/** Whoever came by the group's socket or with a token is told how the owner types the same. */
+/**
+ * If an owner-only command was refused on the group socket or with a token, suggests the equivalent
+ * `sudo` command.
+ */
 function forOwner(error: BzzzError, argv: readonly string[]): BzzzError {
   const { code, message, why = '', details, cause } = error;
   if (code !== 'UNAUTHORISED' || details.scope !== 'owner') return error;
   const wayIn = (word: string): string | undefined =>
     WAYS.find((way) => word === way || word.startsWith(`${way}=`));
-  // By the same way, root would be refused as well.
+  // Drop the connection options, because root would be refused through them too.
   const words = argv.filter((word, i) => !wayIn(word) && !WAYS.includes(argv[i - 1] ?? ''));
   const isElsewhere = argv.some((word) => ![undefined, '--socket'].includes(wayIn(word)));
   const where = isElsewhere ? 'on the host itself: ' : '';
@@ -72,10 +79,10 @@ function forOwner(error: BzzzError, argv: readonly string[]): BzzzError {
   return new BzzzError(code, message, { why, hint, details, cause });
 }
 
-/** A dash that a web page or word processor made of hyphens. */
+/** Matches a typographic dash that a web page or word processor substituted for hyphens. */
 const LONG_DASH = /^[\u2010-\u2015\u2212]+(?=[a-z])/i;
 
-/** Converts commander's errors to BAD_USAGE, with the nearest word in the hint. */
+/** Converts commander's errors to BAD_USAGE, with the closest valid word in the hint. */
 function asError(thrown: unknown, typed: Command, argv: readonly string[]): BzzzError {
   if (!(thrown instanceof CommanderError)) return toBzzzError(thrown);
   if (thrown.code === 'commander.help') {
@@ -89,7 +96,7 @@ function asError(thrown: unknown, typed: Command, argv: readonly string[]): Bzzz
       hint: `type ${dashed.replace(LONG_DASH, '--')}`,
     });
   }
-  // Commander looks for missing options first, also when one of them is there and mistyped.
+  // Commander reports a missing required option first, even if it is present but misspelled.
   const option = typed.args.find((word) => /^-./.test(word));
   const isOption =
     thrown.code === 'commander.unknownOption' ||

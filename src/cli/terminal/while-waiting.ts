@@ -1,22 +1,23 @@
 /**
- * Waits for a request that may take long, and meanwhile shows what it waits for.
+ * Progress reporting for slow requests. It polls while a request is pending, so that the command
+ * can show what it is waiting for.
  * @module
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { toBzzzError } from '../../base/errors.ts';
 import type { Context } from './context.ts';
 
-/** Time to the first check. Requests that need no operator usually end before. */
+/** The delay before the first poll. Requests that need no approval usually finish sooner. */
 const FIRST_CHECK_MS = 400;
 const CHECK_MS = 2_000;
-/** After this time a user is told what a request waits for. */
+/** After this time, the user is told what a request is waiting for. */
 export const SLOW_MS = 1_000;
 
 /**
- * Waits for `request`, and regularly calls `check` until then. With `--json` it does not: scripts
- * can read the events of the node.
+ * Waits for `request`, and calls `check` periodically until it settles. With `--json` it does not
+ * poll, because scripts can follow the node's events instead.
  * @param what names the request in the message about a failed check.
- * @param check prints to stderr. Returns true if it need not be called again.
+ * @param check prints to stderr, and returns true to stop polling.
  */
 export async function whileWaiting<T>(
   context: Context,
@@ -36,8 +37,8 @@ export async function whileWaiting<T>(
 }
 
 /**
- * Waits for `request`. If it takes longer than a second, a terminal shows what it waits for.
- * @param text is called every two seconds, and printed when it changes; '' prints nothing.
+ * Waits for `request`. If it takes longer than a second, shows progress on the terminal.
+ * @param text is called every two seconds, and printed when it changes. `''` prints nothing.
  */
 export function whileSlow<T>(
   context: Context,
@@ -54,7 +55,7 @@ export function whileSlow<T>(
   });
 }
 
-/** Does not reject. */
+/** Never rejects. */
 async function checkRegularly(
   context: Context,
   what: string,
@@ -69,7 +70,7 @@ async function checkRegularly(
       pause = pause === FIRST_CHECK_MS ? SLOW_MS - FIRST_CHECK_MS : CHECK_MS;
     }
   } catch (thrown) {
-    // Once the request has ended, so has the pause.
+    // The sleep is aborted when the request settles.
     if (over.aborted) return;
     context.chatter(`whether ${what} waits is not known: ${toBzzzError(thrown).message}`);
   }

@@ -1,7 +1,7 @@
 /**
- * Serves the page on a loopback port for the time of `bzzz ui`, and passes its requests on to the
- * daemon's socket. Other users of this machine reach the port too, so the page needs a token: it
- * gets one for a code that is good once.
+ * The local web server of `bzzz ui`. It serves the web UI on a loopback port, and acts as a reverse
+ * proxy to the daemon's control socket. Other users of the machine can reach the port too, so
+ * requests need a token, which the page obtains in exchange for a one-time code.
  * @module
  */
 import { randomBytes, timingSafeEqual } from 'node:crypto';
@@ -20,7 +20,7 @@ import { failureHeaders } from '../../frontends/http/failure.ts';
 import { PAGE_PATHS, pageFile } from '../../frontends/http/page-files.ts';
 
 export interface UiServer {
-  /** With the code behind `#`. */
+  /** The page's URL, with the one-time code in its fragment. */
   readonly url: string;
   stop(): void;
 }
@@ -34,7 +34,7 @@ export interface CodeListener {
 }
 
 const NAMES = ['127.0.0.1', 'localhost'];
-/** What the page may do; the daemon sees to it. The rest is typed. */
+/** The scopes of the web UI, which the daemon enforces. Everything else needs the command line. */
 const MAY = 'read,approve';
 /** The daemon's response headers that are passed on. */
 const RESPONSE_HEADERS = ['content-type', 'retry-after', 'x-accel-buffering'];
@@ -43,8 +43,8 @@ const isSame = (a: string, b: string): boolean =>
   timingSafeEqual(sha256(utf8Bytes(a)), sha256(utf8Bytes(b)));
 
 /**
- * @param socketPath finds the daemon's socket anew for each request.
- * @param port 0 for one that is free.
+ * @param socketPath locates the daemon's socket. It is called for each request.
+ * @param port 0 selects a free port.
  */
 export async function serveUi(
   socketPath: () => Promise<string>,
@@ -119,7 +119,7 @@ export async function serveUi(
   };
 }
 
-/** A code is short; of anything longer only the beginning is read. */
+/** Reads the one-time code from a request body. A longer body is cut off. */
 async function textOf(incoming: IncomingMessage): Promise<string> {
   let text = '';
   for await (const part of incoming) {

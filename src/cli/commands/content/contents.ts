@@ -1,5 +1,6 @@
 /**
- * Reads content for commands. What was encrypted for this host comes out as it was put.
+ * Reads content from the daemon for the commands that need it. Content that was encrypted for this
+ * host is decrypted transparently.
  * @module
  */
 import type { PeerId } from '../../../base/brands.ts';
@@ -14,13 +15,16 @@ export interface ContentQuery {
   readonly fast?: string | undefined;
 }
 
-/** Loaded when it is needed, because it takes as long as all the rest of a command. */
+/**
+ * Loads the encryption code lazily, because importing it takes as long as the rest of a command.
+ */
 export const loadSealing = () => import('./sealing.ts');
 
 /**
- * The content at an address, or of a pin.
- * @param asStored whether encrypted content stays as it is.
- * @throws as `ControlClient.octets`; NOT_A_READER; BAD_MESSAGE if it is damaged.
+ * Streams the content at an address or pin (a content hash).
+ * @param asStored if true, encrypted content is not decrypted.
+ * @throws NOT_A_READER, BAD_MESSAGE if the content is corrupt, or the errors of
+ * `ControlClient.octets`.
  */
 export async function* partsAt(
   client: ControlClient,
@@ -38,8 +42,8 @@ interface TypedContent {
 }
 
 /**
- * A content that is for all members, with its type; undefined if it is for some only. It is read
- * once, as another version may stand there a moment later. @throws as `ControlClient.octets`.
+ * Reads unencrypted content with its media type, or returns undefined if the content is encrypted.
+ * Both come from one request, because the address may get a new version at any time.
  */
 export async function contentForAllAt(
   client: ControlClient,
@@ -63,30 +67,34 @@ async function begin(client: ControlClient, query: ContentQuery) {
     },
   };
   const content = new ChunkReader(client.octets('GET', '/v1/records/content', call));
-  // The type comes before the first byte.
+  // The headers, which carry the type, arrive before the first byte.
   await content.peek(1);
   return { content, type };
 }
 
-/** The pieces of a content. @param address also a pin. @throws as {@link partsAt}. */
+/**
+ * Reads all chunks of the content at an address or pin. Throws the same errors as
+ * {@link streamContent}.
+ */
 export const contentAt = (client: ControlClient, address: string): Promise<Uint8Array[]> =>
   gathered(partsAt(client, { address }));
 
 /**
- * The address of one content at an address. Use it for a pin that the user did not type: a bare pin
- * decrypts content that was written for any address, this only what was written for `address`.
+ * Returns an address that selects the content `pin` at `address`. Use it for any pin that the user
+ * did not type. A bare pin decrypts content that was written for any address, whereas this decrypts
+ * only content that was written for `address`.
  */
 export const withPin = (address: string, pin: string): string =>
   address.replace(/^ucxl:\/\/[^/]*/, (names) => `${names}/*=${pin}`);
 
-/** All of them, in memory. */
+/** Collects a stream in memory. */
 export async function gathered(parts: AsyncIterable<Uint8Array>): Promise<Uint8Array[]> {
   const pieces: Uint8Array[] = [];
   for await (const one of parts) pieces.push(one);
   return pieces;
 }
 
-/** The document of `get --json`. @throws as {@link partsAt}, and as `ControlClient.call`. */
+/** Returns the response for `get --json`. Throws the same errors as {@link streamContent}. */
 export async function recordAt(
   client: ControlClient,
   query: ContentQuery,
@@ -99,7 +107,7 @@ export async function recordAt(
   return (await loadSealing()).openedRecord(client, query.address, record);
 }
 
-/** Who can read encrypted content; undefined if that cannot be read now. */
+/** Returns the members that can decrypt a content, or undefined if it is unavailable. */
 export async function readersOf(
   client: ControlClient,
   pin: string,
@@ -107,7 +115,7 @@ export async function readersOf(
   const { readersIn } = await loadSealing();
   const query = { address: pin };
   return readersIn(new ChunkReader(client.octets('GET', '/v1/records/content', { query }))).catch(
-    // Its holders may be away. Whoever asks has something else to tell as well.
+    // The hosts that store it may be offline. Callers can still report their other results.
     () => undefined,
   );
 }

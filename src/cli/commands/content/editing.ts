@@ -1,7 +1,7 @@
 /**
- * The command `edit`, with optimistic concurrency control. Every write is conditional on the
- * versions that the user saw. If the condition fails, the new versions are merged into the user's
- * text and the write is retried.
+ * The `edit` command, which opens the content at an address in an editor. It uses optimistic
+ * concurrency control: every write is conditional on the versions that the user saw. If the
+ * condition fails, the new versions are merged into the user's text and the write is retried.
  * @module
  */
 
@@ -28,14 +28,14 @@ import { writeQuery } from './versions.ts';
 
 /** The current state of an address. */
 interface Page extends Merged {
-  /** The versions that no other one replaced, newest first. Several mean a conflict. */
+  /** The versions that have no successor, newest first. More than one means a conflict. */
   readonly open: readonly VersionRef[];
 }
 
-/** How long to wait for a version that the voters know and this host does not. */
+/** How long to wait for a version that the voters know about but this host has not received yet. */
 const NEWS_MS = 10_000;
 const POLL_MS = 200;
-/** Version numbers per request for the history. */
+/** The page size for history requests. */
 const HISTORY_PAGE = 200;
 const EMPTY: Merged = { text: Buffer.alloc(0), hasMarks: false };
 
@@ -45,7 +45,10 @@ class Editing {
   readonly #editor: Editor;
   readonly #address: string;
   readonly #called: Naming;
-  /** Pins of all contents that were decrypted. Only their common readers may read the result. */
+  /**
+   * The pins of all contents that were decrypted. The result is encrypted for the readers that they
+   * have in common.
+   */
   readonly #sealed = new Set<string>();
 
   constructor(
@@ -103,7 +106,8 @@ class Editing {
       const { code, message } = toBzzzError(thrown);
       if (code !== 'BAD_REQUEST' || !message.includes('replaces')) throw thrown;
     }
-    // Daemons before 0.3 lack this condition. Checking it here leaves only a short window.
+    // Daemons before 0.3 do not support `replaces`. Checking on the client leaves only a short
+    // race.
     if (listOf(await this.#open()) !== listOf(open)) {
       throw new BzzzError('CONFLICT', `${this.#address} changed while you edited it`);
     }
@@ -126,9 +130,9 @@ class Editing {
   }
 
   /**
-   * Recursive three-way merge, as in git: several merge bases are merged first. With an older base,
-   * a change that reverts an earlier one would look like no change, and be lost.
-   * @param bases the texts of the merge bases so far, by {@link listOf}.
+   * Recursive three-way merge, as in git: if there are several merge bases, they are merged first.
+   * With an older base, a revert would look like no change and be lost.
+   * @param bases caches the texts of merge bases, keyed by {@link listOf}.
    */
   async #merge(
     versions: readonly VersionRef[],
@@ -155,7 +159,10 @@ class Editing {
     return merged;
   }
 
-  /** Waits until this host has other versions than `before`. @throws `conflict` if none come. */
+  /**
+   * Waits until this host's heads differ from `before`, and rereads them. Rethrows `conflict` on
+   * timeout.
+   */
   async #readChanged(before: Page, conflict: unknown): Promise<Page> {
     const end = performance.now() + NEWS_MS;
     while (performance.now() < end) {
@@ -186,7 +193,7 @@ class Editing {
     return this.#client.call('GET', '/v1/records/history', { query });
   }
 
-  /** The history back to a common ancestor of all open versions, or else to its beginning. */
+  /** Fetches the history back to a common ancestor of all heads, or to the first version. */
   async #historySinceFork(open: readonly VersionRef[]): Promise<HistoryDocument[]> {
     const lowest = Math.min(...open.map(({ version }) => version));
     const history: HistoryDocument[] = [];
@@ -199,7 +206,10 @@ class Editing {
     }
   }
 
-  /** Decrypts only a version of the encrypted type, and only if it was written for this address. */
+  /**
+   * Reads a version. It is decrypted only if it has the encrypted type and was written for this
+   * address.
+   */
   async #textOf({ pin, type }: VersionRef): Promise<Buffer> {
     if (pin === null) return EMPTY.text;
     const isSealed = type === SEALED_TYPE;
@@ -218,11 +228,13 @@ class Editing {
   }
 }
 
-/** In the form of the query parameter `replaces`. */
+/** Formats versions for the `replaces` query parameter. */
 const listOf = (versions: readonly VersionRef[]): string =>
   versions.map(({ version, pin }) => `${version}:${pin ?? ''}`).join(',');
 
-/** Retention may have dropped a merge base. Without one, differing texts conflict as a whole. */
+/**
+ * Retention may have deleted a merge base. With an empty base, differing texts conflict in full.
+ */
 function emptyIfDropped(thrown: unknown): Merged {
   if (toBzzzError(thrown).code !== 'GONE') throw thrown;
   return EMPTY;
@@ -233,7 +245,7 @@ try: \`bzzz history ${shellQuote(address)}\` lists all, and \`bzzz edit\` opens 
 `;
 
 async function edit(context: Context, given: string): Promise<void> {
-  // The other commands start without the libraries behind these.
+  // Import lazily, so that other commands do not load these libraries.
   const { series } = await import('../../../ucxl/address.ts');
   const { parseConcrete } = await import('../../../ucxl/parse.ts');
   const { requireBare } = await import('../../../ucxl/select.ts');
@@ -270,14 +282,13 @@ async function edit(context: Context, given: string): Promise<void> {
 function namingFile(thrown: unknown, file: string): BzzzError {
   const { code, message, why, hint, details, cause } = toBzzzError(thrown);
   const reason = why === undefined ? {} : { why };
-  // The voters' own advice speaks of an option of `put`.
+  // The daemon's hint for this error refers to an option of `put`.
   const advice =
     code === 'NO_QUORUM' ? 'start more voters, or `bzzz put` the file without them' : hint;
   const options = { ...reason, hint: `${advice}; your text is in ${file}`, details, cause };
   return new BzzzError(code, message, options);
 }
 
-/** Defines the command. */
 export function addEditing(program: Command, act: Act): void {
   program
     .command('edit')

@@ -1,5 +1,6 @@
 /**
- * The commands `discover` and `watch`.
+ * The `discover` command, which lists the addresses that match a pattern, and `watch`, which
+ * streams their new versions.
  * @module
  */
 import type { Command } from 'commander';
@@ -17,7 +18,7 @@ import { checkProgram, Follower } from './watch-program.ts';
 
 const HEAD = ['TIME', 'VERSION', 'AUTHOR', 'ADDRESS'];
 
-/** Of a page, which the next one follows without a head. */
+/** Formats one page of results. Only the first page has a heading. */
 function foundText({ found }: DiscoverDocument, called: Naming, isFirst: boolean): string {
   const rows = found.map(({ address, version, pin, time, writer }) => [
     time,
@@ -80,22 +81,21 @@ async function watch(
   const retryMs = retry === undefined ? {} : { retryMs: durationMs('--retry', retry) };
   const program = { name: exec, args, ...retryMs };
   await checkProgram(program, context.io.env.PATH);
-  // An update of bzzz takes the files of this version away, while this command goes on.
+  // Load this now: an upgrade of bzzz would delete the file while the command is still running.
   await loadSealing();
   const follower = new Follower(context, client, program);
-  // Whatever changed while nobody followed counts as new.
+  // Start from the beginning, so that changes made while nobody was watching are processed too.
   for await (const one of client.watch(address, from ?? BEGINNING)) {
     follower.add(one.address, one.kind);
   }
 }
 
-/** A cursor of no feed, with which the newest version of every match comes first. */
+/** A special cursor that makes the stream begin with the latest version of every match. */
 const BEGINNING = '0.0';
 
 const watchedText = ({ kind, version, address, pin }: WatchedVersion): string =>
   table([], [[kind.padEnd('conflict'.length), `${version}`, address, pin ?? '']], Infinity);
 
-/** Defines the commands. */
 export function addFinding(program: Command, act: Act): void {
   program
     .command('discover')

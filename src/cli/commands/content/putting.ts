@@ -1,5 +1,6 @@
 /**
- * The command `put`.
+ * The `put` command, which stores content as the next version at an address. With `--for`, it
+ * encrypts the content for the given members (its readers).
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -53,21 +54,21 @@ interface PutOptions extends WriteFlags {
   readonly type?: string;
 }
 
-/** The long name of a decision record is hard to type. */
+/** Accepts `decision` as a short form of the media type of decision records. */
 const mediaType = (type: string | undefined): string | undefined =>
   type === 'decision' ? DECISION_TYPE : type;
 
 type Readers = readonly PeerId[];
 
-/** What is sent, and who can read it: without `readers`, everybody. */
+/** The content to send. Without `readers`, it is unencrypted and every member can read it. */
 interface Input {
   readonly octets: readonly Uint8Array[];
   readonly readers?: Readers;
-  /** Of what is copied, unless it was encrypted: then it is that of bytes. */
+  /** The media type of the source of `--copy`. Absent if the source was encrypted. */
   readonly type?: string;
 }
 
-/** What a write has made. */
+/** Formats the result of a write. */
 export const putText = (p: PutDocument & { readonly readers?: Readers }, called: Naming): string =>
   fields([
     ['address', p.address],
@@ -124,15 +125,16 @@ async function put(
     (p) => putText(p, called),
     ({ pin }) => [pin],
   );
-  // With `--json` the document shows it.
+  // With `--json`, the response already contains this information.
   if (context.json) return;
   if (done.holders.length < 2) context.io.err.write(onlyCopy(done, size));
   if (readers !== undefined) context.io.err.write(await tooOld(client, readers));
 }
 
 /**
- * What the same request has stored, where that is the same content for the same readers. It was
- * encrypted anew since, so the daemon takes it for another one.
+ * Makes a retried encrypted write idempotent. Encryption is randomized, so the daemon sees a retry
+ * as different content and reports a conflict. If the first attempt stored the same plaintext for
+ * the same readers, this returns its ciphertext to send instead.
  */
 async function sameBefore(
   client: ControlClient,
@@ -200,7 +202,10 @@ async function encryptionAt(
   return (await loadSealing()).encryptionFor(clusterId, peerId, address, readers);
 }
 
-/** A copy of what is for some members must not become one for all by accident. */
+/**
+ * Reads the source of `--copy`. Refuses an encrypted source, so that it is not published by
+ * accident.
+ */
 async function copyForAll(client: ControlClient, copy: string): Promise<Input> {
   const found = await contentForAllAt(client, copy);
   if (found !== undefined) return found;
@@ -212,10 +217,11 @@ async function copyForAll(client: ControlClient, copy: string): Promise<Input> {
 }
 
 /**
- * Puts a text that was made from others. If some of these were encrypted, it is for those members
- * only that could read all of them; else for those who can read what stands there.
- * @param sealed pins of the encrypted ones.
- * @throws NOT_FOUND if their readers cannot be found out; as `ControlClient.call`.
+ * Writes a text that was derived from earlier versions, without widening its audience. If any of
+ * them were encrypted, it is encrypted for the members that could read all of those. Otherwise it
+ * keeps the readers of the current version.
+ * @param encryptedPins the pins of the encrypted source versions.
+ * @throws NOT_FOUND if their readers cannot be determined.
  */
 export async function putForSame(
   client: ControlClient,
@@ -241,7 +247,7 @@ export async function putForSame(
   }
 }
 
-/** The members that can read all of these contents. */
+/** Returns the members that can read all of these contents. */
 async function readersOfAll(client: ControlClient, pins: readonly string[]): Promise<Readers> {
   const lists = await Promise.all(pins.map((pin) => readersOf(client, pin)));
   const [first, ...others] = lists.map((list, i) => {
@@ -260,7 +266,10 @@ async function stillMembers(client: ControlClient, readers: Readers): Promise<Re
   return readers.filter((reader) => members.some(({ peerId }) => peerId === reader));
 }
 
-/** The readers of what stands there, if that is why a content for all was refused. */
+/**
+ * If an unencrypted write was refused because the current version is encrypted, returns that
+ * version's readers.
+ */
 async function readersBefore(client: ControlClient, thrown: unknown): Promise<Readers | undefined> {
   const { code, details } = toBzzzError(thrown);
   if (code !== 'REFUSED_BY_POLICY' || typeof details.pin !== 'string') return undefined;
@@ -268,7 +277,7 @@ async function readersBefore(client: ControlClient, thrown: unknown): Promise<Re
   return readers === undefined ? undefined : stillMembers(client, readers);
 }
 
-/** The same refusal, with what to type to give the new content to the same members. */
+/** Adds a hint to a refusal, with the `--for` option that keeps the current readers. */
 async function namingReaders(
   client: ControlClient,
   thrown: unknown,
@@ -286,7 +295,7 @@ async function namingReaders(
   });
 }
 
-/** The warning about readers whose version gives them the encrypted bytes; '' without any. */
+/** Returns a warning about readers whose bzzz is too old to decrypt, or `''` if there are none. */
 async function tooOld(client: ControlClient, readers: readonly PeerId[]): Promise<string> {
   const peers = await client.call<PeerDocument[]>('GET', '/v1/peers');
   const old = peers.filter(
@@ -298,10 +307,13 @@ async function tooOld(client: ControlClient, readers: readonly PeerId[]): Promis
   return `warning: bzzz is too old to decrypt it on ${names}\ntry: update it there\n`;
 }
 
-/** What a host announces that can decrypt content. */
+/** The feature tag of hosts that can decrypt content. */
 const READS = 'versions/1';
 
-/** The warning if no other host has a copy. For large content, others may lack the space. */
+/**
+ * Returns the warning for content that has no replica on another host. For large content, other
+ * hosts may be out of space.
+ */
 function onlyCopy({ pending }: PutDocument, size: number): string {
   const lines = ['warning: the only copy is on this host'];
   if (pending > 0 && size > LIMITS.contentBytes) {
@@ -313,7 +325,6 @@ function onlyCopy({ pending }: PutDocument, size: number): string {
 
 const FOR = 'only these members can read it: P,… or a role; all: everybody';
 
-/** Defines the command. */
 export function addPut(program: Command, act: Act): void {
   program
     .command('put')

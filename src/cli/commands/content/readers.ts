@@ -1,5 +1,5 @@
 /**
- * The option `--for` of `put`: which members can read the content.
+ * Parses the `--for` option of `put`, which names the members that can decrypt the content.
  * @module
  */
 import type { PeerId } from '../../../base/brands.ts';
@@ -14,10 +14,10 @@ const SELF = 'self';
 const ALL = 'all';
 
 /**
- * Finds the members that a list names: by id or name, `self`, or a role, which stands for those who
- * have it now. This host is always among them, because it has the content anyway.
- * @returns `all` for the word `all`, which leaves the content as it is.
- * @throws BAD_USAGE; NOT_FOUND; CONFLICT for a word that could mean two things.
+ * Resolves a list of peer ids, host names, roles and `self` to members. A role means the members
+ * that have it now. This host is always included, because it has the plaintext anyway.
+ * @returns `all` if the content is to be stored unencrypted.
+ * @throws BAD_USAGE, NOT_FOUND, or CONFLICT for an ambiguous word.
  */
 export function readersCalled(
   members: Members,
@@ -63,7 +63,7 @@ function called(members: Members, self: string, word: string): readonly string[]
   });
 }
 
-/** Any host may call itself `all`. */
+/** Rejects a keyword that is also a host's name. A host may call itself `all`, for example. */
 function requireClear(members: Members, word: string, meaning: string): void {
   if (!matchesMember(members, word)) return;
   throw new BzzzError('CONFLICT', `${word} could be ${meaning}, or the host of that name`, {

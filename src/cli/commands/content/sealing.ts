@@ -1,6 +1,6 @@
 /**
- * Encrypts what `put --for` stores, and opens it. The daemon has the identity key, and gives out
- * the key of one content at a time.
+ * Client-side encryption for `put --for`, and decryption for reads. The identity key stays in the
+ * daemon, which unwraps the key of one content at a time on request.
  * @module
  */
 import type { ClusterId, PeerId } from '../../../base/brands.ts';
@@ -19,16 +19,17 @@ import { mostSealedBytes, seal, unseal } from '../../../ucxl/sealed/stream.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Recode } from '../../terminal/input.ts';
 
-/** Encrypts one content. */
+/** A stream transform that encrypts one content. */
 export interface Encryption {
   readonly recode: Recode;
-  /** The longest content, so that its encrypted form is not too long. */
+  /** The largest plaintext whose ciphertext is within the content size limit. */
   readonly maxBytes: number;
 }
 
 /**
- * @param self this host, which `self` in the address means. @param readers with this host.
- * @throws INVALID_ADDRESS; BAD_MESSAGE for a member whose id stands for no key.
+ * @param self this host, to which `self` in the address refers.
+ * @param readers must include this host.
+ * @throws INVALID_ADDRESS, or BAD_MESSAGE for a peer id that does not contain a valid key.
  */
 export function encryptionFor(
   clusterId: string,
@@ -42,8 +43,9 @@ export function encryptionFor(
 }
 
 /**
- * Decrypts content that begins with its preamble.
- * @param address where it was read. @throws NOT_A_READER, BAD_MESSAGE.
+ * Decrypts a stream that starts with the encryption header (the preamble).
+ * @param address the address from which it was read.
+ * @throws NOT_A_READER or BAD_MESSAGE.
  */
 export async function* opened(
   client: ControlClient,
@@ -70,7 +72,7 @@ async function preambleOf(content: ChunkReader): Promise<Uint8Array> {
   });
 }
 
-/** The document of `get --json`, with the content as it was put. */
+/** Decrypts the content in a `get --json` response, and adds its readers. */
 export async function openedRecord(
   client: ControlClient,
   address: string,
@@ -90,7 +92,10 @@ export async function openedRecord(
   };
 }
 
-/** Who can read encrypted content. @throws BAD_MESSAGE. */
+/**
+ * Returns the readers listed in the header of encrypted content.
+ * @throws BAD_MESSAGE.
+ */
 export async function readersIn(content: ChunkReader): Promise<readonly PeerId[]> {
   try {
     return readPreamble(await preambleOf(content)).readers.map(({ peer }) => peer);

@@ -1,13 +1,14 @@
 /**
- * The ancestry of the versions of one address, for finding the base of a three-way merge. Pure.
+ * The ancestry graph of the versions at one address. `edit` uses it to find the base of a three-way
+ * merge.
  * @module
  */
 import type { HistoryDocument } from '../../../node/schemas/schemas.ts';
 
-/** A version, as far as a merge needs it. */
+/** The fields of a version that a merge needs. */
 export interface VersionRef {
   readonly version: number;
-  /** Null for a removal. */
+  /** The content hash, or null if this version is a deletion. */
   readonly pin: string | null;
   readonly author: string | null;
   readonly type: string;
@@ -57,8 +58,8 @@ export class VersionGraph {
 
   #parents({ version, parents }: Node): readonly Node[] {
     if (parents !== undefined) return parents.flatMap((id) => this.#byId.get(id) ?? []);
-    // Daemons before 0.3 do not report parents. A version that has its number to itself is an
-    // ancestor of all versions with higher numbers.
+    // Daemons before 0.3 do not report parents. A version without siblings is an ancestor of all
+    // versions with higher numbers.
     const ancestor = this.#history.findLast((entry) => isForkPoint(entry, version));
     return ancestor === undefined ? [] : [ancestor];
   }

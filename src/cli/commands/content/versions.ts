@@ -1,5 +1,6 @@
 /**
- * The command `history`, and what others send and print of versions.
+ * The `history` command, and the options and output that are shared by all commands that write
+ * versions.
  * @module
  */
 import type { Command } from 'commander';
@@ -18,10 +19,10 @@ import { wholeNumber } from '../../terminal/input.ts';
 import { type Naming, namesOrIds } from '../../terminal/naming.ts';
 import { fields, table } from '../../terminal/text.ts';
 
-/** The type of what was put without one, which says nothing. */
+/** The default media type, which is not worth displaying. */
 const ANY_BYTES = 'application/octet-stream';
 
-/** Options of each command that makes a version. */
+/** The options of every command that writes a version. */
 export interface WriteFlags {
   readonly ack?: string;
   readonly ifVersion?: string;
@@ -43,13 +44,13 @@ export const REQUEST = [
   'a text that names this write: typed twice, on any host, it is made once',
 ] as const;
 
-/** The query of such a command. */
+/** Converts those options to query parameters. */
 export function writeQuery({ ack, ifVersion, optimistic, request }: WriteFlags) {
   return {
     ack,
     ifVersion: ifVersion === undefined ? undefined : `${wholeNumber('--if-version', ifVersion)}`,
     optimistic: optimistic === true ? 'true' : undefined,
-    // The command repeats the call while the daemon starts; it stays one write.
+    // Always send an idempotency key, because the call is retried while the daemon is starting.
     request:
       request === undefined
         ? Buffer.from(crypto.getRandomValues(new Uint8Array(16))).toString('hex')
@@ -57,7 +58,10 @@ export function writeQuery({ ack, ifVersion, optimistic, request }: WriteFlags) 
   };
 }
 
-/** The error of a write without an answer says how to find out what became of it. */
+/**
+ * Adds a hint to the timeout error of a write, which says how to check the outcome and retry
+ * safely.
+ */
 export function afterWrite(
   thrown: unknown,
   { address, request }: { readonly address: string; readonly request: string },
@@ -69,7 +73,7 @@ export function afterWrite(
   return new BzzzError(code, message, { why, hint, details });
 }
 
-/** Rows about other versions, for `fields`. */
+/** Formats sibling or merged versions as rows for `fields`. */
 export function besideRows(
   called: Naming,
   name: string,
@@ -81,7 +85,7 @@ export function besideRows(
 const lineOf = (called: Naming, { version, pin, author, time }: VersionDocument): string =>
   `version ${version} by ${called(author)}, ${time}, ${pin ?? 'removed'}`;
 
-/** Removes the content of an address by a new version. */
+/** Deletes the content at an address by writing a tombstone version. */
 export async function removeVersion(
   context: Context,
   address: string,
@@ -149,7 +153,6 @@ interface HistoryFlags {
   readonly before?: string;
 }
 
-/** Defines the command. */
 export function addVersions(program: Command, act: Act): void {
   program
     .command('history')

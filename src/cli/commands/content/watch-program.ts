@@ -1,6 +1,7 @@
 /**
- * Runs a program for new versions, for `watch --exec`. One runs at a time. It gets the newest
- * version of an address, so it is not run for those that were overtaken meanwhile.
+ * Implements `watch --exec`, which runs a program for each new version. Only one program runs at a
+ * time. Updates to an address are coalesced: the program gets the latest version and skips
+ * superseded ones.
  * @module
  */
 
@@ -16,17 +17,20 @@ import { visible } from '../../terminal/text.ts';
 import { contentAt, withPin } from './contents.ts';
 
 export interface ExecCommand {
-  /** A path, or a name that is looked for in PATH. */
+  /** A path, or a name to look up in PATH. */
   readonly name: string;
   readonly args: readonly string[];
-  /** When to run it again after it failed. Without it, the next version is waited for. */
+  /**
+   * The delay before a failed run is retried. Without it, the program runs again only for the next
+   * version.
+   */
   readonly retryMs?: number;
 }
 
 type Kind = WatchedVersion['kind'];
 type Newest = DiscoverDocument['found'][number];
 
-/** When to look again for content that no host had. */
+/** The delay before retrying content that no host could supply. */
 const CONTENT_RETRY_MS = 10_000;
 
 /** @throws BAD_USAGE if there is no such program. */
@@ -49,14 +53,14 @@ async function isProgram(path: string): Promise<boolean> {
   }
 }
 
-/** Takes what `watch` gives. */
+/** Queues the events from `watch` and runs the program for them. */
 export class Follower {
   readonly #context: Context;
   readonly #client: ControlClient;
   readonly #program: ExecCommand;
-  /** Addresses with versions that the program has not got. */
+  /** Addresses with versions that the program has not processed yet. */
   readonly #waiting = new Map<string, Kind>();
-  /** Which version the program took last, by address. */
+  /** The last version that the program processed successfully, by address. */
   readonly #taken = new Map<string, string>();
   #isRunning = false;
 
@@ -73,7 +77,7 @@ export class Follower {
 
   async #run(): Promise<void> {
     this.#isRunning = true;
-    // The walk also comes to what is added meanwhile.
+    // The iteration also visits entries that are added while it runs.
     for (const [address, kind] of this.#waiting) {
       this.#waiting.delete(address);
       await this.#follow(address, kind);
@@ -105,20 +109,20 @@ export class Follower {
     else this.#failed(address, kind, `${this.#program.name}: ${fault}`, retryMs);
   }
 
-  /** Asked for, because versions do not come to all hosts in one order. */
+  /** Queries the latest version, because versions may reach hosts in different orders. */
   async #newest(address: string): Promise<Newest | undefined> {
     const query = { address, removed: 'true' };
     const call = this.#client.call<DiscoverDocument>('GET', '/v1/records/discover', { query });
     return (await call).found[0];
   }
 
-  /** The whole of it, because a program must not take a part for a file. */
+  /** Reads the complete content first, so that the program never gets truncated input. */
   async #contentOf({ address, pin }: Newest): Promise<Uint8Array> {
     if (pin === null) return new Uint8Array();
     return Buffer.concat(await contentAt(this.#client, withPin(address, pin)));
   }
 
-  /** @returns why it failed, if it did. */
+  /** Runs the program. Returns the reason if it failed. */
   #runWith(
     { address, version, pin }: Newest,
     kind: Kind,
@@ -132,7 +136,7 @@ export class Follower {
       BZZZ_PIN: pin ?? '',
       BZZZ_KIND: kind === 'conflict' ? kind : pin === null ? 'rm' : 'put',
     };
-    // The program may have restarted a service, which must not end with `watch`.
+    // The program may have restarted a service, which must keep running after `watch` exits.
     return Program.run(name, args, { env, input: content, leftovers: 'keep' }).then(failureOf);
   }
 

@@ -1,5 +1,6 @@
 /**
- * Asks the daemon for a signature, and shows meanwhile what it waits for.
+ * Sends a signing request to the daemon, and reports progress while it waits. All signing commands
+ * use it.
  * @module
  */
 import { BzzzError } from '../../../base/errors.ts';
@@ -11,32 +12,35 @@ import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { whileApproving, whileDaemonReturns } from './sign-waiting.ts';
 
-/** Largest file with a share, which is a key package in JSON. */
+/** The size limit for a share file, which is a key package in JSON. */
 const SHARE_BYTES = 8_192;
 
 /**
- * How much later than asked for a busy daemon may answer, in ms. Its error says who did not sign;
- * that of a client that gave up does not.
+ * The client waits this much longer than the daemon's timeout. The daemon's error names the hosts
+ * that did not sign, whereas a client-side timeout cannot.
  */
 const LATE_MS = 10_000;
 
-/** Between hosts, on a slow line or a busy host. */
+/** The assumed transfer rate between hosts on a slow link or under load. */
 const SLOW_BYTES_PER_MS = 500;
 
-/** Time for bringing a message above 1 MiB to the holders, ms. */
+/** Returns the extra time in ms for sending a message above 1 MiB to the holders. */
 const transferMs = ({ length }: Uint8Array): number =>
   length > LIMITS.signMessageBytes ? Math.ceil(length / SLOW_BYTES_PER_MS) : 0;
 
-/** With which key to sign, and how. */
+/** The key and options of a signing request. */
 export interface Signer {
   readonly key: string;
-  /** A file with a delegated share. */
+  /** The path of a file that contains this host's delegated share. */
   readonly share?: string | undefined;
   readonly fresh?: boolean | undefined;
   readonly meta?: string | undefined;
 }
 
-/** Time limits of a request for a signature. @throws BAD_USAGE over a day. */
+/**
+ * Returns the timeouts for a signing request.
+ * @throws BAD_USAGE if `--timeout` exceeds 24 hours.
+ */
 export function signTimes(context: Context): ReturnType<Context['sessionTimes']> {
   const times = context.sessionTimes();
   if (times.server === undefined || times.server <= LIMITS.signRequestMs) return times;
@@ -46,8 +50,9 @@ export function signTimes(context: Context): ReturnType<Context['sessionTimes']>
 }
 
 /**
- * Gets a signature of `octets`.
- * @param shown what `octets` has the hash of, for holders and operators to read.
+ * Requests a signature of `octets`.
+ * @param shown the preimage, if `octets` contains a hash. Holders and operators inspect it before
+ * they sign.
  */
 export async function askToSign(
   context: Context,
@@ -79,7 +84,9 @@ export async function askToSign(
   return whileApproving(context, client, octets, request);
 }
 
-/** It travels in the body of the request, because URLs must not contain secrets. */
+/**
+ * Reads a share file. The share is sent in the request body, because URLs must not contain secrets.
+ */
 async function shareIn(file: string): Promise<string> {
   const secret = await readPrivateFile(file, SHARE_BYTES);
   if (secret === undefined) {

@@ -1,6 +1,7 @@
 /**
- * The command `key export --format openpgp`. An OpenPGP key has a signature of its own under its
- * name. It is asked for here, and as the request is the same on every host, so is the key.
+ * Implements `key export --format openpgp`. An OpenPGP key includes a self-signature over its user
+ * id, which this file requests from the cluster. The request is identical on every host, so all
+ * hosts export the same key.
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -12,7 +13,10 @@ import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { askToSign } from './ask-to-sign.ts';
 
-/** @returns the armoured key. @throws NOT_SUPPORTED for a key that makes no such signatures. */
+/**
+ * Returns the ASCII-armoured key.
+ * @throws NOT_SUPPORTED unless it is an Ed25519 key.
+ */
 export async function openPgpExport(
   context: Context,
   client: ControlClient,

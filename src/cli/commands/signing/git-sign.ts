@@ -1,11 +1,11 @@
 /**
- * The hidden command behind `bzzz-git`.
+ * Registers the hidden `git-sign` command, which the `bzzz-git` wrapper runs when git signs a
+ * commit or tag.
  * @module
  */
 import type { Command } from 'commander';
 import type { Act } from '../../terminal/command.ts';
 
-/** Defines the command. */
 export function addGitSign(program: Command, act: Act): void {
   program
     .command('git-sign', { hidden: true })

@@ -1,6 +1,7 @@
 /**
- * Signs commits and tags for `bzzz-git`, which git calls in place of ssh-keygen. The agent gets
- * only the hash of a commit; here the holders get its text as well, for their operators.
+ * Signs commits and tags for `bzzz-git`, which git runs instead of ssh-keygen. An ssh-agent
+ * receives only the hash of a commit. This sends the full text too, so that approvers can read what
+ * they sign.
  * @module
  */
 
@@ -21,19 +22,22 @@ import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { whileApproving } from './sign-waiting.ts';
 
-/** Time for operators to approve, as the agent gives them. */
+/** The time that operators have to approve. The ssh-agent uses the same. */
 const SIGN_MS = 600_000;
-/** The daemon's error has the reason, so it comes first. */
+/** The client waits this much longer than the daemon, whose error is more informative. */
 const LATE_MS = 10_000;
 
-/** What git wants signed. */
+/** A signing request from git. */
 interface Wish {
   readonly namespace: string;
   readonly keyFile: string;
   readonly file: string;
 }
 
-/** Reads `-Y sign -n git -f KEY [-U] FILE`; undefined for what only ssh-keygen understands. */
+/**
+ * Parses `-Y sign -n git -f KEY [-U] FILE`. Returns undefined for any other arguments, which are
+ * left to ssh-keygen.
+ */
 export function wishOf(words: readonly string[]): Wish | undefined {
   try {
     const { values, positionals } = parseArgs({
@@ -56,9 +60,10 @@ export function wishOf(words: readonly string[]): Wish | undefined {
 }
 
 /**
- * The key of the cluster whose public key is in a file, if a daemon knows it. Otherwise ssh-keygen
- * takes over, because the key may belong to another agent.
- * @throws TIMEOUT if ssh-keygen would wait for the agent of the same stalled daemon.
+ * Finds the cluster key whose public key is in `file`. Returns undefined if the daemon does not
+ * know it. ssh-keygen then takes over, because the key may belong to another agent.
+ * @throws TIMEOUT if the daemon is stalled and ssh-keygen would only wait for that same daemon's
+ * agent.
  */
 async function keyIn(
   context: Context,
@@ -72,7 +77,7 @@ async function keyIn(
     const keys = await client.call<readonly KeyDocument[]>('GET', '/v1/keys');
     return keys.find(({ suite, publicKey }) => suite === 'ed25519' && publicKey === wanted);
   } catch (thrown) {
-    // ssh-keygen reports what is wrong with the file.
+    // Leave file errors for ssh-keygen to report.
     const { code, message } = toBzzzError(thrown);
     if (code !== 'BUSY' && code !== 'TIMEOUT') return undefined;
     const { agentPath } = await import('../../../frontends/ssh-agent/agent.ts');
@@ -83,24 +88,27 @@ async function keyIn(
   }
 }
 
-/** @returns the exit code. */
+/** Runs ssh-keygen and returns its exit code. */
 async function sshKeygen(words: readonly string[]): Promise<number> {
   const { code } = await Program.run('ssh-keygen', words, { leftovers: 'keep' });
   return code ?? 1;
 }
 
-/** git shows what its signing program prints when that has ended, which is too late here. */
+/**
+ * Sends progress messages directly to the terminal. git shows the signing program's stderr only
+ * after it exits, which is too late.
+ */
 function atTerminal(context: Context): Context {
   try {
     const terminal = openSync('/dev/tty', 'w');
     return context.withErrors({ write: (text) => writeSync(terminal, text), isTTY: true });
   } catch {
-    // A program without a terminal has nobody to tell.
+    // There is no terminal.
     return context;
   }
 }
 
-/** Signs for git, or has ssh-keygen do what git wants. @returns the exit code. */
+/** Signs for git, or falls back to ssh-keygen. Returns the exit code. */
 export async function gitSign(context: Context, words: readonly string[]): Promise<number> {
   const wish = wishOf(words);
   const client = await context.client({ patient: false });

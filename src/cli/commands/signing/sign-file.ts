@@ -1,6 +1,7 @@
 /**
- * The command `sign --format`, which writes signatures as other tools read them. Large files are
- * hashed here, and only what is to be signed goes to the daemon.
+ * Implements `sign --format`, which writes signature files for ssh-keygen, minisign, signify and
+ * OpenPGP. Files are hashed locally. The daemon receives the bytes to sign and, if the file is
+ * small enough, the file itself as the preimage that holders inspect.
  * @module
  */
 import { createHash, type Hash } from 'node:crypto';
@@ -38,33 +39,36 @@ interface Wish extends MessageOptions, FileOptions {
   readonly out?: string;
 }
 
-/** The bytes to sign, or their hash. */
+/** The input file after reading. */
 interface Content {
-  /** Of the bytes, if the format has one. */
+  /** A running hash of the input, with the format's hash function. */
   readonly hash: Hash;
-  /** The bytes, if they are few enough to be sent. */
+  /** The complete input, or undefined if it is too large to send. */
   readonly whole: Uint8Array | undefined;
 }
 
-/** What a signature file is made from. */
+/** The inputs for writing a signature file. */
 interface Work extends Content {
   readonly o: Wish;
   readonly key: KeyDocument;
   readonly publicKey: Uint8Array;
-  /** @param shown what the message has the hash of. */
+  /**
+   * Requests a threshold signature.
+   * @param shown the preimage of the hash in `message`.
+   */
   readonly sign: (message: Uint8Array, shown?: Uint8Array) => Promise<Uint8Array>;
 }
 
-/** How files of a format come about. */
+/** Describes how to produce one format. */
 interface Kind {
-  /** How they begin. */
+  /** The text with which its signature files start. */
   readonly begin: string;
-  /** Added to the name of the file, as the format's own tool does. */
+  /** The suffix that the format's own tool appends to the file name. */
   readonly suffix: string;
   readonly hash: string;
-  /** Most bytes that are sent. @default LIMITS.signMessageBytes */
+  /** The largest input that is sent in full. @default LIMITS.signMessageBytes */
   readonly mostBytes?: number;
-  /** Why files that cannot be sent are refused; without it they are signed too. */
+  /** Returns the error for a larger input. If there is none, the input is signed by its hash. */
   readonly tooLarge?: (o: Wish) => BzzzError | undefined;
   readonly write: (work: Work) => Promise<string | Uint8Array>;
 }
@@ -156,13 +160,13 @@ function canonical(text: Uint8Array): Uint8Array {
   return Buffer.concat([lines.push(text), lines.end()]);
 }
 
-/** As minisign itself writes it. */
+/** Returns the same trusted comment that minisign writes by default. */
 function defaultComment(file: string | undefined): string {
   const name = file === undefined ? '' : `\tfile:${basename(file).replace(/\p{C}/gu, '?')}`;
   return `timestamp:${Math.floor(Date.now() / 1_000)}${name}\thashed`;
 }
 
-/** Makes the signature and writes it beside the file, or prints it if there is none. */
+/** Signs the input and writes the signature next to the input file. Without a file, prints it. */
 export async function signFile(
   context: Context,
   signer: Signer,
@@ -200,7 +204,7 @@ export async function signFile(
   );
 }
 
-/** Reads files of any size in constant memory. */
+/** Hashes the input in bounded memory, whatever its size. */
 async function contentOf(
   { io }: Context,
   dash: string | undefined,
@@ -232,7 +236,7 @@ function mustBeEd25519({ name, suite }: KeyDocument, format: Format): void {
   });
 }
 
-/** Recognises an earlier signature, which may be replaced. */
+/** Recognises an existing signature file of this format, which may be overwritten. */
 const isOf =
   ({ begin }: Kind) =>
   ({ head, size }: Found): boolean => {

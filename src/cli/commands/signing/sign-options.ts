@@ -1,5 +1,5 @@
 /**
- * The options of `sign` that only some formats have.
+ * Validates the options of `sign` that apply only to some signature formats.
  * @module
  */
 import { BzzzError } from '../../../base/errors.ts';
@@ -11,16 +11,16 @@ export interface FileOptions {
   readonly clearsign?: boolean;
 }
 
-/** Which option belongs to which formats. */
+/** The formats that accept each option. */
 const OWNERS: Readonly<Record<keyof FileOptions, readonly FileFormat[]>> = {
   namespace: ['ssh'],
   comment: ['minisign', 'signify', 'openpgp'],
   clearsign: ['openpgp'],
 };
-/** minisign and signify read lines of 1,024 bytes. */
+/** minisign and signify limit lines to 1,024 bytes. */
 const COMMENT_BYTES = 900;
 
-/** @throws BAD_USAGE for an option that a format does not have, or a text that it cannot hold. */
+/** @throws BAD_USAGE if the format does not accept an option or cannot represent its value. */
 export function checkOptions(format: FileFormat, o: FileOptions): void {
   for (const [option, formats] of Object.entries(OWNERS)) {
     if (o[option as keyof FileOptions] === undefined || formats.includes(format)) continue;

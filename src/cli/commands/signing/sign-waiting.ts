@@ -1,6 +1,6 @@
 /**
- * Shows a user who waits for a session what it waits for: the operators who must approve it, and
- * the hosts that take part.
+ * Progress reporting for commands that wait for a session. It polls the daemon and prints which
+ * operators still have to approve, or which hosts have not finished.
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -18,14 +18,14 @@ import { isWaiting, refusalTexts } from '../texts/sessions-text.ts';
 const isOpen = ({ endedAt, state }: SessionDocument): boolean =>
   endedAt === undefined && state !== 'completed';
 
-/** Pause before a daemon is looked for that ended while a request waited. */
+/** The delay before retrying after the daemon has exited. */
 const LOOK_MS = 2_000;
 
 /**
- * Makes a request that may wait for hours. When the daemon is restarted meanwhile, it is made
- * again: what operators answered still counts.
- * @param timeoutMs of the user; undefined: the request is made once.
- * @param ask gets the time that is left.
+ * Makes a request that may wait for hours, and repeats it if the daemon restarts. Approvals that
+ * were already given still count.
+ * @param timeoutMs the user's timeout. Without one, the request is made only once.
+ * @param send receives the remaining time.
  */
 export async function whileDaemonReturns<T>(
   context: Context,
@@ -54,7 +54,7 @@ export async function whileDaemonReturns<T>(
   }
 }
 
-/** Waits for a signature, and says which operators have to approve it. */
+/** Waits for a signature, and prints which operators have to approve it. */
 export function whileApproving<T>(
   context: Context,
   client: ControlClient,
@@ -68,9 +68,9 @@ export function whileApproving<T>(
 }
 
 /**
- * Waits for a request that runs a session, and prints what it waits for whenever that changes. What
- * operators must do is printed without a terminal too.
- * @param isOwn whether an open session is the one of this request.
+ * Waits for a request that runs a session, and prints what it is waiting for whenever that changes.
+ * Instructions for operators are printed even without a terminal.
+ * @param isOwn identifies this request's session among the open ones.
  */
 export function whileRunning<T>(
   context: Context,
@@ -108,7 +108,9 @@ export function whileRunning<T>(
 const waitingLine = (session: SessionDocument, host: Naming, id: string): string =>
   `waits for ${someOf(session, host)}; type there: bzzz session approve ${id}`;
 
-/** The other hosts that have not reported an end; none where enough operators have said yes. */
+/**
+ * Lists the other hosts that have not finished. Returns `''` once enough operators have approved.
+ */
 function workingLine({ parties, needs }: SessionDocument, host: Naming, self: string): string {
   if (needs === 0) return '';
   const others = parties.filter(({ peerId, state }) => peerId !== self && WORKING.has(state));

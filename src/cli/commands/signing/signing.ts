@@ -1,5 +1,6 @@
 /**
- * The commands `sign` and `verify`.
+ * The `sign` and `verify` commands. This file handles raw signatures, and delegates the file
+ * formats of other tools to sign-file.ts and verify-file.ts.
  * @module
  */
 import { writeFile } from 'node:fs/promises';
@@ -50,13 +51,13 @@ async function sign(
   const signer = { key, share: o.share, fresh: o.fresh, meta: checkMeta(o.meta) };
   const { format } = o;
   if (format !== 'raw') {
-    // Other commands start faster without the libraries behind this.
+    // Import lazily, so that other commands start faster.
     const { signFile } = await import('./sign-file.ts');
     return signFile(context, signer, dash, { ...o, format });
   }
   checkOptions('raw', o);
   if (o.out !== undefined) await mayReplace(context, o.out, isSignature);
-  // A share travels in JSON, with the message beside it.
+  // A request with a share is sent as JSON, which has a lower size limit.
   const most = o.share === undefined ? LIMITS.largeMessageBytes : LIMITS.signMessageBytes;
   const octets = await readMessage(o, dash, context.io.stdin, most);
   signTimes(context);
@@ -134,7 +135,7 @@ async function signatureOf(o: VerifyOptions): Promise<Uint8Array> {
   return signature;
 }
 
-/** Only a daemon knows which key a name means. */
+/** Client options for looking up a key by name, which needs a daemon. */
 const KNOWER = {
   patient: true,
   startHint: '`bzzz daemon` knows keys by their names; without it, give a public key by --key FILE',
@@ -181,7 +182,10 @@ async function verify(
   return done.valid ? 0 : 1;
 }
 
-/** As the daemon does with messages that fit into a request. @throws TOO_LARGE. */
+/**
+ * Verifies locally a message that is too large to send to the daemon.
+ * @throws TOO_LARGE unless the key is Ed25519.
+ */
 async function verifyLarge(
   { suite, publicKey }: KeyDocument,
   message: Uint8Array,
@@ -192,7 +196,10 @@ async function verifyLarge(
   return { valid: signs(Buffer.from(publicKey, 'hex'), message, signature) };
 }
 
-/** Says so where the bytes cannot be a signature of the key; '' where they can. */
+/**
+ * Explains that a signature has the wrong length for the key, or returns `''` if the length is
+ * right.
+ */
 async function wrongLength(client: ControlClient, key: string, length: number): Promise<string> {
   const { suite } = await client.call<KeyDocument>('GET', `/v1/keys/${encodeURIComponent(key)}`);
   const right = SIGNATURE_BYTES[suite];
@@ -206,7 +213,6 @@ const addMessage = (command: Command): Command =>
     .option('--message <text>', 'the message is this text')
     .option('--hex <hex>', 'the message is these bytes');
 
-/** Defines the commands. */
 export function addSigning(program: Command, act: Act): void {
   const signing = program.command('sign').description('a threshold signature');
   addMessage(signing.argument('<key>', 'name or id of the key'))

@@ -1,5 +1,6 @@
 /**
- * The command `verify` for signature files of other tools. With `--key FILE` it needs no daemon.
+ * Implements `verify` for the signature files of ssh-keygen, minisign, signify and OpenPGP. With
+ * `--key FILE` it needs no daemon.
  * @module
  */
 import { BzzzError } from '../../../base/errors.ts';
@@ -42,7 +43,10 @@ async function signatureOf(o: CheckOptions) {
   return readSignatureFile(hexBytes('--signature', o.signature), '--signature');
 }
 
-/** @param args without a name of a key, the first may be `-`. @returns the exit code. */
+/**
+ * Verifies against the public key in `keyFile`, and returns the exit code. There is no key name, so
+ * the only positional argument allowed is `-`.
+ */
 export async function verifyFile(
   context: Context,
   keyFile: string,
@@ -59,7 +63,7 @@ export async function verifyFile(
   return verifyWith(context, { key, named, signature: await signatureOf(o) }, dash, o);
 }
 
-/** Checks what `sign --format` wrote. @param key of this cluster. @returns the exit code. */
+/** Verifies a signature file against a key of this cluster, and returns the exit code. */
 export async function verifyNamed(
   context: Context,
   { name, suite, publicKey }: KeyDocument,
@@ -81,7 +85,7 @@ export async function verifyNamed(
 
 interface Claim {
   readonly key: KeyFile;
-  /** What people call the key. */
+  /** How the output refers to the key. */
   readonly named: string;
   readonly signature: SignatureFile;
 }

@@ -10,18 +10,18 @@ import { type Detail, row } from '../../../mpc/review/detail.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import { visible, widthOf } from '../../terminal/text.ts';
 
-/** Longer words are broken when a value is wrapped; a SHA-256 hash is not. */
+/** Wrapping breaks words that are longer than this. A SHA-256 hash stays intact. */
 const LONGEST_WORD = 80;
 /** Lists show a request's details only if they are shorter than this, in characters. */
 const LISTED_CHARACTERS = 8_192;
 
-/** The decoded message of the running session of a signing request. */
+/** Fetches the decoded message of a signing request from its current session. */
 export const fetchReview = (client: ControlClient, id: string): Promise<ReviewDocument> =>
   client.call<ReviewDocument>('GET', `/v1/sessions/${encodeURIComponent(id)}/review`);
 
 /**
- * The details of a signing request, or a warning if the daemon does not give them: the token lacks
- * the `approve` scope, the session has just ended, or the daemon is an earlier version.
+ * Returns the details of a signing request, or a warning if they are unavailable. That happens if
+ * the token lacks the `approve` scope, the session has just ended, or the daemon is too old.
  */
 export async function fetchDetails(client: ControlClient, id: string): Promise<readonly Detail[]> {
   try {
@@ -33,7 +33,7 @@ export async function fetchDetails(client: ControlClient, id: string): Promise<r
   }
 }
 
-/** The details of several signing requests, by session ID. */
+/** Returns the details of several signing requests, by session ID. */
 export async function fetchAllDetails(
   client: ControlClient,
   ids: readonly string[],
@@ -44,14 +44,15 @@ export async function fetchAllDetails(
 }
 
 /**
- * Wraps a value, so that the terminal does not continue it at the left margin, where it could pass
- * for a row. Hashes and other values without spaces cannot, and stay whole for copying.
+ * Wraps a value. If the terminal wrapped it instead, the continuation would start at the left
+ * margin and could imitate another field. Values without spaces, such as hashes, cannot do that and
+ * are left intact for copying.
  */
 function wrap(value: string, width: number): readonly string[] {
   if (!value.includes(' ') || widthOf(value) <= width) return [value];
   const lines: string[] = [];
   let [line, used] = ['', 0];
-  // Words stay whole where they fit.
+  // Break between words where possible.
   for (const word of value.split(/(?<= )/)) {
     for (const part of widthOf(word) > LONGEST_WORD ? word : [word]) {
       if (used > 0 && used + widthOf(part.trimEnd() || part) > width) {
@@ -65,7 +66,7 @@ function wrap(value: string, width: number): readonly string[] {
   return [...lines, line];
 }
 
-/** Names on the left and one value per line. Continuation lines start with `+`. */
+/** Formats names on the left and one value per line. Continuation lines start with `+`. */
 export function detailsText(details: readonly Detail[], columns: number, indent = '  '): string {
   const width = Math.max(0, ...details.map(({ name }) => name.length)) + 2;
   const room = Math.max(8, columns - indent.length - width - 2);
@@ -77,7 +78,10 @@ export function detailsText(details: readonly Detail[], columns: number, indent 
   return lines.join('');
 }
 
-/** For lists: all details, or none and the command that shows them. Never a part. */
+/**
+ * Formats details for a list. If they are too long, prints the command that shows them instead,
+ * because a partial view could mislead.
+ */
 export function listedDetailsText(details: readonly Detail[], columns: number, id: string): string {
   const text = detailsText(details, columns);
   if (text.length <= LISTED_CHARACTERS) return text;

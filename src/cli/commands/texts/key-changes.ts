@@ -1,6 +1,7 @@
 /**
- * Describes changes of a key to operators: on a holder's host what they are asked to approve, and
- * on the requester's host whose approval is missing. Every changed term must be shown.
+ * Formats key configuration changes for operators. On a holder it shows what they are asked to
+ * approve, and on the requester it shows whose approval is missing. Every changed field must be
+ * shown.
  * @module
  */
 import type { KeyDocument, SessionDocument } from '../../../mpc/api/documents.ts';
@@ -13,14 +14,14 @@ import { visible } from '../../terminal/text.ts';
 import { whileWaiting } from '../../terminal/while-waiting.ts';
 import { detailsText } from './details-text.ts';
 
-/** The part of a session id that commands accept. */
+/** Abbreviates a session id to a prefix that commands accept. */
 export const shortId = (context: Context, id: string): string =>
   context.full ? id : id.slice(0, 16);
 
 const list = (peers: readonly string[], called: Naming): string =>
   peers.map(called).sort().join(', ');
 
-/** Who asks for a key change, and every difference that it makes. */
+/** Shows who requested a key change, and every difference that it makes. */
 export function changeText(
   context: Context,
   { initiator, change }: SessionDocument,
@@ -36,7 +37,10 @@ export function changeText(
 
 type Open = NonNullable<KeyDocument['changes']>[number];
 
-/** Such as `1 of cellar, shed`: not all need to answer. */
+/**
+ * Lists the pending approvers. If not all of them are needed, says how many, as in `1 of cellar,
+ * shed`.
+ */
 export const someOf = (
   { waitingFor = [], needs }: Pick<SessionDocument, 'waitingFor' | 'needs'>,
   called: Naming,
@@ -45,7 +49,7 @@ export const someOf = (
   return `${some}${list(waitingFor, called)}`;
 };
 
-/** Names the hosts whose operators must still answer, and the command for them. */
+/** Names the hosts whose operators have yet to decide, and the command that they should run. */
 export function waitingText(
   context: Context,
   { sessionId, state, waitingFor, needs, reason }: Open,
@@ -59,7 +63,7 @@ export function waitingText(
   return `waits for ${who}; type there: bzzz session approve ${id}`;
 }
 
-/** Waits for a change of a key, and prints which hosts it waits for whenever that changes. */
+/** Waits for a key change, and prints the pending approvers whenever they change. */
 export function whileConsenting(
   context: Context,
   client: ControlClient,
@@ -72,7 +76,7 @@ export function whileConsenting(
     const path = `/v1/keys/${encodeURIComponent(name)}`;
     self ??= (await client.call<StatusDocument>('GET', '/v1/status')).peerId;
     const key = await client.call<KeyDocument>('GET', path);
-    // Leaves out changes that other hosts requested.
+    // Ignore changes that other hosts requested.
     const changes = (key.changes ?? []).filter(
       ({ answer, initiator }) => answer === 'approved' || (answer === 'none' && initiator === self),
     );

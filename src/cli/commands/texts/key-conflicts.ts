@@ -13,7 +13,7 @@ import { detailsText } from './details-text.ts';
 
 type Conflict = NonNullable<KeyDocument['conflicts']>[number];
 
-/** One holder's configuration, as the change that would lead to it from this host's. */
+/** Formats one holder's configuration as a diff against this host's. */
 export function conflictText(
   context: Context,
   key: KeyDocument,
@@ -35,7 +35,7 @@ export function conflictText(
   return `${called(peerId)} has another configuration:\n${detailsText([row('config hash', configHash), ...details], context.columns)}`;
 }
 
-/** All conflicts of a key, with the remedies; empty if there is none. */
+/** Formats all conflicts of a key with their remedies, or returns `''` if there are none. */
 export function conflictsText(context: Context, key: KeyDocument, called: Naming): string {
   if (key.conflicts === undefined) return '';
   const name = visible(key.name);

@@ -1,5 +1,5 @@
 /**
- * Formats keys and member names for users.
+ * Formats a key for `key show` and `key ls`: its status, configuration and holders.
  * @module
  */
 import { counted } from '../../../base/counted.ts';
@@ -23,10 +23,10 @@ const limitRows = ({ limits }: KeyDocument): readonly (readonly [string, string]
 const changeHint = (id: string): string =>
   `a change of its terms: bzzz session show ${id.slice(0, 16)}`;
 
-/** Names of members by their ids; '' for one without a name. */
+/** Member names by peer id. A member without a name has `''`. */
 export type Names = ReadonlyMap<string, string>;
 
-/** Returns no names with `--json`, whose documents contain only ids. */
+/** Fetches the member names, except with `--json`, whose output contains only ids. */
 export async function memberNames(context: Context, client: ControlClient): Promise<Names> {
   if (context.json) return new Map();
   const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
@@ -34,9 +34,10 @@ export async function memberNames(context: Context, client: ControlClient): Prom
 }
 
 /**
- * The status of a key for people. A key that this host retired and others did not is only stopped;
- * one of whose holders too few are members signs nothing, whatever this host has.
- * @param members empty if they are not known.
+ * Returns the status to display. A key whose retirement still needs other holders' approval is
+ * shown as `stopped`. A key with fewer than a threshold of holders left in the roster is shown as
+ * `lacks holders`.
+ * @param members empty if the roster is not known.
  */
 export function statusText(
   { status, waitingFor, parties, threshold }: KeyDocument,
@@ -47,7 +48,7 @@ export function statusText(
   return members.size > 0 && left < threshold ? 'lacks holders' : status;
 }
 
-/** What helps a key that cannot be used as it is. */
+/** Returns rows that explain why a key is unusable and how to fix that. */
 function statusRows(key: KeyDocument, members: Names): readonly (readonly [string, string])[] {
   const { name, parties, status, threshold } = key;
   if (key.restored) {
@@ -64,7 +65,10 @@ function statusRows(key: KeyDocument, members: Names): readonly (readonly [strin
   return [['removed', `${gone.join(' ')}; invite them again, to join on their old data`]];
 }
 
-/** Describes a key, one line for each field. @param names shown beside the ids. */
+/**
+ * Formats a key, one field per line.
+ * @param names displayed next to the peer ids.
+ */
 export const keyText = (context: Context, k: KeyDocument, names: Names = new Map()): string =>
   fields([
     ['name', k.shadowed ? `${k.name} (another key has this name; use the key id)` : k.name],
@@ -77,7 +81,7 @@ export const keyText = (context: Context, k: KeyDocument, names: Names = new Map
     ['epoch', String(k.epoch)],
     ['status', `${statusText(k, names)}${k.imported ? ', made elsewhere' : ''}`],
     ...statusRows(k, names),
-    // A daemon that runs on after an upgrade says nothing of it.
+    // An older daemon that is still running after an upgrade does not report this.
     ...(k.validity === undefined ? [] : [['shares', k.validity] as const]),
     ...(k.changes ?? []).map(({ sessionId }) => ['asked', changeHint(sessionId)] as const),
     ['purpose', k.purpose],

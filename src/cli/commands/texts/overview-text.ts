@@ -1,5 +1,6 @@
 /**
- * Formats the overview of the cluster for `top`: in full, or fitted to a screen. Pure.
+ * Formats the cluster overview for `bzzz top`, either in full or fitted to the size of the
+ * terminal.
  * @module
  */
 import { counted } from '../../../base/counted.ts';
@@ -22,7 +23,7 @@ interface Approval {
   readonly details: readonly string[];
 }
 
-/** The parts of the overview, as lines. */
+/** The sections of the overview, as lines of text. */
 interface Sections {
   readonly header: string;
   readonly warnings: readonly string[];
@@ -39,7 +40,11 @@ const SUMMARY_COLUMNS = 16;
 const linesOf = (text: string): string[] => text.split('\n').slice(0, -1);
 const approveCommand = (id: string): string => `: bzzz session approve ${id}`;
 
-/** The whole overview. @param width of tables. @param columns at which details are wrapped. */
+/**
+ * Formats the complete overview.
+ * @param width the width of tables.
+ * @param columns the width at which details are wrapped.
+ */
 export function overviewText(
   overview: OverviewDocument,
   decoded: Decoded,
@@ -62,9 +67,9 @@ export function overviewText(
 }
 
 /**
- * The overview in at most `rows` lines. Rows go first to the header and to one line for each pending
- * approval. Warnings get up to half of the rest, the details of approvals two thirds of what is
- * then left, and the tables the remainder.
+ * Fits the overview into `rows` lines. The header and one line per pending approval come first.
+ * Warnings get up to half of the remaining rows, and approval details up to two thirds of what is
+ * left after that. The tables get the rest.
  */
 export function overviewScreen(
   overview: OverviewDocument,
@@ -85,7 +90,7 @@ export function overviewScreen(
   const warnings = shortened(warningLines, Math.ceil(free / 2), 'top --once');
   free -= warnings.length;
 
-  // Details are shown completely or not at all, because a part could mislead the operator.
+  // Show details completely or not at all, because a partial view could mislead the operator.
   let detailRows = Math.floor((free * 2) / 3);
   const pending = approvals.flatMap(({ id, details }, i) => {
     const all = details.flatMap((line) => fold(line, columns, '  + '));
@@ -97,7 +102,7 @@ export function overviewScreen(
   });
 
   const { keys, hosts, signatures } = sections;
-  // Each table follows an empty line. The keys leave up to half of the rows to the hosts.
+  // Each table is preceded by an empty line. Up to half of the rows are reserved for the hosts.
   const limits = [free - Math.min(hosts.length + 1, Math.floor(free / 2)), free, free];
   const tables = [keys, hosts, signatures].flatMap((lines, i) => {
     const room = Math.min(free, limits[i] ?? 0) - 1;
@@ -109,13 +114,16 @@ export function overviewScreen(
   return [header, ...pending, ...warnings, ...tables];
 }
 
-/** Clips `text` so that the suffix stays whole. A very narrow screen loses the suffix instead. */
+/** Clips `text` so that the suffix fits. On a very narrow screen, drops the suffix instead. */
 function withSuffix(text: string, suffix: string, columns: number): string {
   const room = columns - widthOf(suffix);
   return room < SUMMARY_COLUMNS ? clip(text, columns) : clip(text, room) + suffix;
 }
 
-/** At most `rows` lines. If some are left out, the last one names the command that shows all. */
+/**
+ * Truncates to `rows` lines. If any are dropped, the last line names the command that shows them
+ * all.
+ */
 function shortened(lines: readonly string[], rows: number, command: string): readonly string[] {
   if (lines.length <= rows) return lines;
   if (rows < 1) return [];
@@ -191,7 +199,7 @@ function sectionsOf(
   };
 }
 
-/** What a key can do, such as `signs, 1 host to spare`. */
+/** Describes whether a key can sign, such as `signs, 1 host to spare`. */
 function outlookText({ spare, own, overdue }: OverviewDocument['keys']['rows'][number]): string {
   const here = own === null ? '' : `; its share here is ${own}`;
   if (spare < 0) return `cannot sign: ${counted(-spare, 'host')} missing${here}`;

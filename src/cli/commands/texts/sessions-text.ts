@@ -1,5 +1,6 @@
 /**
- * Formats sessions for people: what each was about, who asked, and what waits for an operator.
+ * Formats sessions for `session ls` and `session show`: their subject, requester and state, and any
+ * pending approvals.
  * @module
  */
 import { counted } from '../../../base/counted.ts';
@@ -23,25 +24,28 @@ const KINDS = {
   repair: 'repair',
 } as const;
 
-/** What a session does; of a signature with the beginning of the message's hash. */
+/** Describes the kind of session. For a signature, adds a prefix of the message hash. */
 function whatText({ kind, refresh, change, messageHash }: SessionDocument): string {
   if (refresh === true) return 'refresh';
   if (change !== undefined) return change.after === null ? 'retirement' : 'new terms';
   return messageHash === undefined ? KINDS[kind] : `${KINDS[kind]} ${messageHash.slice(0, 8)}`;
 }
 
-/** Whether an operator's yes is missing, here or on another host. */
+/** Whether the session still needs an operator's approval, on this host or another. */
 export const isWaiting = ({ waitingFor = [], needs }: SessionDocument): boolean =>
   waitingFor.length > 0 && needs !== 0;
 
-/** Who refused a signature, such as `cellar said no: not on a Friday`. */
+/** Describes each refusal of a signature, such as `cellar said no: not on a Friday`. */
 export const refusalTexts = ({ refusals = [] }: SessionDocument, called: Naming): string[] =>
   refusals.map(({ peerId, rule, reason }) => {
     const what = rule === 'approval' ? 'said no' : 'refused';
     return `${called(peerId)} ${what}${reason === undefined ? '' : `: ${visible(reason)}`}`;
   });
 
-/** A retirement is in force as soon as it is agreed; new holders also need their shares. */
+/**
+ * A retirement takes effect as soon as it is agreed. A change of holders is complete only after
+ * resharing.
+ */
 const agreedText = ({ state, after }: NonNullable<SessionDocument['change']>): string =>
   after === null ? 'retired' : state === 'done' ? 'completed' : 'agreed';
 
@@ -53,18 +57,19 @@ function stateText(session: SessionDocument): string {
   return state === 'failed' && error !== undefined ? `${state}: ${error.code}` : state;
 }
 
-/** Whether this host's own operator has to answer. */
+/** Whether the session waits for this host's operator. */
 const waitsForYou = ({ approval, change }: SessionDocument): boolean =>
   approval?.state === 'waiting' || (change?.state === 'open' && change.answer === 'waiting');
 
-/** A session, and when the request that it belongs to was made. */
+/** A session, with the time at which its request was first made. */
 interface Listed {
   readonly session: SessionDocument;
   readonly sinceMs: number;
 }
 
 /**
- * Shows a request that waits for hours as one line, that of its last session, though it takes many.
+ * Groups sessions by request. A request that waits for hours is retried in many sessions, and is
+ * listed once, by its latest.
  * @param sessions newest first.
  */
 export function requestsOf(sessions: readonly SessionDocument[]): readonly Listed[] {
@@ -79,8 +84,8 @@ export function requestsOf(sessions: readonly SessionDocument[]): readonly Liste
 }
 
 /**
- * The table of `session ls`, followed by the pending approvals.
- * @param details of pending signing requests, by session ID.
+ * Formats the table of `session ls`, followed by the pending approvals.
+ * @param details the details of pending signing requests, by session ID.
  */
 export const sessionsText = (
   context: Context,
@@ -114,14 +119,14 @@ export const sessionsText = (
     }),
   ].join('');
 
-/** Who asks for a signature, and a summary of the message. */
+/** Shows who requests a signature, and a summary of the message. */
 export function signingText(approval: ApprovalDocument, called: Naming): string {
   const { key, purpose, requester, messageSize, messageHash, what, meta } = approval;
   const why = purpose === '' ? '' : `, for "${visible(purpose)}"`;
   return (
     `  key ${visible(key)}${why}, asked by ${called(requester)}\n` +
     (what === undefined ? '' : `  ${visible(what.text)}\n`) +
-    // What no form fits is described by its size and hash already.
+    // The description of a raw message already includes its size and hash.
     (what?.form === 'raw'
       ? ''
       : `  message of ${counted(messageSize, 'byte')}, SHA-256 ${messageHash}\n`) +
@@ -131,11 +136,14 @@ export function signingText(approval: ApprovalDocument, called: Naming): string 
 
 const metaText = (meta: string): string => `"${escapeText(meta).replaceAll('"', '\\"')}"`;
 
-/** The requester's note, marked so that nobody takes it for a finding of this host. */
+/**
+ * Formats the requester's note. It is marked as unverified, so that nobody mistakes it for this
+ * host's own analysis.
+ */
 export const metaLine = (meta: string | undefined): string =>
   meta === undefined ? '' : `  requester's note, unverified: ${metaText(meta)}\n`;
 
-/** Notes of hosts, in words. Others are printed as they are. */
+/** Labels for session events. Other events are printed by their kind. */
 const NOTES: Readonly<Record<string, string>> = {
   'note.waiting': 'asks its operator',
   'note.approved': 'its operator said yes',
@@ -146,8 +154,8 @@ const NOTES: Readonly<Record<string, string>> = {
 };
 
 /**
- * Everything that is known of one session.
- * @param details of its message, if it is a signing request.
+ * Formats everything that is known about one session.
+ * @param details the decoded message, if it is a signing request.
  */
 export const sessionText = (
   context: Context,
@@ -198,7 +206,7 @@ export const sessionText = (
     Number.POSITIVE_INFINITY,
   );
 
-/** What the author of an event saw, such as `round1 did not end in time; silent: cellar`. */
+/** Formats the reason in an event, such as `round1 did not end in time; silent: cellar`. */
 function reasonText(
   { message, silent }: SessionDocument['events'][number],
   called: Naming,
