@@ -33,11 +33,11 @@ import { addTokens } from './commands/tokens.ts';
 import { addTop } from './commands/top.ts';
 import { addUi } from './commands/ui.ts';
 import type { Act } from './terminal/command.ts';
-import { binder } from './terminal/command.ts';
+import { createAct } from './terminal/command.ts';
 import type { Io } from './terminal/context.ts';
 import { addExamples } from './terminal/examples.ts';
 import { failureJson, failureLines } from './terminal/failure-text.ts';
-import { plainWords, usageError } from './terminal/usage.ts';
+import { normalizeArgs, usageError } from './terminal/usage.ts';
 
 /** The grace period after Ctrl-C. The demo needs a longer one to stop its daemons. */
 const INTERRUPT_MS = 500;
@@ -146,12 +146,12 @@ export async function run(
     return interrupt.signal;
   };
   const program = buildProgram(
-    binder(io, signal, (given) => {
+    createAct(io, signal, (given) => {
       code = given;
     }),
     io,
   );
-  const argv = plainWords(words, program);
+  const argv = normalizeArgs(words, program);
   try {
     await program.parseAsync(argv, { from: 'user' });
     return { code, exitNow };

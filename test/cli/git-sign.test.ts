@@ -1,13 +1,13 @@
 /** What git gives to `gpg.ssh.program`. */
 import { expect, it } from 'vitest';
-import { wishOf } from '../../src/cli/commands/signing/git-signature.ts';
+import { parseGitArgs } from '../../src/cli/commands/signing/git-signature.ts';
 
 const WISH = { namespace: 'git', keyFile: 'ada.pub', file: '/tmp/.git_signing_buffer_tmpX' };
 
 it('is read as git writes it, also with a key that stands in the settings', () => {
   const words = ['-Y', 'sign', '-n', 'git', '-f', 'ada.pub'];
-  expect(wishOf([...words, WISH.file])).toEqual(WISH);
-  expect(wishOf([...words, '-U', WISH.file])).toEqual(WISH);
+  expect(parseGitArgs([...words, WISH.file])).toEqual(WISH);
+  expect(parseGitArgs([...words, '-U', WISH.file])).toEqual(WISH);
 });
 
 it.each([
@@ -16,5 +16,5 @@ it.each([
   ['no key', ['-Y', 'sign', '-n', 'git', 'a']],
   ['options of a later version', ['-Y', 'sign', '-n', 'git', '-f', 'ada.pub', '-O', 'x', 'a']],
 ])('is left to ssh-keygen with %s', (_, words) => {
-  expect(wishOf(words)).toBeUndefined();
+  expect(parseGitArgs(words)).toBeUndefined();
 });

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { bytesOf } from '../../src/api/route.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { type Line, MAX_LINE_BYTES, readLines } from '../../src/cli/mcp/lines.ts';
-import { AssistantServer } from '../../src/cli/mcp/protocol.ts';
+import { McpServer } from '../../src/cli/mcp/protocol.ts';
 import { MAX_PENDING, SignRequests } from '../../src/cli/mcp/sign-requests.ts';
 import { TOOLS } from '../../src/cli/mcp/tools.ts';
 import type { ControlClient } from '../../src/cli/terminal/client.ts';
@@ -19,7 +19,7 @@ const client = {
   },
 } as unknown as ControlClient;
 const info = { version: '0.2.0', tools: TOOLS, notify: () => {} };
-const server = new AssistantServer({
+const server = new McpServer({
   ...info,
   call: (tool, input, signal) =>
     tool.call(client, input, { signing: new SignRequests(client, systemClock, 0), signal }),
@@ -27,7 +27,7 @@ const server = new AssistantServer({
 
 async function ask(method: string, params?: object, id: number | null = 1) {
   const request = { jsonrpc: '2.0', method, params, ...(id === null ? {} : { id }) };
-  const answer = await server.answer(JSON.stringify(request));
+  const answer = await server.handleLine(JSON.stringify(request));
   return answer === undefined ? undefined : JSON.parse(answer);
 }
 const textOf = (answer: { result: { content: [{ text: string }] } }) =>
@@ -70,10 +70,10 @@ describe('bzzz mcp', () => {
 
   it('answers what is no request by its rules', async () => {
     expect(await ask('notifications/initialized', {}, null)).toBeUndefined();
-    expect(JSON.parse((await server.answer('{')) ?? '')).toMatchObject({
+    expect(JSON.parse((await server.handleLine('{')) ?? '')).toMatchObject({
       error: { code: -32700 },
     });
-    expect(JSON.parse((await server.answer('[]')) ?? '')).toMatchObject({
+    expect(JSON.parse((await server.handleLine('[]')) ?? '')).toMatchObject({
       error: { code: -32600 },
     });
     expect(await ask('resources/list')).toMatchObject({ id: 1, error: { code: -32601 } });
@@ -86,7 +86,7 @@ describe('bzzz mcp', () => {
     const isRunning = new Promise<void>((done) => {
       begun = done;
     });
-    const patient = new AssistantServer({
+    const patient = new McpServer({
       ...info,
       call: (_tool, _input, signal) =>
         new Promise((_done, fail) => {
@@ -95,13 +95,13 @@ describe('bzzz mcp', () => {
         }),
     });
     const params = { name: 'sign', arguments: { key: 'release', message: 'm' } };
-    const signing = patient.answer(
+    const signing = patient.handleLine(
       JSON.stringify({ jsonrpc: '2.0', id: 'a', method: 'tools/call', params }),
     );
     await isRunning;
     const method = 'notifications/cancelled';
     const cancel = { jsonrpc: '2.0', method, params: { requestId: 'a' } };
-    expect(await patient.answer(JSON.stringify(cancel))).toBeUndefined();
+    expect(await patient.handleLine(JSON.stringify(cancel))).toBeUndefined();
     expect(await signing).toBeUndefined();
   });
 });
@@ -117,19 +117,19 @@ describe('protocol revisions', () => {
   it('a batch gets one array, without responses to its notifications', async () => {
     const notification = { jsonrpc: '2.0', method: 'notifications/initialized' };
     const batch = [{ jsonrpc: '2.0', id: 1, method: 'ping' }, notification, { id: 2 }, 7];
-    expect(JSON.parse((await server.answer(JSON.stringify(batch))) ?? '')).toMatchObject([
+    expect(JSON.parse((await server.handleLine(JSON.stringify(batch))) ?? '')).toMatchObject([
       { id: 1, result: {} },
       { id: 2, error: { code: -32600 } },
       { id: null, error: { code: -32600 } },
     ]);
-    expect(await server.answer(JSON.stringify([notification]))).toBeUndefined();
+    expect(await server.handleLine(JSON.stringify([notification]))).toBeUndefined();
   });
 
   it('a batch of more than 100 messages is refused, and none of them runs', async () => {
     const before = calls.length;
     const call = { jsonrpc: '2.0', method: 'tools/call', params: { name: 'status' } };
     const batch = Array.from({ length: 101 }, (_, id) => ({ ...call, id }));
-    expect(JSON.parse((await server.answer(JSON.stringify(batch))) ?? '')).toMatchObject({
+    expect(JSON.parse((await server.handleLine(JSON.stringify(batch))) ?? '')).toMatchObject({
       id: null,
       error: { code: -32600, message: 'a batch can have at most 100 messages' },
     });
@@ -137,10 +137,12 @@ describe('protocol revisions', () => {
   });
 
   it('the response to a batch stays within the limit of a message', async () => {
-    const large = new AssistantServer({ ...info, call: async () => 'x'.repeat(6_000_000) });
+    const large = new McpServer({ ...info, call: async () => 'x'.repeat(6_000_000) });
     const call = { jsonrpc: '2.0', method: 'tools/call', params: { name: 'status' } };
     const batch = [1, 2].map((id) => ({ ...call, id }));
-    const line = await large.answer(JSON.stringify([...batch, { ...call, id: 3, method: 'ping' }]));
+    const line = await large.handleLine(
+      JSON.stringify([...batch, { ...call, id: 3, method: 'ping' }]),
+    );
     expect(line?.length).toBeLessThan(MAX_LINE_BYTES);
     expect(JSON.parse(line ?? '')).toMatchObject([
       { id: 1, result: {} },
@@ -173,7 +175,7 @@ describe('text', () => {
   const linesOf = (...chunks: Buffer[]): Promise<Line[]> =>
     Readable.from(readLines(Readable.from(chunks))).toArray();
   const byteByByte = (text: string) => [...Buffer.from(text)].map((byte) => Buffer.of(byte));
-  const answering = (result: unknown) => new AssistantServer({ ...info, call: async () => result });
+  const answering = (result: unknown) => new McpServer({ ...info, call: async () => result });
   const STATUS = '{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"status"}}';
 
   it('is split at line feeds only, wherever a chunk ends', async () => {
@@ -185,7 +187,7 @@ describe('text', () => {
 
   it('leaves the server without any character that a client could split at', async () => {
     const text = 'a\u2028b\u2029c\u0085d\r\n';
-    const line = (await answering(text).answer(STATUS)) ?? '';
+    const line = (await answering(text).handleLine(STATUS)) ?? '';
     expect(line).toMatch(/^[ -~]+$/);
     expect(textOf(JSON.parse(line))).toBe(text);
   });
@@ -199,7 +201,9 @@ describe('text', () => {
       ...filler,
       Buffer.from(`"},"jsonrpc":"2.0","id":7}\n${STATUS}\n`),
     );
-    const answers = await Promise.all(lines.map(({ text, defect }) => server.answer(text, defect)));
+    const answers = await Promise.all(
+      lines.map(({ text, defect }) => server.handleLine(text, defect)),
+    );
     expect(answers.map((answer) => JSON.parse(answer ?? ''))).toMatchObject([
       { id: 'a', error: { code: -32700, message: expect.stringContaining('UTF-8') } },
       { id: 7, error: { code: -32600, message: expect.stringContaining('larger than') } },
@@ -208,7 +212,7 @@ describe('text', () => {
   });
 
   it('that would exceed the limit of a message is reported as too large', async () => {
-    const line = await answering('"'.repeat(MAX_LINE_BYTES / 4)).answer(STATUS);
+    const line = await answering('"'.repeat(MAX_LINE_BYTES / 4)).handleLine(STATUS);
     expect(textOf(JSON.parse(line ?? ''))).toMatchObject({ code: 'TOO_LARGE' });
   });
 
@@ -318,14 +322,14 @@ describe('a signature that takes long', () => {
   it('sends progress only to a client that asks, and only until the response', async () => {
     vi.useFakeTimers();
     const sent: unknown[] = [];
-    const slow = new AssistantServer({
+    const slow = new McpServer({
       ...info,
       call: () => new Promise((done) => setTimeout(done, 5_000, {})),
       notify: (line) => void sent.push(JSON.parse(line).params),
     });
     const answers = [{}, { progressToken: 0 }].map((_meta, id) => {
       const params = { name: 'status', _meta };
-      return slow.answer(JSON.stringify({ jsonrpc: '2.0', id, method: 'tools/call', params }));
+      return slow.handleLine(JSON.stringify({ jsonrpc: '2.0', id, method: 'tools/call', params }));
     });
     await vi.advanceTimersByTimeAsync(20_000);
     await Promise.all(answers);

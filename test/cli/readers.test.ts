@@ -1,6 +1,6 @@
 /** Whom the list of `put --for` means. */
 import { describe, expect, it } from 'vitest';
-import { readersCalled } from '../../src/cli/commands/content/readers.ts';
+import { resolveReaders } from '../../src/cli/commands/content/readers.ts';
 import { PEER_A, PEER_B } from '../api/fake-services.ts';
 
 const PEER_C = '12D3KooWJWoaqZhDaoEFshF7Rh1bpY9ohihFhzcW6d69Lr2NASuq';
@@ -10,7 +10,7 @@ const MEMBERS = [
   { peerId: PEER_B, name: 'cellar', role: 'persistent', voter: true, since: 1 },
   { peerId: PEER_C, name: 'shelf', role: 'observer', voter: false, since: 2 },
 ] as const;
-const called = (...words: string[]) => readersCalled(MEMBERS, PEER_A, words);
+const called = (...words: string[]) => resolveReaders(MEMBERS, PEER_A, words);
 
 describe('the readers', () => {
   it.each([
@@ -46,7 +46,7 @@ describe('the readers', () => {
 
   it.each(['all', 'self', 'observer'])('are unclear where a host is called %s', (name) => {
     const members = [...MEMBERS, { ...MEMBERS[1], peerId: STRANGER, name }];
-    expect(() => readersCalled(members, PEER_A, [name])).toThrow(
+    expect(() => resolveReaders(members, PEER_A, [name])).toThrow(
       expect.objectContaining({ code: 'CONFLICT' }),
     );
   });

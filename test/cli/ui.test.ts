@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { LIMITS } from '../../src/base/limits.ts';
 import { bearerOf, parseToken } from '../../src/base/token-text.ts';
 import { addUi } from '../../src/cli/commands/ui.ts';
-import { binder } from '../../src/cli/terminal/command.ts';
+import { createAct } from '../../src/cli/terminal/command.ts';
 import { serveUi, type UiServer } from '../../src/cli/ui/server.ts';
 import { Harness, untilClosed } from '../api/harness.ts';
 
@@ -110,7 +110,7 @@ describe('the one-time code', () => {
     const program = new Command();
     addUi(
       program,
-      binder(io, () => interrupt.signal, vi.fn()),
+      createAct(io, () => interrupt.signal, vi.fn()),
     );
     const running = program.parseAsync(['ui'], { from: 'user' });
     await vi.waitFor(() => expect(readFileSync(record, 'utf8')).toMatch(/\n$/), 20_000);

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
-import { whileDaemonReturns } from '../../src/cli/commands/signing/sign-waiting.ts';
+import { retryAcrossRestarts } from '../../src/cli/commands/signing/sign-waiting.ts';
 import type { Context } from '../../src/cli/terminal/context.ts';
 import { type FakeNode, KEY, PEER_B, SESSION, SIGNED } from '../api/fake-services.ts';
 import { Harness } from '../api/harness.ts';
@@ -66,7 +66,7 @@ describe('a request that waits for hours', () => {
     const left: (number | undefined)[] = [];
     const starting = new BzzzError('BUSY', 'starting', { details: { sent: false } });
     const answers = [gone('ECONNRESET'), gone('ENOENT'), starting, undefined];
-    const done = await whileDaemonReturns(context, 3_600_000, async (leftMs) => {
+    const done = await retryAcrossRestarts(context, 3_600_000, async (leftMs) => {
       const failure = answers[left.push(leftMs) - 1];
       if (failure !== undefined) throw failure;
       return 'signed';
@@ -75,7 +75,7 @@ describe('a request that waits for hours', () => {
   });
 
   it('fails at once where there was no daemon', async () => {
-    const asked = whileDaemonReturns(context, 3_600_000, () => Promise.reject(gone('ENOENT')));
+    const asked = retryAcrossRestarts(context, 3_600_000, () => Promise.reject(gone('ENOENT')));
     await expect(asked).rejects.toMatchObject({ code: 'DAEMON_UNREACHABLE' });
   });
 });

@@ -8,7 +8,7 @@ import { manualPage } from '../../packaging/manual.ts';
 import { settingsFile } from '../../packaging/settings.ts';
 import { buildProgram } from '../../src/cli/run.ts';
 import { examplesOf, pathOf } from '../../src/cli/terminal/examples.ts';
-import { plainWords } from '../../src/cli/terminal/usage.ts';
+import { normalizeArgs } from '../../src/cli/terminal/usage.ts';
 import { loadConfig } from '../../src/config/load.ts';
 
 const io = { out: process.stdout, err: process.stderr, stdin: process.stdin, env: {} };
@@ -53,7 +53,7 @@ it('every command has examples, and takes them as they stand', async () => {
     for (const example of examplesOf(command)) {
       const one = buildProgram(() => async () => undefined, { ...io, out: quiet, err: quiet });
       expect(example.startsWith(`bzzz ${pathOf(command)}`), example).toBe(true);
-      const words = plainWords(example.split(' ').slice(1), one);
+      const words = normalizeArgs(example.split(' ').slice(1), one);
       await expect(one.parseAsync([...words], { from: 'user' }), example).resolves.toBeDefined();
     }
   }

@@ -9,15 +9,18 @@ import type { StatusBeforeDocument, StatusDocument } from '../../node/schemas/sc
 import type { ControlClient } from '../terminal/client.ts';
 
 /** Generous, because hosts on a LAN normally find each other within two seconds. */
-const PATIENCE_MS = 15_000;
-const LOOK_MS = 200;
+const TIMEOUT_MS = 15_000;
+const POLL_MS = 200;
 
 /**
  * Returns true once the host is a member, or false if no member responds before the timeout.
  * @throws NOT_A_MEMBER if the join was refused.
  */
-export async function isAdmitted(daemon: ControlClient, signal: AbortSignal): Promise<boolean> {
-  const end = performance.now() + PATIENCE_MS;
+export async function waitForAdmission(
+  daemon: ControlClient,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const end = performance.now() + TIMEOUT_MS;
   while (performance.now() < end) {
     const status = await daemon.call<StatusDocument | StatusBeforeDocument>('GET', '/v1/status');
     if (status.role !== null) return true;
@@ -27,7 +30,7 @@ export async function isAdmitted(daemon: ControlClient, signal: AbortSignal): Pr
         hint: 'ask a voter for another string: bzzz invite',
       });
     }
-    await sleep(LOOK_MS, undefined, { signal });
+    await sleep(POLL_MS, undefined, { signal });
   }
   return false;
 }

@@ -49,7 +49,7 @@ async function agent(context: Context, { shell }: AgentOptions): Promise<void> {
   const { sshFingerprint, sshKeyBlob } = await import('../../mpc/formats/ssh-key.ts');
   const { agentPath } = await import('../../frontends/ssh-agent/agent.ts');
   // This often runs from a shell profile, so it must not block while the daemon is starting.
-  const client = await context.client({ patient: false });
+  const client = await context.client({ waitForStart: false });
   const [keys, { peerId }] = await Promise.all([
     client.call<readonly KeyDocument[]>('GET', '/v1/keys'),
     client.call<StatusDocument | StatusBeforeDocument>('GET', '/v1/status'),
@@ -73,7 +73,7 @@ async function agent(context: Context, { shell }: AgentOptions): Promise<void> {
     () => `${line(shellQuote(socket))}\n`,
     () => [socket],
   );
-  if (context.io.out.isTTY === true) context.chatter('for this shell: eval "$(bzzz agent)"');
+  if (context.io.out.isTTY === true) context.inform('for this shell: eval "$(bzzz agent)"');
 }
 
 export function addAgent(program: Command, act: Act): void {

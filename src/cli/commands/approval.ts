@@ -6,12 +6,12 @@
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { SessionDocument } from '../../mpc/api/documents.ts';
 import type { ControlClient } from '../terminal/client.ts';
-import { answered, confirm } from '../terminal/confirm.ts';
+import { confirm, requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { readLine } from '../terminal/input.ts';
-import { namingOf } from '../terminal/naming.ts';
+import { fetchNames } from '../terminal/naming.ts';
 import { visible } from '../terminal/text.ts';
-import { consenting } from './losses.ts';
+import { approvePrompt } from './losses.ts';
 import { detailsText, fetchDetails, fetchReview } from './texts/details-text.ts';
 import { changeText } from './texts/key-changes.ts';
 import { signingText } from './texts/sessions-text.ts';
@@ -46,14 +46,14 @@ async function requestText(
   session: SessionDocument,
 ): Promise<string> {
   const { sessionId, state, change, approval } = session;
-  const called = await namingOf(context, client);
+  const nameOf = await fetchNames(context, client);
   if (approval?.state === 'waiting') {
     const details = await fetchDetails(client, sessionId);
-    return signingText(approval, called) + detailsText(details, context.columns);
+    return signingText(approval, nameOf) + detailsText(details, context.columns);
   }
   const isOpen = change?.state === 'open' || change?.state === 'agreed';
   if (isOpen && (change.answer === 'waiting' || change.answer === 'denied')) {
-    return changeText(context, session, called);
+    return changeText(context, session, nameOf);
   }
   throw new BzzzError('CONFLICT', `session ${sessionId} is ${state} and needs no approval here`, {
     hint: '`bzzz session ls` lists pending approvals',
@@ -75,17 +75,17 @@ export async function confirmApproval(
 ): Promise<string> {
   if (typeof yes === 'string' || context.json || !context.interactive) {
     const name = yes === true ? undefined : yes;
-    await confirm(context, name, () => consenting(client, id));
+    await confirm(context, name, () => approvePrompt(client, id));
     return id;
   }
   const session = await currentSession(client, id);
   const { sessionId, approval, change } = session;
   const key = (approval ?? change)?.key ?? '';
-  const loss = await consenting(client, sessionId);
+  const loss = await approvePrompt(client, sessionId);
   if (yes === true && loss === undefined) return sessionId;
   context.io.err.write(`${await requestText(context, client, session)}\n`);
   if (loss !== undefined) {
-    await answered(context, undefined, loss);
+    await requireName(context, undefined, loss);
     return sessionId;
   }
   const action = change === undefined ? 'Sign this with' : 'Approve this change of';

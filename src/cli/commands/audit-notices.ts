@@ -10,8 +10,8 @@ import type { RosterDocument } from '../../node/schemas/schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 
 /** The number of rows returned without `--limit`. */
-export const USUAL_LINES = 50;
-const MOST_LINES = 1_000;
+export const DEFAULT_LIMIT = 50;
+const MAX_LIMIT = 1_000;
 
 export interface Filters {
   readonly actor?: string;
@@ -28,27 +28,27 @@ type Query = Readonly<Record<string, string | number | undefined>>;
  * Returns the notices for a page of results.
  * @param query the query that produced the page.
  */
-export async function noticesAbout(
+export async function auditNotices(
   client: ControlClient,
   query: Filters & Query,
   { rows }: AuditPage,
 ): Promise<readonly string[]> {
-  const page = (asked: Query): Promise<AuditPage> =>
-    client.call('GET', '/v1/audit', { query: asked });
+  const page = (params: Query): Promise<AuditPage> =>
+    client.call('GET', '/v1/audit', { query: params });
   const [first] = rows;
   if (first === undefined) {
-    const newest = await page({ limit: MOST_LINES });
+    const newest = await page({ limit: MAX_LIMIT });
     const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
     // Only the daemon can tell which rows belong to a key.
     const { key, ...others } = query;
     const isUsed = key !== undefined && (await page({ key, limit: 1 })).rows.length > 0;
-    return strangeWords(isUsed ? others : query, newest.rows, members);
+    return unmatchedFilters(isUsed ? others : query, newest.rows, members);
   }
-  if (query.after !== undefined || rows.length < Number(query.limit ?? USUAL_LINES)) return [];
+  if (query.after !== undefined || rows.length < Number(query.limit ?? DEFAULT_LIMIT)) return [];
   // The query can only select by time, so allow for rows that share the first row's timestamp.
   const equal = rows.filter(({ time }) => time === first.time).length;
   const until = new Date(Date.parse(first.time) + 1).toISOString();
-  const before = await page({ ...query, until, limit: Math.min(MOST_LINES, equal + 1) });
+  const before = await page({ ...query, until, limit: Math.min(MAX_LIMIT, equal + 1) });
   return before.rows.length > equal
     ? [`these are the newest ${rows.length}; older lines fit too: --limit N shows up to 1000`]
     : [];
@@ -58,7 +58,7 @@ export async function noticesAbout(
 const ACTORS: readonly string[] = ['owner', 'group', 'self'];
 
 /** Reports each filter value that matches no row and no member, and suggests the closest match. */
-function strangeWords(
+function unmatchedFilters(
   { actor, action, key, peer }: Filters,
   rows: AuditPage['rows'],
   members: RosterDocument['members'],
@@ -69,18 +69,18 @@ function strangeWords(
   const isActor = (who: string): boolean =>
     matchesMember(members, who) || rows.some((row) => row.actor === who || row.peer === who);
   const out: string[] = [];
-  const tell = (option: string, word: string, near: string | undefined): void => {
+  const report = (option: string, word: string, near: string | undefined): void => {
     const meant = near === undefined ? '' : `; did you mean ${near}?`;
     out.push(`no line has ${option} ${word}${meant}`);
   };
-  if (key !== undefined) tell('--key', key, nearest(key, keys));
+  if (key !== undefined) report('--key', key, nearest(key, keys));
   if (action !== undefined && !actions.some((name) => `${name}.`.startsWith(dotted(action)))) {
-    tell('--action', action, nearestAction(action, actions));
+    report('--action', action, nearestAction(action, actions));
   }
   if (actor !== undefined && !ACTORS.includes(actor) && !isActor(actor)) {
-    tell('--actor', actor, nearest(actor, [...ACTORS, ...names]));
+    report('--actor', actor, nearest(actor, [...ACTORS, ...names]));
   }
-  if (peer !== undefined && !isActor(peer)) tell('--peer', peer, nearest(peer, names));
+  if (peer !== undefined && !isActor(peer)) report('--peer', peer, nearest(peer, names));
   return out;
 }
 

@@ -12,12 +12,12 @@ import { BzzzError } from '../../base/errors.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
-import { timeIf, timeOf } from '../terminal/input.ts';
-import { type Naming, namesOrIds } from '../terminal/naming.ts';
+import { parseOptionalTime, parseTime } from '../terminal/input.ts';
+import { type NameLookup, namesOrIds } from '../terminal/naming.ts';
 import { fields, table, visible } from '../terminal/text.ts';
-import { type Filters, noticesAbout, USUAL_LINES } from './audit-notices.ts';
+import { auditNotices, DEFAULT_LIMIT, type Filters } from './audit-notices.ts';
 
-interface Asked extends Filters {
+interface AuditOptions extends Filters {
   readonly since?: string;
   readonly until?: string;
   readonly address?: string;
@@ -30,35 +30,38 @@ const FOLLOW_MS = 1_000;
 const VERIFY_MS = 600_000;
 const PAGE = 1_000;
 
-async function list(context: Context, asked: Asked): Promise<void> {
-  const { follow = false, since, until, ...query } = asked;
-  const times = { since: timeIf('--since', since), until: timeIf('--until', until) };
-  const client = await context.client({ patient: true });
+async function list(context: Context, options: AuditOptions): Promise<void> {
+  const { follow = false, since, until, ...query } = options;
+  const times = {
+    since: parseOptionalTime('--since', since),
+    until: parseOptionalTime('--until', until),
+  };
+  const client = await context.client({ waitForStart: true });
   const page = (after?: number): Promise<AuditPage> =>
     client.call('GET', '/v1/audit', {
       query: { ...query, ...times, ...(after === undefined ? {} : { after }) },
       timeoutMs: context.timeoutMs ?? VERIFY_MS,
     });
-  let now = await page();
-  const called = await namesOrIds(context, client);
+  let current = await page();
+  const nameOf = await namesOrIds(context, client);
   if (!follow) {
-    context.result(now, ({ rows }) =>
-      table(HEAD, cellsOf(context, rows, called), widthOf(context)),
+    context.result(current, ({ rows }) =>
+      table(HEAD, cellsOf(context, rows, nameOf), widthOf(context)),
     );
-    if (!context.isRead) return;
-    const notices = await noticesAbout(client, { ...query, ...times }, now);
-    for (const notice of notices) context.chatter(visible(notice));
+    if (!context.showsProgress) return;
+    const notices = await auditNotices(client, { ...query, ...times }, current);
+    for (const notice of notices) context.inform(visible(notice));
     return;
   }
   if (!context.json) context.data(table([], [HEAD.map(padded)]));
   for (;;) {
-    if (context.json) for (const row of now.rows) context.data(`${JSON.stringify(row)}\n`);
+    if (context.json) for (const row of current.rows) context.data(`${JSON.stringify(row)}\n`);
     else {
-      const cells = cellsOf(context, now.rows, called).map((line) => line.map(padded));
+      const cells = cellsOf(context, current.rows, nameOf).map((line) => line.map(padded));
       context.data(table([], cells, widthOf(context)));
     }
     await sleep(FOLLOW_MS, undefined, { signal: context.signal });
-    now = await page(now.next);
+    current = await page(current.next);
   }
 }
 
@@ -75,15 +78,15 @@ const widthOf = ({ full, tableWidth }: Context): number =>
 const cellsOf = (
   context: Context,
   rows: readonly AuditRow[],
-  called: Naming,
+  nameOf: NameLookup,
 ): readonly (readonly string[])[] =>
   rows.map((row) => [
     String(row.seq),
     row.time,
-    called(row.actor),
+    nameOf(row.actor),
     row.action,
     row.outcome,
-    delimited(row.key ?? (row.peer === undefined ? (row.address ?? '') : called(row.peer))),
+    delimited(row.key ?? (row.peer === undefined ? (row.address ?? '') : nameOf(row.peer))),
     ...(context.full ? [detailsText(row)] : []),
   ]);
 
@@ -106,8 +109,8 @@ async function verify(
 ): Promise<number> {
   let found: AuditVerified;
   if (file === undefined) {
-    const client = await context.client({ patient: true });
-    const query = { since: timeIf('--since', since) };
+    const client = await context.client({ waitForStart: true });
+    const query = { since: parseOptionalTime('--since', since) };
     const timeoutMs = context.timeoutMs ?? VERIFY_MS;
     found = await client.call('GET', '/v1/audit/verify', { query, timeoutMs });
   } else {
@@ -144,8 +147,8 @@ function faultText({ line, to = line, what, sealedAt, witness }: AuditVerified['
  * rows.
  */
 async function archive(context: Context, file: string, before: string): Promise<void> {
-  const client = await context.client({ patient: true, lasting: true });
-  const query = { before: timeOf('--before', before) };
+  const client = await context.client({ waitForStart: true, uninterruptible: true });
+  const query = { before: parseTime('--before', before) };
   const part = await client.call<AuditPart>('GET', '/v1/audit/part', {
     query,
     timeoutMs: context.timeoutMs ?? VERIFY_MS,
@@ -193,7 +196,7 @@ async function* rowsOf(
 }
 
 async function score(context: Context): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   context.result(await client.call<ScoreDocument>('GET', '/v1/audit/score'), (s) =>
     fields([
       ['score', `${s.score} of 100`],
@@ -216,25 +219,27 @@ export function addAudit(program: Command, act: Act): void {
     .option('--peer <peer>', 'id or name')
     .option('--address <address>', 'a record, or the beginning of its address')
     .option('--outcome <outcome>', 'ok, refused or failed')
-    .option('--limit <n>', `at most so many lines [default ${USUAL_LINES}]`)
+    .option('--limit <n>', `at most so many lines [default ${DEFAULT_LIMIT}]`)
     .option('--after <line>', 'the lines that follow this one')
     .option('-f, --follow', 'and what happens from now on')
-    .action(act<Asked>((context, asked) => list(context, asked)));
+    .action(act<AuditOptions>((context, options) => list(context, options)));
   /**
    * The parser accepts the options of `audit` on its subcommands too. This rejects those that do
    * not apply.
    */
-  const given = (...allowed: readonly (keyof Asked)[]): Asked => {
-    const asked = command.opts<Asked>();
-    const other = (Object.keys(asked) as (keyof Asked)[]).find((name) => !allowed.includes(name));
-    if (other === undefined) return asked;
+  const allowOnly = (...allowed: readonly (keyof AuditOptions)[]): AuditOptions => {
+    const options = command.opts<AuditOptions>();
+    const other = (Object.keys(options) as (keyof AuditOptions)[]).find(
+      (name) => !allowed.includes(name),
+    );
+    if (other === undefined) return options;
     throw new BzzzError('BAD_USAGE', `--${other} is for \`bzzz audit\` alone`);
   };
   command
     .command('verify')
     .description('find lines that were changed, removed or cut off; exit 1 then')
     .argument('[file]', 'an archive; the log of this host when absent')
-    .action(act((context, _options, [file]) => verify(context, file, given('since').since)));
+    .action(act((context, _options, [file]) => verify(context, file, allowOnly('since').since)));
   command
     .command('archive')
     .description('move old lines into a file')
@@ -242,7 +247,7 @@ export function addAudit(program: Command, act: Act): void {
     .requiredOption('--before <time>', '90d, or a time such as 2026-01-31')
     .action(
       act<{ before: string }>((context, { before }, [file = '']) => {
-        given();
+        allowOnly();
         return archive(context, file, before);
       }),
     );
@@ -251,7 +256,7 @@ export function addAudit(program: Command, act: Act): void {
     .description('a security score from 0 to 100, and what would raise it')
     .action(
       act((context) => {
-        given();
+        allowOnly();
         return score(context);
       }),
     );

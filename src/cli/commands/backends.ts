@@ -9,7 +9,7 @@ import { backendAlias } from '../../base/backend-names.ts';
 import type { BackendDocument } from '../../node/schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
-import { wholeNumber } from '../terminal/input.ts';
+import { parseInteger } from '../terminal/input.ts';
 import { fields, table } from '../terminal/text.ts';
 
 const shareText = (percent: number): string => (percent === 100 ? '' : `${percent} %`);
@@ -32,13 +32,13 @@ function showText(context: Context, all: readonly BackendDocument[]): string {
 }
 
 async function show(context: Context): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const all = await client.call<BackendDocument[]>('GET', '/v1/backends');
   context.result(all, (list) => showText(context, list));
 }
 
 async function change(context: Context, path: string, json: unknown): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const call = json === undefined ? {} : { json };
   const done = await client.call<BackendDocument>('POST', `/v1/backends${path}`, call);
   context.result(done, (b) => showText(context, [b]));
@@ -47,7 +47,7 @@ async function change(context: Context, path: string, json: unknown): Promise<vo
 const component = (name: string): string => encodeURIComponent(name);
 
 async function metrics(context: Context): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const all = await client.call<BackendMetrics[]>('GET', '/v1/metrics');
   context.result(all, (list) =>
     list.map((one) => fields(Object.entries(one).map(([k, v]) => [k, String(v)]))).join('\n'),
@@ -69,10 +69,10 @@ export function addBackends(program: Command, act: Act): void {
     .argument('<backend>')
     .option('--percent <share>', 'for this share of the keys; the others are local', '100')
     .action(
-      act<{ percent: string }>((context, o, [name = '', word = '']) =>
+      act<{ percent: string }>((context, options, [name = '', word = '']) =>
         change(context, `/${component(name)}`, {
           backend: word,
-          percent: wholeNumber('--percent', o.percent),
+          percent: parseInteger('--percent', options.percent),
         }),
       ),
     );

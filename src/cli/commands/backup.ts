@@ -14,7 +14,7 @@ import { type Act, settingOptions } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { fields } from '../terminal/text.ts';
-import { replacing } from './losses.ts';
+import { restorePrompt } from './losses.ts';
 import { ownSettings } from './own-data.ts';
 
 interface Options {
@@ -36,7 +36,7 @@ const rows = (s: Summary): readonly (readonly [string, string])[] => [
   ['file', s.file],
 ];
 
-async function backup(context: Context, file: string, o: Options): Promise<void> {
+async function backup(context: Context, file: string, options: Options): Promise<void> {
   const [{ readPassphrase }, { writeBackup }, { summaryOf }] = await Promise.all([
     import('../../mpc/keys/keyfile.ts'),
     import('../../node/backup/file-io.ts'),
@@ -49,20 +49,20 @@ async function backup(context: Context, file: string, o: Options): Promise<void>
       hint: 'name a file that does not exist',
     });
   }
-  const forms = await readPassphrase(o.passphraseFile);
-  const client = await context.client({ patient: true });
-  const call = { ...bodyOf(forms), timeoutMs: context.timeoutMs ?? BACKUP_MS };
+  const passphrases = await readPassphrase(options.passphraseFile);
+  const client = await context.client({ waitForStart: true });
+  const call = { ...bodyOf(passphrases), timeoutMs: context.timeoutMs ?? BACKUP_MS };
   const summary = await writeBackup({
     path: file,
     parts: fileFrom(client, call),
     // Decrypt the file exactly as `restore` will, reading the passphrase file again.
     check: async (written) => {
-      const opened = await open(written, o.passphraseFile);
+      const opened = await open(written, options.passphraseFile);
       opened.close();
       return summaryOf(opened.head, opened.shares);
     },
-  }).finally(() => wipe(forms));
-  await reportKept(client, summary);
+  }).finally(() => wipe(passphrases));
+  await confirmStored(client, summary);
   context.result(
     { ...summary, file },
     (s) => fields(rows(s)),
@@ -98,14 +98,14 @@ async function* fileFrom(client: ControlClient, call: ClientCall): AsyncGenerato
 }
 
 /** Tells the daemon that the backup was stored. Older daemons do not have this route. */
-async function reportKept(client: ControlClient, { createdAt }: BackupSummary): Promise<void> {
+async function confirmStored(client: ControlClient, { createdAt }: BackupSummary): Promise<void> {
   await client.call('POST', '/v1/backup/kept', { json: { createdAt } }).catch((thrown) => {
     if (!(thrown instanceof BzzzError) || thrown.code !== 'NOT_FOUND') throw thrown;
   });
 }
 
-const wipe = (forms: readonly Uint8Array[]): void => {
-  for (const form of forms) form.fill(0);
+const wipe = (passphrases: readonly Uint8Array[]): void => {
+  for (const form of passphrases) form.fill(0);
 };
 
 /** Decrypts a backup. Throws the errors of `readPassphrase` and `decryptBackup`. */
@@ -114,11 +114,11 @@ async function open(source: BackupSource, passphraseFile: string): Promise<Decry
     import('../../node/backup/file.ts'),
     import('../../mpc/keys/keyfile.ts'),
   ]);
-  const forms = await readPassphrase(passphraseFile);
-  return decryptBackup(source, forms).finally(() => wipe(forms));
+  const passphrases = await readPassphrase(passphraseFile);
+  return decryptBackup(source, passphrases).finally(() => wipe(passphrases));
 }
 
-async function restore(context: Context, file: string, o: Options): Promise<void> {
+async function restore(context: Context, file: string, options: Options): Promise<void> {
   const [{ summaryOf }, { checkReadable, fileSource }, { restoreBackup }, { keySource }, system] =
     await Promise.all([
       import('../../node/backup/contents.ts'),
@@ -129,18 +129,24 @@ async function restore(context: Context, file: string, o: Options): Promise<void
     ]);
   const { config } = await ownSettings(context, 'restore FILE --passphrase-file FILE');
   await checkReadable(file);
-  const opened = await open(fileSource(file), o.passphraseFile);
+  const opened = await open(fileSource(file), options.passphraseFile);
   try {
-    if (o.force === true) {
-      await confirm(context, o.yes, () => replacing(config.dataDir, opened.head.clusterName));
+    if (options.force === true) {
+      await confirm(context, options.yes, () =>
+        restorePrompt(config.dataDir, opened.head.clusterName),
+      );
     }
     const paths = await prepareDataDir(config.dataDir);
     const random = system.systemRandom;
     const source = keySource(paths, config.keyPassphraseFile, random);
-    const aside = await restoreBackup(paths, opened, { random, source, force: o.force === true });
+    const movedTo = await restoreBackup(paths, opened, {
+      random,
+      source,
+      force: options.force === true,
+    });
     const summary = { ...summaryOf(opened.head, opened.shares), file, dataDir: paths.dir };
     context.result(
-      { ...summary, replaced: aside ?? null },
+      { ...summary, replaced: movedTo ?? null },
       (s) =>
         fields([
           ...rows(s),
@@ -152,7 +158,7 @@ async function restore(context: Context, file: string, o: Options): Promise<void
   } finally {
     opened.close();
   }
-  context.chatter('next: bzzz daemon. Never run the former node and this one at once.');
+  context.inform('next: bzzz daemon. Never run the former node and this one at once.');
 }
 
 export function addBackup(program: Command, act: Act): void {
@@ -161,7 +167,7 @@ export function addBackup(program: Command, act: Act): void {
     .description('identity, shares and certificates of this node, in one encrypted file')
     .argument('<file>', 'a new file, mode 0600')
     .requiredOption('--passphrase-file <file>', 'what the backup is encrypted under')
-    .action(act<Options>((context, o, [file = '']) => backup(context, file, o)));
+    .action(act<Options>((context, options, [file = '']) => backup(context, file, options)));
   const restoring = program
     .command('restore')
     .description('write a data directory from a backup; no daemon may run on it')
@@ -170,6 +176,6 @@ export function addBackup(program: Command, act: Act): void {
     .option('--force', 'move what is in the data directory aside')
     .option(...YES);
   settingOptions(restoring, ['keyPassphraseFile']).action(
-    act<Options>((context, o, [file = '']) => restore(context, file, o)),
+    act<Options>((context, options, [file = '']) => restore(context, file, options)),
   );
 }

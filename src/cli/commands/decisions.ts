@@ -8,7 +8,7 @@ import type { LinkedDocument } from '../../node/schemas/operation-schemas.ts';
 import { LINK_TYPES } from '../../ucxl/decisions/names.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
-import { wholeNumber } from '../terminal/input.ts';
+import { parseInteger } from '../terminal/input.ts';
 import { printPages } from '../terminal/pages.ts';
 import { table } from '../terminal/text.ts';
 
@@ -37,12 +37,13 @@ function linksText({ found }: LinkedDocument, isFirst: boolean): string {
   return table(isFirst ? HEAD : [], rows, Number.POSITIVE_INFINITY);
 }
 
-async function links(context: Context, address: string, o: LinksFlags): Promise<void> {
-  const client = await context.client({ patient: true });
-  const depth = o.depth === undefined ? undefined : `${wholeNumber('--depth', o.depth)}`;
-  const back = o.back === true ? 'true' : undefined;
+async function links(context: Context, address: string, options: LinksFlags): Promise<void> {
+  const client = await context.client({ waitForStart: true });
+  const depth =
+    options.depth === undefined ? undefined : `${parseInteger('--depth', options.depth)}`;
+  const back = options.back === true ? 'true' : undefined;
   const read = (after: string | undefined): Promise<LinkedDocument> => {
-    const query = { address, type: o.type, depth, back, after };
+    const query = { address, type: options.type, depth, back, after };
     return client.call<LinkedDocument>('GET', '/v1/records/query', { query });
   };
   await printPages(context, read, linksText, PARTIAL);
@@ -56,5 +57,7 @@ export function addDecisions(program: Command, act: Act): void {
     .option('--back', 'who links here')
     .option('--depth <n>', 'so many links in a row; 1 by default')
     .option('--type <type>', `only these links: ${LINK_TYPES.join(', ')}`)
-    .action(act<LinksFlags>((context, o, [address = '']) => links(context, address, o)));
+    .action(
+      act<LinksFlags>((context, options, [address = '']) => links(context, address, options)),
+    );
 }

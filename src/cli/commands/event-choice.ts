@@ -5,14 +5,14 @@
 import type { Command } from 'commander';
 
 /** The filter, as the daemon's event stream accepts it. */
-export interface EventChoice {
+export interface EventFilterOptions {
   readonly kind?: string;
   readonly session?: string;
   readonly state?: string;
   readonly role?: string;
 }
 
-export const addEventChoice = (command: Command): Command =>
+export const addEventFilter = (command: Command): Command =>
   command
     .option('--session <id>', 'events of one session, by its id or the beginning of it')
     .option('--state <state>', 'events that tell this state, as `completed` or `waiting`')

@@ -14,7 +14,10 @@ import { whileWaiting } from '../terminal/while-waiting.ts';
  * Writes to stderr even without a terminal, because the command cannot finish until an operator
  * acts.
  */
-function tell(context: Context, { name, reason, need, have, token }: GatheringDocument): void {
+function printInstructions(
+  context: Context,
+  { name, reason, need, have, token }: GatheringDocument,
+): void {
   const hosts = counted(need - have, 'more host');
   context.io.err.write(
     `key ${name} waits for its parties, ${have} of ${need} are there: ${reason}\n` +
@@ -25,7 +28,7 @@ function tell(context: Context, { name, reason, need, have, token }: GatheringDo
 /**
  * Waits for a key creation request. If it needs more participants, prints the instructions once.
  */
-export const whileGathering = <T>(
+export const whileEnrolling = <T>(
   context: Context,
   client: ControlClient,
   name: string,
@@ -33,18 +36,18 @@ export const whileGathering = <T>(
 ): Promise<T> =>
   whileWaiting(context, `key ${name}`, request, async (over) => {
     const all = await client.call<GatheringDocument[]>('GET', '/v1/sessions/gatherings');
-    const mine = all.find((gathering) => gathering.name === name);
+    const mine = all.find((enrollment) => enrollment.name === name);
     if (mine === undefined || over.aborted) return false;
-    tell(context, mine);
+    printInstructions(context, mine);
     return true;
   });
 
 /** Implements `session join TOKEN`. */
 export async function joinSession(context: Context, token: string): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const joined = await client.call<JoinedDocument>('POST', '/v1/sessions/join', {
     json: { token },
-    timeoutMs: context.answerMs(0),
+    timeoutMs: context.callTimeoutMs(0),
   });
   context.result(joined, (j) =>
     fields([

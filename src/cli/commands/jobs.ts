@@ -18,7 +18,7 @@ const reasonsText = (jobs: readonly JobView[]): string =>
     .join('');
 
 async function list(context: Context): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const jobs = await client.call<JobView[]>('GET', '/v1/jobs');
   context.result(
     jobs,
@@ -61,7 +61,7 @@ async function submit(
   subject: string,
   id: string | undefined,
 ): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   // The subject of a refresh is `KEY` or `KEY@EPOCH`. Check first that the key exists.
   const [key = ''] = subject.split('@');
   if (kind === 'refresh') await client.call('GET', `/v1/keys/${encodeURIComponent(key)}`);
@@ -84,8 +84,8 @@ export function addJobs(program: Command, act: Act): void {
     .argument('<subject>', 'what it is about, such as the name of a key')
     .option('--id <id>', 'the same id again is the same job (default: a new one)')
     .action(
-      act<{ id?: string }>((context, o, [kind = '', subject = '']) =>
-        submit(context, kind, subject, o.id),
+      act<{ id?: string }>((context, options, [kind = '', subject = '']) =>
+        submit(context, kind, subject, options.id),
       ),
     );
 }

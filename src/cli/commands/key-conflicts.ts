@@ -13,7 +13,7 @@ import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
-import { naming, namingOf } from '../terminal/naming.ts';
+import { fetchNames, nameLookup } from '../terminal/naming.ts';
 import { visible } from '../terminal/text.ts';
 import { conflictText } from './texts/key-conflicts.ts';
 import { keyText, memberNames } from './texts/keys-text.ts';
@@ -37,19 +37,19 @@ interface ResolveOptions {
 }
 
 async function resolve(context: Context, name: string, options: ResolveOptions): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
-  const called = naming(members, context.full);
+  const nameOf = nameLookup(members, context.full);
   const peerId = resolveMember(members, options.with);
   const key = await client.call<KeyDocument>('GET', path(name));
   const conflict = key.conflicts?.find((one) => one.peerId === peerId);
   await confirm(context, options.yes, async () => {
     const difference =
       conflict === undefined
-        ? `That is the configuration of this host.\n${(key.conflicts ?? []).map((other) => conflictText(context, key, other, called)).join('')}`
-        : conflictText(context, key, conflict, called);
-    const text = `You consent to give every holder of key ${visible(key.name)} the configuration of ${called(peerId)}.\n${difference}`;
-    return { text, of: 'key', names: [key.name, key.keyId] };
+        ? `That is the configuration of this host.\n${(key.conflicts ?? []).map((other) => conflictText(context, key, other, nameOf)).join('')}`
+        : conflictText(context, key, conflict, nameOf);
+    const text = `You consent to give every holder of key ${visible(key.name)} the configuration of ${nameOf(peerId)}.\n${difference}`;
+    return { text, subject: 'key', names: [key.name, key.keyId] };
   });
   // Send the hash of the configuration that was displayed, so that the daemon signs no other.
   const json = {
@@ -59,7 +59,7 @@ async function resolve(context: Context, name: string, options: ResolveOptions):
   };
   const result = await client.call<ResolutionDocument>('POST', path(name, '/resolve'), { json });
   if (result.state === 'done') return show(context, client, result, result.key);
-  const hosts = result.waitingFor.map(called).sort().join(', ');
+  const hosts = result.waitingFor.map(nameOf).sort().join(', ');
   throw new BzzzError('SESSION_EXPIRED', `the fork of key ${key.name} waits for more consents`, {
     why: `this host has consented; a threshold of the holders must, and these have not: ${hosts}`,
     hint: `run this on them, one by one, until it succeeds: bzzz key resolve ${key.name} --with ${peerId}`,
@@ -80,7 +80,7 @@ async function trust(
       hint: `copy the whole \`config hash\` from \`bzzz key show ${name}\` on a holder that you trust`,
     });
   }
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   await confirm(context, yes, async () => {
     const key = await client.call<KeyDocument>('GET', path(name));
     const conflict = key.conflicts?.find((one) => one.configHash === configHash);
@@ -88,9 +88,9 @@ async function trust(
       `This host adopts another configuration of key ${visible(key.name)} without checking consents.\n` +
       (conflict === undefined
         ? ''
-        : conflictText(context, key, conflict, await namingOf(context, client))) +
+        : conflictText(context, key, conflict, await fetchNames(context, client))) +
       'Continue only if you copied the hash from `bzzz key show` on a holder that you trust.\n';
-    return { text, of: 'key', names: [key.name, key.keyId] };
+    return { text, subject: 'key', names: [key.name, key.keyId] };
   });
   const key = await client.call<KeyDocument>('POST', path(name, '/trust'), {
     json: { configHash },
@@ -113,7 +113,7 @@ async function forget(
       hint: 'for example: bzzz key forget NAME',
     });
   }
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const json = { key, creator, undo };
   const result = await client.call<ForgetDocument>('POST', '/v1/keys/forget', { json });
   context.result(result, ({ forgotten, kept }) => {

@@ -22,7 +22,7 @@ import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { commaList, oneOf, readInput } from '../terminal/input.ts';
-import { addTerms, type TermOptions, termsIn } from './key-options.ts';
+import { addKeyConfigOptions, type KeyConfigOptions, keyConfigFields } from './key-options.ts';
 import { keyText } from './texts/keys-text.ts';
 
 /**
@@ -42,22 +42,22 @@ interface ExportOptions {
 const pathOf = (name: string, verb: string): string =>
   `/v1/keys/${encodeURIComponent(name)}/${verb}`;
 
-async function exportKey(context: Context, name: string, o: ExportOptions): Promise<void> {
-  if (o.share === true) return exportShare(context, name, o);
-  oneOf('--format', EXPORT_FORMATS)(o.format);
-  const client = await context.client({ patient: true });
-  const done = await exported(context, client, name, o.format);
+async function exportKey(context: Context, name: string, options: ExportOptions): Promise<void> {
+  if (options.share === true) return exportShare(context, name, options);
+  oneOf('--format', EXPORT_FORMATS)(options.format);
+  const client = await context.client({ waitForStart: true });
+  const done = await exported(context, client, name, options.format);
   const text = done.text.endsWith('\n') ? done.text : `${done.text}\n`;
-  if (o.out === undefined)
+  if (options.out === undefined)
     context.result(
       done,
       () => text,
       () => text.trimEnd().split('\n'),
     );
   else {
-    await createPublicFile(o.out, new TextEncoder().encode(text));
+    await createPublicFile(options.out, new TextEncoder().encode(text));
     context.result(
-      { format: done.format, file: o.out },
+      { format: done.format, file: options.out },
       ({ file }) => `written to ${file}\n`,
       ({ file }) => [file],
     );
@@ -80,16 +80,16 @@ async function exported(
 const WARNING = 'this file is a share in plain text: threshold-many of them are the key';
 
 /** Writes the share to a file with mode 0600, never to a terminal or a pipe. */
-async function exportShare(context: Context, name: string, o: ExportOptions): Promise<void> {
-  if (o.format !== 'zf-json' || o.out === undefined) {
+async function exportShare(context: Context, name: string, options: ExportOptions): Promise<void> {
+  if (options.format !== 'zf-json' || options.out === undefined) {
     throw new BzzzError('BAD_USAGE', '--share needs --format zf-json and --out FILE', {
       why: 'a share has no other form, and is written to a file of mode 0600 only',
     });
   }
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const { text } = await client.call<ShareDocument>('POST', pathOf(name, 'share-export'));
-  await writeShare(o.out, text, 'create');
-  const document = { format: o.format, file: o.out, warning: WARNING };
+  await writeShare(options.out, text, 'create');
+  const document = { format: options.format, file: options.out, warning: WARNING };
   context.result(
     document,
     ({ file }) => `written to ${file}\nwarning: ${WARNING}\n`,
@@ -102,7 +102,7 @@ async function exportShare(context: Context, name: string, o: ExportOptions): Pr
  * whose user keeps the share and supplies it for each signature.
  */
 async function takeShare(context: Context, name: string, out: string): Promise<void> {
-  const client = await context.client({ patient: true, lasting: true });
+  const client = await context.client({ waitForStart: true, uninterruptible: true });
   const lent = await client
     .call<LentShareDocument>('POST', pathOf(name, 'share/lend'))
     .catch((thrown: unknown) => {
@@ -110,8 +110,8 @@ async function takeShare(context: Context, name: string, out: string): Promise<v
       throw thrown;
     });
   // Either the daemon is too old for the two-step handover, or there is no share.
-  if (lent === undefined) await takeAtOnce(client, name, out);
-  else await keepLent(context, client, { name, out, ...lent });
+  if (lent === undefined) await takeShareInOneStep(client, name, out);
+  else await storeLentShare(context, client, { name, out, ...lent });
   const document = { file: out, warning: WARNING };
   context.result(
     document,
@@ -120,7 +120,7 @@ async function takeShare(context: Context, name: string, out: string): Promise<v
   );
 }
 
-async function keepLent(
+async function storeLentShare(
   context: Context,
   client: ControlClient,
   { name, out, text, receipt }: LentShareDocument & { readonly name: string; readonly out: string },
@@ -158,7 +158,7 @@ async function keepLent(
  * The one-step handover of older daemons. It creates the file first, because the response is the
  * only copy of the share.
  */
-async function takeAtOnce(client: ControlClient, name: string, out: string): Promise<void> {
+async function takeShareInOneStep(client: ControlClient, name: string, out: string): Promise<void> {
   await writePrivateFile(out, new Uint8Array(0), 'create');
   try {
     const { text } = await client.call<ShareDocument>('POST', pathOf(name, 'share'));
@@ -174,7 +174,7 @@ async function writeShare(out: string, text: string, mode: 'create' | 'replace')
   await writePrivateFile(out, bytes, mode).finally(() => bytes.fill(0));
 }
 
-interface ImportOptions extends TermOptions {
+interface ImportOptions extends KeyConfigOptions {
   readonly public: string;
   readonly name: string;
   readonly participants: readonly string[];
@@ -186,8 +186,8 @@ function packageText(bytes: Uint8Array): string {
   return text.trimStart().startsWith('{') ? text : Buffer.from(bytes).toString('hex');
 }
 
-async function importKey(context: Context, file: string, o: ImportOptions): Promise<void> {
-  const times = context.sessionTimes(IMPORT_MS);
+async function importKey(context: Context, file: string, options: ImportOptions): Promise<void> {
+  const times = context.sessionTimeouts(IMPORT_MS);
   const secret = await readPrivateFile(file, PACKAGE_BYTES);
   if (secret === undefined) {
     throw new BzzzError('NOT_FOUND', `there is no file ${file}`, { hint: 'check the path' });
@@ -198,15 +198,15 @@ async function importKey(context: Context, file: string, o: ImportOptions): Prom
       hint: 'give the file with the public key to --public',
     });
   const json = {
-    name: o.name,
+    name: options.name,
     keyPackage: packageText(secret),
-    publicKeyPackage: packageText(await readInput(o.public, PACKAGE_BYTES, tooLarge)),
-    participants: o.participants,
-    ...termsIn(o),
+    publicKeyPackage: packageText(await readInput(options.public, PACKAGE_BYTES, tooLarge)),
+    participants: options.participants,
+    ...keyConfigFields(options),
     ...(times.server === undefined ? {} : { timeoutMs: times.server }),
   };
   secret.fill(0);
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const call = { json, timeoutMs: times.client };
   const done = await client.call<ImportDocument>('POST', '/v1/keys/import', call);
   context.result(
@@ -220,7 +220,7 @@ async function importKey(context: Context, file: string, o: ImportOptions): Prom
 }
 
 /** Adds the subcommands to the `key` command. */
-export function addKeyForms(key: Command, act: Act): void {
+export function addKeyExchange(key: Command, act: Act): void {
   key
     .command('export')
     .description('the public key for other tools; with --share this node’s own share')
@@ -228,7 +228,9 @@ export function addKeyForms(key: Command, act: Act): void {
     .option('--format <format>', 'pem, ssh, minisign, signify, openpgp or zf-json', 'pem')
     .option('--share', 'this node’s share, in plain text, as zf-json')
     .option('--out <file>', 'a new file; mode 0600 for a share')
-    .action(act<ExportOptions>((context, o, [name = '']) => exportKey(context, name, o)));
+    .action(
+      act<ExportOptions>((context, options, [name = '']) => exportKey(context, name, options)),
+    );
   key
     .command('share')
     .description('on a delegate: take its share, once; it comes back with `sign --share`')
@@ -246,7 +248,7 @@ export function addKeyForms(key: Command, act: Act): void {
       'the holders, in the order of their numbers',
       commaList,
     );
-  addTerms(importing).action(
-    act<ImportOptions>((context, o, [file = '']) => importKey(context, file, o)),
+  addKeyConfigOptions(importing).action(
+    act<ImportOptions>((context, options, [file = '']) => importKey(context, file, options)),
   );
 }

@@ -10,12 +10,12 @@ import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
-import { commaList, wholeNumber } from '../terminal/input.ts';
-import { namingOf } from '../terminal/naming.ts';
+import { commaList, parseInteger } from '../terminal/input.ts';
+import { fetchNames } from '../terminal/naming.ts';
 import { ALLOW, ruleList, warnAboutRules } from './key-options.ts';
-import { handingOn, retiring } from './losses.ts';
+import { resharePrompt, retirePrompt } from './losses.ts';
 import { whileRunning } from './signing/sign-waiting.ts';
-import { waitingText, whileConsenting } from './texts/key-changes.ts';
+import { waitingText, whileAwaitingConsent } from './texts/key-changes.ts';
 import { keyText, memberNames } from './texts/keys-text.ts';
 
 const path = (name: string, what: string): string => `/v1/keys/${encodeURIComponent(name)}/${what}`;
@@ -29,23 +29,23 @@ async function change(
   context: Context,
   name: string,
   verb: 'refresh' | 'reshare' | 'repair' | 'rules',
-  wish: object,
+  body: object,
 ): Promise<void> {
-  const { client: timeoutMs, server } = context.sessionTimes();
-  const json = { ...wish, ...(server === undefined ? {} : { timeoutMs: server }) };
-  const client = await context.client({ patient: true });
+  const { client: timeoutMs, server } = context.sessionTimeouts();
+  const json = { ...body, ...(server === undefined ? {} : { timeoutMs: server }) };
+  const client = await context.client({ waitForStart: true });
   const request = client.call<KeyDocument>('POST', path(name, verb), { json, timeoutMs });
   const waits = verb === 'reshare' || verb === 'rules';
-  const changed = waits ? whileConsenting(context, client, name, request) : request;
+  const changed = waits ? whileAwaitingConsent(context, client, name, request) : request;
   const key = await whileRunning(context, client, `key ${name}`, changed, (session) => {
-    const isOf = session.key === name || session.keyId === name;
-    return isOf && session.kind !== 'sign' && session.change === undefined;
+    const isForKey = session.key === name || session.keyId === name;
+    return isForKey && session.kind !== 'sign' && session.change === undefined;
   });
   await show(context, client, key);
 }
 
 async function stopOrStart(context: Context, name: string, verb: 'stop' | 'start'): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   await show(context, client, await client.call<KeyDocument>('POST', path(name, verb)));
 }
 
@@ -59,14 +59,14 @@ async function retire(
   name: string,
   { wipe = false, yes }: RetireOptions,
 ): Promise<void> {
-  const client = await context.client({ patient: true });
-  await confirm(context, yes, () => retiring(client, name, wipe));
+  const client = await context.client({ waitForStart: true });
+  await confirm(context, yes, () => retirePrompt(client, name, wipe));
   const json = { wipe };
   const key = await client.call<KeyDocument>('POST', path(name, 'retire'), { json });
   const open = key.changes?.filter(({ retires }) => retires) ?? [];
   if (!context.json && open.length > 0) {
-    const called = await namingOf(context, client);
-    const text = open.map((one) => `${waitingText(context, one, called)}\n`).join('');
+    const nameOf = await fetchNames(context, client);
+    const text = open.map((one) => `${waitingText(context, one, nameOf)}\n`).join('');
     context.io.err.write(
       `key ${name} is stopped here; operators have to agree to its end\n${text}` +
         `until then this takes it back: bzzz key start ${name}\n`,
@@ -85,7 +85,7 @@ interface RulesOptions {
 
 /** Parses a limit. `none` removes it. */
 const limitOf = (option: string, text: string): number | null =>
-  text === 'none' ? null : wholeNumber(option, text);
+  text === 'none' ? null : parseInteger(option, text);
 
 function rulesOf({ requester, policy, maxMessage, maxRate, allow }: RulesOptions): object {
   const isHolders = requester?.length === 1 && requester[0] === 'holders';
@@ -112,16 +112,16 @@ interface ReshareOptions {
   readonly yes?: string;
 }
 
-async function reshare(context: Context, name: string, o: ReshareOptions): Promise<void> {
-  const { participants } = o;
-  const threshold = wholeNumber('--threshold', o.threshold);
-  const client = await context.client({ patient: true });
-  await confirm(context, o.yes, () => handingOn(client, name, participants));
+async function reshare(context: Context, name: string, options: ReshareOptions): Promise<void> {
+  const { participants } = options;
+  const threshold = parseInteger('--threshold', options.threshold);
+  const client = await context.client({ waitForStart: true });
+  await confirm(context, options.yes, () => resharePrompt(client, name, participants));
   await change(context, name, 'reshare', { threshold, participants });
 }
 
 /** Adds the subcommands to the `key` command. */
-export function addKeyLife(key: Command, act: Act): void {
+export function addKeyLifecycle(key: Command, act: Act): void {
   key
     .command('refresh')
     .description('new shares for the same holders; old copies of shares become worthless')
@@ -141,7 +141,9 @@ export function addKeyLife(key: Command, act: Act): void {
         'Holders that are left out wipe their shares when they hear of it. Backups keep theirs:\n' +
         'threshold many old shares still make the key.',
     )
-    .action(act<ReshareOptions>((context, o, [name = '']) => reshare(context, name, o)));
+    .action(
+      act<ReshareOptions>((context, options, [name = '']) => reshare(context, name, options)),
+    );
   key
     .command('rules')
     .description('change who may ask for signatures, for which ones, the policy or the limits')
@@ -153,9 +155,9 @@ export function addKeyLife(key: Command, act: Act): void {
     .option('--allow <rule>', `${ALLOW}; or: anything`, ruleList)
     .addHelpText('after', '\nOperators on as many present holders as sign have to agree.')
     .action(
-      act<RulesOptions>((context, o, [name = '']) => {
-        warnAboutRules(context, o.allow);
-        return change(context, name, 'rules', rulesOf(o));
+      act<RulesOptions>((context, options, [name = '']) => {
+        warnAboutRules(context, options.allow);
+        return change(context, name, 'rules', rulesOf(options));
       }),
     );
   key

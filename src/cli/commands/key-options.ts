@@ -7,7 +7,7 @@ import type { Command } from 'commander';
 import { mixedRawWarning } from '../../mpc/policy/formats/rules.ts';
 import { POLICIES } from '../../mpc/types.ts';
 import type { Context } from '../terminal/context.ts';
-import { commaList, oneOf, wholeNumber } from '../terminal/input.ts';
+import { commaList, oneOf, parseInteger } from '../terminal/input.ts';
 
 /** The help text of `--allow`. */
 export const ALLOW = 'sign only this, such as openpgp or ssh-cert:max=8h; repeatable';
@@ -25,7 +25,7 @@ export function warnAboutRules(context: Context, rules: readonly string[] = []):
 }
 
 /** The configuration options for a new or imported key. */
-export interface TermOptions {
+export interface KeyConfigOptions {
   readonly purpose?: string;
   readonly requester?: readonly string[];
   readonly policy?: string;
@@ -33,7 +33,7 @@ export interface TermOptions {
   readonly maxRate?: string;
 }
 
-export const addTerms = (command: Command): Command =>
+export const addKeyConfigOptions = (command: Command): Command =>
   command
     .option('--purpose <text>', 'what the key is for')
     .option('--requester <peers>', 'who may ask for signatures (default: the holders)', commaList)
@@ -49,10 +49,18 @@ export const addTerms = (command: Command): Command =>
  * Converts the options to request fields.
  * @throws BAD_USAGE.
  */
-export function termsIn({ purpose, requester, policy, maxMessage, maxRate }: TermOptions) {
+export function keyConfigFields({
+  purpose,
+  requester,
+  policy,
+  maxMessage,
+  maxRate,
+}: KeyConfigOptions) {
   const limits = {
-    ...(maxMessage === undefined ? {} : { messageBytes: wholeNumber('--max-message', maxMessage) }),
-    ...(maxRate === undefined ? {} : { perMinute: wholeNumber('--max-rate', maxRate) }),
+    ...(maxMessage === undefined
+      ? {}
+      : { messageBytes: parseInteger('--max-message', maxMessage) }),
+    ...(maxRate === undefined ? {} : { perMinute: parseInteger('--max-rate', maxRate) }),
   };
   return {
     ...(purpose === undefined ? {} : { purpose }),

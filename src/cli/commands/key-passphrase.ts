@@ -50,7 +50,7 @@ async function passphrase(context: Context, { file, none = false }: Options): Pr
   );
   const setting = wanted === undefined ? 'unset' : 'set';
   const value = wanted === undefined ? '' : `=${shellQuote(wanted)}`;
-  context.chatter(`next: ${setting} BZZZ_KEY_PASSPHRASE_FILE${value}, then bzzz daemon`);
+  context.inform(`next: ${setting} BZZZ_KEY_PASSPHRASE_FILE${value}, then bzzz daemon`);
 }
 
 /** Adds the subcommand to the `key` command. */
@@ -66,6 +66,6 @@ export function addKeyPassphrase(key: Command, act: Act): void {
         'afterwards. Backups keep the passphrase that they were made with.',
     );
   settingOptions(command, ['keyPassphraseFile']).action(
-    act<Options>((context, o) => passphrase(context, o)),
+    act<Options>((context, options) => passphrase(context, options)),
   );
 }

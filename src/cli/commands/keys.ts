@@ -8,18 +8,18 @@ import type { KeyDocument } from '../../mpc/api/documents.ts';
 import { SUITES } from '../../mpc/types.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
-import { commaList, composition, wholeNumber } from '../terminal/input.ts';
+import { commaList, composition, parseInteger } from '../terminal/input.ts';
 import { table } from '../terminal/text.ts';
-import { whileGathering } from './gathering.ts';
+import { whileEnrolling } from './gathering.ts';
 import { addKeyConflicts } from './key-conflicts.ts';
-import { addKeyForms } from './key-forms.ts';
-import { addKeyLife } from './key-life.ts';
+import { addKeyExchange } from './key-forms.ts';
+import { addKeyLifecycle } from './key-life.ts';
 import {
   ALLOW,
-  addTerms,
+  addKeyConfigOptions,
+  type KeyConfigOptions,
+  keyConfigFields,
   ruleList,
-  type TermOptions,
-  termsIn,
   warnAboutRules,
 } from './key-options.ts';
 import { addKeyPassphrase } from './key-passphrase.ts';
@@ -28,7 +28,7 @@ import { keyText, memberNames, statusText } from './texts/keys-text.ts';
 
 const segment = (name: string): string => encodeURIComponent(name);
 
-interface CreateOptions extends TermOptions {
+interface CreateOptions extends KeyConfigOptions {
   readonly suite: string;
   readonly threshold: string;
   readonly parties?: string;
@@ -39,37 +39,39 @@ interface CreateOptions extends TermOptions {
   readonly meta?: string;
 }
 
-async function createKey(context: Context, name: string, o: CreateOptions): Promise<void> {
-  const times = context.sessionTimes();
+async function createKey(context: Context, name: string, options: CreateOptions): Promise<void> {
+  const times = context.sessionTimeouts();
   const json = {
     name,
-    suite: o.suite,
-    threshold: wholeNumber('--threshold', o.threshold),
-    ...(o.parties === undefined ? {} : { parties: wholeNumber('--parties', o.parties) }),
-    ...(o.role === undefined ? {} : { composition: o.role }),
-    ...(o.participants === undefined ? {} : { participants: o.participants }),
-    ...termsIn(o),
-    ...(o.allow === undefined ? {} : { allow: o.allow }),
-    ...(o.ephemeral === undefined ? {} : { ephemeral: o.ephemeral }),
-    ...(o.meta === undefined ? {} : { meta: o.meta }),
+    suite: options.suite,
+    threshold: parseInteger('--threshold', options.threshold),
+    ...(options.parties === undefined
+      ? {}
+      : { parties: parseInteger('--parties', options.parties) }),
+    ...(options.role === undefined ? {} : { composition: options.role }),
+    ...(options.participants === undefined ? {} : { participants: options.participants }),
+    ...keyConfigFields(options),
+    ...(options.allow === undefined ? {} : { allow: options.allow }),
+    ...(options.ephemeral === undefined ? {} : { ephemeral: options.ephemeral }),
+    ...(options.meta === undefined ? {} : { meta: options.meta }),
     ...(times.server === undefined ? {} : { timeoutMs: times.server }),
   };
-  warnAboutRules(context, o.allow);
-  const client = await context.client({ patient: true });
+  warnAboutRules(context, options.allow);
+  const client = await context.client({ waitForStart: true });
   const names = await memberNames(context, client);
-  context.chatter(`making key ${name} together with the other parties...`);
+  context.inform(`making key ${name} together with the other parties...`);
   const request = client.call<KeyDocument>('POST', '/v1/keys', { json, timeoutMs: times.client });
-  const made = whileGathering(context, client, name, request);
+  const made = whileEnrolling(context, client, name, request);
   const key = await whileRunning(context, client, `key ${name}`, made, (session) => {
     return session.kind === 'keygen' && session.key === name;
   });
   if (!hasStandardVerifier(key.suite)) {
-    context.chatter(
+    context.inform(
       'its signatures are Schnorr signatures of RFC 9591: no standard tool verifies them',
     );
   }
   if (key.policy === 'auto') {
-    context.chatter(
+    context.inform(
       'policy auto: one compromised requester can have anything signed within the purpose',
     );
   }
@@ -88,7 +90,7 @@ const hasStandardVerifier = (suite: string): boolean =>
   suite === 'ed25519' || suite === 'secp256k1-tr';
 
 async function listKeys(context: Context): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const list = await client.call<KeyDocument[]>('GET', '/v1/keys');
   const members = await memberNames(context, client);
   context.result(
@@ -110,7 +112,7 @@ async function listKeys(context: Context): Promise<void> {
 }
 
 async function showKey(context: Context, name: string): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const key = await client.call<KeyDocument>('GET', `/v1/keys/${segment(name)}`);
   const names = await memberNames(context, client);
   context.result(
@@ -131,7 +133,7 @@ export function addKeys(program: Command, act: Act): void {
     .option('--parties <n>', 'so many parties hold a share')
     .option('--role <role=count>', 'composition by role, repeatable', composition)
     .option('--participants <peers>', 'exactly these members, separated by commas', commaList);
-  addTerms(creating)
+  addKeyConfigOptions(creating)
     .option('--allow <rule>', ALLOW, ruleList)
     .option('--ephemeral', 'allow fewer persistent holders than the threshold')
     .option('--meta <text>', 'a note on the session, which `session show` prints')
@@ -142,7 +144,9 @@ export function addKeys(program: Command, act: Act): void {
         'Keys of secp256k1, p256 and ristretto255 give Schnorr signatures of RFC 9591:\n' +
         'only `bzzz verify` and other implementations of that RFC verify them.',
     )
-    .action(act<CreateOptions>((context, o, [name = '']) => createKey(context, name, o)));
+    .action(
+      act<CreateOptions>((context, options, [name = '']) => createKey(context, name, options)),
+    );
   key
     .command('ls')
     .description('all keys that this node knows')
@@ -152,8 +156,8 @@ export function addKeys(program: Command, act: Act): void {
     .description('one key')
     .argument('<name>')
     .action(act((context, _o, [name = '']) => showKey(context, name)));
-  addKeyForms(key, act);
-  addKeyLife(key, act);
+  addKeyExchange(key, act);
+  addKeyLifecycle(key, act);
   addKeyConflicts(key, act);
   addKeyPassphrase(key, act);
 }

@@ -15,7 +15,7 @@ import type { Context } from '../terminal/context.ts';
 import { fields, table } from '../terminal/text.ts';
 
 async function leader(context: Context): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const document = await client.call<LeaderDocument>('GET', '/v1/leader');
   context.result(
     document,
@@ -32,7 +32,7 @@ async function leader(context: Context): Promise<void> {
 }
 
 async function history(context: Context): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const terms = await client.call<TermDocument[]>('GET', '/v1/leader/history');
   context.result(terms, (all) =>
     table(
@@ -44,7 +44,7 @@ async function history(context: Context): Promise<void> {
 }
 
 async function transfer(context: Context, to: string | undefined): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const next = await client.call<TransferDocument>('POST', '/v1/leader/transfer', {
     json: to === undefined ? {} : { to },
   });
@@ -60,7 +60,7 @@ async function transfer(context: Context, to: string | undefined): Promise<void>
 }
 
 async function stepDown(context: Context): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const ended = await client.call<StepDownDocument>('POST', '/v1/leader/step-down');
   context.result(ended, (e) => fields([['ended term', e.term]]));
 }
@@ -71,8 +71,8 @@ export function addLeader(program: Command, act: Act): void {
     .description('who leads; exit 5 when nobody does')
     .option('--history', 'the terms that this node has seen')
     .action(
-      act<{ history?: boolean }>((context, o) =>
-        o.history === true ? history(context) : leader(context),
+      act<{ history?: boolean }>((context, options) =>
+        options.history === true ? history(context) : leader(context),
       ),
     );
   command

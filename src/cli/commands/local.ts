@@ -21,14 +21,14 @@ import { exists } from '../../storage/datadir.ts';
 import { programVersion } from '../../system/version.ts';
 import { type Act, settingOptions } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
-import { wholeNumber } from '../terminal/input.ts';
+import { parseInteger } from '../terminal/input.ts';
 import { table, visible } from '../terminal/text.ts';
 import { settingsToShow } from './own-data.ts';
 import { addSettings } from './settings.ts';
 
 async function showConfig(context: Context, origin: boolean): Promise<void> {
   const { effective, isOfService } = await settingsToShow(context);
-  if (isOfService) context.chatter(`settings of the service, from ${effective.config.configFile}`);
+  if (isOfService) context.inform(`settings of the service, from ${effective.config.configFile}`);
   context.result(describeConfig(effective), () =>
     table(
       ['KEY', 'VALUE', 'VARIABLE', ...(origin ? ['ORIGIN'] : [])],
@@ -44,9 +44,9 @@ async function checkConfig(context: Context): Promise<void> {
   const { effective, isOfService } = await settingsToShow(context);
   const { dataDir, configFile } = effective.config;
   // Only the service's own user can read its files.
-  const isClosed = isOfService && !(await isOwner(dataDir));
+  const isUnreadable = isOfService && !(await isOwner(dataDir));
   const { loadStartFiles } = await import('../../daemon/start-files.ts');
-  if (!isClosed) {
+  if (!isUnreadable) {
     await loadStartFiles(effective, () => undefined).catch((thrown: unknown) => {
       throw asConfigError(thrown, effective);
     });
@@ -70,7 +70,7 @@ async function checkConfig(context: Context): Promise<void> {
       `the configuration ${verdict}\n`,
       ...all.map((warning) => `warning: ${visible(warning)}\n`),
       `file: ${source}${isOfService ? ', of the service' : ''}\n`,
-      ...(isClosed ? [`not checked: ${dataDir}, and files that only its user may read\n`] : []),
+      ...(isUnreadable ? [`not checked: ${dataDir}, and files that only its user may read\n`] : []),
     ].join(''),
   );
 }
@@ -100,8 +100,8 @@ async function ignoredPeers({
   const ignored: string[] = [];
   const warn = ({ source, reason }: Readonly<Record<string, unknown>>): void => {
     const cause = `${reason}`.replace(`${file}: `, '');
-    const place = source ?? `${SETTINGS.bootstrapFile.yaml} ${file}`;
-    ignored.push(`${place} is ignored: ${cause}`);
+    const origin = source ?? `${SETTINGS.bootstrapFile.yaml} ${file}`;
+    ignored.push(`${origin} is ignored: ${cause}`);
   };
   const { loadPeers } = await import('../../../bootstrap/loader.ts');
   await loadPeers({ nodes, file }, { log: { warn } });
@@ -129,7 +129,7 @@ export function addLocal(program: Command, act: Act): void {
     .description('effective settings')
     .option('--origin', 'with where each came from');
   settingOptions(show).action(
-    act<{ origin?: boolean }>((context, o) => showConfig(context, o.origin === true)),
+    act<{ origin?: boolean }>((context, options) => showConfig(context, options.origin === true)),
   );
   const check = config.command('check').description('read all settings and say what is wrong');
   settingOptions(check).action(act((context) => checkConfig(context)));
@@ -142,15 +142,15 @@ export function addLocal(program: Command, act: Act): void {
     .option('--keep', 'leave the cluster running, to try commands on it')
     .option('--end <folder>', 'stop and remove a cluster that was kept')
     .action(
-      act<{ nodes: string; keep?: boolean; end?: string }>(async (context, o) => {
-        if (o.end !== undefined) return endDemo(context, o.end);
-        const nodes = wholeNumber('--nodes', o.nodes);
+      act<{ nodes: string; keep?: boolean; end?: string }>(async (context, options) => {
+        if (options.end !== undefined) return endDemo(context, options.end);
+        const nodes = parseInteger('--nodes', options.nodes);
         // The progress lines are the command's output, except with `--json`.
         const print = (line: string): void =>
-          context.json ? context.chatter(line) : context.data(`${line}\n`);
+          context.json ? context.inform(line) : context.data(`${line}\n`);
         const { runDemo } = await import('../demo/demo.ts');
         const { signal } = context;
-        const report = await runDemo({ nodes, keep: o.keep === true, signal, print });
+        const report = await runDemo({ nodes, keep: options.keep === true, signal, print });
         if (context.json) context.result(report, () => '');
         else if (report.folder !== undefined) print(afterDemo(report.folder));
       }),

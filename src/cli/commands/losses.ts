@@ -13,14 +13,14 @@ import type {
   StatusDocument,
 } from '../../node/schemas/schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
-import type { Question } from '../terminal/confirm.ts';
-import { naming } from '../terminal/naming.ts';
+import type { Prompt } from '../terminal/confirm.ts';
+import { nameLookup } from '../terminal/naming.ts';
 import { visible } from '../terminal/text.ts';
 
-const rosterOf = (client: ControlClient): Promise<RosterDocument> =>
+const fetchRoster = (client: ControlClient): Promise<RosterDocument> =>
   client.call<RosterDocument>('GET', '/v1/roster');
 
-const keyCalled = (client: ControlClient, name: string): Promise<KeyDocument> =>
+const fetchKey = (client: ControlClient, name: string): Promise<KeyDocument> =>
   client.call<KeyDocument>('GET', `/v1/keys/${encodeURIComponent(name)}`);
 
 /**
@@ -28,10 +28,12 @@ const keyCalled = (client: ControlClient, name: string): Promise<KeyDocument> =>
  * cannot sign without it.
  * @param hostName how the prompt refers to the host.
  */
-async function sharesOf(client: ControlClient, peerId: string, called: string): Promise<string> {
+async function sharesOf(client: ControlClient, peerId: string, hostName: string): Promise<string> {
   const keys = await client.call<KeyDocument[]>('GET', '/v1/keys');
-  const { members } = await rosterOf(client);
-  const stay = new Set(members.map((member) => member.peerId).filter((peer) => peer !== peerId));
+  const { members } = await fetchRoster(client);
+  const remaining = new Set(
+    members.map((member) => member.peerId).filter((peer) => peer !== peerId),
+  );
   const held = keys.filter(
     ({ status, parties }) =>
       status !== 'retired' && parties.some((party) => party.peerId === peerId),
@@ -41,94 +43,101 @@ async function sharesOf(client: ControlClient, peerId: string, called: string): 
     ({ name, threshold, parties }) => `${visible(name)} (${threshold} of ${parties.length} sign)`,
   );
   const dead = held.filter(
-    ({ threshold, parties }) => parties.filter((one) => stay.has(one.peerId)).length < threshold,
+    ({ threshold, parties }) =>
+      parties.filter((one) => remaining.has(one.peerId)).length < threshold,
   );
   return (
     `These keys then have a holder less: ${list.join(', ')}.\n` +
     dead
-      .map(({ name }) => `${visible(name)} can then never sign again without ${called}.\n`)
+      .map(({ name }) => `${visible(name)} can then never sign again without ${hostName}.\n`)
       .join('')
   );
 }
 
 /** The prompt for `leave`. */
-export async function leaving(client: ControlClient): Promise<Question> {
+export async function leavePrompt(client: ControlClient): Promise<Prompt> {
   const { peerId, cluster } = await client.call<StatusDocument>('GET', '/v1/status');
   const text =
     `This host leaves cluster ${cluster}, and comes back only with a new invitation.\n` +
     (await sharesOf(client, peerId, 'this host'));
-  return { text, of: 'cluster', names: [cluster] };
+  return { text, subject: 'cluster', names: [cluster] };
 }
 
 /** The prompt for `roster remove`. */
-export async function removing(client: ControlClient, who: string): Promise<Question> {
-  const { members } = await rosterOf(client);
+export async function removePrompt(client: ControlClient, who: string): Promise<Prompt> {
+  const { members } = await fetchRoster(client);
   const peerId = resolveMember(members, who);
-  const called = naming(members)(peerId);
+  const hostName = nameLookup(members)(peerId);
   const name = members.find((member) => member.peerId === peerId)?.name;
   const end = `..${peerId.slice(-6)}`;
-  const isClear = called === name;
+  const isUnique = hostName === name;
   const text =
-    `${called} is taken off the roster, and comes back only with a new invitation.\n` +
-    (await sharesOf(client, peerId, called)) +
-    (isClear ? '' : `Its name here is ${end}\n`);
-  return { text, of: 'host', names: [isClear ? called : end, name ?? peerId, peerId] };
+    `${hostName} is taken off the roster, and comes back only with a new invitation.\n` +
+    (await sharesOf(client, peerId, hostName)) +
+    (isUnique ? '' : `Its name here is ${end}\n`);
+  return { text, subject: 'host', names: [isUnique ? hostName : end, name ?? peerId, peerId] };
 }
 
 /** The prompt for `key retire`. */
-export async function retiring(
+export async function retirePrompt(
   client: ControlClient,
   who: string,
   wipe: boolean,
-): Promise<Question> {
-  const { name, keyId, threshold, parties } = await keyCalled(client, who);
+): Promise<Prompt> {
+  const { name, keyId, threshold, parties } = await fetchKey(client, who);
   const text =
     `Key ${visible(name)} stops on this host. Once ${threshold} of its ${parties.length} holders ` +
     'agree, nobody signs\n' +
     'with it any more, and its name stays taken. No command takes that back.\n' +
     (wipe ? 'The share on this host is destroyed at once.\n' : '');
-  return { text, of: 'key', names: [name, keyId] };
+  return { text, subject: 'key', names: [name, keyId] };
 }
 
 /** The prompt for `session approve`, if the change retires the key or removes this host's share. */
-export async function consenting(client: ControlClient, id: string): Promise<Question | undefined> {
+export async function approvePrompt(
+  client: ControlClient,
+  id: string,
+): Promise<Prompt | undefined> {
   const path = `/v1/sessions/${encodeURIComponent(id)}`;
   const { change, keyId } = await client.call<SessionDocument>('GET', path);
   if (change?.state !== 'open') return undefined;
   const { key, before, after, needs } = change;
-  const names: Question['names'] = keyId === undefined ? [key] : [key, keyId];
+  const names: Prompt['names'] = keyId === undefined ? [key] : [key, keyId];
   if (after === null) {
     const when = needs > 1 ? `Once ${needs} operators, you among them, agree` : 'With your yes';
     const text =
       `${when}, key ${visible(key)} ends on all hosts: nobody signs\n` +
       'with it any more, and its name stays taken. No command takes that back.\n';
-    return { text, of: 'key', names };
+    return { text, subject: 'key', names };
   }
   const { peerId } = await client.call<StatusDocument>('GET', '/v1/status');
   const holds = ({ parties }: typeof before): boolean =>
     parties.some((party) => party.peerId === peerId);
   if (!holds(before) || holds(after)) return undefined;
-  return { text: `This host loses its share of key ${visible(key)}.\n`, of: 'key', names };
+  return { text: `This host loses its share of key ${visible(key)}.\n`, subject: 'key', names };
 }
 
 /** The prompt for `key reshare`, if it removes any holders. */
-export async function handingOn(
+export async function resharePrompt(
   client: ControlClient,
   who: string,
   next: readonly string[],
-): Promise<Question | undefined> {
-  const { name, keyId, parties } = await keyCalled(client, who);
-  const { members } = await rosterOf(client);
-  const stay = new Set(next.map((peer) => resolveMember(members, peer)));
-  const out = parties.filter(({ peerId }) => !stay.has(peerId));
+): Promise<Prompt | undefined> {
+  const { name, keyId, parties } = await fetchKey(client, who);
+  const { members } = await fetchRoster(client);
+  const remaining = new Set(next.map((peer) => resolveMember(members, peer)));
+  const out = parties.filter(({ peerId }) => !remaining.has(peerId));
   if (out.length === 0) return undefined;
-  const list = out.map(({ peerId }) => naming(members)(peerId)).join(', ');
+  const list = out.map(({ peerId }) => nameLookup(members)(peerId)).join(', ');
   const text = `These holders of key ${visible(name)} lose their shares: ${list}.\n`;
-  return { text, of: 'key', names: [name, keyId] };
+  return { text, subject: 'key', names: [name, keyId] };
 }
 
 /** The prompt for `rm` of large content. */
-export async function givingUp(client: ControlClient, what: string): Promise<Question | undefined> {
+export async function unpinPrompt(
+  client: ControlClient,
+  what: string,
+): Promise<Prompt | undefined> {
   const all = await client.call<ContentDocument[]>('GET', '/v1/records/contents');
   const found = all.find(({ pin }) => what.includes(pin));
   // Unknown content needs no prompt: the daemon will report the error.
@@ -138,14 +147,14 @@ export async function givingUp(client: ControlClient, what: string): Promise<Que
   const text =
     `${size} bytes on ${holders.length} hosts are given up, and lost without another copy.\n` +
     `Its name here is the end of its pin, ${end}\n`;
-  return { text, of: 'content', names: [end, pin, what] };
+  return { text, subject: 'content', names: [end, pin, what] };
 }
 
 /** The prompt for `restore --force`, if the data directory already has an identity. */
-export async function replacing(dataDir: string, cluster: string): Promise<Question | undefined> {
+export async function restorePrompt(dataDir: string, cluster: string): Promise<Prompt | undefined> {
   if (!(await hasIdentity(dataDir))) return undefined;
   const text =
     `${visible(dataDir)} has a node already. It is moved aside and serves no longer; the one\n` +
     `of the backup, of cluster ${cluster}, takes its place.\n`;
-  return { text, of: 'cluster', names: [cluster] };
+  return { text, subject: 'cluster', names: [cluster] };
 }

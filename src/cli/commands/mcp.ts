@@ -16,42 +16,42 @@ import { commaList } from '../terminal/input.ts';
 const KINDS: readonly string[] = ['read', 'sign', 'write'] satisfies readonly ToolKind[];
 
 async function serve(context: Context, may: readonly string[]): Promise<void> {
-  const strange = may.find((kind) => !KINDS.includes(kind));
-  if (strange !== undefined) {
-    throw new BzzzError('BAD_USAGE', `--may ${strange} is none of ${KINDS.join(', ')}`, {
+  const unknown = may.find((kind) => !KINDS.includes(kind));
+  if (unknown !== undefined) {
+    throw new BzzzError('BAD_USAGE', `--may ${unknown} is none of ${KINDS.join(', ')}`, {
       hint: 'for one key or address alone, use a token: `bzzz token create --may sign:KEY`',
     });
   }
   // Import lazily, because no other command needs the schemas.
-  const [{ AssistantServer }, { TOOLS }, { SIGN_WAIT_MS, SignRequests }] = await Promise.all([
+  const [{ McpServer }, { TOOLS }, { SIGN_WAIT_MS, SignRequests }] = await Promise.all([
     import('../mcp/protocol.ts'),
     import('../mcp/tools.ts'),
     import('../mcp/sign-requests.ts'),
   ]);
   const { systemClock } = await import('../../system/system.ts');
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const signing = new SignRequests(client, systemClock, context.timeoutMs ?? SIGN_WAIT_MS);
   const send = (line: string): void => context.data(`${line}\n`);
-  const server = new AssistantServer({
+  const server = new McpServer({
     version: programVersion(),
     tools: TOOLS.filter(({ kind }) => may.includes(kind)),
     call: (tool, input, signal) => tool.call(client.until(signal), input, { signing, signal }),
     notify: send,
   });
-  const answerAll = async (): Promise<void> => {
+  const serveRequests = async (): Promise<void> => {
     const running = new Set<Promise<void>>();
     for await (const { text, defect } of readLines(context.io.stdin)) {
       // Handle requests concurrently, because a signature may wait for approval.
-      const answered = server.answer(text, defect).then((answer) => {
-        if (answer !== undefined) send(answer);
-        running.delete(answered);
+      const handled = server.handleLine(text, defect).then((response) => {
+        if (response !== undefined) send(response);
+        running.delete(handled);
       });
-      running.add(answered);
+      running.add(handled);
     }
     await Promise.all(running);
   };
   try {
-    await Promise.race([answerAll(), once(context.signal, 'abort')]);
+    await Promise.race([serveRequests(), once(context.signal, 'abort')]);
     context.signal.throwIfAborted();
   } finally {
     signing.close();

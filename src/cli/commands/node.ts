@@ -15,7 +15,7 @@ import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { eventLine } from '../terminal/event-text.ts';
 import { fields, table } from '../terminal/text.ts';
-import { addEventChoice, type EventChoice } from './event-choice.ts';
+import { addEventFilter, type EventFilterOptions } from './event-choice.ts';
 
 type Health = StatusDocument['components'][number];
 
@@ -93,7 +93,7 @@ interface StatusOptions {
 
 async function status(context: Context, { watch, ready }: StatusOptions): Promise<number> {
   // Do not wait for a daemon that is starting, because scripts poll with this command.
-  const client = await context.client({ patient: false });
+  const client = await context.client({ waitForStart: false });
   for (;;) {
     const now = await client.call<StatusDocument | StatusBeforeDocument>('GET', '/v1/status');
     const terminal = watch === true && !context.json && context.io.out.isTTY === true;
@@ -104,7 +104,7 @@ async function status(context: Context, { watch, ready }: StatusOptions): Promis
 }
 
 async function peers(context: Context, { can }: { readonly can?: string }): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const list = await client.call<PeerDocument[]>('GET', '/v1/peers', { query: { can } });
   const number = (n: number | null): string => (n === null ? '' : String(n));
   // The sources of addresses are shown only with `--full`.
@@ -143,7 +143,7 @@ async function peers(context: Context, { can }: { readonly can?: string }): Prom
   );
 }
 
-interface EventsOptions extends EventChoice {
+interface EventsOptions extends EventFilterOptions {
   readonly follow?: boolean;
 }
 
@@ -151,7 +151,7 @@ async function events(
   context: Context,
   { follow = false, kind, session, state, role }: EventsOptions,
 ): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const only = { kind, session, state, role };
   for await (const event of client.events({ after: '0.0', follow, only })) {
     context.data(eventLine(event, context));
@@ -176,13 +176,13 @@ export function addNode(program: Command, act: Act): void {
     .description('health of every component')
     .action(
       act(async (context) => {
-        const client = await context.client({ patient: false });
+        const client = await context.client({ waitForStart: false });
         const list = await client.call<Health[]>('GET', '/v1/health');
         context.result(list, healthText);
         return list.some((h) => h.status === 'failed') ? 1 : 0;
       }),
     );
-  addEventChoice(program.command('events').description('what happened on this node'))
+  addEventFilter(program.command('events').description('what happened on this node'))
     .option('--kind <kind>', 'events whose kind begins so, as `session.`')
     .option('-f, --follow', 'and what happens from now on')
     .action(act<EventsOptions>((context, options) => events(context, options)));

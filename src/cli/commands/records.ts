@@ -14,37 +14,37 @@ import { SEALED_TYPE } from '../../ucxl/sealed/type.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
-import { type Naming, namesOrIds } from '../terminal/naming.ts';
+import { type NameLookup, namesOrIds } from '../terminal/naming.ts';
 import { fields, ids, mebibytes, table } from '../terminal/text.ts';
 import { whileSlow } from '../terminal/while-waiting.ts';
-import { partsAt, readersOf, recordAt } from './content/contents.ts';
+import { readersOf, readRecord, streamContent } from './content/contents.ts';
 import {
   ACK,
-  besideRows,
   IF_VERSION,
   REQUEST,
   removeVersion,
+  versionRows,
   type WriteFlags,
 } from './content/versions.ts';
-import { givingUp } from './losses.ts';
+import { unpinPrompt } from './losses.ts';
 import { idsAndNames, memberNames, type Names } from './texts/keys-text.ts';
 
 type Resolved = ResolveDocument & { readonly readers?: readonly string[] };
 
-const resolvedText = (r: Resolved, called: Naming): string =>
+const resolvedText = (r: Resolved, nameOf: NameLookup): string =>
   fields([
     ['address', r.address],
     ['version', r.version ?? 'none'],
     ['pin', r.pin],
     ['type', r.type],
-    ...(r.readers === undefined ? [] : [['readers', r.readers.map(called).join(', ')] as const]),
+    ...(r.readers === undefined ? [] : [['readers', r.readers.map(nameOf).join(', ')] as const]),
     ['size', r.size],
-    ['author', r.writer === null ? 'unknown' : called(r.writer)],
+    ['author', r.writer === null ? 'unknown' : nameOf(r.writer)],
     ['time', r.time ?? 'unknown'],
     ['source', r.source],
     ['stale', r.stale ? 'yes' : 'no'],
-    ['holders', r.holders.map(called).join(', ')],
-    ...besideRows(called, 'beside it', r.siblings),
+    ['holders', r.holders.map(nameOf).join(', ')],
+    ...versionRows(nameOf, 'beside it', r.siblings),
   ]);
 
 interface GetOptions {
@@ -52,16 +52,16 @@ interface GetOptions {
   readonly sealed?: boolean;
 }
 
-async function get(context: Context, address: string, o: GetOptions): Promise<void> {
-  const client = await context.client({ patient: true });
-  const query = { address, fast: o.fast === true ? 'true' : undefined };
+async function get(context: Context, address: string, options: GetOptions): Promise<void> {
+  const client = await context.client({ waitForStart: true });
+  const query = { address, fast: options.fast === true ? 'true' : undefined };
   if (context.json) {
-    context.result(await recordAt(client, query, o.sealed), () => '');
+    context.result(await readRecord(client, query, options.sealed), () => '');
     return;
   }
   let size = 0;
   const read = async (): Promise<void> => {
-    for await (const part of partsAt(client, query, o.sealed)) {
+    for await (const part of streamContent(client, query, options.sealed)) {
       size += part.length;
       context.data(part);
     }
@@ -84,13 +84,17 @@ interface RemoveOptions extends WriteFlags {
   readonly yes?: string;
 }
 
-async function remove(context: Context, what: string | undefined, o: RemoveOptions): Promise<void> {
-  if ((what === undefined) === (o.list !== true)) {
+async function remove(
+  context: Context,
+  what: string | undefined,
+  options: RemoveOptions,
+): Promise<void> {
+  if ((what === undefined) === (options.list !== true)) {
     throw new BzzzError('BAD_USAGE', 'name one content', {
       hint: 'give an address, or a pin of `bzzz rm --list`',
     });
   }
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   if (what === undefined) {
     const all = await client.call<ContentDocument[]>('GET', '/v1/records/contents');
     context.result(
@@ -112,8 +116,8 @@ async function remove(context: Context, what: string | undefined, o: RemoveOptio
     );
     return;
   }
-  if (!HAS_PIN.test(what)) return removeVersion(context, what, o);
-  await confirm(context, o.yes, () => givingUp(client, what));
+  if (!HAS_PIN.test(what)) return removeVersion(context, what, options);
+  await confirm(context, options.yes, () => unpinPrompt(client, what));
   const json = { content: what };
   const done = await client.call<RemovedDocument>('POST', '/v1/records/rm', { json });
   const names = await memberNames(context, client);
@@ -143,7 +147,7 @@ export function addRecords(program: Command, act: Act): void {
     )
     .option('--fast', 'take the first valid copy; every immutable record is read so anyway')
     .option('--sealed', 'the bytes as they are stored, also if they are encrypted')
-    .action(act<GetOptions>((context, o, [address = '']) => get(context, address, o)));
+    .action(act<GetOptions>((context, options, [address = '']) => get(context, address, options)));
   program
     .command('rm')
     .description('remove what stands at an address, or give up large content for good')
@@ -153,21 +157,21 @@ export function addRecords(program: Command, act: Act): void {
     .option(...IF_VERSION)
     .option(...REQUEST)
     .option(...YES)
-    .action(act<RemoveOptions>((context, o, [what]) => remove(context, what, o)));
+    .action(act<RemoveOptions>((context, options, [what]) => remove(context, what, options)));
   program
     .command('resolve')
     .description('what stands at an address')
     .argument('<address>')
     .action(
       act(async (context, _o, [address = '']) => {
-        const client = await context.client({ patient: true });
+        const client = await context.client({ waitForStart: true });
         const path = '/v1/records/resolve';
         const found = await client.call<ResolveDocument>('GET', path, { query: { address } });
         const readers = found.type === SEALED_TYPE ? await readersOf(client, found.pin) : undefined;
-        const called = await namesOrIds(context, client);
+        const nameOf = await namesOrIds(context, client);
         context.result<Resolved>(
           readers === undefined ? found : { ...found, readers },
-          (r) => resolvedText(r, called),
+          (r) => resolvedText(r, nameOf),
           ({ pin }) => [pin],
         );
       }),

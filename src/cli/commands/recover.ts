@@ -6,7 +6,7 @@
  */
 import { BzzzError } from '../../base/errors.ts';
 import type { RecoveryDocument, RosterDocument } from '../../node/schemas/schemas.ts';
-import { answered, type Question } from '../terminal/confirm.ts';
+import { type Prompt, requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { cutMiddle, fields, visible } from '../terminal/text.ts';
 
@@ -27,27 +27,27 @@ export async function recover(context: Context, options: RecoverOptions): Promis
       hint: 'add --yes CLUSTER, with the name of the cluster',
     });
   }
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const roster = await client.call<RosterDocument>('GET', '/v1/roster');
-  await answered(context, options.yes, question(roster, options.voters));
+  await requireName(context, options.yes, recoveryPrompt(roster, options.voters));
   const json = { voters: options.voters, confirm: roster.cluster };
   const done = await client.call<RecoveryDocument>('POST', '/v1/roster/recover', { json });
   context.result(done, (d) => recoveryText(d, roster));
 }
 
 /** Builds the confirmation prompt. */
-function question(roster: RosterDocument, voters: readonly string[]): Question {
+function recoveryPrompt(roster: RosterDocument, voters: readonly string[]): Prompt {
   const list = (peers: readonly string[]): string => visible(peers.join(', '));
-  const before = roster.members.filter(({ voter }) => voter).map(nameOf);
+  const before = roster.members.filter(({ voter }) => voter).map(memberLabel);
   const text =
     `The voters of cluster ${roster.cluster} at epoch ${roster.epoch}: ${list(before)}\n` +
     `From here on: ${list(voters)}\n` +
     'Do this only when a majority of the voters is gone for good. If they run on somewhere,\n' +
     'the cluster parts in two: hosts that kept to the old voters are refused by the new ones.\n';
-  return { text, of: 'cluster', names: [roster.cluster] };
+  return { text, subject: 'cluster', names: [roster.cluster] };
 }
 
-const nameOf = ({ peerId, name }: RosterDocument['members'][number]): string =>
+const memberLabel = ({ peerId, name }: RosterDocument['members'][number]): string =>
   name === undefined ? cutMiddle(peerId) : `${name} (${cutMiddle(peerId)})`;
 
 /**

@@ -14,11 +14,11 @@ import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { commaList } from '../terminal/input.ts';
 import { fields, table } from '../terminal/text.ts';
-import { removing } from './losses.ts';
+import { removePrompt } from './losses.ts';
 import { type RecoverOptions, recover } from './recover.ts';
 
 async function roster(context: Context): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const document = await client.call<RosterDocument>('GET', '/v1/roster');
   context.result(
     document,
@@ -46,8 +46,8 @@ async function roster(context: Context): Promise<void> {
 }
 
 async function remove(context: Context, peer: string, yes: string | undefined): Promise<void> {
-  const client = await context.client({ patient: true });
-  await confirm(context, yes, () => removing(client, peer));
+  const client = await context.client({ waitForStart: true });
+  await confirm(context, yes, () => removePrompt(client, peer));
   const json = { peer };
   const done = await client.call<MemberRemovedDocument>('POST', '/v1/roster/remove', { json });
   context.result(done, (d) =>
@@ -63,7 +63,7 @@ async function changeVote(
   verb: 'promote' | 'demote',
   peer: string,
 ): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const path = `/v1/roster/${verb}`;
   const done = await client.call<RosterChangeDocument>('POST', path, { json: { peer } });
   context.result(done, (d) => fields([[`${verb}d at epoch`, d.epoch]]));

@@ -11,41 +11,41 @@ import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { eventLine } from '../terminal/event-text.ts';
-import { type Naming, namingOf } from '../terminal/naming.ts';
+import { fetchNames, type NameLookup } from '../terminal/naming.ts';
 import { visible } from '../terminal/text.ts';
 import { confirmApproval } from './approval.ts';
-import { addEventChoice, type EventChoice } from './event-choice.ts';
+import { addEventFilter, type EventFilterOptions } from './event-choice.ts';
 import { joinSession } from './gathering.ts';
 import { fetchAllDetails, fetchDetails } from './texts/details-text.ts';
 import { sessionsText, sessionText } from './texts/sessions-text.ts';
 
 async function list(context: Context): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const all = await client.call<SessionDocument[]>('GET', '/v1/sessions');
-  const called = await namesFor(context, client);
+  const nameOf = await namesFor(context, client);
   const pending = all.filter(({ approval }) => approval?.state === 'waiting');
   const ids = context.json || context.quiet ? [] : pending.map(({ sessionId }) => sessionId);
   const details = await fetchAllDetails(client, ids);
   context.result(
     all,
-    (sessions) => sessionsText(context, sessions, called, Date.now(), details),
+    (sessions) => sessionsText(context, sessions, nameOf, Date.now(), details),
     (sessions) => sessions.map(({ sessionId }) => sessionId),
   );
 }
 
 /** JSON output contains only ids, so the names are not fetched for it. */
-const namesFor = async (context: Context, client: ControlClient): Promise<Naming> =>
-  context.json ? (peerId) => peerId : namingOf(context, client);
+const namesFor = async (context: Context, client: ControlClient): Promise<NameLookup> =>
+  context.json ? (peerId) => peerId : fetchNames(context, client);
 
 async function show(
   context: Context,
   client: ControlClient,
   session: SessionDocument,
 ): Promise<void> {
-  const called = await namesFor(context, client);
+  const nameOf = await namesFor(context, client);
   const isPending = session.approval?.state === 'waiting' && !context.json && !context.quiet;
   const details = isPending ? await fetchDetails(client, session.sessionId) : [];
-  context.result(session, (s) => sessionText(context, s, called, details));
+  context.result(session, (s) => sessionText(context, s, nameOf, details));
 }
 
 /**
@@ -61,10 +61,10 @@ async function writeMessage(
   const path = `/v1/sessions/${sessionId}/message`;
   const { message, shown } = await client.call<ContentDocument>('GET', path);
   await writeNew(out, Buffer.from(message, 'hex'));
-  context.chatter(`the message is in ${visible(out)}`);
+  context.inform(`the message is in ${visible(out)}`);
   if (shown === null) return;
   await writeNew(`${out}.shown`, Buffer.from(shown, 'hex'));
-  context.chatter(`what the message has the hash of is in ${visible(out)}.shown`);
+  context.inform(`what the message has the hash of is in ${visible(out)}.shown`);
 }
 
 /** @throws CONFLICT if the file exists, or DISK_FAILED. */
@@ -81,27 +81,27 @@ async function writeNew(path: string, bytes: Uint8Array): Promise<void> {
 
 /** Applies an action to a session, and prints its new state. */
 async function change(context: Context, id: string, verb: string, json?: object): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const path = `/v1/sessions/${encodeURIComponent(id)}/${verb}`;
   const options = json === undefined ? {} : { json };
   await show(context, client, await client.call<SessionDocument>('POST', path, options));
 }
 
 async function approve(context: Context, id: string, yes?: string | true): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const confirmed = await confirmApproval(context, client, id, yes);
   const path = `/v1/sessions/${encodeURIComponent(confirmed)}/approve`;
   const session = await client.call<SessionDocument>('POST', path);
   const { change: asked } = session;
   const isAgreed = asked?.state === 'agreed' || asked?.state === 'done';
   if (isAgreed && asked.after === null) {
-    context.chatter(`key ${asked.key} is over: nobody signs with it any more`);
+    context.inform(`key ${asked.key} is over: nobody signs with it any more`);
   }
   await show(context, client, session);
 }
 
-async function watch(context: Context, only: EventChoice): Promise<void> {
-  const client = await context.client({ patient: true });
+async function watch(context: Context, only: EventFilterOptions): Promise<void> {
+  const client = await context.client({ waitForStart: true });
   const { session, state, role } = only;
   const events = client.events({ follow: true, only: { kind: 'session.', session, state, role } });
   for await (const event of events) context.data(eventLine(event, context));
@@ -120,15 +120,15 @@ export function addSessions(program: Command, act: Act): void {
     .option('--out <file>', 'write the message that is to be signed to a new file')
     .action(
       act<{ out?: string }>(async (context, { out }, [id = '']) => {
-        const client = await context.client({ patient: true });
+        const client = await context.client({ waitForStart: true });
         const path = `/v1/sessions/${encodeURIComponent(id)}`;
         const session = await client.call<SessionDocument>('GET', path);
         if (out !== undefined) await writeMessage(context, client, session, out);
         await show(context, client, session);
       }),
     );
-  addEventChoice(session.command('watch').description('events of sessions as they happen')).action(
-    act<EventChoice>((context, options) => watch(context, options)),
+  addEventFilter(session.command('watch').description('events of sessions as they happen')).action(
+    act<EventFilterOptions>((context, options) => watch(context, options)),
   );
   session
     .command('cancel')

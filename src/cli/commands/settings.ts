@@ -20,16 +20,21 @@ interface SetOptions {
 }
 
 /** @param value undefined resets the setting to its default. */
-async function set(context: Context, o: SetOptions, key: string, value?: string): Promise<void> {
-  const client = await context.client({ patient: true });
-  const { afterRestart = false, temporary = false } = o;
+async function set(
+  context: Context,
+  options: SetOptions,
+  key: string,
+  value?: string,
+): Promise<void> {
+  const client = await context.client({ waitForStart: true });
+  const { afterRestart = false, temporary = false } = options;
   const changed = await client.call<ChangedSettingDocument>('POST', '/v1/config', {
     json: { key, value: value ?? null, afterRestart, temporary },
   });
   context.result(changed, (done) => {
     const text = value === undefined ? unsetText(done) : setText(done);
     const isWritten = done.file !== null && (value !== undefined || done.wasInFile);
-    return isWritten ? `${text}\n${wayBack(done, afterRestart)}\n` : `${text}\n`;
+    return isWritten ? `${text}\n${undoText(done, afterRestart)}\n` : `${text}\n`;
   });
 }
 
@@ -53,7 +58,7 @@ function unsetText(done: ChangedSettingDocument): string {
 }
 
 /** Describes the previous value, and the command that restores it. */
-function wayBack({ key, ...before }: ChangedSettingDocument, afterRestart: boolean): string {
+function undoText({ key, ...before }: ChangedSettingDocument, afterRestart: boolean): string {
   const { was, wasDefault, wasInFile } = before;
   const usual = wasDefault ? ', the default' : '';
   const what = was === '' ? 'it had no value' : `it was ${visible(was)}${usual}`;
@@ -63,21 +68,21 @@ function wayBack({ key, ...before }: ChangedSettingDocument, afterRestart: boole
 }
 
 async function diff(context: Context, all: boolean): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const found = await client.call<SettingsEverywhereDocument>('GET', '/v1/config/diff');
   if (context.json) return context.result(found, () => '');
   const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
-  const called = (hosts: readonly string[]): string =>
+  const nameOf = (hosts: readonly string[]): string =>
     hosts.map((peer) => (context.full ? peer : shortNameOf(members, peer))).join(' ');
   const rows = found.settings
     .filter(({ same }) => all || !same)
     .flatMap(({ key, values }) =>
-      values.map(({ value, hosts }, i) => [i === 0 ? key : '', value, called(hosts)]),
+      values.map(({ value, hosts }, i) => [i === 0 ? key : '', value, nameOf(hosts)]),
     );
   // Never truncate the host names, because they tell the operator where to look.
   if (rows.length > 0) context.data(table(['KEY', 'VALUE', 'HOSTS'], rows, 1_000));
   else context.data('no setting differs that should be the same on every host\n');
-  if (found.unknown.length > 0) context.data(`not known: ${called(found.unknown)}\n`);
+  if (found.unknown.length > 0) context.data(`not known: ${nameOf(found.unknown)}\n`);
 }
 
 /** Adds the subcommands to the `config` command. */
@@ -89,17 +94,21 @@ export function addSettings(config: Command, act: Act): void {
     .argument('<value>')
     .option('--after-restart', 'also write a setting that takes a restart')
     .option('--temporary', 'until the next start or reload; write nothing')
-    .action(act<SetOptions>((context, o, [key = '', value = '']) => set(context, o, key, value)));
+    .action(
+      act<SetOptions>((context, options, [key = '', value = '']) =>
+        set(context, options, key, value),
+      ),
+    );
   config
     .command('unset')
     .description('take a setting out of the file of the running daemon, so that its default holds')
     .argument('<key>', 'as `config show` names it')
     .option('--after-restart', 'also take out a setting that takes a restart')
     .option('--temporary', 'until the next start or reload; write nothing')
-    .action(act<SetOptions>((context, o, [key = '']) => set(context, o, key)));
+    .action(act<SetOptions>((context, options, [key = '']) => set(context, options, key)));
   config
     .command('diff')
     .description('settings that should be the same on every host, and are not')
     .option('--all', 'also those that are the same')
-    .action(act<{ all?: boolean }>((context, o) => diff(context, o.all === true)));
+    .action(act<{ all?: boolean }>((context, options) => diff(context, options.all === true)));
 }

@@ -27,11 +27,11 @@ import type { ControlClient } from '../terminal/client.ts';
 import { type Act, settingOptions } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
-import { durationMs, readStdin, wholeNumber } from '../terminal/input.ts';
-import { type Found, mayReplace } from '../terminal/replacing.ts';
+import { durationMs, parseInteger, readStdin } from '../terminal/input.ts';
+import { confirmOverwrite, type ExistingFile } from '../terminal/replacing.ts';
 import { cutMiddle, fields, table } from '../terminal/text.ts';
-import { isAdmitted } from './admission.ts';
-import { leaving } from './losses.ts';
+import { waitForAdmission } from './admission.ts';
+import { leavePrompt } from './losses.ts';
 
 async function init(context: Context): Promise<void> {
   const effective = await context.settings();
@@ -63,7 +63,7 @@ async function init(context: Context): Promise<void> {
     (m) => [m.peerId],
   );
   const next = daemon === undefined ? 'next: bzzz daemon' : 'next: bzzz invite, for other hosts';
-  context.chatter(made.created ? next : 'nothing changed');
+  context.inform(made.created ? next : 'nothing changed');
 }
 
 /** The maximum length of an invitation string. */
@@ -78,7 +78,7 @@ async function join(context: Context, given: string): Promise<void> {
   const daemon = text.length > MAX_TEXT ? undefined : await daemonToSetUp(context);
   const { running, ...joined } =
     daemon === undefined
-      ? await joinHere(context, text)
+      ? await joinOffline(context, text)
       : await daemon.call<AcceptedDocument>('POST', '/v1/setup/join', {
           json: { invitation: text },
         });
@@ -98,16 +98,16 @@ async function join(context: Context, given: string): Promise<void> {
   );
   if (isMember) return;
   if (Date.parse(joined.expiresAt) < Date.now()) {
-    context.chatter('by the clock of this host the invitation has run out: ask for a new one');
+    context.inform('by the clock of this host the invitation has run out: ask for a new one');
   }
   if (daemon !== undefined && running === null) {
-    const isIn = await isAdmitted(daemon, context.signal);
+    const isAdmitted = await waitForAdmission(daemon, context.signal);
     const { cluster } = joined;
     const later = `no host of ${cluster} answers yet; the daemon goes on asking: bzzz status`;
-    context.chatter(isIn ? `admitted to ${cluster}` : later);
+    context.inform(isAdmitted ? `admitted to ${cluster}` : later);
     return;
   }
-  context.chatter(
+  context.inform(
     running === 'guest'
       ? 'the daemon asks to be admitted with it: bzzz status'
       : 'next: bzzz daemon; it is admitted at its start',
@@ -117,7 +117,7 @@ async function join(context: Context, given: string): Promise<void> {
 /**
  * Joins without a daemon, by writing the identity and the invitation to this user's data directory.
  */
-async function joinHere(context: Context, text: string): Promise<AcceptedDocument> {
+async function joinOffline(context: Context, text: string): Promise<AcceptedDocument> {
   const { config } = await context.settings();
   const [{ joinNode }, { dropInvitation }] = await Promise.all([
     import('../../storage/setup.ts'),
@@ -148,7 +148,7 @@ async function daemonToSetUp(context: Context): Promise<ControlClient | undefine
   if (await hasIdentity(effective.config.dataDir)) return undefined;
   const isNamed = isNodeNamed(effective);
   const isForService = !isNamed && (await hasService());
-  const client = await context.client({ patient: isForService });
+  const client = await context.client({ waitForStart: isForService });
   try {
     const status = await client.call<StatusDocument | StatusBeforeDocument>('GET', '/v1/status');
     return status.peerId === null || !isNamed ? client : undefined;
@@ -169,7 +169,7 @@ async function runningAs(
   context: Context,
   peerId: string,
 ): Promise<'member' | 'guest' | undefined> {
-  const client = await context.client({ patient: false });
+  const client = await context.client({ waitForStart: false });
   try {
     const status = await client.call<StatusDocument>('GET', '/v1/status');
     if (status.peerId !== peerId) return undefined;
@@ -177,7 +177,7 @@ async function runningAs(
   } catch (thrown) {
     const { code, message } = toBzzzError(thrown);
     if (code !== 'DAEMON_UNREACHABLE') {
-      context.chatter(`whether this host is a member already is not known: ${message}`);
+      context.inform(`whether this host is a member already is not known: ${message}`);
     }
     return undefined;
   }
@@ -191,7 +191,8 @@ interface InviteOptions {
   readonly out?: string;
 }
 
-const isInvitation = ({ head }: Found): boolean => Buffer.from(head).toString().startsWith('bzzz');
+const isInvitation = ({ head }: ExistingFile): boolean =>
+  Buffer.from(head).toString().startsWith('bzzz');
 
 async function invite(context: Context, options: InviteOptions): Promise<void> {
   const { ttl, hosts, out } = options;
@@ -200,10 +201,10 @@ async function invite(context: Context, options: InviteOptions): Promise<void> {
     noVoter: !options.voter,
     ...(ttl === undefined ? {} : { ttlMs: durationMs('--ttl', ttl) }),
     // Omitted unless given, because an older daemon that is still running would reject the field.
-    ...(hosts === undefined ? {} : { hosts: wholeNumber('--hosts', hosts) }),
+    ...(hosts === undefined ? {} : { hosts: parseInteger('--hosts', hosts) }),
   };
-  if (out !== undefined) await mayReplace(context, out, isInvitation);
-  const client = await context.client({ patient: true });
+  if (out !== undefined) await confirmOverwrite(context, out, isInvitation);
+  const client = await context.client({ waitForStart: true });
   const invited = await client.call<InvitedDocument>('POST', '/v1/invitations', { json });
   const { invitation, expiresAt, id } = invited;
   if (out === undefined)
@@ -220,15 +221,15 @@ async function invite(context: Context, options: InviteOptions): Promise<void> {
       () => [out],
     );
   }
-  const life = durationText(Math.max(0, Date.parse(expiresAt) - Date.now()));
+  const lifetime = durationText(Math.max(0, Date.parse(expiresAt) - Date.now()));
   const admitted = counted(Number(hosts ?? 1), 'host');
-  context.chatter(`it admits ${admitted} within ${life}: bzzz join STRING`);
+  context.inform(`it admits ${admitted} within ${lifetime}: bzzz join STRING`);
   // An older daemon that is still running after an upgrade returns no id.
-  if (id !== undefined) context.chatter(`to take it back: bzzz invite revoke ${id.slice(0, 16)}`);
+  if (id !== undefined) context.inform(`to take it back: bzzz invite revoke ${id.slice(0, 16)}`);
 }
 
 async function listInvitations(context: Context): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const list = await client.call<InvitationDocument[]>('GET', '/v1/invitations');
   context.result(
     list,
@@ -255,10 +256,10 @@ async function daemon(context: Context, wait: boolean): Promise<void> {
 }
 
 export function addSetup(program: Command, act: Act): void {
-  const founding = program
+  const initCommand = program
     .command('init')
     .description('make identity and genesis of a new cluster');
-  settingOptions(founding, ['cluster', 'nodeName']).action(act((context) => init(context)));
+  settingOptions(initCommand, ['cluster', 'nodeName']).action(act((context) => init(context)));
 
   program
     .command('join')
@@ -266,7 +267,7 @@ export function addSetup(program: Command, act: Act): void {
     .argument('<string>', 'what `bzzz invite` printed, or - to read it from stdin')
     .action(act((context, _options, [text = '']) => join(context, text)));
 
-  const inviting = program
+  const inviteCommand = program
     .command('invite')
     .description('print one string that admits one host, or several')
     .option('--role <role>', 'persistent, delegate, temporary or observer')
@@ -275,17 +276,17 @@ export function addSetup(program: Command, act: Act): void {
     .option('--hosts <n>', 'so many hosts may join with the string, up to 32')
     .option('--out <file>', 'write the string there, mode 0600')
     .action(act<InviteOptions>((context, options) => invite(context, options)));
-  inviting
+  inviteCommand
     .command('ls')
     .description('list invitations; without their secrets')
     .action(act((context) => listInvitations(context)));
-  inviting
+  inviteCommand
     .command('revoke')
     .description('revoke an invitation, for all hosts that have not joined with it')
     .argument('<id>', 'id or unique prefix')
     .action(
       act(async (context, _options, [id = '']) => {
-        const client = await context.client({ patient: true });
+        const client = await context.client({ waitForStart: true });
         const path = `/v1/invitations/${encodeURIComponent(id)}`;
         const done = await client.call<RevokedDocument>('DELETE', path);
         context.result(done, (d) => fields([['revoked', d.revoked]]));
@@ -298,8 +299,8 @@ export function addSetup(program: Command, act: Act): void {
     .option(...YES)
     .action(
       act<{ yes?: string }>(async (context, { yes }) => {
-        const client = await context.client({ patient: true });
-        await confirm(context, yes, () => leaving(client));
+        const client = await context.client({ waitForStart: true });
+        await confirm(context, yes, () => leavePrompt(client));
         const left = await client.call<RosterChangeDocument>('POST', '/v1/leave');
         context.result(left, (l) => fields([['left at epoch', l.epoch]]));
       }),
@@ -310,6 +311,6 @@ export function addSetup(program: Command, act: Act): void {
     .description('run in the foreground; SIGTERM drains and stops, a second signal forces')
     .option('--wait', 'wait for `init` or `join`, and for addresses to listen on, if need be');
   settingOptions(running).action(
-    act<{ wait?: boolean }>((context, o) => daemon(context, o.wait === true)),
+    act<{ wait?: boolean }>((context, options) => daemon(context, options.wait === true)),
   );
 }

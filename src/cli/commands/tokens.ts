@@ -26,32 +26,32 @@ interface CreateOptions {
 
 async function create(context: Context, options: CreateOptions): Promise<void> {
   const { may, name, ttl, out } = options;
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const ttlMs = ttl === undefined ? undefined : durationMs('--ttl', ttl);
   const json = { may, name, ttlMs };
-  const made = await client.call<MadeTokenDocument>('POST', '/v1/tokens', { json });
+  const created = await client.call<MadeTokenDocument>('POST', '/v1/tokens', { json });
   if (out !== undefined) {
     try {
-      await writePrivateFile(out, Buffer.from(`${made.token}\n`), 'create');
+      await writePrivateFile(out, Buffer.from(`${created.token}\n`), 'create');
     } catch (thrown) {
       // Revoke the token: nobody has its secret, and its name would stay taken.
-      await client.call('DELETE', `/v1/tokens/${made.id}`);
+      await client.call('DELETE', `/v1/tokens/${created.id}`);
       throw thrown;
     }
-    const { token: _, ...rest } = made;
-    context.result({ ...rest, file: out }, factsOf, ({ file }) => [file]);
+    const { token: _, ...rest } = created;
+    context.result({ ...rest, file: out }, tokenText, ({ file }) => [file]);
     return;
   }
-  context.chatter(`${made.name}: may ${made.may.join(', ')}, until ${made.expiresAt}`);
-  context.chatter('whoever has this line can do that; it is not shown again');
+  context.inform(`${created.name}: may ${created.may.join(', ')}, until ${created.expiresAt}`);
+  context.inform('whoever has this line can do that; it is not shown again');
   context.result(
-    made,
+    created,
     ({ token }) => `${token}\n`,
     ({ token }) => [token],
   );
 }
 
-const factsOf = (token: TokenDocument & { readonly file: string }): string =>
+const tokenText = (token: TokenDocument & { readonly file: string }): string =>
   fields([
     ['written to', token.file],
     ['name', token.name],
@@ -60,7 +60,7 @@ const factsOf = (token: TokenDocument & { readonly file: string }): string =>
   ]);
 
 async function list(context: Context): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const tokens = await client.call<TokenDocument[]>('GET', '/v1/tokens');
   context.result(
     tokens,
@@ -81,20 +81,20 @@ async function list(context: Context): Promise<void> {
 }
 
 async function revoke(context: Context, what: string): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   // Accept a complete token too, but send only its id.
   const id = what.startsWith('bzzz-token1.') ? parseToken(what).id : what;
   const path = `/v1/tokens/${encodeURIComponent(id)}`;
-  const gone = await client.call<TokenDocument>('DELETE', path);
+  const revoked = await client.call<TokenDocument>('DELETE', path);
   context.result(
-    gone,
+    revoked,
     ({ name }) => fields([['revoked', name]]),
     ({ name }) => [name],
   );
 }
 
 async function certificate(context: Context, out: string | undefined): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const found = await client.call<CertificateDocument>('GET', '/v1/certificate');
   if (out !== undefined) await writeFile(out, found.certificate);
   context.result(

@@ -33,7 +33,7 @@ async function top(context: Context, { find, every, once = false }: TopOptions):
   if (!once && !context.json && context.io.out.isTTY === true) {
     return follow(context, find, everyMs);
   }
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const { overview, decoded } = await snapshot(context, client, find);
   const { tableWidth, columns } = context;
   context.result(overview, (one) => overviewText(one, decoded, tableWidth, columns), keyNames);
@@ -43,7 +43,7 @@ async function top(context: Context, { find, every, once = false }: TopOptions):
 async function follow(context: Context, find: string | undefined, everyMs: number): Promise<void> {
   const screen = new Screen(context.io);
   const signal = AbortSignal.any([context.signal, screen.signal]);
-  const client = await context.withSignal(signal).client({ patient: true });
+  const client = await context.withSignal(signal).client({ waitForStart: true });
   let last: Snapshot | undefined;
   try {
     for (;;) {

@@ -9,7 +9,7 @@ import { BzzzError, errorText } from '../../base/errors.ts';
 import { findSocket } from '../../node/control-socket/find-socket.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
-import { wholeNumber } from '../terminal/input.ts';
+import { parseInteger } from '../terminal/input.ts';
 import { openInBrowser } from '../ui/browser.ts';
 
 interface UiOptions {
@@ -23,7 +23,7 @@ const REUSED =
   'have access to the page: press Ctrl-C and run `bzzz ui` again.\n';
 
 function portOf(text = '0'): number {
-  const port = wholeNumber('--port', text);
+  const port = parseInteger('--port', text);
   if (port >= 0 && port <= 65_535) return port;
   throw new BzzzError('BAD_USAGE', `--port ${text} is no port`, { hint: 'give 1024 to 65535' });
 }
@@ -32,7 +32,7 @@ async function ui(context: Context, { port, open }: UiOptions): Promise<void> {
   // Import lazily, because no other command needs an HTTP server.
   const { serveUi } = await import('../ui/server.ts');
   // Fail early if the daemon is not running.
-  await (await context.client({ patient: true })).call('GET', '/livez');
+  await (await context.client({ waitForStart: true })).call('GET', '/livez');
   const effective = await context.settings();
   const socketPath = async (): Promise<string> => (await findSocket(effective)).path;
   let deleteRedirect: (() => void) | undefined;
@@ -46,13 +46,13 @@ async function ui(context: Context, { port, open }: UiOptions): Promise<void> {
     ({ url }) => [url],
   );
   // Snap and Flatpak browsers have a private /tmp, so they cannot open the redirect file.
-  context.chatter('if the page does not open, paste this link into your browser');
-  context.chatter('the link is good once; Ctrl-C closes the page');
+  context.inform('if the page does not open, paste this link into your browser');
+  context.inform('the link is good once; Ctrl-C closes the page');
   const { DISPLAY, WAYLAND_DISPLAY } = context.io.env;
   const hasScreen = DISPLAY !== undefined || WAYLAND_DISPLAY !== undefined;
-  if (open && context.isRead && hasScreen) {
+  if (open && context.showsProgress && hasScreen) {
     deleteRedirect = openInBrowser(server.url, context.io.env, (error) =>
-      context.chatter(`could not start a browser (${errorText(error)}); open the link yourself`),
+      context.inform(`could not start a browser (${errorText(error)}); open the link yourself`),
     );
   }
   if (!context.signal.aborted) await once(context.signal, 'abort');

@@ -56,7 +56,11 @@ export class DemoNode {
     this.dir = dir;
     this.#port = port;
     const { socket } = dataDirPaths(dir);
-    this.client = new ControlClient({ socketPath: socket, timeoutMs: CALL_MS, patienceMs: 10_000 });
+    this.client = new ControlClient({
+      socketPath: socket,
+      timeoutMs: CALL_MS,
+      connectRetryMs: 10_000,
+    });
   }
 
   get running(): boolean {
@@ -90,7 +94,7 @@ export class DemoNode {
   /** Waits until the node is a member that takes part in sessions. */
   async ready(): Promise<void> {
     const status = await eventually(`${this.name} is ready`, async () => {
-      if (!this.running) throw new BzzzError('INTERNAL', await this.#lastWords());
+      if (!this.running) throw new BzzzError('INTERNAL', await this.#exitMessage());
       const now = await this.client.call<StatusDocument>('GET', '/v1/status');
       return now.ready ? now : undefined;
     });
@@ -129,7 +133,7 @@ export class DemoNode {
     });
   }
 
-  async #lastWords(): Promise<string> {
+  async #exitMessage(): Promise<string> {
     const log = await readFile(`${this.dir}.log`, 'utf8');
     return `${this.name} ended; its log says: ${log.trim().split('\n').slice(-3).join(' ')}`;
   }
@@ -153,7 +157,7 @@ export class DemoCluster {
   }
 
   /** Starts the first host, which creates the cluster. */
-  async found(): Promise<DemoNode> {
+  async createFounder(): Promise<DemoNode> {
     const founder = await this.#add('node1');
     await founder.command(['init', '--cluster', 'demo']);
     await founder.start();
@@ -177,7 +181,7 @@ export class DemoCluster {
   }
 
   /** Waits until all running nodes are ready and connected to each other. */
-  async meshed(): Promise<void> {
+  async waitForMesh(): Promise<void> {
     const running = this.nodes.filter((node) => node.running);
     await Promise.all(running.map((node) => node.ready()));
     await eventually('everybody sees everybody', async () => {
@@ -194,7 +198,7 @@ export class DemoCluster {
   /** Restarts the daemons that were killed, and detaches all of them. */
   async release(): Promise<void> {
     await Promise.all(this.nodes.filter(({ running }) => !running).map((node) => node.start()));
-    await this.meshed();
+    await this.waitForMesh();
     for (const node of this.nodes) node.release();
   }
 
@@ -229,7 +233,7 @@ export class DemoCluster {
 }
 
 /** The HTTP statuses of transient errors. */
-const PASSING: ReadonlySet<number> = new Set([404, 502, 503, 504]);
+const TRANSIENT: ReadonlySet<number> = new Set([404, 502, 503, 504]);
 
 /**
  * Polls `probe` until it returns a value. Transient errors are retried, and others are thrown
@@ -245,7 +249,7 @@ export async function eventually<T>(what: string, probe: () => Promise<T | undef
       const value = await probe();
       if (value !== undefined) return value;
     } catch (thrown) {
-      if (!PASSING.has(toBzzzError(thrown).http)) throw thrown;
+      if (!TRANSIENT.has(toBzzzError(thrown).http)) throw thrown;
       cause = thrown;
     }
     await sleep(pause);

@@ -70,13 +70,13 @@ export async function runDemo(options: DemoOptions): Promise<DemoReport> {
     });
     const report = await Promise.race([new Demo(cluster, options, progress).run(), aborted]);
     if (keep) {
-      progress.doing('starting again what was killed');
+      progress.setStep('starting again what was killed');
       await Promise.race([cluster.release(), aborted]);
       stays = true;
     }
     return report;
   } finally {
-    progress.doing('stopping the daemons');
+    progress.setStep('stopping the daemons');
     if (!stays) await cluster.remove(keep);
     progress.end();
   }
@@ -100,36 +100,36 @@ class Demo {
   async run(): Promise<DemoReport> {
     const { nodes } = this.#options;
     const message = await readFile(join(installationRoot(), 'README.md'));
-    const [observer, meshMs] = await this.#timed(() => this.#gather());
-    this.#say(`${nodes} daemons and an observer found each other in ${meshMs} ms`);
+    const [observer, meshMs] = await this.#timed(() => this.#formCluster());
+    this.#print(`${nodes} daemons and an observer found each other in ${meshMs} ms`);
 
     const [first, votersMs] = await this.#timed(() => this.#voters());
-    this.#say(`${VOTERS} of them vote, ${this.#nameOf(first)} leads: ${votersMs} ms`);
+    this.#print(`${VOTERS} of them vote, ${this.#nameOf(first)} leads: ${votersMs} ms`);
 
     const [key, keygenMs] = await this.#timed(() => this.#createKey());
-    this.#say(
+    this.#print(
       `a ${this.#threshold}-of-${nodes} ed25519 key exists, in no place whole: ${keygenMs} ms`,
     );
-    this.#say(`  ${key.address}`);
+    this.#print(`  ${key.address}`);
 
-    const asked = this.#node(1);
-    const [signed, signMs] = await this.#timed(() => this.#sign(asked, message));
-    this.#say(
-      `${asked.name} had README.md signed by ${signed.signers.length} of them: ${signMs} ms`,
+    const requester = this.#node(1);
+    const [signed, signMs] = await this.#timed(() => this.#sign(requester, message));
+    this.#print(
+      `${requester.name} had README.md signed by ${signed.signers.length} of them: ${signMs} ms`,
     );
     this.#verify(key, message, signed);
 
     const second = Buffer.concat([message, Buffer.from('\nsigned once more\n')]);
     const [survived, survivedKillsMs] = await this.#timed(() => this.#signThroughKills(second));
-    this.#say(`its request was finished by the others: ${survivedKillsMs} ms, kills included`);
+    this.#print(`its request was finished by the others: ${survivedKillsMs} ms, kills included`);
     this.#verify(key, second, survived);
     const leader = await this.#leader();
-    this.#say(`  ${this.#nameOf(leader)} leads now, elected in term ${leader.term}`);
+    this.#print(`  ${this.#nameOf(leader)} leads now, elected in term ${leader.term}`);
 
     await this.#resolveAt(observer, key.address);
     if (survived.address !== null) await this.#resolveAt(observer, survived.address);
     const totalMs = Math.round(performance.now() - this.#started);
-    this.#say(`done in ${(totalMs / 1_000).toFixed(1)} s`);
+    this.#print(`done in ${(totalMs / 1_000).toFixed(1)} s`);
     const report = {
       nodes,
       threshold: this.#threshold,
@@ -147,24 +147,24 @@ class Demo {
     return this.#options.keep ? { ...report, folder: this.#cluster.folder } : report;
   }
 
-  async #gather(): Promise<DemoNode> {
-    this.#progress.doing('node1 makes a cluster');
-    const founder = await this.#cluster.found();
-    this.#progress.doing('node1 invites the others, and they start');
+  async #formCluster(): Promise<DemoNode> {
+    this.#progress.setStep('node1 makes a cluster');
+    const founder = await this.#cluster.createFounder();
+    this.#progress.setStep('node1 invites the others, and they start');
     const others = Array.from({ length: this.#options.nodes - 1 }, (_, i) => `node${i + 2}`);
     await this.#cluster.join(founder, {
       ...Object.fromEntries(others.map((name) => [name, 'persistent'] as const)),
       observer: 'observer',
     });
-    this.#progress.doing('waiting until all are members and see each other');
-    await this.#cluster.meshed();
+    this.#progress.setStep('waiting until all are members and see each other');
+    await this.#cluster.waitForMesh();
     return this.#node(this.#options.nodes);
   }
 
   async #voters(): Promise<LeaderShape> {
     await eventually(`${VOTERS} voters`, async () => {
       const { voters } = await this.#node(0).client.call<StatusDocument>('GET', '/v1/status');
-      this.#progress.doing(`${voters} of ${VOTERS} voters`);
+      this.#progress.setStep(`${voters} of ${VOTERS} voters`);
       return voters >= VOTERS ? voters : undefined;
     });
     return this.#leader();
@@ -173,7 +173,7 @@ class Demo {
   /** Waits until a running node is the leader. */
   #leader(): Promise<LeaderShape> {
     const alive = this.#cluster.nodes.filter(({ running }) => running);
-    this.#progress.doing('waiting for a leader');
+    this.#progress.setStep('waiting for a leader');
     return eventually('a leader', async () => {
       const status = await alive[0]?.client.call<StatusDocument>('GET', '/v1/status');
       const leader = status?.leader ?? undefined;
@@ -187,35 +187,35 @@ class Demo {
 
   async #createKey(): Promise<KeyDocument> {
     const { client } = this.#node(0);
-    const terms = { suite: 'ed25519', threshold: this.#threshold, parties: this.#options.nodes };
+    const config = { suite: 'ed25519', threshold: this.#threshold, parties: this.#options.nodes };
     let attempts = 0;
-    const key = await this.#persistently('making the key', async () => {
+    const key = await this.#withRetries('making the key', async () => {
       // An attempt that seemed to fail may have created the key after all.
       const [made] = await client.call<readonly KeyDocument[]>('GET', '/v1/keys');
       if (made !== undefined) return made;
-      const json = { ...terms, name: attempts++ === 0 ? KEY : `${KEY}-${attempts}` };
+      const json = { ...config, name: attempts++ === 0 ? KEY : `${KEY}-${attempts}` };
       return client.call<KeyDocument>('POST', '/v1/keys', { json });
     });
     this.#keyId = key.keyId;
     return key;
   }
 
-  #ask(node: DemoNode, message: Uint8Array): Promise<SignDocument> {
+  #requestSignature(node: DemoNode, message: Uint8Array): Promise<SignDocument> {
     const json = { key: this.#keyId, message: Buffer.from(message).toString('hex') };
     return node.client.call('POST', '/v1/sign', { json });
   }
 
   #sign(node: DemoNode, message: Uint8Array): Promise<SignDocument> {
     // A repeated request returns the same signature.
-    return this.#persistently('signing', () => this.#ask(node, message));
+    return this.#withRetries('signing', () => this.#requestSignature(node, message));
   }
 
   /** Retries a step, because the daemons may time out on a busy machine. */
-  #persistently<T>(what: string, work: () => Promise<T>): Promise<T> {
-    this.#progress.doing(what);
+  #withRetries<T>(what: string, work: () => Promise<T>): Promise<T> {
+    this.#progress.setStep(what);
     return eventually(what, () =>
       work().catch((thrown: unknown) => {
-        this.#progress.doing(`${what} again; it failed with: ${toBzzzError(thrown).message}`);
+        this.#progress.setStep(`${what} again; it failed with: ${toBzzzError(thrown).message}`);
         throw thrown;
       }),
     );
@@ -236,15 +236,15 @@ class Demo {
     }
     const rest = [victim, ...others];
     for (const node of rest) node.signal('SIGSTOP');
-    this.#progress.doing(`${proposer.name} asks for a signature that it will not live to see`);
-    const request = this.#ask(proposer, message).catch((cause: unknown) => cause);
+    this.#progress.setStep(`${proposer.name} asks for a signature that it will not live to see`);
+    const request = this.#requestSignature(proposer, message).catch((cause: unknown) => cause);
     await eventually('the request runs at a second node', async () => {
       const sessions = await witness.client.call<readonly SessionDocument[]>('GET', '/v1/sessions');
       return sessions.find((s) => s.initiator === proposer.peerId && !ENDED.has(s.state));
     });
     await Promise.all([proposer.end('SIGKILL'), victim.end('SIGKILL')]);
     await request;
-    this.#say(`${proposer.name} asked again and was killed; so was the leader, ${victim.name}`);
+    this.#print(`${proposer.name} asked again and was killed; so was the leader, ${victim.name}`);
     for (const node of this.#cluster.nodes) node.signal('SIGCONT');
     return this.#sign(witness, message);
   }
@@ -255,20 +255,20 @@ class Demo {
     if (!verify(null, message, publicKey, Buffer.from(signed.signature, 'hex'))) {
       throw new BzzzError('INTERNAL', 'node:crypto does not accept the signature');
     }
-    this.#say('  node:crypto verifies it with the group key');
+    this.#print('  node:crypto verifies it with the group key');
   }
 
   async #resolveAt(observer: DemoNode, address: string): Promise<void> {
-    this.#progress.doing('the observer looks the address up');
+    this.#progress.setStep('the observer looks the address up');
     // A result is published after the response. If its author was killed, another node publishes
     // it.
     const found = await eventually(`${address} at the observer`, () =>
       observer.client.call<ResolveDocument>('GET', '/v1/records/resolve', { query: { address } }),
     );
-    this.#say(
+    this.#print(
       `the observer, which took no part, resolves ${found.size} bytes from ${found.source}`,
     );
-    this.#say(`  ${address}`);
+    this.#print(`  ${address}`);
   }
 
   #node(i: number): DemoNode {
@@ -283,8 +283,8 @@ class Demo {
     return [value, Math.round(performance.now() - started)];
   }
 
-  #say(line: string): void {
-    this.#progress.say(line);
+  #print(line: string): void {
+    this.#progress.print(line);
   }
 }
 

@@ -13,22 +13,22 @@ export class Progress {
   readonly #print: (line: string) => void;
   readonly #started = performance.now();
   readonly #timer: NodeJS.Timeout;
-  #spokeAt = this.#started;
-  #doing = 'starting';
+  #lastOutputAt = this.#started;
+  #step = 'starting';
 
   constructor(print: (line: string) => void) {
     this.#print = print;
     this.#timer = setInterval(() => this.#check(), CHECK_MS);
   }
 
-  say(line: string): void {
-    this.#spokeAt = performance.now();
+  print(line: string): void {
+    this.#lastOutputAt = performance.now();
     this.#print(line);
   }
 
   /** Sets the current step, which is printed if it takes long. */
-  doing(what: string): void {
-    this.#doing = what;
+  setStep(what: string): void {
+    this.#step = what;
   }
 
   end(): void {
@@ -37,7 +37,7 @@ export class Progress {
 
   #check(): void {
     const now = performance.now();
-    if (now - this.#spokeAt < SILENT_MS) return;
-    this.say(`  ... ${this.#doing}, ${Math.round((now - this.#started) / 1_000)} s so far`);
+    if (now - this.#lastOutputAt < SILENT_MS) return;
+    this.print(`  ... ${this.#step}, ${Math.round((now - this.#started) / 1_000)} s so far`);
   }
 }

@@ -20,7 +20,7 @@ import type { TarFile } from './tar.ts';
 const LOG_LINES = 5_000;
 const LOG_MS = 5_000;
 const LOG_BYTES = 16 * 1_048_576;
-const ANSWER_MS = 5_000;
+const TIMEOUT_MS = 5_000;
 
 /** A file that could not be collected, and why. */
 interface Missing {
@@ -37,7 +37,7 @@ interface Collected {
  * A `JSON.stringify` replacer. It reduces each description of a signed message to its format,
  * because the other fields quote the message.
  */
-function formOnly(_name: string, value: unknown): unknown {
+function omitMessageText(_name: string, value: unknown): unknown {
   if (typeof value !== 'object' || value === null || !('form' in value)) return value;
   const {
     text: _text,
@@ -48,12 +48,13 @@ function formOnly(_name: string, value: unknown): unknown {
   return rest;
 }
 
-const json = (value: unknown): string => `${JSON.stringify(redactDocument(value), formOnly, 2)}\n`;
+const json = (value: unknown): string =>
+  `${JSON.stringify(redactDocument(value), omitMessageText, 2)}\n`;
 
 /** Redacts one log line. The daemon's lines are JSON, but systemd adds plain text. */
 function logLine(line: string): string {
   try {
-    return redactText(JSON.stringify(JSON.parse(line), formOnly));
+    return redactText(JSON.stringify(JSON.parse(line), omitMessageText));
   } catch {
     return redactText(line);
   }
@@ -69,7 +70,7 @@ const sessionOf = (session: SessionDocument): object => {
 async function eventsOf(client: ControlClient): Promise<string> {
   const lines: string[] = [];
   for await (const event of client.events({ after: '0.0', follow: false })) {
-    lines.push(`${JSON.stringify(redactDocument(event), formOnly)}\n`);
+    lines.push(`${JSON.stringify(redactDocument(event), omitMessageText)}\n`);
   }
   return lines.join('');
 }
@@ -102,9 +103,9 @@ async function logOf(): Promise<string> {
 
 /** Collects whatever is available, whether or not the daemon is running. */
 export async function collect(context: Context): Promise<Collected> {
-  const client = await context.client({ patient: false });
+  const client = await context.client({ waitForStart: false });
   const get = async (path: string): Promise<unknown> =>
-    client.call('GET', path, { timeoutMs: ANSWER_MS });
+    client.call('GET', path, { timeoutMs: TIMEOUT_MS });
   const host = {
     version: programVersion(),
     node: process.version,
@@ -129,7 +130,7 @@ export async function collect(context: Context): Promise<Collected> {
       return json(sessions.map(sessionOf));
     },
     // The metrics include memory and CPU usage.
-    'metrics.txt': () => client.text('GET', '/metrics', { timeoutMs: ANSWER_MS }),
+    'metrics.txt': () => client.text('GET', '/metrics', { timeoutMs: TIMEOUT_MS }),
     'events.jsonl': () => eventsOf(client),
     'log.txt': logOf,
   };

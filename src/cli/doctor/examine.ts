@@ -30,7 +30,7 @@ import { whileSlow } from '../terminal/while-waiting.ts';
 /** The daemon needs up to 6 s when other hosts do not respond. */
 const DAEMON_MS = 9_000;
 /** The overall timeout, in case a disk or a name server hangs. */
-const ALL_MS = 14_000;
+const TOTAL_MS = 14_000;
 
 const silent: Logger = {
   error: () => {},
@@ -45,7 +45,7 @@ const HANGING: DiagnosisDocument = {
     {
       id: 'hanging',
       level: 'error',
-      text: `this host did not answer simple questions within ${ALL_MS / 1_000} s`,
+      text: `this host did not answer simple questions within ${TOTAL_MS / 1_000} s`,
       remedy: '`dmesg` says whether a disk fails; look for network disks that are away',
     },
   ],
@@ -55,11 +55,11 @@ const HANGING: DiagnosisDocument = {
 /** Returns the findings within 15 s. */
 export async function examine(context: Context): Promise<DiagnosisDocument> {
   const limit = new AbortController();
-  const late = sleep(ALL_MS, HANGING, { signal: limit.signal });
+  const late = sleep(TOTAL_MS, HANGING, { signal: limit.signal });
   // The timer rejects when it is aborted below.
   late.catch(() => {});
   try {
-    const found = Promise.race([look(context), late]);
+    const found = Promise.race([runChecks(context), late]);
     const hint = 'looking at this host, and at the way to every member...';
     return await whileSlow(context, found, () => hint);
   } finally {
@@ -67,21 +67,21 @@ export async function examine(context: Context): Promise<DiagnosisDocument> {
   }
 }
 
-async function look(context: Context): Promise<DiagnosisDocument> {
+async function runChecks(context: Context): Promise<DiagnosisDocument> {
   const own = await context.settings().catch(shapeOf);
   if ('code' in own) return { findings: badSettings(own), ways: [] };
-  const meant = await settingsOfNode(own, context).catch(shapeOf);
-  const findings = 'code' in meant ? badSettings(meant) : [];
+  const target = await settingsOfNode(own, context).catch(shapeOf);
+  const findings = 'code' in target ? badSettings(target) : [];
   try {
-    const client = await context.client({ patient: false });
+    const client = await context.client({ waitForStart: false });
     const timeoutMs = Math.min(context.timeoutMs ?? DAEMON_MS, DAEMON_MS);
     const found = await client.call<DiagnosisDocument>('GET', '/v1/doctor', { timeoutMs });
     return { ...found, findings: [...findings, ...found.findings] };
   } catch (thrown) {
     const error = toBzzzError(thrown);
     if (error.code === 'INTERRUPTED') throw error;
-    if ('code' in meant) return { findings, ways: [] };
-    return { findings: await withoutDaemon(own, meant, error), ways: [] };
+    if ('code' in target) return { findings, ways: [] };
+    return { findings: await withoutDaemon(own, target, error), ways: [] };
   }
 }
 

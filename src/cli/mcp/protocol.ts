@@ -102,22 +102,22 @@ function errorResponse(id: RequestId | null, thrown: unknown): Response {
 
 /** Serializes a batch. A response that would make the line too long is replaced with an error. */
 function batchLine(responses: readonly Response[]): string {
-  let room = MAX_LINE_BYTES;
+  let remaining = MAX_LINE_BYTES;
   const parts = responses.map((response) => {
     const part = toLine(response);
     const size = Buffer.byteLength(part);
-    if (size > Math.max(room, SMALL_RESPONSE_BYTES)) {
+    if (size > Math.max(remaining, SMALL_RESPONSE_BYTES)) {
       const message = 'the response is too large for this batch; send the request separately';
       return toLine(errorResponse(response.id, new RpcError(CODE.internal, message)));
     }
-    room -= size;
+    remaining -= size;
     return part;
   });
   return `[${parts.join(',')}]`;
 }
 
 /** Handles requests concurrently, and tracks them so that the client can cancel them. */
-export class AssistantServer {
+export class McpServer {
   readonly #info: ServerInfo;
   readonly #running = new Map<RequestId, AbortController>();
 
@@ -129,7 +129,7 @@ export class AssistantServer {
    * Handles one line, which holds a message or a batch. Never throws.
    * @returns the response, or undefined for notifications and cancelled requests.
    */
-  async answer(line: string, defect?: Line['defect']): Promise<string | undefined> {
+  async handleLine(line: string, defect?: Line['defect']): Promise<string | undefined> {
     let parsed: unknown;
     try {
       parsed = parseLine(line, defect);
@@ -150,12 +150,12 @@ export class AssistantServer {
   }
 
   async #respond(message: unknown): Promise<Response | undefined> {
-    const asked = request.safeParse(message);
-    if (!asked.success) {
+    const parsedRequest = request.safeParse(message);
+    if (!parsedRequest.success) {
       const error = new RpcError(CODE.request, 'not a JSON-RPC 2.0 request');
       return errorResponse(withId.safeParse(message).data?.id ?? null, error);
     }
-    const { id, method, params = {} } = asked.data;
+    const { id, method, params = {} } = parsedRequest.data;
     if (id === undefined) {
       if (method === 'notifications/cancelled') this.#cancel(params);
       return undefined;
@@ -177,8 +177,8 @@ export class AssistantServer {
   }
 
   #cancel(params: unknown): void {
-    const asked = cancelParams.safeParse(params);
-    if (asked.success) this.#running.get(asked.data.requestId)?.abort();
+    const parsedRequest = cancelParams.safeParse(params);
+    if (parsedRequest.success) this.#running.get(parsedRequest.data.requestId)?.abort();
   }
 
   /**
@@ -293,10 +293,11 @@ function describeTool({ name, doc, input, kind }: Tool): object {
 
 /** A tool's failure is a result with `isError`, so that the assistant sees the reason. */
 async function callTool(params: Params, info: ServerInfo, signal: AbortSignal): Promise<object> {
-  const asked = callParams.safeParse(params);
-  const tool = info.tools.find(({ name }) => name === asked.data?.name);
-  if (tool === undefined) throw new RpcError(CODE.params, `unknown tool ${asked.data?.name}`);
-  const input = tool.input.safeParse(asked.data?.arguments ?? {});
+  const parsedRequest = callParams.safeParse(params);
+  const tool = info.tools.find(({ name }) => name === parsedRequest.data?.name);
+  if (tool === undefined)
+    throw new RpcError(CODE.params, `unknown tool ${parsedRequest.data?.name}`);
+  const input = tool.input.safeParse(parsedRequest.data?.arguments ?? {});
   if (!input.success) {
     const [issue] = input.error.issues;
     const wants = issue === undefined ? '' : `${issue.path.join('.')}: ${expectedValueText(issue)}`;

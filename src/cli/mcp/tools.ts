@@ -43,12 +43,12 @@ const address = unicode.describe(
 const message = unicode.describe('the message, as text');
 const pending = z.looseObject({ status: z.literal('pending') });
 
-interface Got {
+interface ContentResponse {
   readonly bytes: string;
 }
 
 /** Decodes the content as UTF-8, keeping any byte order mark. Other content stays in hex. */
-function asText({ bytes, ...meta }: Got): object {
+function asText({ bytes, ...meta }: ContentResponse): object {
   const octets = Buffer.from(bytes, 'hex');
   try {
     return {
@@ -109,7 +109,7 @@ export const TOOLS: readonly Tool[] = [
     doc: 'The newest content at an address, or the version that the address names',
     input: z.strictObject({ address }),
     call: async (client, query) =>
-      asText(await client.call<Got>('GET', '/v1/records/get', { query })),
+      asText(await client.call<ContentResponse>('GET', '/v1/records/get', { query })),
   }),
   tool({
     name: 'history',

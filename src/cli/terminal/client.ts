@@ -30,7 +30,7 @@ export interface ClientOptions {
   /** The timeout of one call. */
   readonly timeoutMs: number;
   /** How long to retry connecting, because the daemon may be starting or busy. @default 0 */
-  readonly patienceMs?: number;
+  readonly connectRetryMs?: number;
   /** Replaces the default hint when no daemon is running. */
   readonly startHint?: string;
   /** Called on the first retry. */
@@ -46,7 +46,7 @@ export interface ClientCall {
   readonly octets?: Uint8Array | readonly Uint8Array[];
   readonly timeoutMs?: number;
   /** Receives the headers of a streamed response, before its first byte. */
-  readonly heard?: (headers: IncomingMessage['headers']) => void;
+  readonly onHeaders?: (headers: IncomingMessage['headers']) => void;
 }
 
 /** An event from the daemon. The event `lagged` reports that some were lost. */
@@ -74,20 +74,20 @@ export class ControlClient {
   readonly #options: ClientOptions;
   #hasWaited = false;
   /** The socket of the last connection attempt. */
-  #place: SocketPlace;
+  #socket: SocketPlace;
 
   constructor(options: ClientOptions) {
     this.#options = options;
     const { socketPath, endpoint } = options;
     const path = endpoint?.name ?? (typeof socketPath === 'string' ? socketPath : '');
-    this.#place = { path, access: 'owner' };
+    this.#socket = { path, access: 'owner' };
   }
 
   /** Returns a client for the same daemon whose calls are also aborted by `signal`. */
   until(signal: AbortSignal): ControlClient {
     return new ControlClient({
       ...this.#options,
-      signal: AbortSignal.any([signal, ...this.#own()]),
+      signal: AbortSignal.any([signal, ...this.#signals()]),
     });
   }
 
@@ -104,7 +104,7 @@ export class ControlClient {
   async text(method: Method, path: string, call: ClientCall = {}): Promise<string> {
     const limitMs = this.#limitMs(call);
     const timeout = AbortSignal.timeout(limitMs);
-    const signal = AbortSignal.any([timeout, ...this.#own()]);
+    const signal = AbortSignal.any([timeout, ...this.#signals()]);
     try {
       const response = await this.#open(method, path, call, {}, signal);
       const text = await readText(response);
@@ -124,7 +124,7 @@ export class ControlClient {
     const limitMs = this.#limitMs(call);
     const silence = new AbortController();
     const wait = (): NodeJS.Timeout => setTimeout(() => silence.abort(), limitMs);
-    const signal = AbortSignal.any([silence.signal, ...this.#own()]);
+    const signal = AbortSignal.any([silence.signal, ...this.#signals()]);
     let timer = wait();
     try {
       const response = await this.#open(method, path, call, { accept: OCTETS }, signal);
@@ -137,7 +137,7 @@ export class ControlClient {
           hint: 'restart the daemon',
         });
       }
-      call.heard?.(response.headers);
+      call.onHeaders?.(response.headers);
       for await (const part of response) {
         clearTimeout(timer);
         yield part;
@@ -204,9 +204,11 @@ export class ControlClient {
         if (first || over || !follow || !mayReturn) throw error;
       }
       lostAt ??= performance.now();
-      await sleep(RECONNECT_MS, undefined, { signal: AbortSignal.any(this.#own()) }).catch(() => {
-        throw interrupted();
-      });
+      await sleep(RECONNECT_MS, undefined, { signal: AbortSignal.any(this.#signals()) }).catch(
+        () => {
+          throw interrupted();
+        },
+      );
     }
   }
 
@@ -216,7 +218,7 @@ export class ControlClient {
     query: QueryValues,
     seen: { id: string | undefined },
   ): AsyncGenerator<SseEvent> {
-    const signal = AbortSignal.any(this.#own());
+    const signal = AbortSignal.any(this.#signals());
     const headers = seen.id === undefined ? {} : { 'last-event-id': seen.id };
     const response = await this.#open('GET', path, { query }, headers, signal);
     if (response.statusCode !== 200) {
@@ -242,7 +244,7 @@ export class ControlClient {
     return Math.min(LIMITS.timerMs, call.timeoutMs ?? this.#options.timeoutMs);
   }
 
-  #own(): AbortSignal[] {
+  #signals(): AbortSignal[] {
     return this.#options.signal === undefined ? [] : [this.#options.signal];
   }
 
@@ -254,18 +256,18 @@ export class ControlClient {
     headers: Readonly<Record<string, string>>,
     signal: AbortSignal,
   ): Promise<IncomingMessage> {
-    const { socketPath, endpoint, dataDir, patienceMs = 0 } = this.#options;
+    const { socketPath, endpoint, dataDir, connectRetryMs = 0 } = this.#options;
     if (endpoint !== undefined) {
       checkRecipient(call.json, endpoint.bearers.size);
       // Import lazily: TLS is slow to load, and most commands use the local socket.
       const { dial } = await import('../../client/node/dialling.ts');
       return send(await dial(endpoint, { signal }), method, path, call, headers, signal);
     }
-    const end = performance.now() + patienceMs;
+    const end = performance.now() + connectRetryMs;
     let failure: unknown;
     for (;;) {
-      if (typeof socketPath === 'function') this.#place = await socketPath();
-      const { path: socket } = this.#place;
+      if (typeof socketPath === 'function') this.#socket = await socketPath();
+      const { path: socket } = this.#socket;
       if (Buffer.byteLength(socket) > LIMITS.socketPathBytes) {
         throw new BzzzError('PATH_TOO_LONG', `the socket path ${socket} is too long`);
       }
@@ -281,7 +283,7 @@ export class ControlClient {
         // If the timeout expires between attempts, report the error of the last attempt.
         if (sent || !signal.aborted || failure === undefined) failure = thrown;
         const isBacklogFull = systemCode(thrown) === 'EAGAIN';
-        if ((isNobody(thrown) || isBacklogFull) && performance.now() < end) {
+        if ((isNotListening(thrown) || isBacklogFull) && performance.now() < end) {
           if (!this.#hasWaited && !isBacklogFull) this.#options.onWait?.();
           this.#hasWaited = true;
           if (await sleep(RETRY_MS, true, { signal }).catch(() => false)) continue;
@@ -299,16 +301,16 @@ export class ControlClient {
   ): BzzzError {
     if (this.#options.signal?.aborted === true) return interrupted();
     if (thrown instanceof BzzzError) return thrown;
-    if (timeout?.aborted === true && !isNobody(thrown)) {
+    if (timeout?.aborted === true && !isNotListening(thrown)) {
       return new BzzzError('TIMEOUT', `the daemon gave no answer within ${durationText(limitMs)}`, {
         why: 'it is busy, stalled or suspended, and may still do what was asked',
         hint: 'see `bzzz session ls` and `bzzz health`, or allow more time with --timeout',
         details: { request: what },
       });
     }
-    const { path: socket } = this.#place;
+    const { path: socket } = this.#socket;
     const code = systemCode(thrown);
-    if (code === 'EACCES' || code === 'EPERM') return noAccess(this.#place, thrown);
+    if (code === 'EACCES' || code === 'EPERM') return noAccess(this.#socket, thrown);
     const why =
       code === 'ENOENT'
         ? 'there is no such socket'
@@ -325,7 +327,7 @@ export class ControlClient {
         cause: thrown,
       });
     }
-    const hint = this.#place.access === 'group' ? GROUP_HINT : this.#options.startHint;
+    const hint = this.#socket.access === 'group' ? GROUP_HINT : this.#options.startHint;
     return new BzzzError('DAEMON_UNREACHABLE', `no daemon answers on ${socket}`, {
       why,
       ...(hint === undefined ? {} : { hint }),
@@ -338,7 +340,7 @@ export class ControlClient {
 /**
  * Whether no daemon is listening on the socket. Nothing was sent in that case, so a retry is safe.
  */
-const isNobody = (thrown: unknown): boolean =>
+const isNotListening = (thrown: unknown): boolean =>
   ['ENOENT', 'ECONNREFUSED'].includes(systemCode(thrown));
 
 const interrupted = (): BzzzError => new BzzzError('INTERRUPTED', 'interrupted');
@@ -350,7 +352,7 @@ const lineTo = (path: string): Line => ({
 });
 
 function send(
-  { socket, called, bearer }: Line,
+  { socket, called: nameOf, bearer }: Line,
   method: Method,
   path: string,
   call: ClientCall,
@@ -368,7 +370,7 @@ function send(
       method,
       path: path + queryText(call.query ?? {}),
       headers: {
-        host: called,
+        host: nameOf,
         ...(bearer === undefined ? {} : { authorization: `Bearer ${bearer}` }),
         ...content,
         ...headers,
@@ -396,10 +398,14 @@ async function readText(response: IncomingMessage): Promise<string> {
   for await (const chunk of response) {
     length += chunk.length;
     if (length > LIMITS.controlResponseBytes) {
-      const most = LIMITS.controlResponseBytes;
-      throw new BzzzError('TOO_LARGE', `the answer of the daemon is larger than ${most} bytes`, {
-        hint: 'ask for less; `bzzz help` has the options of each command',
-      });
+      const maxBytes = LIMITS.controlResponseBytes;
+      throw new BzzzError(
+        'TOO_LARGE',
+        `the answer of the daemon is larger than ${maxBytes} bytes`,
+        {
+          hint: 'ask for less; `bzzz help` has the options of each command',
+        },
+      );
     }
     chunks.push(chunk);
   }

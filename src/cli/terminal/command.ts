@@ -14,14 +14,14 @@ import { withNames } from './naming.ts';
  * The implementation of a command. If it returns a number, that is the exit code. Otherwise the
  * exit code is 0.
  */
-export type Work<O> = (
+export type Handler<O> = (
   context: Context,
   options: O,
   args: readonly (string | undefined)[],
 ) => Promise<unknown>;
 
 /** Wraps a handler for commander: `program.command('x').action(act(async (context) => ...))`. */
-export type Act = <O = object>(work: Work<O>) => (...all: unknown[]) => Promise<void>;
+export type Act = <O = object>(handler: Handler<O>) => (...all: unknown[]) => Promise<void>;
 
 /** Settings whose flags are global options. */
 const SHARED: ReadonlySet<SettingKey> = new Set(['dataDir', 'configFile', 'controlSocket']);
@@ -57,15 +57,15 @@ function settingFlags(command: Command): Map<SettingKey, RawValue> {
  * Creates the {@link Act} for one run.
  * @param finish receives the exit code.
  */
-export const binder =
+export const createAct =
   (io: Io, signal: (command: Command) => AbortSignal, finish: (code: number) => void): Act =>
-  <O>(work: Work<O>) =>
+  <O>(handler: Handler<O>) =>
   async (...all) => {
     const command = all.at(-1) as Command;
     const shared = command.optsWithGlobals<SharedOptions>();
     const context = new Context(shared, settingFlags(command), signal(command), io);
     const args = command.processedArgs as (string | undefined)[];
-    const code = await work(context, command.opts<O & object>(), args).catch(async (thrown) => {
+    const code = await handler(context, command.opts<O & object>(), args).catch(async (thrown) => {
       throw await withNames(context, thrown);
     });
     finish(typeof code === 'number' ? code : 0);

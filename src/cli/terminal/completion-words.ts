@@ -43,7 +43,7 @@ const SOURCES = {
 
 export type WordKind = keyof typeof SOURCES;
 
-const ANSWER_MS = 300;
+const TIMEOUT_MS = 300;
 /** Only these characters are safe. Others could split the word or be executed by the shell. */
 const PLAIN = /^[\w.:-]+$/;
 
@@ -57,11 +57,11 @@ export async function completionWords(
   context: Context,
   kinds: string,
 ): Promise<readonly string[] | undefined> {
-  const asked = kinds.split(',').filter(isKind);
-  if (asked.length === 0) return undefined;
+  const requested = kinds.split(',').filter(isKind);
+  if (requested.length === 0) return undefined;
   try {
-    const client = await context.client({ patient: false, timeoutMs: ANSWER_MS });
-    const found = await Promise.all(asked.map((kind) => SOURCES[kind](client)));
+    const client = await context.client({ waitForStart: false, timeoutMs: TIMEOUT_MS });
+    const found = await Promise.all(requested.map((kind) => SOURCES[kind](client)));
     return found.flat().filter((word) => PLAIN.test(word));
   } catch {
     // An error message would corrupt the line that the user is typing.

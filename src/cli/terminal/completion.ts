@@ -8,7 +8,7 @@ import { BzzzError } from '../../base/errors.ts';
 import type { WordKind } from './completion-words.ts';
 import { pathOf } from './examples.ts';
 
-interface Place {
+interface Completions {
   /** The command, such as `key create`. */
   readonly path: string;
   readonly words: readonly string[];
@@ -42,18 +42,24 @@ function kindsOf(command: Command): readonly WordKind[] {
 }
 
 /** Returns the completions that can follow each command. */
-function placesOf(program: Command): readonly Place[] {
-  const shared = program.options.filter(({ hidden }) => !hidden).map((o) => o.long ?? '');
-  const visit = (command: Command): readonly Place[] => {
-    const below = program.createHelp().visibleCommands(command);
+function completionsOf(program: Command): readonly Completions[] {
+  const shared = program.options
+    .filter(({ hidden }) => !hidden)
+    .map((options) => options.long ?? '');
+  const visit = (command: Command): readonly Completions[] => {
+    const subcommands = program.createHelp().visibleCommands(command);
     const own = command === program ? [] : command.options.filter(({ hidden }) => !hidden);
-    const words = [...below.map((c) => c.name()), ...own.map((o) => o.long ?? ''), ...shared];
-    const place = {
+    const words = [
+      ...subcommands.map((c) => c.name()),
+      ...own.map((options) => options.long ?? ''),
+      ...shared,
+    ];
+    const completions = {
       path: pathOf(command),
       words: words.filter((word) => word !== ''),
       kinds: kindsOf(command),
     };
-    return [place, ...below.filter((child) => child.name() !== 'help').flatMap(visit)];
+    return [completions, ...subcommands.filter((child) => child.name() !== 'help').flatMap(visit)];
   };
   return visit(program);
 }
@@ -68,7 +74,7 @@ function optionsWith(program: Command, names: RegExp): readonly string[] {
 }
 
 function bashScript(program: Command): string {
-  const cases = placesOf(program).map(
+  const cases = completionsOf(program).map(
     ({ path, words, kinds }) =>
       `    "${path}") words="${words.join(' ')}" kinds="${kinds.join(',')}" ;;`,
   );
@@ -103,7 +109,7 @@ complete -o default -F _bzzz bzzz
 }
 
 function fishScript(program: Command): string {
-  const lines = placesOf(program).map(({ path, words, kinds }) => {
+  const lines = completionsOf(program).map(({ path, words, kinds }) => {
     const seen = path.split(' ').map((word) => `__fish_seen_subcommand_from ${word}`);
     const condition = path === '' ? '__fish_use_subcommand' : seen.join('; and ');
     const names = kinds.length === 0 ? '' : ` (bzzz completion ${kinds.join(',')} 2>/dev/null)`;

@@ -8,14 +8,14 @@ import { BzzzError } from '../../base/errors.ts';
 import type { Context } from './context.ts';
 import { readLine } from './input.ts';
 
-export interface Question {
+export interface Prompt {
   /**
    * Describes the consequences, in complete lines. It includes the name to type if the user may not
    * know it.
    */
   readonly text: string;
   /** The kind of thing that is named, such as `key`. */
-  readonly of: string;
+  readonly subject: string;
   /** The accepted answers. Only the first is shown. */
   readonly names: readonly [string, ...string[]];
 }
@@ -35,23 +35,23 @@ export const YES = [
 export async function confirm(
   context: Context,
   yes: string | undefined,
-  ask: () => Promise<Question | undefined>,
+  prepare: () => Promise<Prompt | undefined>,
 ): Promise<void> {
   if (yes === undefined && (context.json || !context.interactive)) return;
-  const question = await ask();
-  if (question !== undefined) await answered(context, yes, question);
+  const prompt = await prepare();
+  if (prompt !== undefined) await requireName(context, yes, prompt);
 }
 
 /** Like {@link confirm}, but requires the name in non-interactive runs too. */
-export async function answered(
+export async function requireName(
   context: Context,
   yes: string | undefined,
-  { text, of, names }: Question,
+  { text, subject, names }: Prompt,
 ): Promise<void> {
-  if (yes === undefined) context.io.err.write(`${text}Type the name of the ${of} to go on: `);
+  if (yes === undefined) context.io.err.write(`${text}Type the name of the ${subject} to go on: `);
   const answer = yes ?? (await readLine(context.io.stdin));
   if (names.includes(answer)) return;
-  throw new BzzzError('BAD_USAGE', `"${answer}" is not the name of this ${of}`, {
+  throw new BzzzError('BAD_USAGE', `"${answer}" is not the name of this ${subject}`, {
     why: 'nothing was changed',
     hint: `the name is ${names[0]}`,
   });

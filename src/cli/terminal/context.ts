@@ -38,9 +38,9 @@ export interface Io {
 }
 
 /** The hint for a host that has not been initialised, where starting a daemon would not help. */
-const BEGIN = 'first `bzzz init --cluster NAME` or `bzzz join STRING`, then `bzzz daemon`';
+const INIT_HINT = 'first `bzzz init --cluster NAME` or `bzzz join STRING`, then `bzzz daemon`';
 /** The timeout of a call without `--timeout`. */
-const ANSWER_MS = 30_000;
+const CALL_MS = 30_000;
 /**
  * The default timeout of calls that run a session. It exceeds the session's own, whose error is
  * more informative.
@@ -53,7 +53,7 @@ const MS_PER_MIB = 2_000;
  * long as this command took to start, but at least 5 s. That scales the wait on a slow or busy
  * host.
  */
-const PATIENCE = { leastMs: 5_000, starts: 20 } as const;
+const START_WAIT = { minMs: 5_000, starts: 20 } as const;
 /** The client waits this much longer than the daemon, whose error is more informative. */
 const SLACK_MS = 2_000;
 
@@ -128,15 +128,15 @@ export class Context {
   }
 
   /** Returns the timeout for a call that uploads `bytes` bytes. */
-  answerMs(bytes: number): number {
-    return this.timeoutMs ?? ANSWER_MS + Math.ceil((bytes / 1_048_576) * MS_PER_MIB);
+  callTimeoutMs(bytes: number): number {
+    return this.timeoutMs ?? CALL_MS + Math.ceil((bytes / 1_048_576) * MS_PER_MIB);
   }
 
   /**
    * Returns the timeouts in ms for a call that runs a session: the daemon's, if `--timeout` is set,
    * and the client's.
    */
-  sessionTimes(defaultMs = SESSION_MS): { readonly server?: number; readonly client: number } {
+  sessionTimeouts(defaultMs = SESSION_MS): { readonly server?: number; readonly client: number } {
     const ms = this.timeoutMs;
     return ms === undefined ? { client: defaultMs } : { server: ms, client: ms + SLACK_MS };
   }
@@ -165,26 +165,26 @@ export class Context {
    * @param options.startHint replaces the hint that is shown when no daemon is running.
    */
   async client(options: {
-    readonly patient: boolean;
-    readonly lasting?: boolean;
+    readonly waitForStart: boolean;
+    readonly uninterruptible?: boolean;
     readonly timeoutMs?: number;
     readonly startHint?: string;
   }): Promise<ControlClient> {
-    const timeoutMs = options.timeoutMs ?? this.answerMs(0);
+    const timeoutMs = options.timeoutMs ?? this.callTimeoutMs(0);
     const effective = await this.settings();
-    const patienceMs = Math.max(PATIENCE.leastMs, PATIENCE.starts * (this.io.startupMs ?? 0));
+    const startWaitMs = Math.max(START_WAIT.minMs, START_WAIT.starts * (this.io.startupMs ?? 0));
     const { dataDir } = effective.config;
     const isNew = !isGiven(effective, 'controlSocket') && !(await hasIdentity(dataDir));
     return new ControlClient({
-      ...(isNew ? { startHint: BEGIN } : {}),
+      ...(isNew ? { startHint: INIT_HINT } : {}),
       ...(options.startHint === undefined ? {} : { startHint: options.startHint }),
-      endpoint: await this.#elsewhere(effective),
+      endpoint: await this.#remoteEndpoint(effective),
       socketPath: () => findSocket(effective),
       dataDir: dataDirOfSocket(effective),
       timeoutMs,
-      patienceMs: options.patient ? Math.min(patienceMs, timeoutMs * 0.8) : 0,
-      onWait: () => this.chatter('no daemon answers yet; waiting for one that is starting...'),
-      ...(options.lasting === true ? {} : { signal: this.signal }),
+      connectRetryMs: options.waitForStart ? Math.min(startWaitMs, timeoutMs * 0.8) : 0,
+      onWait: () => this.inform('no daemon answers yet; waiting for one that is starting...'),
+      ...(options.uninterruptible === true ? {} : { signal: this.signal }),
     });
   }
 
@@ -193,7 +193,7 @@ export class Context {
    * settings are deliberately not enough to select one, so that a command such as `leave` cannot
    * reach the wrong host.
    */
-  async #elsewhere(effective: EffectiveConfig): Promise<Endpoint | undefined> {
+  async #remoteEndpoint(effective: EffectiveConfig): Promise<Endpoint | undefined> {
     const { endpoint, tokenFile } = this.options;
     if (endpoint === undefined && tokenFile === undefined) return undefined;
     const [{ readEndpoints }, { readTokens }] = await Promise.all([
@@ -233,12 +233,12 @@ export class Context {
   }
 
   /** Prints progress or advice to stderr, but only for an interactive user. */
-  chatter(text: string): void {
-    if (this.isRead) this.io.err.write(`${text}\n`);
+  inform(text: string): void {
+    if (this.showsProgress) this.io.err.write(`${text}\n`);
   }
 
   /** Whether stderr is a terminal, and neither `--json` nor `--quiet` is set. */
-  get isRead(): boolean {
+  get showsProgress(): boolean {
     return this.io.err.isTTY === true && !this.json && !this.quiet;
   }
 }

@@ -21,10 +21,10 @@ export interface Side {
 export interface Merged {
   readonly text: Buffer;
   /** Whether both sides changed the same lines, so that the text has conflict markers. */
-  readonly hasMarks: boolean;
+  readonly hasConflicts: boolean;
 }
 
-const MARK = /^(?:<{7}|>{7}) /m;
+const CONFLICT_MARKER = /^(?:<{7}|>{7}) /m;
 /** The size limit for the output of `diff3`. It exceeds two contents of maximum size. */
 const MERGED_BYTES = 256 * 1_048_576;
 
@@ -63,9 +63,9 @@ export class Editor {
    * Opens the text in the editor, and returns the edited text when the editor exits.
    * @throws BAD_USAGE if the editor fails, or CONFLICT if conflict markers remain.
    */
-  async edit({ text, hasMarks }: Merged): Promise<Buffer> {
+  async edit({ text, hasConflicts }: Merged): Promise<Buffer> {
     const isFirstRun = !this.#hasText;
-    await this.keep(text);
+    await this.save(text);
     const fault = await this.#run();
     if (fault !== undefined) {
       // The text may have been decrypted, so keep no copy unless it contains the user's work.
@@ -76,7 +76,7 @@ export class Editor {
       });
     }
     const edited = await readFile(this.#file);
-    if (!hasMarks || !MARK.test(edited.toString('latin1'))) return edited;
+    if (!hasConflicts || !CONFLICT_MARKER.test(edited.toString('latin1'))) return edited;
     throw new BzzzError('CONFLICT', 'the text has marks where two people changed the same lines', {
       why: 'nothing was written',
       hint: 'choose between <<<<<<< and >>>>>>>, and remove these lines',
@@ -112,23 +112,24 @@ export class Editor {
       for (const text of [mine.text, base, theirs.text]) {
         const path = join(this.#folder, `+side${paths.length}`);
         paths.push(path);
-        await writeFile(path, ended(text));
+        await writeFile(path, withFinalNewline(text));
       }
       const args = ['-m', '-E', '-L', mine.label, '-L', 'before', '-L', theirs.label, ...paths];
       const { exit, stdout, stderr } = await captureProgram('diff3', args, {
         maxBytes: MERGED_BYTES,
       }).catch((cause: unknown) => {
-        throw unmerged(errorText(cause), cause);
+        throw mergeError(errorText(cause), cause);
       });
-      if (exit.code === 0 || exit.code === 1) return { text: stdout, hasMarks: exit.code === 1 };
-      throw unmerged(stderr.toString().trim() || `diff3: ${failureOf(exit)}`, undefined);
+      if (exit.code === 0 || exit.code === 1)
+        return { text: stdout, hasConflicts: exit.code === 1 };
+      throw mergeError(stderr.toString().trim() || `diff3: ${failureOf(exit)}`, undefined);
     } finally {
       await Promise.all(paths.map((path) => rm(path, { force: true })));
     }
   }
 
   /** Replaces the user's text atomically, so that a full disk cannot destroy it. */
-  async keep(text: Buffer): Promise<void> {
+  async save(text: Buffer): Promise<void> {
     const next = join(this.#folder, '+next');
     await writeFile(next, text);
     await rename(next, this.#file);
@@ -150,9 +151,9 @@ export class Editor {
   }
 }
 
-const unmerged = (why: string, cause: unknown): BzzzError =>
+const mergeError = (why: string, cause: unknown): BzzzError =>
   new BzzzError('CONFLICT', 'what two people wrote cannot be put together', { why, cause });
 
 /** Adds a final newline. Without it, `diff3` would join the last line to a conflict marker. */
-const ended = (text: Buffer): Buffer =>
+const withFinalNewline = (text: Buffer): Buffer =>
   text.length === 0 || text.at(-1) === 10 ? text : Buffer.concat([text, Buffer.from('\n')]);

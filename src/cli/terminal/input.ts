@@ -53,13 +53,13 @@ export async function readMessage(
   options: MessageOptions,
   dash: string | undefined,
   stdin: AsyncIterable<string | Buffer>,
-  mostBytes: number = LIMITS.signMessageBytes,
+  maxBytes: number = LIMITS.signMessageBytes,
 ): Promise<Uint8Array> {
-  const tooLarge = tooLargeToSign(mostBytes);
+  const tooLarge = tooLargeToSign(maxBytes);
   const source = sourceOf(options, dash);
-  if (source === undefined) return readStdin(stdin, mostBytes, tooLarge);
-  if (typeof source === 'string') return readInput(source, mostBytes, tooLarge);
-  if (source.length > mostBytes) throw tooLarge('the message');
+  if (source === undefined) return readStdin(stdin, maxBytes, tooLarge);
+  if (typeof source === 'string') return readInput(source, maxBytes, tooLarge);
+  if (source.length > maxBytes) throw tooLarge('the message');
   return source;
 }
 
@@ -67,19 +67,19 @@ export async function readMessage(
  * Streams a message of any size to `onChunk`.
  * @throws BAD_USAGE unless exactly one source is given, NOT_FOUND or DISK_FAILED.
  */
-export async function eachPiece(
+export async function forEachChunk(
   options: MessageOptions,
   dash: string | undefined,
   stdin: AsyncIterable<string | Buffer>,
-  take: (piece: Uint8Array) => void,
+  onChunk: (chunk: Uint8Array) => void,
 ): Promise<void> {
   const source = sourceOf(options, dash);
   const read = async (stream: AsyncIterable<string | Buffer>): Promise<void> => {
-    for await (const piece of stream) take(Buffer.from(piece));
+    for await (const chunk of stream) onChunk(Buffer.from(chunk));
   };
   if (source === undefined) return read(stdin);
-  if (typeof source !== 'string') return take(source);
-  return opened(source, Number.POSITIVE_INFINITY, tooLargeToSign(0), read);
+  if (typeof source !== 'string') return onChunk(source);
+  return withFile(source, Number.POSITIVE_INFINITY, tooLargeToSign(0), read);
 }
 
 const DIGEST_INSTEAD =
@@ -87,9 +87,9 @@ const DIGEST_INSTEAD =
 
 /** Creates the error for a message that is too large to sign. */
 export const tooLargeToSign =
-  (mostBytes: number) =>
+  (maxBytes: number) =>
   (what: string): BzzzError =>
-    new BzzzError('TOO_LARGE', `${what} is larger than ${mostBytes} bytes`, {
+    new BzzzError('TOO_LARGE', `${what} is larger than ${maxBytes} bytes`, {
       hint: DIGEST_INSTEAD,
     });
 
@@ -109,10 +109,10 @@ export async function readInput(
   max: number,
   tooLarge: (what: string) => BzzzError,
 ): Promise<Uint8Array> {
-  return opened(path, max, tooLarge, (stream) => collect(stream, max, () => tooLarge(path)));
+  return withFile(path, max, tooLarge, (stream) => collect(stream, max, () => tooLarge(path)));
 }
 
-async function opened<T>(
+async function withFile<T>(
   path: string,
   max: number,
   tooLarge: (what: string) => BzzzError,
@@ -141,22 +141,24 @@ export const readStdin = (
 ): Promise<Uint8Array> => collect(stdin, max, () => tooLarge('stdin'));
 
 /** Transforms a stream while it is read. */
-export type Recode = (parts: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>;
+export type StreamTransform = (parts: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>;
 
 /**
  * Reads a file, or stdin if `path` is undefined. Returns the separate chunks, because joining them
  * would double the memory. Throws the same errors as `readInput`.
  * @param max limits the input, not the output of `transform`.
  */
-export async function readPieces(
+export async function readChunks(
   path: string | undefined,
   stdin: AsyncIterable<string | Buffer>,
   max: number,
   tooLarge: (what: string) => BzzzError,
-  recode?: Recode,
+  transform?: StreamTransform,
 ): Promise<readonly Uint8Array[]> {
-  if (path === undefined) return pieces(stdin, max, () => tooLarge('stdin'), recode);
-  return opened(path, max, tooLarge, (stream) => pieces(stream, max, () => tooLarge(path), recode));
+  if (path === undefined) return chunksOf(stdin, max, () => tooLarge('stdin'), transform);
+  return withFile(path, max, tooLarge, (stream) =>
+    chunksOf(stream, max, () => tooLarge(path), transform),
+  );
 }
 
 /** The maximum length of an answer to a prompt. */
@@ -178,18 +180,18 @@ async function collect(
   max: number,
   tooLarge: () => BzzzError,
 ): Promise<Uint8Array> {
-  const { buffer, byteOffset, length } = Buffer.concat(await pieces(stream, max, tooLarge));
+  const { buffer, byteOffset, length } = Buffer.concat(await chunksOf(stream, max, tooLarge));
   return new Uint8Array(buffer, byteOffset, length);
 }
 
-async function pieces(
+async function chunksOf(
   stream: AsyncIterable<string | Buffer>,
   max: number,
   tooLarge: () => BzzzError,
-  recode: Recode = (parts) => parts,
+  transform: StreamTransform = (parts) => parts,
 ): Promise<readonly Uint8Array[]> {
   const chunks: Uint8Array[] = [];
-  for await (const chunk of recode(limited(stream, max, tooLarge))) chunks.push(chunk);
+  for await (const chunk of transform(limited(stream, max, tooLarge))) chunks.push(chunk);
   return chunks;
 }
 
@@ -220,7 +222,7 @@ export const oneOf =
  * Parses an integer. The daemon checks the range.
  * @throws BAD_USAGE, which names the option.
  */
-export function wholeNumber(option: string, text: string): number {
+export function parseInteger(option: string, text: string): number {
   if (!/^-?\d{1,9}$/.test(text)) throw usage(`${option} ${text} is not a whole number`);
   return Number(text);
 }
@@ -239,7 +241,7 @@ export function durationMs(option: string, text: string): number {
  * Parses an absolute time, or a duration before now, to ISO 8601.
  * @throws BAD_USAGE, which names the option.
  */
-export function timeOf(option: string, text: string): string {
+export function parseTime(option: string, text: string): string {
   const agoMs = parseDuration(text);
   const ms = agoMs === undefined ? Date.parse(text) : Date.now() - agoMs;
   if (!Number.isNaN(ms)) return new Date(ms).toISOString();
@@ -247,8 +249,8 @@ export function timeOf(option: string, text: string): string {
 }
 
 /** Like {@link parseTime}, for an option that may be absent. */
-export const timeIf = (option: string, text: string | undefined): string | undefined =>
-  text === undefined ? undefined : timeOf(option, text);
+export const parseOptionalTime = (option: string, text: string | undefined): string | undefined =>
+  text === undefined ? undefined : parseTime(option, text);
 
 /** Parses a comma-separated list. The option may be repeated. */
 export const commaList = (text: string, before: readonly string[] = []): readonly string[] => [

@@ -11,56 +11,56 @@ import type { Context } from './context.ts';
 import { cutMiddle, visible } from './text.ts';
 
 /** Returns the display name of a host. */
-export type Naming = (peerId: string) => string;
+export type NameLookup = (peerId: string) => string;
 
 /** Peer ids share a prefix and differ at the end. Commands accept a suffix such as `..nQ7vQb`. */
-const END = 6;
+const SUFFIX_LENGTH = 6;
 
 /**
  * Creates a name lookup. It returns a name such as `cellar`, or `raspberrypi (..nQ7vQb)` if the
  * name is ambiguous, or the peer id if the host has no name.
  * @param full whether to print complete ids.
  */
-export function naming(members: readonly Named[], full = false): Naming {
+export function nameLookup(members: readonly Named[], full = false): NameLookup {
   const names = new Map(members.map(({ peerId, name }) => [peerId, name ?? '']));
   return (peerId) => {
     const name = names.get(peerId) ?? '';
     if (name === '') return full ? peerId : cutMiddle(peerId);
     // A name that contains an id suffix could impersonate the host with that id.
-    const isClear = shortNameOf(members, peerId) === name && !name.includes('..');
-    const end = full ? peerId : `..${peerId.slice(-END)}`;
-    return isClear ? visible(name) : `${visible(name)} (${end})`;
+    const isUnique = shortNameOf(members, peerId) === name && !name.includes('..');
+    const end = full ? peerId : `..${peerId.slice(-SUFFIX_LENGTH)}`;
+    return isUnique ? visible(name) : `${visible(name)} (${end})`;
   };
 }
 
 /** Fetches the roster from the daemon and returns its {@link nameLookup}. */
-export async function namingOf(context: Context, client: ControlClient): Promise<Naming> {
+export async function fetchNames(context: Context, client: ControlClient): Promise<NameLookup> {
   const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
-  const called = naming(members, context.full);
-  LAST.set(context, called);
-  return called;
+  const nameOf = nameLookup(members, context.full);
+  FETCHED.set(context, nameOf);
+  return nameOf;
 }
 
 /** Like {@link fetchNames}, but never fails. Returns ids with `--json`, `--quiet` or `--full`. */
-export async function namesOrIds(context: Context, client: ControlClient): Promise<Naming> {
-  const ids: Naming = (peerId) => context.id(peerId);
+export async function namesOrIds(context: Context, client: ControlClient): Promise<NameLookup> {
+  const ids: NameLookup = (peerId) => context.id(peerId);
   if (context.json || context.quiet || context.full) return ids;
   // Printing the result matters more than the names, so fall back to ids.
-  return namingOf(context, client).catch(() => ids);
+  return fetchNames(context, client).catch(() => ids);
 }
 
 /**
  * The names that a command has already fetched. Its error message reuses them, even if the daemon
  * is slow.
  */
-const LAST = new WeakMap<Context, Naming>();
+const FETCHED = new WeakMap<Context, NameLookup>();
 
 const PEER_ID = /12D3KooW[1-9A-HJ-NP-Za-km-z]{44}/g;
 /** A short timeout, so that fetching names does not delay an error. */
 const NAMES_MS = 2_000;
 
-const askNames = async (context: Context): Promise<Naming> =>
-  namingOf(context, await context.client({ patient: false, timeoutMs: NAMES_MS }));
+const fetchNamesQuickly = async (context: Context): Promise<NameLookup> =>
+  fetchNames(context, await context.client({ waitForStart: false, timeoutMs: NAMES_MS }));
 
 /**
  * Replaces peer ids with host names in an error's message and reason. The hint is unchanged,
@@ -72,8 +72,8 @@ export async function withNames(context: Context, thrown: unknown): Promise<unkn
   const isPlain = `${message} ${why}`.match(PEER_ID) === null;
   if (context.json || context.full || isPlain) return thrown;
   try {
-    const called = LAST.get(context) ?? (await askNames(context));
-    const named = (text: string): string => text.replaceAll(PEER_ID, called);
+    const nameOf = FETCHED.get(context) ?? (await fetchNamesQuickly(context));
+    const named = (text: string): string => text.replaceAll(PEER_ID, nameOf);
     const reason = why === '' ? {} : { why: named(why) };
     return new BzzzError(code, named(message), { ...reason, hint, details, cause: error.cause });
   } catch {

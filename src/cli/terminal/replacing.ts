@@ -7,14 +7,14 @@ import { access, constants, open, realpath, stat, writeFile } from 'node:fs/prom
 import { basename } from 'node:path';
 import { BzzzError, systemCode } from '../../base/errors.ts';
 import { PUBLIC_MODE, writeWhole } from '../../system/whole-file.ts';
-import { answered, confirm, type Question } from './confirm.ts';
+import { confirm, type Prompt, requireName } from './confirm.ts';
 import type { Context } from './context.ts';
 import { visible } from './text.ts';
 
 /** This many bytes are enough to recognise a file that the same command wrote earlier. */
 const HEAD_BYTES = 256;
 
-export interface Found {
+export interface ExistingFile {
   readonly size: number;
   readonly head: Uint8Array;
 }
@@ -23,7 +23,7 @@ export interface Found {
  * Inspects a file. Returns undefined if there is nothing to lose: no file, an empty file, a pipe or
  * a device.
  */
-async function find(path: string): Promise<Found | undefined> {
+async function inspect(path: string): Promise<ExistingFile | undefined> {
   try {
     await using file = await open(path, 'r');
     const info = await file.stat();
@@ -36,9 +36,9 @@ async function find(path: string): Promise<Found | undefined> {
   }
 }
 
-const question = (path: string, { size }: Found): Question => ({
+const overwritePrompt = (path: string, { size }: ExistingFile): Prompt => ({
   text: `${visible(path)} is there already, with ${size} bytes of another kind.\n`,
-  of: 'file',
+  subject: 'file',
   names: [basename(path), path],
 });
 
@@ -46,18 +46,18 @@ const question = (path: string, { size }: Found): Question => ({
  * On a terminal, asks before overwriting a file of a different kind than the command writes.
  * @throws BAD_USAGE unless the user types the file's name.
  */
-export async function mayReplace(
+export async function confirmOverwrite(
   context: Context,
   path: string,
-  isOfKind: (found: Found) => boolean,
+  isOfKind: (found: ExistingFile) => boolean,
 ): Promise<void> {
-  const found = await find(path);
+  const found = await inspect(path);
   if (found === undefined) return;
   if (isOfKind(found)) {
-    context.chatter(`${visible(path)} is there already, and will be replaced`);
+    context.inform(`${visible(path)} is there already, and will be replaced`);
     return;
   }
-  await confirm(context, undefined, async () => question(path, found));
+  await confirm(context, undefined, async () => overwritePrompt(path, found));
 }
 
 /**
@@ -65,12 +65,12 @@ export async function mayReplace(
  * kind. Use it for new options, where no existing script depends on overwriting.
  * @throws CONFLICT or BAD_USAGE.
  */
-export async function mustBeOfKind(
+export async function requireSafeOverwrite(
   context: Context,
   path: string,
-  isOfKind: (found: Found) => boolean,
+  isOfKind: (found: ExistingFile) => boolean,
 ): Promise<void> {
-  const found = await find(path);
+  const found = await inspect(path);
   if (found === undefined) return;
   if (isOfKind(found)) {
     if (!context.quiet)
@@ -83,7 +83,7 @@ export async function mustBeOfKind(
       hint: 'name another file with --out, or remove this one first',
     });
   }
-  await answered(context, undefined, question(path, found));
+  await requireName(context, undefined, overwritePrompt(path, found));
 }
 
 /**
@@ -93,7 +93,11 @@ export async function mustBeOfKind(
  * @param hint the hint for the error.
  * @throws DISK_FAILED.
  */
-export async function writeInOneStep(path: string, bytes: Uint8Array, hint: string): Promise<void> {
+export async function writeOutputFile(
+  path: string,
+  bytes: Uint8Array,
+  hint: string,
+): Promise<void> {
   try {
     const found = await stat(path).catch((thrown: unknown) => {
       if (systemCode(thrown) !== 'ENOENT') throw thrown;

@@ -10,13 +10,13 @@ export const WIDTH = 100;
 const CUT_TO = 16;
 
 /** Protected columns are narrowed only after all others have been reduced to this width. */
-const LEAST = 10;
+const MIN_COLUMN = 10;
 
 /**
  * Matches timestamps and ids abbreviated by {@link cutMiddle}, which are useless if shortened
  * further.
  */
-const WHOLE = /^(?:\d{4}-\d\d-\d\dT[\d:.]+Z|\w{8}\.\.\w{6})$/;
+const UNBREAKABLE = /^(?:\d{4}-\d\d-\d\dT[\d:.]+Z|\w{8}\.\.\w{6})$/;
 
 /** Escapes control characters, which could move the cursor or hide text. */
 export const visible = (text: string): string =>
@@ -89,20 +89,22 @@ export function table(
   const widths = Array.from({ length: columns }, (_, i) =>
     Math.max(...lines.map((line) => (line[i] ?? '').length)),
   );
-  const isFirm = widths.map((_, i) => i === 0 || lines.some((line) => WHOLE.test(line[i] ?? '')));
-  const room = width - 2 * Math.max(0, columns - 1);
-  for (let over = widths.reduce((a, b) => a + b, 0) - room; over > 0; over--) {
-    const others = widths.map((size, i) => (isFirm[i] ? 0 : size));
-    const yielding = Math.max(...others) > LEAST ? others : widths;
-    const most = Math.max(...yielding);
-    if (most <= 4) break;
-    const widest = yielding.lastIndexOf(most);
-    widths[widest] = most - 1;
+  const isProtected = widths.map(
+    (_, i) => i === 0 || lines.some((line) => UNBREAKABLE.test(line[i] ?? '')),
+  );
+  const available = width - 2 * Math.max(0, columns - 1);
+  for (let over = widths.reduce((a, b) => a + b, 0) - available; over > 0; over--) {
+    const others = widths.map((size, i) => (isProtected[i] ? 0 : size));
+    const candidates = Math.max(...others) > MIN_COLUMN ? others : widths;
+    const maxWidth = Math.max(...candidates);
+    if (maxWidth <= 4) break;
+    const widest = candidates.lastIndexOf(maxWidth);
+    widths[widest] = maxWidth - 1;
   }
   return lines
     .map((line) =>
       line
-        .map((cell, i) => inWidth(cell, widths[i] ?? 0))
+        .map((cell, i) => fitCell(cell, widths[i] ?? 0))
         .join('  ')
         .trimEnd(),
     )
@@ -110,7 +112,7 @@ export function table(
     .join('');
 }
 
-const inWidth = (cell: string, width: number): string =>
+const fitCell = (cell: string, width: number): string =>
   cell.length > width ? `${cell.slice(0, Math.max(0, width - 2))}..` : cell.padEnd(width);
 
 /**

@@ -8,21 +8,23 @@ import { durationText } from '../../base/duration-text.ts';
 import { BzzzError, ERRORS } from '../../base/errors.ts';
 import { pathOf } from './examples.ts';
 
-export const inTypedWords = (
+export const toCliError = (
   error: BzzzError,
   command: Command,
   argv: readonly string[],
-): BzzzError => withForm(ofOption(error, command, argv), command);
+): BzzzError => withUsage(withOptionName(error, command, argv), command);
 
 const nameOf = (command: Command): string => `bzzz ${pathOf(command)}`.trim();
 
 /** Returns a usage line, such as `bzzz key create <name> --threshold <t> [options]`. */
-function formOf(command: Command): string {
+function usageLine(command: Command): string {
   const shown = command.options.filter(({ hidden }) => !hidden);
   const isGroup =
     command.parent === null || shown.length + command.registeredArguments.length === 0;
   if (command.commands.length > 0 && isGroup) return `${nameOf(command)} <command>`;
-  const [needed, others] = [true, false].map((is) => shown.filter((o) => o.mandatory === is));
+  const [needed, others] = [true, false].map((is) =>
+    shown.filter((options) => options.mandatory === is),
+  );
   return [
     nameOf(command),
     ...command.registeredArguments.map((one) => {
@@ -55,10 +57,11 @@ function changed(error: BzzzError, changes: Changes): BzzzError {
  * Adds the usage line to a usage error without a reason, and points generic hints to the command's
  * help.
  */
-function withForm(error: BzzzError, command: Command): BzzzError {
+function withUsage(error: BzzzError, command: Command): BzzzError {
   const isUsage = error.code === 'BAD_USAGE';
   const isGeneral = isUsage || error.code === 'BAD_REQUEST';
-  const why = isUsage && error.why === undefined ? { why: `the form is: ${formOf(command)}` } : {};
+  const why =
+    isUsage && error.why === undefined ? { why: `the form is: ${usageLine(command)}` } : {};
   const isOwn = !isGeneral || error.hint !== ERRORS[error.code].hint;
   return changed(error, {
     ...why,
@@ -79,14 +82,14 @@ const wordOf = (field: string): string =>
   field.replace(/Ms$/, '').replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 
 /** If the daemon rejected a request field, names the option or argument that it came from. */
-function ofOption(error: BzzzError, command: Command, argv: readonly string[]): BzzzError {
+function withOptionName(error: BzzzError, command: Command, argv: readonly string[]): BzzzError {
   const { field, wants } = error.details;
   if (error.code !== 'BAD_REQUEST' || typeof field !== 'string') return error;
   const last = field.split('.').findLast((part) => !/^\d+$/.test(part)) ?? '';
   const word = wordOf(last);
   const name = namedIn(command, word);
   if (name === undefined) return error;
-  const given = name.startsWith('--') ? typedFor(name, argv) : undefined;
+  const given = name.startsWith('--') ? valueGiven(name, argv) : undefined;
   const inWords = last.endsWith('Ms')
     ? String(wants).replace(/\d+/, (ms) => durationText(Number(ms)))
     : String(wants);
@@ -105,7 +108,7 @@ function namedIn(command: Command, word: string): string | undefined {
 }
 
 /** Returns the value that the user typed for an option. */
-function typedFor(option: string, argv: readonly string[]): string | undefined {
+function valueGiven(option: string, argv: readonly string[]): string | undefined {
   const at = argv.findLastIndex((word) => word === option || word.startsWith(`${option}=`));
   const word = argv[at];
   return word === option ? argv[at + 1] : word?.slice(option.length + 1);

@@ -9,28 +9,28 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { nearest } from '../../config/nearest.ts';
 import { pathOf } from './examples.ts';
-import { inTypedWords } from './typed-error.ts';
+import { toCliError } from './typed-error.ts';
 
 const VERSION = new Set(['-v', '-V', '--version']);
 
 /** Replaces `--version` by `version`, and `help key create` by `key create --help`. */
-export function plainWords(argv: readonly string[], program: Command): readonly string[] {
+export function normalizeArgs(argv: readonly string[], program: Command): readonly string[] {
   const [first = '', ...rest] = argv;
   if (VERSION.has(first)) return ['version', ...rest];
   const isAll = argv.every((word) => word.startsWith('-'));
   const at = isAll ? argv.findIndex((word) => VERSION.has(word)) : -1;
   if (at > 0) return ['version', ...argv.filter((_, i) => i !== at)];
-  return first === 'help' ? wordsOfHelp(rest, program) : argv;
+  return first === 'help' ? helpArgs(rest, program) : argv;
 }
 
 /**
  * Keeps an unknown command name, so that the parser reports it. Drops the arguments of a known
  * command.
  */
-function wordsOfHelp(asked: readonly string[], program: Command): readonly string[] {
+function helpArgs(topic: readonly string[], program: Command): readonly string[] {
   const path: string[] = [];
   let command = program;
-  for (const word of asked.filter((one) => !one.startsWith('-'))) {
+  for (const word of topic.filter((one) => !one.startsWith('-'))) {
     const next = command.commands.find((one) => one.name() === word);
     if (next === undefined) {
       if (command.registeredArguments.length === 0) return [...path, word];
@@ -43,7 +43,7 @@ function wordsOfHelp(asked: readonly string[], program: Command): readonly strin
 }
 
 /** Returns the most specific existing command that `argv` names. */
-function typedIn(program: Command, argv: readonly string[]): Command {
+function commandIn(program: Command, argv: readonly string[]): Command {
   let command = program;
   for (const word of argv) {
     command = command.commands.find((one) => one.name() === word) ?? command;
@@ -53,28 +53,30 @@ function typedIn(program: Command, argv: readonly string[]): Command {
 
 /** Converts any error of a command into the form that is shown to the user. */
 export function usageError(thrown: unknown, program: Command, argv: readonly string[]): BzzzError {
-  const typed = typedIn(program, argv);
-  return inTypedWords(forOwner(asError(thrown, typed, argv), argv), typed, argv);
+  const typed = commandIn(program, argv);
+  return toCliError(withSudoHint(asError(thrown, typed, argv), argv), typed, argv);
 }
 
 const helpOf = (typed: Command): string => `see \`${`bzzz ${pathOf(typed)}`.trim()} --help\``;
 
 /** Options that connect to a daemon other than through its owner's socket. */
-const WAYS = ['--socket', '--token-file', '--endpoint'];
+const CONNECTION_OPTIONS = ['--socket', '--token-file', '--endpoint'];
 
 /**
  * If an owner-only command was refused on the group socket or with a token, suggests the equivalent
  * `sudo` command.
  */
-function forOwner(error: BzzzError, argv: readonly string[]): BzzzError {
+function withSudoHint(error: BzzzError, argv: readonly string[]): BzzzError {
   const { code, message, why = '', details, cause } = error;
   if (code !== 'UNAUTHORISED' || details.scope !== 'owner') return error;
-  const wayIn = (word: string): string | undefined =>
-    WAYS.find((way) => word === way || word.startsWith(`${way}=`));
+  const connectionOption = (word: string): string | undefined =>
+    CONNECTION_OPTIONS.find((option) => word === option || word.startsWith(`${option}=`));
   // Drop the connection options, because root would be refused through them too.
-  const words = argv.filter((word, i) => !wayIn(word) && !WAYS.includes(argv[i - 1] ?? ''));
-  const isElsewhere = argv.some((word) => ![undefined, '--socket'].includes(wayIn(word)));
-  const where = isElsewhere ? 'on the host itself: ' : '';
+  const words = argv.filter(
+    (word, i) => !connectionOption(word) && !CONNECTION_OPTIONS.includes(argv[i - 1] ?? ''),
+  );
+  const isRemote = argv.some((word) => ![undefined, '--socket'].includes(connectionOption(word)));
+  const where = isRemote ? 'on the host itself: ' : '';
   const hint = `${where}sudo bzzz ${words.map(shellQuote).join(' ')}`;
   return new BzzzError(code, message, { why, hint, details, cause });
 }
@@ -137,9 +139,9 @@ function unknown(
   typed: Command,
 ): BzzzError {
   const meant = nearest(word, known);
-  const place = typed.parent === null ? 'bzzz' : `\`bzzz ${pathOf(typed)}\``;
+  const scope = typed.parent === null ? 'bzzz' : `\`bzzz ${pathOf(typed)}\``;
   return new BzzzError('BAD_USAGE', `unknown ${what} '${word}'`, {
-    why: `${place} has no such ${what}`,
+    why: `${scope} has no such ${what}`,
     hint: meant === undefined ? helpOf(typed) : `did you mean ${meant}? Else ${helpOf(typed)}`,
   });
 }

@@ -23,15 +23,15 @@ export async function whileWaiting<T>(
   context: Context,
   what: string,
   request: Promise<T>,
-  check: (over: AbortSignal) => Promise<boolean>,
+  check: (settled: AbortSignal) => Promise<boolean>,
 ): Promise<T> {
   if (context.json) return request;
-  const over = new AbortController();
-  const watch = checkRegularly(context, what, check, over.signal);
+  const settled = new AbortController();
+  const watch = checkRegularly(context, what, check, settled.signal);
   try {
     return await request;
   } finally {
-    over.abort();
+    settled.abort();
     await watch;
   }
 }
@@ -46,11 +46,11 @@ export function whileSlow<T>(
   text: () => string,
 ): Promise<T> {
   const since = performance.now();
-  let said = '';
+  let lastText = '';
   return whileWaiting(context, 'the request', request, async () => {
-    const next = performance.now() - since < SLOW_MS ? said : text();
-    if (next !== said && next !== '') context.chatter(next);
-    said = next;
+    const next = performance.now() - since < SLOW_MS ? lastText : text();
+    if (next !== lastText && next !== '') context.inform(next);
+    lastText = next;
     return false;
   });
 }
@@ -59,19 +59,19 @@ export function whileSlow<T>(
 async function checkRegularly(
   context: Context,
   what: string,
-  check: (over: AbortSignal) => Promise<boolean>,
-  over: AbortSignal,
+  check: (settled: AbortSignal) => Promise<boolean>,
+  settled: AbortSignal,
 ): Promise<void> {
   let pause = FIRST_CHECK_MS;
   try {
-    while (!over.aborted) {
-      await sleep(pause, undefined, { signal: over });
-      if (await check(over)) return;
+    while (!settled.aborted) {
+      await sleep(pause, undefined, { signal: settled });
+      if (await check(settled)) return;
       pause = pause === FIRST_CHECK_MS ? SLOW_MS - FIRST_CHECK_MS : CHECK_MS;
     }
   } catch (thrown) {
     // The sleep is aborted when the request settles.
-    if (over.aborted) return;
-    context.chatter(`whether ${what} waits is not known: ${toBzzzError(thrown).message}`);
+    if (settled.aborted) return;
+    context.inform(`whether ${what} waits is not known: ${toBzzzError(thrown).message}`);
   }
 }

@@ -35,7 +35,7 @@ export interface CodeListener {
 
 const NAMES = ['127.0.0.1', 'localhost'];
 /** The scopes of the web UI, which the daemon enforces. Everything else needs the command line. */
-const MAY = 'read,approve';
+const SCOPES = 'read,approve';
 /** The daemon's response headers that are passed on. */
 const RESPONSE_HEADERS = ['content-type', 'retry-after', 'x-accel-buffering'];
 
@@ -82,14 +82,14 @@ export async function serveUi(
     if (PAGE_PATHS.some((known) => known === pathname)) {
       const { bytes, headers } = await pageFile(pathname, incoming.headers['accept-encoding']);
       outgoing.writeHead(200, headers).end(bytes);
-    } else if (pathname === '/session') await beginSession(incoming, outgoing);
+    } else if (pathname === '/session') await exchangeCode(incoming, outgoing);
     else if (authorization !== undefined && isSame(bearerIn(authorization), bearerOf(own))) {
       await forward(incoming, outgoing, socketPath);
     } else throw new BzzzError('NO_TOKEN', 'open the link that `bzzz ui` printed last');
   }
 
-  async function beginSession(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
-    const use = isSame(await textOf(incoming), code) ? ++uses : 0;
+  async function exchangeCode(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
+    const use = isSame(await readCode(incoming), code) ? ++uses : 0;
     if (use === 2) listener.reused();
     if (use !== 1) return void outgoing.writeHead(403).end();
     listener.used();
@@ -120,7 +120,7 @@ export async function serveUi(
 }
 
 /** Reads the one-time code from a request body. A longer body is cut off. */
-async function textOf(incoming: IncomingMessage): Promise<string> {
+async function readCode(incoming: IncomingMessage): Promise<string> {
   let text = '';
   for await (const part of incoming) {
     text += part;
@@ -147,7 +147,7 @@ async function forward(
   if (outgoing.destroyed) return;
   const headers = {
     host: 'bzzz',
-    'x-bzzz-may': MAY,
+    'x-bzzz-may': SCOPES,
     'content-length': body.length,
     ...(given['content-type'] && { 'content-type': given['content-type'] }),
     ...(given['last-event-id'] && { 'last-event-id': given['last-event-id'] }),

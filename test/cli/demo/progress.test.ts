@@ -8,10 +8,10 @@ afterEach(() => void vi.useRealTimers());
 it('says what it is at whenever 3 s were silent, until the end', () => {
   const lines: string[] = [];
   const progress = new Progress((line) => lines.push(line));
-  progress.say('begun');
-  progress.doing('making a key');
+  progress.print('begun');
+  progress.setStep('making a key');
   vi.advanceTimersByTime(2_000);
-  progress.say('half way');
+  progress.print('half way');
   vi.advanceTimersByTime(2_900);
   expect(lines).toEqual(['begun', 'half way']);
   vi.advanceTimersByTime(3_200);

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { naming } from '../../../src/cli/terminal/naming.ts';
+import { nameLookup } from '../../../src/cli/terminal/naming.ts';
 import { resolveMember } from '../../../src/net/members/reference.ts';
 
 const peer = (end: string): string => `12D3KooW${'x'.repeat(38)}${end}`;
@@ -7,7 +7,7 @@ const [A, B, C] = [peer('nQ7vQb'), peer('kT3mRz'), peer('aW9pLe')];
 
 it('hosts that share a name are told apart by the end of their ids, which commands take', () => {
   const members = [A, B].map((peerId) => ({ peerId, name: 'raspberrypi' }));
-  const called = naming([...members, { peerId: C, name: 'cellar' }]);
+  const called = nameLookup([...members, { peerId: C, name: 'cellar' }]);
   expect([A, B, C].map(called)).toEqual([
     'raspberrypi (..nQ7vQb)',
     'raspberrypi (..kT3mRz)',
@@ -22,7 +22,7 @@ it('a name cannot pass for another host, nor move the cursor', () => {
     { peerId: B, name: 'attic (..nQ7vQb)' },
     { peerId: C, name: 'cellar\u001b[2J' },
   ];
-  expect([A, B, C].map(naming(members))).toEqual([
+  expect([A, B, C].map(nameLookup(members))).toEqual([
     'attic',
     'attic (..nQ7vQb) (..kT3mRz)',
     'cellar\\u001b[2J',
@@ -30,7 +30,7 @@ it('a name cannot pass for another host, nor move the cursor', () => {
 });
 
 it('a host without a name, or that is no member, is shown by its id', () => {
-  expect(naming([{ peerId: A }])(A)).toBe('12D3KooW..nQ7vQb');
-  expect(naming([])(B)).toBe('12D3KooW..kT3mRz');
-  expect(naming([], true)(B)).toBe(B);
+  expect(nameLookup([{ peerId: A }])(A)).toBe('12D3KooW..nQ7vQb');
+  expect(nameLookup([])(B)).toBe('12D3KooW..kT3mRz');
+  expect(nameLookup([], true)(B)).toBe(B);
 });

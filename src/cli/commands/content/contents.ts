@@ -18,7 +18,7 @@ export interface ContentQuery {
 /**
  * Loads the encryption code lazily, because importing it takes as long as the rest of a command.
  */
-export const loadSealing = () => import('./sealing.ts');
+export const loadEncryption = () => import('./sealing.ts');
 
 /**
  * Streams the content at an address or pin (a content hash).
@@ -26,14 +26,14 @@ export const loadSealing = () => import('./sealing.ts');
  * @throws NOT_A_READER, BAD_MESSAGE if the content is corrupt, or the errors of
  * `ControlClient.octets`.
  */
-export async function* partsAt(
+export async function* streamContent(
   client: ControlClient,
   query: ContentQuery,
   asStored = false,
 ): AsyncGenerator<Uint8Array> {
-  const { content, type } = await begin(client, query);
+  const { content, type } = await openContent(client, query);
   if (asStored || type !== SEALED_TYPE) yield* content.rest();
-  else yield* (await loadSealing()).opened(client, query.address, content);
+  else yield* (await loadEncryption()).decryptStream(client, query.address, content);
 }
 
 interface TypedContent {
@@ -45,20 +45,20 @@ interface TypedContent {
  * Reads unencrypted content with its media type, or returns undefined if the content is encrypted.
  * Both come from one request, because the address may get a new version at any time.
  */
-export async function contentForAllAt(
+export async function readPlainContent(
   client: ControlClient,
   address: string,
 ): Promise<TypedContent | undefined> {
-  const { content, type } = await begin(client, { address });
+  const { content, type } = await openContent(client, { address });
   if (type !== SEALED_TYPE) {
-    const octets = await gathered(content.rest());
+    const octets = await collectChunks(content.rest());
     return typeof type === 'string' ? { octets, type } : { octets };
   }
   await content.close();
   return undefined;
 }
 
-async function begin(client: ControlClient, query: ContentQuery) {
+async function openContent(client: ControlClient, query: ContentQuery) {
   let type: unknown;
   const call = {
     query: { ...query },
@@ -76,8 +76,8 @@ async function begin(client: ControlClient, query: ContentQuery) {
  * Reads all chunks of the content at an address or pin. Throws the same errors as
  * {@link streamContent}.
  */
-export const contentAt = (client: ControlClient, address: string): Promise<Uint8Array[]> =>
-  gathered(partsAt(client, { address }));
+export const readContent = (client: ControlClient, address: string): Promise<Uint8Array[]> =>
+  collectChunks(streamContent(client, { address }));
 
 /**
  * Returns an address that selects the content `pin` at `address`. Use it for any pin that the user
@@ -88,14 +88,14 @@ export const withPin = (address: string, pin: string): string =>
   address.replace(/^ucxl:\/\/[^/]*/, (names) => `${names}/*=${pin}`);
 
 /** Collects a stream in memory. */
-export async function gathered(parts: AsyncIterable<Uint8Array>): Promise<Uint8Array[]> {
-  const pieces: Uint8Array[] = [];
-  for await (const one of parts) pieces.push(one);
-  return pieces;
+export async function collectChunks(parts: AsyncIterable<Uint8Array>): Promise<Uint8Array[]> {
+  const chunks: Uint8Array[] = [];
+  for await (const one of parts) chunks.push(one);
+  return chunks;
 }
 
 /** Returns the response for `get --json`. Throws the same errors as {@link streamContent}. */
-export async function recordAt(
+export async function readRecord(
   client: ControlClient,
   query: ContentQuery,
   asStored = false,
@@ -104,7 +104,7 @@ export async function recordAt(
     query: { ...query },
   });
   if (asStored || record.type !== SEALED_TYPE) return record;
-  return (await loadSealing()).openedRecord(client, query.address, record);
+  return (await loadEncryption()).decryptRecord(client, query.address, record);
 }
 
 /** Returns the members that can decrypt a content, or undefined if it is unavailable. */
@@ -112,7 +112,7 @@ export async function readersOf(
   client: ControlClient,
   pin: string,
 ): Promise<readonly PeerId[] | undefined> {
-  const { readersIn } = await loadSealing();
+  const { readersIn } = await loadEncryption();
   const query = { address: pin };
   return readersIn(new ChunkReader(client.octets('GET', '/v1/records/content', { query }))).catch(
     // The hosts that store it may be offline. Callers can still report their other results.

@@ -20,49 +20,49 @@ import type { ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
 import { Editor, type Merged } from '../../terminal/editor.ts';
-import { type Naming, namesOrIds } from '../../terminal/naming.ts';
-import { gathered, partsAt, withPin } from './contents.ts';
-import { putForSame, putText } from './putting.ts';
+import { type NameLookup, namesOrIds } from '../../terminal/naming.ts';
+import { collectChunks, streamContent, withPin } from './contents.ts';
+import { putKeepingReaders, putText } from './putting.ts';
 import { isForkPoint, VersionGraph, type VersionRef } from './version-graph.ts';
 import { writeQuery } from './versions.ts';
 
 /** The current state of an address. */
-interface Page extends Merged {
+interface Snapshot extends Merged {
   /** The versions that have no successor, newest first. More than one means a conflict. */
-  readonly open: readonly VersionRef[];
+  readonly heads: readonly VersionRef[];
 }
 
 /** How long to wait for a version that the voters know about but this host has not received yet. */
-const NEWS_MS = 10_000;
+const CATCH_UP_MS = 10_000;
 const POLL_MS = 200;
 /** The page size for history requests. */
 const HISTORY_PAGE = 200;
-const EMPTY: Merged = { text: Buffer.alloc(0), hasMarks: false };
+const EMPTY: Merged = { text: Buffer.alloc(0), hasConflicts: false };
 
-class Editing {
+class EditSession {
   readonly #context: Context;
   readonly #client: ControlClient;
   readonly #editor: Editor;
   readonly #address: string;
-  readonly #called: Naming;
+  readonly #nameOf: NameLookup;
   /**
    * The pins of all contents that were decrypted. The result is encrypted for the readers that they
    * have in common.
    */
-  readonly #sealed = new Set<string>();
+  readonly #encryptedPins = new Set<string>();
 
   constructor(
     context: Context,
     client: ControlClient,
     editor: Editor,
     address: string,
-    called: Naming,
+    nameOf: NameLookup,
   ) {
     this.#context = context;
     this.#client = client;
     this.#editor = editor;
     this.#address = address;
-    this.#called = called;
+    this.#nameOf = nameOf;
   }
 
   /** @returns undefined if nothing was changed. */
@@ -70,24 +70,26 @@ class Editing {
     let page = await this.#read();
     let text = await this.#editor.edit(page);
     for (;;) {
-      if (page.open.length < 2 && text.equals(page.text)) return undefined;
+      if (page.heads.length < 2 && text.equals(page.text)) return undefined;
       try {
         return await this.#put(page, text);
       } catch (thrown) {
         if (toBzzzError(thrown).code !== 'CONFLICT') throw thrown;
         const now = await this.#readChanged(page, thrown);
-        const theirs = { label: this.#labelOf(now.open), text: now.text };
+        const theirs = { label: this.#labelOf(now.heads), text: now.text };
         const both = await this.#editor.merge({ label: 'yours', text }, page.text, theirs);
-        await this.#editor.keep(both.text);
-        this.#context.chatter(`${theirs.label} came meanwhile: your text is merged with it`);
-        page = { ...now, hasMarks: now.hasMarks || both.hasMarks };
-        text = page.hasMarks ? await this.#editor.edit({ ...both, hasMarks: true }) : both.text;
+        await this.#editor.save(both.text);
+        this.#context.inform(`${theirs.label} came meanwhile: your text is merged with it`);
+        page = { ...now, hasConflicts: now.hasConflicts || both.hasConflicts };
+        text = page.hasConflicts
+          ? await this.#editor.edit({ ...both, hasConflicts: true })
+          : both.text;
       }
     }
   }
 
-  async #put({ open }: Page, text: Buffer): Promise<PutDocument> {
-    const { type } = open.find(({ pin }) => pin !== null) ?? {};
+  async #put({ heads }: Snapshot, text: Buffer): Promise<PutDocument> {
+    const { type } = heads.find(({ pin }) => pin !== null) ?? {};
     const send = (condition: Readonly<Record<string, string>>): Promise<PutDocument> => {
       const query = {
         address: this.#address,
@@ -95,38 +97,38 @@ class Editing {
         ...writeQuery({}),
         ...condition,
       };
-      const call = { query, timeoutMs: this.#context.answerMs(text.length) };
-      return putForSame(this.#client, this.#address, text, call, this.#sealed);
+      const call = { query, timeoutMs: this.#context.callTimeoutMs(text.length) };
+      return putKeepingReaders(this.#client, this.#address, text, call, this.#encryptedPins);
     };
-    const newest = open[0]?.version ?? 0;
-    if (open.length < 2) return send({ ifVersion: `${newest}` });
+    const newest = heads[0]?.version ?? 0;
+    if (heads.length < 2) return send({ ifVersion: `${newest}` });
     try {
-      return await send({ replaces: listOf(open) });
+      return await send({ replaces: listOf(heads) });
     } catch (thrown) {
       const { code, message } = toBzzzError(thrown);
       if (code !== 'BAD_REQUEST' || !message.includes('replaces')) throw thrown;
     }
     // Daemons before 0.3 do not support `replaces`. Checking on the client leaves only a short
     // race.
-    if (listOf(await this.#open()) !== listOf(open)) {
+    if (listOf(await this.#heads()) !== listOf(heads)) {
       throw new BzzzError('CONFLICT', `${this.#address} changed while you edited it`);
     }
     const done = await send({});
-    const seen = new Set(open.map(({ pin }) => pin));
+    const seen = new Set(heads.map(({ pin }) => pin));
     const isSeen =
       done.version === newest + 1 && (done.merged ?? []).every(({ pin }) => seen.has(pin));
-    if (!isSeen) this.#context.io.err.write(unseen(this.#address));
+    if (!isSeen) this.#context.io.err.write(overwriteWarning(this.#address));
     return done;
   }
 
-  async #read(): Promise<Page> {
-    const open = await this.#open();
-    const graph = new VersionGraph(open.length < 2 ? [] : await this.#historySinceFork(open));
-    const merged = await this.#merge(open, graph, new Map());
-    if (open.length > 1) {
-      this.#context.chatter(`merges ${this.#labelOf(open)}, which were written at once`);
+  async #read(): Promise<Snapshot> {
+    const heads = await this.#heads();
+    const graph = new VersionGraph(heads.length < 2 ? [] : await this.#historySinceFork(heads));
+    const merged = await this.#merge(heads, graph, new Map());
+    if (heads.length > 1) {
+      this.#context.inform(`merges ${this.#labelOf(heads)}, which were written at once`);
     }
-    return { open, ...merged };
+    return { heads, ...merged };
   }
 
   /**
@@ -143,7 +145,7 @@ class Editing {
     for (const [i, next] of versions.entries()) {
       const theirs = { label: this.#labelOf([next]), text: await this.#textOf(next) };
       if (i === 0) {
-        merged = { text: theirs.text, hasMarks: false };
+        merged = { text: theirs.text, hasConflicts: false };
         continue;
       }
       const done = versions.slice(0, i);
@@ -154,7 +156,7 @@ class Editing {
       bases.set(listOf(ancestors), base);
       const ours = { label: this.#labelOf(done), text: merged.text };
       const both = await this.#editor.merge(ours, base, theirs);
-      merged = { text: both.text, hasMarks: merged.hasMarks || both.hasMarks };
+      merged = { text: both.text, hasConflicts: merged.hasConflicts || both.hasConflicts };
     }
     return merged;
   }
@@ -163,16 +165,16 @@ class Editing {
    * Waits until this host's heads differ from `before`, and rereads them. Rethrows `conflict` on
    * timeout.
    */
-  async #readChanged(before: Page, conflict: unknown): Promise<Page> {
-    const end = performance.now() + NEWS_MS;
+  async #readChanged(before: Snapshot, conflict: unknown): Promise<Snapshot> {
+    const end = performance.now() + CATCH_UP_MS;
     while (performance.now() < end) {
-      if (listOf(await this.#open()) !== listOf(before.open)) return this.#read();
+      if (listOf(await this.#heads()) !== listOf(before.heads)) return this.#read();
       await sleep(POLL_MS);
     }
     throw conflict;
   }
 
-  async #open(): Promise<readonly VersionRef[]> {
+  async #heads(): Promise<readonly VersionRef[]> {
     const query = { address: `${this.#address}?siblings` };
     const path = '/v1/records/resolve';
     try {
@@ -194,8 +196,8 @@ class Editing {
   }
 
   /** Fetches the history back to a common ancestor of all heads, or to the first version. */
-  async #historySinceFork(open: readonly VersionRef[]): Promise<HistoryDocument[]> {
-    const lowest = Math.min(...open.map(({ version }) => version));
+  async #historySinceFork(heads: readonly VersionRef[]): Promise<HistoryDocument[]> {
+    const lowest = Math.min(...heads.map(({ version }) => version));
     const history: HistoryDocument[] = [];
     if (lowest < 2) return history;
     for (;;) {
@@ -212,16 +214,16 @@ class Editing {
    */
   async #textOf({ pin, type }: VersionRef): Promise<Buffer> {
     if (pin === null) return EMPTY.text;
-    const isSealed = type === SEALED_TYPE;
+    const isEncrypted = type === SEALED_TYPE;
     const query = { address: withPin(this.#address, pin) };
-    const parts = await gathered(partsAt(this.#client, query, !isSealed));
-    if (isSealed) this.#sealed.add(pin);
+    const parts = await collectChunks(streamContent(this.#client, query, !isEncrypted));
+    if (isEncrypted) this.#encryptedPins.add(pin);
     return Buffer.concat(parts);
   }
 
   #labelOf(versions: readonly VersionRef[]): string {
     const names = versions.map(({ version, pin, author }) => {
-      const by = author === null ? '' : ` by ${this.#called(author)}`;
+      const by = author === null ? '' : ` by ${this.#nameOf(author)}`;
       return `version ${version}${by}${pin === null ? ' (removed)' : ''}`;
     });
     return names.join(' and ');
@@ -240,7 +242,9 @@ function emptyIfDropped(thrown: unknown): Merged {
   return EMPTY;
 }
 
-const unseen = (address: string): string => `warning: yours took the place of one that came just now
+const overwriteWarning = (
+  address: string,
+): string => `warning: yours took the place of one that came just now
 try: \`bzzz history ${shellQuote(address)}\` lists all, and \`bzzz edit\` opens yours again
 `;
 
@@ -259,27 +263,27 @@ async function edit(context: Context, given: string): Promise<void> {
     });
   }
   requireBare(parsed, []);
-  const client = await context.client({ patient: true });
-  const called = await namesOrIds(context, client);
+  const client = await context.client({ waitForStart: true });
+  const nameOf = await namesOrIds(context, client);
   const editor = await Editor.open(context.io, parsed.path.split('/').at(-1) || 'page');
-  const done = await new Editing(context, client, editor, address, called)
+  const done = await new EditSession(context, client, editor, address, nameOf)
     .run()
     .catch(async (thrown) => {
       const file = await editor.abandon();
-      throw file === undefined ? thrown : namingFile(thrown, file);
+      throw file === undefined ? thrown : withFileHint(thrown, file);
     });
   await editor.close();
-  if (done === undefined) context.chatter('nothing was changed');
+  if (done === undefined) context.inform('nothing was changed');
   else
     context.result(
       done,
-      (p) => putText(p, called),
+      (p) => putText(p, nameOf),
       ({ pin }) => [pin],
     );
 }
 
 /** Adds the path of the unsaved text to the hint of an error. */
-function namingFile(thrown: unknown, file: string): BzzzError {
+function withFileHint(thrown: unknown, file: string): BzzzError {
   const { code, message, why, hint, details, cause } = toBzzzError(thrown);
   const reason = why === undefined ? {} : { why };
   // The daemon's hint for this error refers to an option of `put`.

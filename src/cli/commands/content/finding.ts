@@ -9,21 +9,21 @@ import type { DiscoverDocument } from '../../../node/schemas/schemas.ts';
 import type { WatchedVersion } from '../../../ucxl/versions/watching.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
-import { durationMs, timeIf } from '../../terminal/input.ts';
-import { type Naming, namesOrIds } from '../../terminal/naming.ts';
+import { durationMs, parseOptionalTime } from '../../terminal/input.ts';
+import { type NameLookup, namesOrIds } from '../../terminal/naming.ts';
 import { printPages } from '../../terminal/pages.ts';
 import { table } from '../../terminal/text.ts';
-import { loadSealing } from './contents.ts';
-import { checkProgram, Follower } from './watch-program.ts';
+import { loadEncryption } from './contents.ts';
+import { checkProgram, ExecQueue } from './watch-program.ts';
 
 const HEAD = ['TIME', 'VERSION', 'AUTHOR', 'ADDRESS'];
 
 /** Formats one page of results. Only the first page has a heading. */
-function foundText({ found }: DiscoverDocument, called: Naming, isFirst: boolean): string {
+function foundText({ found }: DiscoverDocument, nameOf: NameLookup, isFirst: boolean): string {
   const rows = found.map(({ address, version, pin, time, writer }) => [
     time,
     `${version ?? ''}`.padEnd('VERSION'.length),
-    called(writer),
+    nameOf(writer),
     address,
     pin === null ? 'removed' : '',
   ]);
@@ -41,17 +41,17 @@ interface DiscoverFlags {
   readonly since?: string;
 }
 
-async function discover(context: Context, address: string, o: DiscoverFlags): Promise<void> {
-  const client = await context.client({ patient: true });
-  const removed = o.removed === true ? 'true' : undefined;
-  const since = timeIf('--since', o.since) ?? '';
-  const called = await namesOrIds(context, client);
+async function discover(context: Context, address: string, options: DiscoverFlags): Promise<void> {
+  const client = await context.client({ waitForStart: true });
+  const removed = options.removed === true ? 'true' : undefined;
+  const since = parseOptionalTime('--since', options.since) ?? '';
+  const nameOf = await namesOrIds(context, client);
   const read = async (after: string | undefined): Promise<DiscoverDocument> => {
     const query = { address, removed, after };
     const all = await client.call<DiscoverDocument>('GET', '/v1/records/discover', { query });
     return { ...all, found: all.found.filter(({ time }) => time >= since) };
   };
-  await printPages(context, read, (page, isFirst) => foundText(page, called, isFirst), PARTIAL);
+  await printPages(context, read, (page, isFirst) => foundText(page, nameOf, isFirst), PARTIAL);
 }
 
 interface WatchFlags {
@@ -71,7 +71,7 @@ async function watch(
       hint: 'name the program with --exec',
     });
   }
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   if (exec === undefined) {
     for await (const one of client.watch(address, from)) {
       context.result(one, watchedText, () => [one.address]);
@@ -82,8 +82,8 @@ async function watch(
   const program = { name: exec, args, ...retryMs };
   await checkProgram(program, context.io.env.PATH);
   // Load this now: an upgrade of bzzz would delete the file while the command is still running.
-  await loadSealing();
-  const follower = new Follower(context, client, program);
+  await loadEncryption();
+  const follower = new ExecQueue(context, client, program);
   // Start from the beginning, so that changes made while nobody was watching are processed too.
   for await (const one of client.watch(address, from ?? BEGINNING)) {
     follower.add(one.address, one.kind);
@@ -103,7 +103,9 @@ export function addFinding(program: Command, act: Act): void {
     .argument('<pattern>', '`any` for a name, * for a part of the path, ** for any number of them')
     .option('--removed', 'also addresses whose content was removed')
     .option('--since <time>', 'only versions of the last 2h, 7d, or since 2026-01-31T08:00:00Z')
-    .action(act<DiscoverFlags>((context, o, [pattern = '']) => discover(context, pattern, o)));
+    .action(
+      act<DiscoverFlags>((context, options, [pattern = '']) => discover(context, pattern, options)),
+    );
   program
     .command('watch')
     .description('new versions of an address, or of all that match, as they come')
@@ -113,12 +115,12 @@ export function addFinding(program: Command, act: Act): void {
     .option('--exec <program>', 'run it for each, with the content on its standard input')
     .option('--retry <duration>', 'run it again so long after it failed')
     .action(
-      act<WatchFlags>((context, o, [pattern = '', ...args]) =>
+      act<WatchFlags>((context, options, [pattern = '', ...args]) =>
         watch(
           context,
           pattern,
           args.flat().filter((word) => word !== undefined),
-          o,
+          options,
         ),
       ),
     );

@@ -22,28 +22,28 @@ import { DECISION_TYPE } from '../../../ucxl/decisions/names.ts';
 import type { ClientCall, ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
-import { commaList, readPieces } from '../../terminal/input.ts';
-import { type Naming, namesOrIds } from '../../terminal/naming.ts';
+import { commaList, readChunks } from '../../terminal/input.ts';
+import { type NameLookup, namesOrIds } from '../../terminal/naming.ts';
 import { fields, mebibytes } from '../../terminal/text.ts';
 import { whileSlow } from '../../terminal/while-waiting.ts';
 import {
-  contentAt,
-  contentForAllAt,
-  gathered,
-  loadSealing,
-  partsAt,
+  collectChunks,
+  loadEncryption,
+  readContent,
   readersOf,
+  readPlainContent,
+  streamContent,
   withPin,
 } from './contents.ts';
-import { readersCalled } from './readers.ts';
+import { resolveReaders } from './readers.ts';
 import type { Encryption } from './sealing.ts';
 import {
   ACK,
-  afterWrite,
-  besideRows,
   IF_VERSION,
   REQUEST,
+  versionRows,
   type WriteFlags,
+  withRetryHint,
   writeQuery,
 } from './versions.ts';
 
@@ -69,15 +69,18 @@ interface Input {
 }
 
 /** Formats the result of a write. */
-export const putText = (p: PutDocument & { readonly readers?: Readers }, called: Naming): string =>
+export const putText = (
+  p: PutDocument & { readonly readers?: Readers },
+  nameOf: NameLookup,
+): string =>
   fields([
     ['address', p.address],
     ['version', p.version ?? 'none'],
     ['pin', p.pin],
-    ...(p.readers === undefined ? [] : [['readers', p.readers.map(called).join(', ')] as const]),
-    ...besideRows(called, 'merged', p.merged),
+    ...(p.readers === undefined ? [] : [['readers', p.readers.map(nameOf).join(', ')] as const]),
+    ...versionRows(nameOf, 'merged', p.merged),
     ['acknowledged', p.ack],
-    ['holders', p.holders.map(called).join(', ')],
+    ['holders', p.holders.map(nameOf).join(', ')],
     ['pending', p.pending],
   ]);
 
@@ -85,50 +88,51 @@ async function put(
   context: Context,
   address: string,
   dash: string | undefined,
-  o: PutOptions,
+  options: PutOptions,
 ): Promise<void> {
-  const sources = [dash, o.file, o.copy].filter((one) => one !== undefined);
+  const sources = [dash, options.file, options.copy].filter((one) => one !== undefined);
   if ((dash !== undefined && dash !== '-') || sources.length !== 1) {
     throw new BzzzError('BAD_USAGE', 'give one content', {
       hint: 'use --file F, --copy ADDRESS, or - for stdin',
     });
   }
-  if (o.type !== undefined && o.for !== undefined && !o.for.includes('all')) {
+  if (options.type !== undefined && options.for !== undefined && !options.for.includes('all')) {
     throw new BzzzError('BAD_USAGE', '--type and --for exclude each other', {
       why: 'encrypted content has a media type of its own',
       hint: 'leave --type away',
     });
   }
-  const client = await context.client({ patient: true });
-  const input = await inputOf(context, client, address, o);
+  const client = await context.client({ waitForStart: true });
+  const input = await inputOf(context, client, address, options);
   const { octets, readers } = input;
   const isPlain = readers === undefined;
-  const type = isPlain ? (mediaType(o.type) ?? input.type) : undefined;
-  const chosen = o.for === undefined ? undefined : readers === undefined ? 'all' : 'some';
-  const query = { address, type, ...writeQuery(o), readers: chosen };
+  const type = isPlain ? (mediaType(options.type) ?? input.type) : undefined;
+  const chosen = options.for === undefined ? undefined : readers === undefined ? 'all' : 'some';
+  const query = { address, type, ...writeQuery(options), readers: chosen };
   const size = octets.reduce((sum, { length }) => sum + length, 0);
-  const timeoutMs = context.answerMs(size);
+  const timeoutMs = context.callTimeoutMs(size);
   const call = { query, octets, timeoutMs };
   const send = (parts: readonly Uint8Array[]): Promise<PutDocument> =>
     client.call('POST', '/v1/records/put', { ...call, octets: parts });
   const stored = send(octets).catch(async (thrown) => {
-    const before = readers && (await sameBefore(client, address, { octets, readers }, thrown));
+    const before =
+      readers && (await earlierCiphertext(client, address, { octets, readers }, thrown));
     if (before !== undefined) return send(before);
-    throw await namingReaders(client, afterWrite(thrown, query));
+    throw await withReadersHint(client, withRetryHint(thrown, query));
   });
   const done = await whileSlow(context, stored, () => {
     return `waits until other hosts have copies of ${mebibytes(size)}`;
   });
-  const called = await namesOrIds(context, client);
+  const nameOf = await namesOrIds(context, client);
   context.result(
     readers === undefined ? done : { ...done, readers },
-    (p) => putText(p, called),
+    (p) => putText(p, nameOf),
     ({ pin }) => [pin],
   );
   // With `--json`, the response already contains this information.
   if (context.json) return;
-  if (done.holders.length < 2) context.io.err.write(onlyCopy(done, size));
-  if (readers !== undefined) context.io.err.write(await tooOld(client, readers));
+  if (done.holders.length < 2) context.io.err.write(singleReplicaWarning(done, size));
+  if (readers !== undefined) context.io.err.write(await oldReaderWarning(client, readers));
 }
 
 /**
@@ -136,7 +140,7 @@ async function put(
  * as different content and reports a conflict. If the first attempt stored the same plaintext for
  * the same readers, this returns its ciphertext to send instead.
  */
-async function sameBefore(
+async function earlierCiphertext(
   client: ControlClient,
   address: string,
   { octets, readers = [] }: Input,
@@ -147,11 +151,11 @@ async function sameBefore(
   if (code !== 'CONFLICT' || typeof at !== 'string' || typeof pin !== 'string') return undefined;
   const before = await readersOf(client, pin);
   if (before?.join() !== readers.join()) return undefined;
-  const { opened } = await loadSealing();
+  const { decryptStream: opened } = await loadEncryption();
   const now = opened(client, address, new ChunkReader(Readable.from(octets)));
   const stored = { address: withPin(at, pin) };
-  const isSame = (await hashOf(now)) === (await hashOf(partsAt(client, stored)));
-  return isSame ? gathered(partsAt(client, stored, true)) : undefined;
+  const isSame = (await hashOf(now)) === (await hashOf(streamContent(client, stored)));
+  return isSame ? collectChunks(streamContent(client, stored, true)) : undefined;
 }
 
 async function hashOf(parts: AsyncIterable<Uint8Array>): Promise<string> {
@@ -166,22 +170,23 @@ async function inputOf(
   address: string,
   { file, copy, for: words }: PutOptions,
 ): Promise<Input> {
-  if (copy !== undefined && words === undefined) return copyForAll(client, copy);
+  if (copy !== undefined && words === undefined) return readPlainCopy(client, copy);
   const chosen = words === undefined ? 'all' : await readersNamed(client, words);
   if (chosen === 'all') {
     if (copy === undefined) {
-      return { octets: await readPieces(file, io.stdin, LIMITS.chunkedBytes, contentTooLarge) };
+      return { octets: await readChunks(file, io.stdin, LIMITS.chunkedBytes, contentTooLarge) };
     }
-    return (await contentForAllAt(client, copy)) ?? { octets: await contentAt(client, copy) };
+    return (await readPlainContent(client, copy)) ?? { octets: await readContent(client, copy) };
   }
-  const { recode, maxBytes } = await encryptionAt(client, address, chosen);
+  const { transform: recode, maxBytes } = await encryptionAt(client, address, chosen);
   const tooLarge = (what: string): BzzzError =>
     new BzzzError('TOO_LARGE', `${what} is larger than ${maxBytes} bytes`, {
       why: 'encrypted, it would be larger than content may be',
       hint: 'split it, or keep it elsewhere and put its digest here',
     });
-  const stdin = copy === undefined ? io.stdin : Readable.from(partsAt(client, { address: copy }));
-  return { readers: chosen, octets: await readPieces(file, stdin, maxBytes, tooLarge, recode) };
+  const stdin =
+    copy === undefined ? io.stdin : Readable.from(streamContent(client, { address: copy }));
+  return { readers: chosen, octets: await readChunks(file, stdin, maxBytes, tooLarge, recode) };
 }
 
 async function readersNamed(
@@ -190,7 +195,7 @@ async function readersNamed(
 ): Promise<'all' | Readers> {
   const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
   const { peerId } = await client.call<StatusDocument>('GET', '/v1/status');
-  return readersCalled(members, peerId, words);
+  return resolveReaders(members, peerId, words);
 }
 
 async function encryptionAt(
@@ -199,21 +204,21 @@ async function encryptionAt(
   readers: Readers,
 ): Promise<Encryption> {
   const { peerId, clusterId } = await client.call<StatusDocument>('GET', '/v1/status');
-  return (await loadSealing()).encryptionFor(clusterId, peerId, address, readers);
+  return (await loadEncryption()).encryptionFor(clusterId, peerId, address, readers);
 }
 
 /**
  * Reads the source of `--copy`. Refuses an encrypted source, so that it is not published by
  * accident.
  */
-async function copyForAll(client: ControlClient, copy: string): Promise<Input> {
-  const found = await contentForAllAt(client, copy);
+async function readPlainCopy(client: ControlClient, copy: string): Promise<Input> {
+  const found = await readPlainContent(client, copy);
   if (found !== undefined) return found;
   const refusal = new BzzzError('REFUSED_BY_POLICY', `${copy} is for some readers only`, {
     why: 'the copy would be for all members, as no readers were named',
     hint: 'name its readers with --for; `--for all` gives it to everybody',
   });
-  throw await namingReaders(client, refusal, await readersOf(client, copy));
+  throw await withReadersHint(client, refusal, await readersOf(client, copy));
 }
 
 /**
@@ -223,32 +228,32 @@ async function copyForAll(client: ControlClient, copy: string): Promise<Input> {
  * @param encryptedPins the pins of the encrypted source versions.
  * @throws NOT_FOUND if their readers cannot be determined.
  */
-export async function putForSame(
+export async function putKeepingReaders(
   client: ControlClient,
   address: string,
   text: Uint8Array,
   call: ClientCall,
-  sealed: ReadonlySet<string>,
+  encryptedPins: ReadonlySet<string>,
 ): Promise<PutDocument & { readonly readers?: Readers }> {
   const putFor = async (readers: Readers) => {
-    const { recode } = await encryptionAt(client, address, readers);
-    const octets = await gathered(recode(Readable.from([text])));
+    const { transform: recode } = await encryptionAt(client, address, readers);
+    const octets = await collectChunks(recode(Readable.from([text])));
     const query = { ...call.query, readers: 'some' };
     const full = { ...call, query, octets };
     return { ...(await client.call<PutDocument>('POST', '/v1/records/put', full)), readers };
   };
-  if (sealed.size > 0) return putFor(await readersOfAll(client, [...sealed]));
+  if (encryptedPins.size > 0) return putFor(await commonReaders(client, [...encryptedPins]));
   try {
     return await client.call<PutDocument>('POST', '/v1/records/put', { ...call, octets: text });
   } catch (thrown) {
-    const readers = await readersBefore(client, thrown);
+    const readers = await currentReaders(client, thrown);
     if (readers === undefined) throw thrown;
     return putFor(readers);
   }
 }
 
 /** Returns the members that can read all of these contents. */
-async function readersOfAll(client: ControlClient, pins: readonly string[]): Promise<Readers> {
+async function commonReaders(client: ControlClient, pins: readonly string[]): Promise<Readers> {
   const lists = await Promise.all(pins.map((pin) => readersOf(client, pin)));
   const [first, ...others] = lists.map((list, i) => {
     if (list !== undefined) return list;
@@ -270,7 +275,10 @@ async function stillMembers(client: ControlClient, readers: Readers): Promise<Re
  * If an unencrypted write was refused because the current version is encrypted, returns that
  * version's readers.
  */
-async function readersBefore(client: ControlClient, thrown: unknown): Promise<Readers | undefined> {
+async function currentReaders(
+  client: ControlClient,
+  thrown: unknown,
+): Promise<Readers | undefined> {
   const { code, details } = toBzzzError(thrown);
   if (code !== 'REFUSED_BY_POLICY' || typeof details.pin !== 'string') return undefined;
   const readers = await readersOf(client, details.pin);
@@ -278,12 +286,12 @@ async function readersBefore(client: ControlClient, thrown: unknown): Promise<Re
 }
 
 /** Adds a hint to a refusal, with the `--for` option that keeps the current readers. */
-async function namingReaders(
+async function withReadersHint(
   client: ControlClient,
   thrown: unknown,
   known?: Readers,
 ): Promise<unknown> {
-  const readers = known ?? (await readersBefore(client, thrown));
+  const readers = known ?? (await currentReaders(client, thrown));
   if (readers === undefined) return thrown;
   const { code, message, why = '', details } = toBzzzError(thrown);
   const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
@@ -296,11 +304,16 @@ async function namingReaders(
 }
 
 /** Returns a warning about readers whose bzzz is too old to decrypt, or `''` if there are none. */
-async function tooOld(client: ControlClient, readers: readonly PeerId[]): Promise<string> {
+async function oldReaderWarning(
+  client: ControlClient,
+  readers: readonly PeerId[],
+): Promise<string> {
   const peers = await client.call<PeerDocument[]>('GET', '/v1/peers');
   const old = peers.filter(
     ({ peerId, version, capabilities }) =>
-      version !== null && !capabilities.includes(READS) && readers.some((one) => one === peerId),
+      version !== null &&
+      !capabilities.includes(DECRYPTION_TAG) &&
+      readers.some((one) => one === peerId),
   );
   const names = old.map(({ peerId }) => shortNameOf(peers, peerId)).join(', ');
   if (names === '') return '';
@@ -308,13 +321,13 @@ async function tooOld(client: ControlClient, readers: readonly PeerId[]): Promis
 }
 
 /** The feature tag of hosts that can decrypt content. */
-const READS = 'versions/1';
+const DECRYPTION_TAG = 'versions/1';
 
 /**
  * Returns the warning for content that has no replica on another host. For large content, other
  * hosts may be out of space.
  */
-function onlyCopy({ pending }: PutDocument, size: number): string {
+function singleReplicaWarning({ pending }: PutDocument, size: number): string {
   const lines = ['warning: the only copy is on this host'];
   if (pending > 0 && size > LIMITS.contentBytes) {
     lines.push('why: no other host has taken it: none is connected, or none has room for it');
@@ -339,5 +352,9 @@ export function addPut(program: Command, act: Act): void {
     .option('--type <type>', 'media type of the content; `decision` for a decision record')
     .option(...REQUEST)
     .option('--optimistic', 'answer when it is stored here, and tell the others meanwhile')
-    .action(act<PutOptions>((context, o, [address = '', dash]) => put(context, address, dash, o)));
+    .action(
+      act<PutOptions>((context, options, [address = '', dash]) =>
+        put(context, address, dash, options),
+      ),
+    );
 }

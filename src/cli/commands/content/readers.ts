@@ -19,7 +19,7 @@ const ALL = 'all';
  * @returns `all` if the content is to be stored unencrypted.
  * @throws BAD_USAGE, NOT_FOUND, or CONFLICT for an ambiguous word.
  */
-export function readersCalled(
+export function resolveReaders(
   members: Members,
   self: string,
   words: readonly string[],
@@ -30,24 +30,24 @@ export function readersCalled(
     });
   }
   if (words.includes(ALL)) {
-    requireClear(members, ALL, 'every member');
+    requireUnambiguous(members, ALL, 'every member');
     if (words.length === 1) return ALL;
     throw new BzzzError('BAD_USAGE', '--for all stands alone', {
       why: 'everybody includes the others that you named',
       hint: 'leave `all` away, or the others',
     });
   }
-  const readers = words.flatMap((word) => called(members, self, word));
+  const readers = words.flatMap((word) => resolveWord(members, self, word));
   return [...new Set([self, ...readers])].sort() as PeerId[];
 }
 
-function called(members: Members, self: string, word: string): readonly string[] {
+function resolveWord(members: Members, self: string, word: string): readonly string[] {
   if (word === SELF) {
-    requireClear(members, word, 'this host');
+    requireUnambiguous(members, word, 'this host');
     return [self];
   }
   if (isRole(word)) {
-    requireClear(members, word, 'all hosts with that role');
+    requireUnambiguous(members, word, 'all hosts with that role');
     const found = members.filter(({ role }) => role === word);
     if (found.length > 0) return found.map(({ peerId }) => peerId);
     throw new BzzzError('NOT_FOUND', `no member is ${word}`, {
@@ -64,7 +64,7 @@ function called(members: Members, self: string, word: string): readonly string[]
 }
 
 /** Rejects a keyword that is also a host's name. A host may call itself `all`, for example. */
-function requireClear(members: Members, word: string, meaning: string): void {
+function requireUnambiguous(members: Members, word: string, meaning: string): void {
   if (!matchesMember(members, word)) return;
   throw new BzzzError('CONFLICT', `${word} could be ${meaning}, or the host of that name`, {
     hint: 'name the hosts one by one, and that one by its id; `bzzz roster --full` lists the ids',

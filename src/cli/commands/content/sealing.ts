@@ -17,11 +17,11 @@ import { sealingFor } from '../../../ucxl/sealed/keys.ts';
 import { peekPreamble, readPreamble } from '../../../ucxl/sealed/preamble.ts';
 import { mostSealedBytes, seal, unseal } from '../../../ucxl/sealed/stream.ts';
 import type { ControlClient } from '../../terminal/client.ts';
-import type { Recode } from '../../terminal/input.ts';
+import type { StreamTransform } from '../../terminal/input.ts';
 
 /** A stream transform that encrypts one content. */
 export interface Encryption {
-  readonly recode: Recode;
+  readonly transform: StreamTransform;
   /** The largest plaintext whose ciphertext is within the content size limit. */
   readonly maxBytes: number;
 }
@@ -39,7 +39,7 @@ export function encryptionFor(
 ): Encryption {
   const at = series(expandSelf(parseConcrete(address), selfAgent(self as PeerId)));
   const sealing = sealingFor(clusterId as ClusterId, at, readers);
-  return { recode: (plain) => seal(sealing, plain), maxBytes: mostSealedBytes(sealing) };
+  return { transform: (plain) => seal(sealing, plain), maxBytes: mostSealedBytes(sealing) };
 }
 
 /**
@@ -47,7 +47,7 @@ export function encryptionFor(
  * @param address the address from which it was read.
  * @throws NOT_A_READER or BAD_MESSAGE.
  */
-export async function* opened(
+export async function* decryptStream(
   client: ControlClient,
   address: string,
   content: ChunkReader,
@@ -73,7 +73,7 @@ async function preambleOf(content: ChunkReader): Promise<Uint8Array> {
 }
 
 /** Decrypts the content in a `get --json` response, and adds its readers. */
-export async function openedRecord(
+export async function decryptRecord(
   client: ControlClient,
   address: string,
   record: RecordDocument,
@@ -81,7 +81,7 @@ export async function openedRecord(
   const bytes = fromHex(record.bytes) ?? new Uint8Array();
   const parts: Uint8Array[] = [];
   const content = new ChunkReader(streamOf(bytes));
-  for await (const part of opened(client, address, content)) parts.push(part);
+  for await (const part of decryptStream(client, address, content)) parts.push(part);
   const plain = Buffer.concat(parts);
   return {
     ...record,

@@ -15,8 +15,8 @@ import type {
 import { SEALED_TYPE } from '../../../ucxl/sealed/type.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
-import { wholeNumber } from '../../terminal/input.ts';
-import { type Naming, namesOrIds } from '../../terminal/naming.ts';
+import { parseInteger } from '../../terminal/input.ts';
+import { type NameLookup, namesOrIds } from '../../terminal/naming.ts';
 import { fields, table } from '../../terminal/text.ts';
 
 /** The default media type, which is not worth displaying. */
@@ -48,7 +48,7 @@ export const REQUEST = [
 export function writeQuery({ ack, ifVersion, optimistic, request }: WriteFlags) {
   return {
     ack,
-    ifVersion: ifVersion === undefined ? undefined : `${wholeNumber('--if-version', ifVersion)}`,
+    ifVersion: ifVersion === undefined ? undefined : `${parseInteger('--if-version', ifVersion)}`,
     optimistic: optimistic === true ? 'true' : undefined,
     // Always send an idempotency key, because the call is retried while the daemon is starting.
     request:
@@ -62,7 +62,7 @@ export function writeQuery({ ack, ifVersion, optimistic, request }: WriteFlags) 
  * Adds a hint to the timeout error of a write, which says how to check the outcome and retry
  * safely.
  */
-export function afterWrite(
+export function withRetryHint(
   thrown: unknown,
   { address, request }: { readonly address: string; readonly request: string },
 ): unknown {
@@ -74,16 +74,16 @@ export function afterWrite(
 }
 
 /** Formats sibling or merged versions as rows for `fields`. */
-export function besideRows(
-  called: Naming,
+export function versionRows(
+  nameOf: NameLookup,
   name: string,
   versions: readonly VersionDocument[] = [],
 ): [string, string][] {
-  return versions.map((one, i) => [i === 0 ? name : '', lineOf(called, one)]);
+  return versions.map((one, i) => [i === 0 ? name : '', lineOf(nameOf, one)]);
 }
 
-const lineOf = (called: Naming, { version, pin, author, time }: VersionDocument): string =>
-  `version ${version} by ${called(author)}, ${time}, ${pin ?? 'removed'}`;
+const lineOf = (nameOf: NameLookup, { version, pin, author, time }: VersionDocument): string =>
+  `version ${version} by ${nameOf(author)}, ${time}, ${pin ?? 'removed'}`;
 
 /** Deletes the content at an address by writing a tombstone version. */
 export async function removeVersion(
@@ -91,38 +91,40 @@ export async function removeVersion(
   address: string,
   flags: WriteFlags,
 ): Promise<void> {
-  const client = await context.client({ patient: true });
+  const client = await context.client({ waitForStart: true });
   const query = { address, ...writeQuery(flags) };
   const removed = client.call<VersionRemovedDocument>('DELETE', '/v1/records', { query });
   const done = await removed.catch((thrown: unknown) => {
-    throw afterWrite(thrown, query);
+    throw withRetryHint(thrown, query);
   });
-  const called = await namesOrIds(context, client);
+  const nameOf = await namesOrIds(context, client);
   context.result(done, (r) =>
     fields([
       ['address', r.address],
       ['removed with', `version ${r.version}; earlier ones stay readable`],
       ['acknowledged', r.ack],
-      ['holders', r.holders.map(called).join(', ')],
+      ['holders', r.holders.map(nameOf).join(', ')],
     ]),
   );
 }
 
-async function history(context: Context, address: string, o: HistoryFlags): Promise<void> {
-  const client = await context.client({ patient: true });
-  const limit = o.limit === undefined ? undefined : `${wholeNumber('--limit', o.limit)}`;
-  const before = o.before === undefined ? undefined : `${wholeNumber('--before', o.before)}`;
+async function history(context: Context, address: string, options: HistoryFlags): Promise<void> {
+  const client = await context.client({ waitForStart: true });
+  const limit =
+    options.limit === undefined ? undefined : `${parseInteger('--limit', options.limit)}`;
+  const before =
+    options.before === undefined ? undefined : `${parseInteger('--before', options.before)}`;
   const query = { address, limit, before };
   const found = await client.call<HistoryDocument[]>('GET', '/v1/records/history', { query });
-  const called = await namesOrIds(context, client);
+  const nameOf = await namesOrIds(context, client);
   context.result(
     found,
     (all) =>
       table(
         ['VERSION', 'TIME', 'SIZE', 'AUTHOR', 'TYPE', 'PIN'],
         all.flatMap((one) => [
-          rowOf(called, one, `${one.version}`),
-          ...one.siblings.map((other) => rowOf(called, other, `${other.version} beside`)),
+          rowOf(nameOf, one, `${one.version}`),
+          ...one.siblings.map((other) => rowOf(nameOf, other, `${other.version} beside`)),
         ]),
         // Pins are never shortened, so that they can be copied.
         Number.POSITIVE_INFINITY,
@@ -131,11 +133,11 @@ async function history(context: Context, address: string, o: HistoryFlags): Prom
   );
 }
 
-const rowOf = (called: Naming, one: VersionDocument, number: string): string[] => [
+const rowOf = (nameOf: NameLookup, one: VersionDocument, number: string): string[] => [
   number,
   one.time,
   sizeOf(one),
-  called(one.author),
+  nameOf(one.author),
   typeText(one.type),
   one.pin ?? 'removed',
 ];
@@ -160,5 +162,7 @@ export function addVersions(program: Command, act: Act): void {
     .argument('<address>')
     .option('--limit <n>', 'at most so many, up to 1000')
     .option('--before <n>', 'only versions before number n')
-    .action(act<HistoryFlags>((context, o, [address = '']) => history(context, address, o)));
+    .action(
+      act<HistoryFlags>((context, options, [address = '']) => history(context, address, options)),
+    );
 }

@@ -14,7 +14,7 @@ import type { WatchedVersion } from '../../../ucxl/versions/watching.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { visible } from '../../terminal/text.ts';
-import { contentAt, withPin } from './contents.ts';
+import { readContent, withPin } from './contents.ts';
 
 export interface ExecCommand {
   /** A path, or a name to look up in PATH. */
@@ -35,8 +35,10 @@ const CONTENT_RETRY_MS = 10_000;
 
 /** @throws BAD_USAGE if there is no such program. */
 export async function checkProgram({ name }: ExecCommand, path = ''): Promise<void> {
-  const places = name.includes('/') ? [name] : path.split(':').map((folder) => join(folder, name));
-  const found = await Promise.all(places.map(isProgram));
+  const candidates = name.includes('/')
+    ? [name]
+    : path.split(':').map((folder) => join(folder, name));
+  const found = await Promise.all(candidates.map(isProgram));
   if (found.includes(true)) return;
   throw new BzzzError('BAD_USAGE', `there is no program ${name}`, {
     why: 'it is not run by a shell',
@@ -54,14 +56,14 @@ async function isProgram(path: string): Promise<boolean> {
 }
 
 /** Queues the events from `watch` and runs the program for them. */
-export class Follower {
+export class ExecQueue {
   readonly #context: Context;
   readonly #client: ControlClient;
   readonly #program: ExecCommand;
   /** Addresses with versions that the program has not processed yet. */
   readonly #waiting = new Map<string, Kind>();
   /** The last version that the program processed successfully, by address. */
-  readonly #taken = new Map<string, string>();
+  readonly #processed = new Map<string, string>();
   #isRunning = false;
 
   constructor(context: Context, client: ControlClient, program: ExecCommand) {
@@ -91,12 +93,12 @@ export class Follower {
     let content: Uint8Array;
     try {
       newest = await this.#newest(address);
-      const isTaken = this.#taken.get(address) === nameOf(newest);
-      if (newest === undefined || (isTaken && kind !== 'conflict')) return;
+      const isProcessed = this.#processed.get(address) === versionKey(newest);
+      if (newest === undefined || (isProcessed && kind !== 'conflict')) return;
       content = await this.#contentOf(newest);
     } catch (thrown) {
-      const isClosed = toBzzzError(thrown).code === 'NOT_A_READER';
-      const again = isClosed ? undefined : (retryMs ?? CONTENT_RETRY_MS);
+      const isForbidden = toBzzzError(thrown).code === 'NOT_A_READER';
+      const again = isForbidden ? undefined : (retryMs ?? CONTENT_RETRY_MS);
       return this.#failed(
         address,
         kind,
@@ -105,7 +107,7 @@ export class Follower {
       );
     }
     const fault = await this.#runWith(newest, kind, content).catch(errorText);
-    if (fault === undefined) this.#taken.set(address, nameOf(newest));
+    if (fault === undefined) this.#processed.set(address, versionKey(newest));
     else this.#failed(address, kind, `${this.#program.name}: ${fault}`, retryMs);
   }
 
@@ -119,7 +121,7 @@ export class Follower {
   /** Reads the complete content first, so that the program never gets truncated input. */
   async #contentOf({ address, pin }: Newest): Promise<Uint8Array> {
     if (pin === null) return new Uint8Array();
-    return Buffer.concat(await contentAt(this.#client, withPin(address, pin)));
+    return Buffer.concat(await readContent(this.#client, withPin(address, pin)));
   }
 
   /** Runs the program. Returns the reason if it failed. */
@@ -140,14 +142,14 @@ export class Follower {
     return Program.run(name, args, { env, input: content, leftovers: 'keep' }).then(failureOf);
   }
 
-  #failed(address: string, kind: Kind, why: string, againMs: number | undefined): void {
+  #failed(address: string, kind: Kind, why: string, delayMs: number | undefined): void {
     if (this.#context.signal.aborted) return;
     this.#context.io.err.write(`${visible(`error: ${address}: ${why}`)}\n`);
-    if (againMs === undefined) return;
+    if (delayMs === undefined) return;
     setTimeout(() => {
       if (!this.#waiting.has(address)) this.add(address, kind);
-    }, againMs);
+    }, delayMs);
   }
 }
 
-const nameOf = (newest: Newest | undefined): string => `${newest?.version} ${newest?.pin}`;
+const versionKey = (newest: Newest | undefined): string => `${newest?.version} ${newest?.pin}`;

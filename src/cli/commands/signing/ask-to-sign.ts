@@ -10,7 +10,7 @@ import { toBase64 } from '../../../mpc/formats/files/armour.ts';
 import { readPrivateFile } from '../../../storage/datadir.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
-import { whileApproving, whileDaemonReturns } from './sign-waiting.ts';
+import { retryAcrossRestarts, whileApproving } from './sign-waiting.ts';
 
 /** The size limit for a share file, which is a key package in JSON. */
 const SHARE_BYTES = 8_192;
@@ -19,7 +19,7 @@ const SHARE_BYTES = 8_192;
  * The client waits this much longer than the daemon's timeout. The daemon's error names the hosts
  * that did not sign, whereas a client-side timeout cannot.
  */
-const LATE_MS = 10_000;
+const GRACE_MS = 10_000;
 
 /** The assumed transfer rate between hosts on a slow link or under load. */
 const SLOW_BYTES_PER_MS = 500;
@@ -29,7 +29,7 @@ const transferMs = ({ length }: Uint8Array): number =>
   length > LIMITS.signMessageBytes ? Math.ceil(length / SLOW_BYTES_PER_MS) : 0;
 
 /** The key and options of a signing request. */
-export interface Signer {
+export interface SignRequest {
   readonly key: string;
   /** The path of a file that contains this host's delegated share. */
   readonly share?: string | undefined;
@@ -41,8 +41,8 @@ export interface Signer {
  * Returns the timeouts for a signing request.
  * @throws BAD_USAGE if `--timeout` exceeds 24 hours.
  */
-export function signTimes(context: Context): ReturnType<Context['sessionTimes']> {
-  const times = context.sessionTimes();
+export function signTimeouts(context: Context): ReturnType<Context['sessionTimeouts']> {
+  const times = context.sessionTimeouts();
   if (times.server === undefined || times.server <= LIMITS.signRequestMs) return times;
   throw new BzzzError('BAD_USAGE', `--timeout ${context.options.timeout} is too long`, {
     hint: 'a request waits for 24h at most; ask again then: what operators answered is kept',
@@ -54,14 +54,14 @@ export function signTimes(context: Context): ReturnType<Context['sessionTimes']>
  * @param shown the preimage, if `octets` contains a hash. Holders and operators inspect it before
  * they sign.
  */
-export async function askToSign(
+export async function requestSignature(
   context: Context,
   client: ControlClient,
-  { key, share: file, fresh = false, meta }: Signer,
+  { key, share: file, fresh = false, meta }: SignRequest,
   octets: Uint8Array,
   shown?: Uint8Array,
 ): Promise<SignDocument> {
-  const times = signTimes(context);
+  const times = signTimeouts(context);
   const query = { key, fresh: fresh ? 1 : undefined, meta };
   const body =
     file === undefined && shown === undefined
@@ -72,10 +72,11 @@ export async function askToSign(
           encoding: 'base64',
           message: toBase64(octets),
           ...(shown === undefined ? {} : { shown: toBase64(shown) }),
-          ...(file === undefined ? {} : { share: await shareIn(file) }),
+          ...(file === undefined ? {} : { share: await readShare(file) }),
         };
-  const request = whileDaemonReturns(context, times.server, (server) => {
-    const timeoutMs = transferMs(octets) + (server === undefined ? times.client : server + LATE_MS);
+  const request = retryAcrossRestarts(context, times.server, (server) => {
+    const timeoutMs =
+      transferMs(octets) + (server === undefined ? times.client : server + GRACE_MS);
     const call = body
       ? { json: { ...body, meta, timeoutMs: server } }
       : { query: { ...query, timeoutMs: server }, octets };
@@ -87,7 +88,7 @@ export async function askToSign(
 /**
  * Reads a share file. The share is sent in the request body, because URLs must not contain secrets.
  */
-async function shareIn(file: string): Promise<string> {
+async function readShare(file: string): Promise<string> {
   const secret = await readPrivateFile(file, SHARE_BYTES);
   if (secret === undefined) {
     throw new BzzzError('NOT_FOUND', `there is no file ${file}`, { hint: 'check the path' });

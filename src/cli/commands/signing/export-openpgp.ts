@@ -11,7 +11,7 @@ import { openPgpKey, userIdOf } from '../../../mpc/formats/files/openpgp-write.t
 import type { StatusDocument } from '../../../node/schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
-import { askToSign } from './ask-to-sign.ts';
+import { requestSignature } from './ask-to-sign.ts';
 
 /**
  * Returns the ASCII-armoured key.
@@ -33,6 +33,6 @@ export async function openPgpExport(
   const publicKey = Buffer.from(key.publicKey, 'hex');
   const { shown, text } = openPgpKey(publicKey, userIdOf(key.name, cluster));
   const digest = createHash('sha512').update(shown).digest();
-  const { signature } = await askToSign(context, client, { key: key.keyId }, digest, shown);
+  const { signature } = await requestSignature(context, client, { key: key.keyId }, digest, shown);
   return text(Buffer.from(signature, 'hex'));
 }

@@ -25,10 +25,10 @@ import { whileApproving } from './sign-waiting.ts';
 /** The time that operators have to approve. The ssh-agent uses the same. */
 const SIGN_MS = 600_000;
 /** The client waits this much longer than the daemon, whose error is more informative. */
-const LATE_MS = 10_000;
+const GRACE_MS = 10_000;
 
 /** A signing request from git. */
-interface Wish {
+interface GitRequest {
   readonly namespace: string;
   readonly keyFile: string;
   readonly file: string;
@@ -38,10 +38,10 @@ interface Wish {
  * Parses `-Y sign -n git -f KEY [-U] FILE`. Returns undefined for any other arguments, which are
  * left to ssh-keygen.
  */
-export function wishOf(words: readonly string[]): Wish | undefined {
+export function parseGitArgs(argv: readonly string[]): GitRequest | undefined {
   try {
     const { values, positionals } = parseArgs({
-      args: [...words],
+      args: [...argv],
       options: {
         Y: { type: 'string', short: 'Y' },
         n: { type: 'string', short: 'n' },
@@ -65,7 +65,7 @@ export function wishOf(words: readonly string[]): Wish | undefined {
  * @throws TIMEOUT if the daemon is stalled and ssh-keygen would only wait for that same daemon's
  * agent.
  */
-async function keyIn(
+async function findClusterKey(
   context: Context,
   client: ControlClient,
   file: string,
@@ -89,8 +89,8 @@ async function keyIn(
 }
 
 /** Runs ssh-keygen and returns its exit code. */
-async function sshKeygen(words: readonly string[]): Promise<number> {
-  const { code } = await Program.run('ssh-keygen', words, { leftovers: 'keep' });
+async function sshKeygen(argv: readonly string[]): Promise<number> {
+  const { code } = await Program.run('ssh-keygen', argv, { leftovers: 'keep' });
   return code ?? 1;
 }
 
@@ -109,12 +109,12 @@ function atTerminal(context: Context): Context {
 }
 
 /** Signs for git, or falls back to ssh-keygen. Returns the exit code. */
-export async function gitSign(context: Context, words: readonly string[]): Promise<number> {
-  const wish = wishOf(words);
-  const client = await context.client({ patient: false });
-  const key = wish && (await keyIn(context, client, wish.keyFile));
-  if (wish === undefined || key === undefined) return sshKeygen(words);
-  const { namespace, file } = wish;
+export async function gitSign(context: Context, argv: readonly string[]): Promise<number> {
+  const args = parseGitArgs(argv);
+  const client = await context.client({ waitForStart: false });
+  const key = args && (await findClusterKey(context, client, args.keyFile));
+  if (args === undefined || key === undefined) return sshKeygen(argv);
+  const { namespace, file } = args;
   const text = await readFile(file);
   const digest = createHash('sha512').update(text).digest();
   const message = encodeSshSig({ namespace, hash: 'sha512', digest });
@@ -126,7 +126,7 @@ export async function gitSign(context: Context, words: readonly string[]): Promi
       timeoutMs: SIGN_MS,
       ...(text.length > LIMITS.signMessageBytes ? {} : { shown: toBase64(text) }),
     },
-    timeoutMs: SIGN_MS + LATE_MS,
+    timeoutMs: SIGN_MS + GRACE_MS,
   });
   const { signature } = await whileApproving(atTerminal(context), client, message, request);
   const publicKey = Buffer.from(key.publicKey, 'hex');

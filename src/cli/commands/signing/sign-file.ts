@@ -26,15 +26,19 @@ import type { FileFormat } from '../../../mpc/formats/files/types.ts';
 import { encodeSshSig } from '../../../mpc/formats/ssh-sig.ts';
 import { SHORT_TEXT_BYTES } from '../../../mpc/review/detail.ts';
 import type { Context } from '../../terminal/context.ts';
-import { eachPiece, type MessageOptions } from '../../terminal/input.ts';
-import { type Found, mustBeOfKind, writeInOneStep } from '../../terminal/replacing.ts';
+import { forEachChunk, type MessageOptions } from '../../terminal/input.ts';
+import {
+  type ExistingFile,
+  requireSafeOverwrite,
+  writeOutputFile,
+} from '../../terminal/replacing.ts';
 import { visible } from '../../terminal/text.ts';
-import { askToSign, type Signer, signTimes } from './ask-to-sign.ts';
+import { requestSignature, type SignRequest, signTimeouts } from './ask-to-sign.ts';
 import { checkOptions, type FileOptions } from './sign-options.ts';
 
 type Format = Exclude<FileFormat, 'raw'>;
 
-interface Wish extends MessageOptions, FileOptions {
+interface SignFileOptions extends MessageOptions, FileOptions {
   readonly format: Format;
   readonly out?: string;
 }
@@ -44,12 +48,12 @@ interface Content {
   /** A running hash of the input, with the format's hash function. */
   readonly hash: Hash;
   /** The complete input, or undefined if it is too large to send. */
-  readonly whole: Uint8Array | undefined;
+  readonly bytes: Uint8Array | undefined;
 }
 
 /** The inputs for writing a signature file. */
-interface Work extends Content {
-  readonly o: Wish;
+interface SignFileJob extends Content {
+  readonly options: SignFileOptions;
   readonly key: KeyDocument;
   readonly publicKey: Uint8Array;
   /**
@@ -60,64 +64,64 @@ interface Work extends Content {
 }
 
 /** Describes how to produce one format. */
-interface Kind {
+interface FormatWriter {
   /** The text with which its signature files start. */
-  readonly begin: string;
+  readonly prefix: string;
   /** The suffix that the format's own tool appends to the file name. */
   readonly suffix: string;
   readonly hash: string;
   /** The largest input that is sent in full. @default LIMITS.signMessageBytes */
-  readonly mostBytes?: number;
+  readonly maxBytes?: number;
   /** Returns the error for a larger input. If there is none, the input is signed by its hash. */
-  readonly tooLarge?: (o: Wish) => BzzzError | undefined;
-  readonly write: (work: Work) => Promise<string | Uint8Array>;
+  readonly tooLarge?: (options: SignFileOptions) => BzzzError | undefined;
+  readonly write: (job: SignFileJob) => Promise<string | Uint8Array>;
 }
 
 const LIST = 'sign the list that `sha256sum FILE` prints';
 
-const KINDS: Readonly<Record<Format, Kind>> = {
+const WRITERS: Readonly<Record<Format, FormatWriter>> = {
   ssh: {
-    begin: '-----BEGIN SSH SIGNATURE',
+    prefix: '-----BEGIN SSH SIGNATURE',
     suffix: '.sig',
     hash: 'sha512',
-    async write({ o: { namespace = NAMESPACE }, publicKey, hash, whole, sign }) {
+    async write({ options: { namespace = NAMESPACE }, publicKey, hash, bytes, sign }) {
       const message = encodeSshSig({ namespace, hash: 'sha512', digest: hash.digest() });
-      return sshSignatureText(publicKey, namespace, await sign(message, whole));
+      return sshSignatureText(publicKey, namespace, await sign(message, bytes));
     },
   },
   minisign: {
-    begin: 'untrusted comment: ',
+    prefix: 'untrusted comment: ',
     suffix: '.minisig',
     hash: 'blake2b512',
-    async write({ o, key, publicKey, hash, whole, sign }) {
+    async write({ options, key, publicKey, hash, bytes, sign }) {
       const digest = hash.digest();
-      const signature = await sign(digest, whole);
-      const comment = o.comment ?? defaultComment(o.file);
+      const signature = await sign(digest, bytes);
+      const comment = options.comment ?? defaultComment(options.file);
       // The file or its digest lets holders link the comment to the first signature. A short file
       // is sent again, so that operators see it beside its comment.
-      const shown = whole !== undefined && whole.length <= SHORT_TEXT_BYTES ? whole : digest;
-      const ofComment = await sign(encodeMinisignComment(signature, comment), shown);
-      return minisignText(key.name, publicKey, signature, comment, ofComment);
+      const shown = bytes !== undefined && bytes.length <= SHORT_TEXT_BYTES ? bytes : digest;
+      const commentSignature = await sign(encodeMinisignComment(signature, comment), shown);
+      return minisignText(key.name, publicKey, signature, comment, commentSignature);
     },
   },
   signify: {
-    begin: 'untrusted comment: ',
+    prefix: 'untrusted comment: ',
     suffix: '.sig',
     hash: 'sha256',
-    mostBytes: LIMITS.largeMessageBytes,
+    maxBytes: LIMITS.largeMessageBytes,
     tooLarge: () =>
       tooLarge(
         'signify needs a signature of the whole file',
         `use --format minisign, or ${LIST}`,
         LIMITS.largeMessageBytes,
       ),
-    async write({ o, key, publicKey, whole = new Uint8Array(), sign }) {
-      const comment = o.comment ?? `verify with ${key.name}.pub`;
-      return signifyText(publicKey, await sign(whole), comment);
+    async write({ options, key, publicKey, bytes = new Uint8Array(), sign }) {
+      const comment = options.comment ?? `verify with ${key.name}.pub`;
+      return signifyText(publicKey, await sign(bytes), comment);
     },
   },
   openpgp: {
-    begin: '-----BEGIN PGP SIGN',
+    prefix: '-----BEGIN PGP SIGN',
     suffix: '.asc',
     hash: 'sha512',
     tooLarge: ({ clearsign }) =>
@@ -131,28 +135,30 @@ const KINDS: Readonly<Record<Format, Kind>> = {
 const tooLarge = (
   why: string,
   hint: string,
-  mostBytes: number = LIMITS.signMessageBytes,
+  maxBytes: number = LIMITS.signMessageBytes,
 ): BzzzError =>
-  new BzzzError('TOO_LARGE', `the file is larger than ${mostBytes} bytes`, { why, hint });
+  new BzzzError('TOO_LARGE', `the file is larger than ${maxBytes} bytes`, { why, hint });
 
-async function writeOpenPgp(work: Work): Promise<string | Uint8Array> {
-  const { o, key, publicKey, hash, whole, sign } = work;
-  const isText = o.clearsign === true;
+async function writeOpenPgp(job: SignFileJob): Promise<string | Uint8Array> {
+  const { options, key, publicKey, hash, bytes, sign } = job;
+  const isText = options.clearsign === true;
   const created = Math.floor(Date.now() / 1_000);
   const parts = documentSignature(publicKey, { isText, created });
   const trailer = trailerOf(parts);
-  const content = isText && whole !== undefined ? canonical(whole) : whole;
+  const content = isText && bytes !== undefined ? canonical(bytes) : bytes;
   const hashed = isText ? createHash('sha512').update(content ?? '') : hash;
   const digest = hashed.update(trailer).digest();
-  const room = LIMITS.signMessageBytes - trailer.length;
+  const maxContentBytes = LIMITS.signMessageBytes - trailer.length;
   const shown =
-    content === undefined || content.length > room ? undefined : Buffer.concat([content, trailer]);
+    content === undefined || content.length > maxContentBytes
+      ? undefined
+      : Buffer.concat([content, trailer]);
   if (shown === undefined && key.allow?.includes('openpgp')) {
     throw tooLarge(`the holders of key ${key.name} have to read what it signs`, LIST);
   }
   const signature = await sign(digest, shown);
-  const text = openPgpText(publicKey, parts, digest, signature, o.comment);
-  return isText ? inlineSigned(whole ?? new Uint8Array(), text) : text;
+  const text = openPgpText(publicKey, parts, digest, signature, options.comment);
+  return isText ? inlineSigned(bytes ?? new Uint8Array(), text) : text;
 }
 
 function canonical(text: Uint8Array): Uint8Array {
@@ -169,36 +175,37 @@ function defaultComment(file: string | undefined): string {
 /** Signs the input and writes the signature next to the input file. Without a file, prints it. */
 export async function signFile(
   context: Context,
-  signer: Signer,
+  signer: SignRequest,
   dash: string | undefined,
-  o: Wish,
+  options: SignFileOptions,
 ): Promise<void> {
-  checkOptions(o.format, o);
-  signTimes(context);
-  const kind = KINDS[o.format];
-  const beside = o.file === undefined || o.file === '-' ? undefined : o.file + kind.suffix;
-  const out = o.out === '-' ? undefined : (o.out ?? beside);
-  if (out !== undefined) await mustBeOfKind(context, out, isOf(kind));
-  const content = await contentOf(context, dash, o, kind);
-  const client = await context.client({ patient: true });
+  checkOptions(options.format, options);
+  signTimeouts(context);
+  const writer = WRITERS[options.format];
+  const defaultOut =
+    options.file === undefined || options.file === '-' ? undefined : options.file + writer.suffix;
+  const out = options.out === '-' ? undefined : (options.out ?? defaultOut);
+  if (out !== undefined) await requireSafeOverwrite(context, out, isSignatureOf(writer));
+  const content = await contentOf(context, dash, options, writer);
+  const client = await context.client({ waitForStart: true });
   const key = await client.call<KeyDocument>('GET', `/v1/keys/${encodeURIComponent(signer.key)}`);
-  mustBeEd25519(key, o.format);
-  const answers: SignDocument[] = [];
+  mustBeEd25519(key, options.format);
+  const responses: SignDocument[] = [];
   const sign = async (message: Uint8Array, shown?: Uint8Array): Promise<Uint8Array> => {
-    const answer = await askToSign(context, client, signer, message, shown);
-    answers.push(answer);
-    return Buffer.from(answer.signature, 'hex');
+    const response = await requestSignature(context, client, signer, message, shown);
+    responses.push(response);
+    return Buffer.from(response.signature, 'hex');
   };
   const publicKey = Buffer.from(key.publicKey, 'hex');
-  const file = Buffer.from(await kind.write({ ...content, o, key, publicKey, sign }));
-  const [answer] = answers;
+  const file = Buffer.from(await writer.write({ ...content, options, key, publicKey, sign }));
+  const [response] = responses;
   if (out === undefined) {
     if (!context.json) return context.data(file);
-    return context.result({ ...answer, format: o.format, text: file.toString() }, () => '');
+    return context.result({ ...response, format: options.format, text: file.toString() }, () => '');
   }
-  await writeInOneStep(out, file, 'check the path, or name another file with --out');
+  await writeOutputFile(out, file, 'check the path, or name another file with --out');
   context.result(
-    { ...answer, format: o.format, file: out },
+    { ...response, format: options.format, file: out },
     ({ file }) => `written to ${visible(file)}\n`,
     ({ file }) => [file],
   );
@@ -208,24 +215,24 @@ export async function signFile(
 async function contentOf(
   { io }: Context,
   dash: string | undefined,
-  o: Wish,
-  kind: Kind,
+  options: SignFileOptions,
+  writer: FormatWriter,
 ): Promise<Content> {
-  const hash = createHash(kind.hash);
-  const { mostBytes = LIMITS.signMessageBytes } = kind;
-  let pieces: Uint8Array[] = [];
+  const hash = createHash(writer.hash);
+  const { maxBytes = LIMITS.signMessageBytes } = writer;
+  let chunks: Uint8Array[] = [];
   let size = 0;
-  await eachPiece(o, dash, io.stdin, (piece) => {
-    hash.update(piece);
-    size += piece.length;
-    if (size <= mostBytes) pieces.push(piece);
+  await forEachChunk(options, dash, io.stdin, (chunk) => {
+    hash.update(chunk);
+    size += chunk.length;
+    if (size <= maxBytes) chunks.push(chunk);
     else {
-      pieces = [];
-      const refusal = kind.tooLarge?.(o);
+      chunks = [];
+      const refusal = writer.tooLarge?.(options);
       if (refusal !== undefined) throw refusal;
     }
   });
-  return { hash, whole: size > mostBytes ? undefined : Buffer.concat(pieces) };
+  return { hash, bytes: size > maxBytes ? undefined : Buffer.concat(chunks) };
 }
 
 function mustBeEd25519({ name, suite }: KeyDocument, format: Format): void {
@@ -237,9 +244,9 @@ function mustBeEd25519({ name, suite }: KeyDocument, format: Format): void {
 }
 
 /** Recognises an existing signature file of this format, which may be overwritten. */
-const isOf =
-  ({ begin }: Kind) =>
-  ({ head, size }: Found): boolean => {
+const isSignatureOf =
+  ({ prefix }: FormatWriter) =>
+  ({ head, size }: ExistingFile): boolean => {
     const text = Buffer.from(head).toString();
-    return text.startsWith(begin) && !fileKind(text, size).includes('key of');
+    return text.startsWith(prefix) && !fileKind(text, size).includes('key of');
   };

@@ -12,7 +12,7 @@ export interface FileOptions {
 }
 
 /** The formats that accept each option. */
-const OWNERS: Readonly<Record<keyof FileOptions, readonly FileFormat[]>> = {
+const FORMATS_BY_OPTION: Readonly<Record<keyof FileOptions, readonly FileFormat[]>> = {
   namespace: ['ssh'],
   comment: ['minisign', 'signify', 'openpgp'],
   clearsign: ['openpgp'],
@@ -21,15 +21,15 @@ const OWNERS: Readonly<Record<keyof FileOptions, readonly FileFormat[]>> = {
 const COMMENT_BYTES = 900;
 
 /** @throws BAD_USAGE if the format does not accept an option or cannot represent its value. */
-export function checkOptions(format: FileFormat, o: FileOptions): void {
-  for (const [option, formats] of Object.entries(OWNERS)) {
-    if (o[option as keyof FileOptions] === undefined || formats.includes(format)) continue;
+export function checkOptions(format: FileFormat, options: FileOptions): void {
+  for (const [option, formats] of Object.entries(FORMATS_BY_OPTION)) {
+    if (options[option as keyof FileOptions] === undefined || formats.includes(format)) continue;
     throw new BzzzError('BAD_USAGE', `--format ${format} has no --${option}`, {
       hint: `leave it out, or give --format ${formats.join(' or ')}`,
     });
   }
-  if (o.namespace === '') throw new BzzzError('BAD_USAGE', '--namespace is empty');
-  const { comment = '' } = o;
+  if (options.namespace === '') throw new BzzzError('BAD_USAGE', '--namespace is empty');
+  const { comment = '' } = options;
   if (/\p{Cc}/u.test(comment.replaceAll('\t', '')) || Buffer.byteLength(comment) > COMMENT_BYTES) {
     throw new BzzzError('BAD_USAGE', '--comment does not fit', {
       why: `it is one line of at most ${COMMENT_BYTES} bytes`,

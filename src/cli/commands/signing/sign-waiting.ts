@@ -10,16 +10,16 @@ import type { SessionDocument } from '../../../mpc/api/documents.ts';
 import type { PeerDocument, StatusDocument } from '../../../node/schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
-import { type Naming, namingOf } from '../../terminal/naming.ts';
+import { fetchNames, type NameLookup } from '../../terminal/naming.ts';
 import { SLOW_MS, whileWaiting } from '../../terminal/while-waiting.ts';
-import { shortId, someOf } from '../texts/key-changes.ts';
+import { approversText, shortId } from '../texts/key-changes.ts';
 import { isWaiting, refusalTexts } from '../texts/sessions-text.ts';
 
 const isOpen = ({ endedAt, state }: SessionDocument): boolean =>
   endedAt === undefined && state !== 'completed';
 
 /** The delay before retrying after the daemon has exited. */
-const LOOK_MS = 2_000;
+const RETRY_MS = 2_000;
 
 /**
  * Makes a request that may wait for hours, and repeats it if the daemon restarts. Approvals that
@@ -27,27 +27,27 @@ const LOOK_MS = 2_000;
  * @param timeoutMs the user's timeout. Without one, the request is made only once.
  * @param send receives the remaining time.
  */
-export async function whileDaemonReturns<T>(
+export async function retryAcrossRestarts<T>(
   context: Context,
   timeoutMs: number | undefined,
-  ask: (leftMs: number | undefined) => Promise<T>,
+  send: (leftMs: number | undefined) => Promise<T>,
 ): Promise<T> {
-  if (timeoutMs === undefined) return ask(undefined);
+  if (timeoutMs === undefined) return send(undefined);
   const end = performance.now() + timeoutMs;
-  let wasThere = false;
+  let wasRunning = false;
   for (;;) {
     const leftMs = Math.ceil(end - performance.now());
     try {
-      return await ask(leftMs);
+      return await send(leftMs);
     } catch (thrown) {
       const { code, cause, details } = toBzzzError(thrown);
       const isGone = code === 'DAEMON_UNREACHABLE';
-      wasThere ||= isGone && !['ENOENT', 'ECONNREFUSED'].includes(systemCode(cause));
+      wasRunning ||= isGone && !['ENOENT', 'ECONNREFUSED'].includes(systemCode(cause));
       const isRestarting = code === 'BUSY' && details.sent === false;
-      const isOver = end - performance.now() < 2 * LOOK_MS;
-      if (!(isGone || isRestarting) || !wasThere || isOver) throw thrown;
-      context.chatter('the daemon has ended; the request goes on when it is back');
-      await sleep(LOOK_MS, undefined, { signal: context.signal }).catch(() => {
+      const isOver = end - performance.now() < 2 * RETRY_MS;
+      if (!(isGone || isRestarting) || !wasRunning || isOver) throw thrown;
+      context.inform('the daemon has ended; the request goes on when it is back');
+      await sleep(RETRY_MS, undefined, { signal: context.signal }).catch(() => {
         throw thrown;
       });
     }
@@ -80,38 +80,39 @@ export function whileRunning<T>(
   isOwn: (session: SessionDocument) => boolean,
 ): Promise<T> {
   const since = performance.now();
-  let said = '';
+  let lastText = '';
   let self: string | undefined;
   return whileWaiting(context, what, request, async (over) => {
     const sessions = await client.call<SessionDocument[]>('GET', '/v1/sessions');
     const session = sessions.find((one) => isOpen(one) && isOwn(one));
     if (session === undefined) return false;
-    const isAsked = isWaiting(session);
-    if (!isAsked && performance.now() - since < SLOW_MS) return false;
-    const called = await namingOf(context, client);
+    const needsApproval = isWaiting(session);
+    if (!needsApproval && performance.now() - since < SLOW_MS) return false;
+    const nameOf = await fetchNames(context, client);
     const peers = await client.call<PeerDocument[]>('GET', '/v1/peers');
     self ??= (await client.call<StatusDocument>('GET', '/v1/status')).peerId;
-    const here = new Set([self, ...peers.flatMap((p) => (p.connected ? [p.peerId] : []))]);
-    const host: Naming = (peer) => `${called(peer)}${here.has(peer) ? '' : ' (not connected)'}`;
+    const connected = new Set([self, ...peers.flatMap((p) => (p.connected ? [p.peerId] : []))]);
+    const host: NameLookup = (peer) =>
+      `${nameOf(peer)}${connected.has(peer) ? '' : ' (not connected)'}`;
     const id = shortId(context, session.sessionId);
-    const text = isAsked
-      ? [...refusalTexts(session, called), waitingLine(session, host, id)].join('; ')
+    const text = needsApproval
+      ? [...refusalTexts(session, nameOf), waitingLine(session, host, id)].join('; ')
       : workingLine(session, host, self);
-    if (text === said || text === '' || over.aborted) return false;
-    said = text;
-    if (isAsked) context.io.err.write(`${text}\n`);
-    else context.chatter(text);
+    if (text === lastText || text === '' || over.aborted) return false;
+    lastText = text;
+    if (needsApproval) context.io.err.write(`${text}\n`);
+    else context.inform(text);
     return false;
   });
 }
 
-const waitingLine = (session: SessionDocument, host: Naming, id: string): string =>
-  `waits for ${someOf(session, host)}; type there: bzzz session approve ${id}`;
+const waitingLine = (session: SessionDocument, host: NameLookup, id: string): string =>
+  `waits for ${approversText(session, host)}; type there: bzzz session approve ${id}`;
 
 /**
  * Lists the other hosts that have not finished. Returns `''` once enough operators have approved.
  */
-function workingLine({ parties, needs }: SessionDocument, host: Naming, self: string): string {
+function workingLine({ parties, needs }: SessionDocument, host: NameLookup, self: string): string {
   if (needs === 0) return '';
   const others = parties.filter(({ peerId, state }) => peerId !== self && WORKING.has(state));
   if (others.length === 0) return '';

@@ -24,15 +24,15 @@ import {
   tooLargeToSign,
 } from '../../terminal/input.ts';
 import { namesOrIds } from '../../terminal/naming.ts';
-import { type Found, mayReplace } from '../../terminal/replacing.ts';
+import { confirmOverwrite, type ExistingFile } from '../../terminal/replacing.ts';
 import { fields } from '../../terminal/text.ts';
 import { whileSlow } from '../../terminal/while-waiting.ts';
-import { askToSign, signTimes } from './ask-to-sign.ts';
+import { requestSignature, signTimeouts } from './ask-to-sign.ts';
 import { checkOptions, type FileOptions, VERIFY_FILE_BYTES } from './sign-options.ts';
 import type { CheckOptions } from './verify-file.ts';
 
 const isRawSize = (size: number): boolean => Object.values(SIGNATURE_BYTES).includes(size);
-const isSignature = ({ size }: Found): boolean => isRawSize(size);
+const isSignature = ({ size }: ExistingFile): boolean => isRawSize(size);
 
 interface SignOptions extends MessageOptions, FileOptions {
   readonly format: FileFormat;
@@ -46,25 +46,25 @@ async function sign(
   context: Context,
   key: string,
   dash: string | undefined,
-  o: SignOptions,
+  options: SignOptions,
 ): Promise<void> {
-  const signer = { key, share: o.share, fresh: o.fresh, meta: checkMeta(o.meta) };
-  const { format } = o;
+  const signer = { key, share: options.share, fresh: options.fresh, meta: checkMeta(options.meta) };
+  const { format } = options;
   if (format !== 'raw') {
     // Import lazily, so that other commands start faster.
     const { signFile } = await import('./sign-file.ts');
-    return signFile(context, signer, dash, { ...o, format });
+    return signFile(context, signer, dash, { ...options, format });
   }
-  checkOptions('raw', o);
-  if (o.out !== undefined) await mayReplace(context, o.out, isSignature);
+  checkOptions('raw', options);
+  if (options.out !== undefined) await confirmOverwrite(context, options.out, isSignature);
   // A request with a share is sent as JSON, which has a lower size limit.
-  const most = o.share === undefined ? LIMITS.largeMessageBytes : LIMITS.signMessageBytes;
-  const octets = await readMessage(o, dash, context.io.stdin, most);
-  signTimes(context);
-  const client = await context.client({ patient: true });
-  const done = await askToSign(context, client, signer, octets);
-  if (o.out !== undefined) await writeOut(o.out, hexBytes('signature', done.signature));
-  const called = await namesOrIds(context, client);
+  const maxBytes = options.share === undefined ? LIMITS.largeMessageBytes : LIMITS.signMessageBytes;
+  const octets = await readMessage(options, dash, context.io.stdin, maxBytes);
+  signTimeouts(context);
+  const client = await context.client({ waitForStart: true });
+  const done = await requestSignature(context, client, signer, octets);
+  if (options.out !== undefined) await writeOut(options.out, hexBytes('signature', done.signature));
+  const nameOf = await namesOrIds(context, client);
   context.result(
     done,
     (s) =>
@@ -73,7 +73,7 @@ async function sign(
         ['public key', s.publicKey],
         ['suite', s.suite],
         ['message hash', s.messageHash],
-        ['signers', s.signers.map(called).join(', ')],
+        ['signers', s.signers.map(nameOf).join(', ')],
         ['address', s.address ?? 'none: it is a credential'],
         [
           'made',
@@ -100,7 +100,7 @@ interface VerifyOptions extends CheckOptions {
 }
 
 /** Whether the file has another tool's format: a marker, or a binary OpenPGP signature packet. */
-function isOfTool(file: Uint8Array): boolean {
+function isToolFormat(file: Uint8Array): boolean {
   if (isRawSize(file.length)) return false;
   const isPacket =
     [0x88, 0x89, 0xc2].includes(file[0] ?? 0) && file.length > SIGNATURE_BYTES.ed25519;
@@ -108,25 +108,25 @@ function isOfTool(file: Uint8Array): boolean {
 }
 
 /** Returns a raw signature, or the whole file if it has another tool's format. */
-async function signatureOf(o: VerifyOptions): Promise<Uint8Array> {
-  const given = [o.signature, o.signatureFile].filter((s) => s !== undefined);
+async function signatureOf(options: VerifyOptions): Promise<Uint8Array> {
+  const given = [options.signature, options.signatureFile].filter((s) => s !== undefined);
   if (given.length !== 1) {
     throw new BzzzError('BAD_USAGE', 'give one signature', {
       hint: 'use --signature HEX or --signature-file FILE',
     });
   }
-  if (o.signature !== undefined) {
+  if (options.signature !== undefined) {
     const hint = 'a file as `sign --out` writes it goes with --signature-file FILE';
-    return hexBytes('--signature', o.signature, hint);
+    return hexBytes('--signature', options.signature, hint);
   }
   const tooLarge = (what: string): BzzzError =>
     new BzzzError('TOO_LARGE', `${what} is no signature`, {
       why: 'it is too long for one',
       hint: 'name the file that `sign --out` wrote',
     });
-  const path = o.signatureFile ?? '';
+  const path = options.signatureFile ?? '';
   const bytes = await readInput(path, VERIFY_FILE_BYTES, tooLarge);
-  if (isOfTool(bytes)) return bytes;
+  if (isToolFormat(bytes)) return bytes;
   // Imported here, because its libraries would slow down the start of every command.
   const { readBareValue } = await import('../../../mpc/formats/files/bare-value.ts');
   const bare = readBareValue(pastedText(bytes), 'signature')?.bytes;
@@ -136,8 +136,8 @@ async function signatureOf(o: VerifyOptions): Promise<Uint8Array> {
 }
 
 /** Client options for looking up a key by name, which needs a daemon. */
-const KNOWER = {
-  patient: true,
+const KEY_LOOKUP = {
+  waitForStart: true,
   startHint: '`bzzz daemon` knows keys by their names; without it, give a public key by --key FILE',
 } as const;
 
@@ -145,33 +145,33 @@ async function verify(
   context: Context,
   key: string | undefined,
   dash: string | undefined,
-  o: VerifyOptions,
+  options: VerifyOptions,
 ): Promise<number> {
-  if (o.key !== undefined) {
+  if (options.key !== undefined) {
     const { verifyFile } = await import('./verify-file.ts');
-    return verifyFile(context, o.key, [key, dash], o);
+    return verifyFile(context, options.key, [key, dash], options);
   }
   if (key === undefined) {
     throw new BzzzError('BAD_USAGE', "missing required argument 'key'", {
       hint: 'give the name of a key, or a public key with --key FILE',
     });
   }
-  const given = await signatureOf(o);
-  if (isOfTool(given)) {
+  const given = await signatureOf(options);
+  if (isToolFormat(given)) {
     const { verifyNamed } = await import('./verify-file.ts');
-    const client = await context.client(KNOWER);
+    const client = await context.client(KEY_LOOKUP);
     const known = await client.call<KeyDocument>('GET', `/v1/keys/${encodeURIComponent(key)}`);
-    return verifyNamed(context, known, given, dash, o);
+    return verifyNamed(context, known, given, dash, options);
   }
   const signature = Buffer.from(given).toString('hex');
-  const octets = await readMessage(o, dash, context.io.stdin, LIMITS.largeMessageBytes);
-  const client = await context.client(KNOWER);
+  const octets = await readMessage(options, dash, context.io.stdin, LIMITS.largeMessageBytes);
+  const client = await context.client(KEY_LOOKUP);
   const path = `/v1/keys/${encodeURIComponent(key)}`;
-  const asked =
+  const request =
     octets.length > LIMITS.signMessageBytes
       ? verifyLarge(await client.call<KeyDocument>('GET', path), octets, given)
       : client.call<VerifyDocument>('POST', `${path}/verify`, { query: { signature }, octets });
-  const done = await whileSlow(context, asked, () => 'waits for the daemon of this host');
+  const done = await whileSlow(context, request, () => 'waits for the daemon of this host');
   const why =
     done.valid || context.json ? '' : await wrongLength(client, key, signature.length / 2);
   context.result(done, ({ valid }) =>
@@ -229,12 +229,16 @@ export function addSigning(program: Command, act: Act): void {
     .option('--share <file>', 'bring a delegated share')
     .option('--fresh', 'sign again although a result exists')
     .option('--meta <text>', 'a note for operators and policy programs; it is not signed')
-    .action(act<SignOptions>((context, o, [name = '', dash]) => sign(context, name, dash, o)));
+    .action(
+      act<SignOptions>((context, options, [name = '', dash]) => sign(context, name, dash, options)),
+    );
   const verifying = program.command('verify').description('exit 0 if valid, 1 if not');
   addMessage(verifying.argument('[key]', 'name or id of the key'))
     .option('--signature <hex>', 'the signature')
     .option('--signature-file <file>', 'a file with the signature')
     .option('--key <file>', 'a public key in place of a name: needs no daemon')
     .option('--namespace <name>', 'ssh: what the signature must be for (default: file)')
-    .action(act<VerifyOptions>((context, o, [name, dash]) => verify(context, name, dash, o)));
+    .action(
+      act<VerifyOptions>((context, options, [name, dash]) => verify(context, name, dash, options)),
+    );
 }

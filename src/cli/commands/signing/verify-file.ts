@@ -13,7 +13,7 @@ import { readSignatureFile } from '../../../mpc/formats/files/read-signature.ts'
 import { NAMESPACE } from '../../../mpc/formats/files/ssh.ts';
 import type { KeyFile, SignatureFile, Verdict } from '../../../mpc/formats/files/types.ts';
 import type { Context } from '../../terminal/context.ts';
-import { eachPiece, hexBytes, type MessageOptions, readInput } from '../../terminal/input.ts';
+import { forEachChunk, hexBytes, type MessageOptions, readInput } from '../../terminal/input.ts';
 import { visible } from '../../terminal/text.ts';
 import { VERIFY_FILE_BYTES } from './sign-options.ts';
 
@@ -31,16 +31,16 @@ const read = (path: string, what: string): Promise<Uint8Array> =>
     });
   });
 
-async function signatureOf(o: CheckOptions) {
-  if (o.signatureFile !== undefined && o.signature === undefined) {
-    return readSignatureFile(await read(o.signatureFile, 'signature'), o.signatureFile);
+async function signatureOf(options: CheckOptions) {
+  if (options.signatureFile !== undefined && options.signature === undefined) {
+    return readSignatureFile(await read(options.signatureFile, 'signature'), options.signatureFile);
   }
-  if (o.signature === undefined || o.signatureFile !== undefined) {
+  if (options.signature === undefined || options.signatureFile !== undefined) {
     throw new BzzzError('BAD_USAGE', 'give one signature', {
       hint: 'use --signature-file FILE or --signature HEX',
     });
   }
-  return readSignatureFile(hexBytes('--signature', o.signature), '--signature');
+  return readSignatureFile(hexBytes('--signature', options.signature), '--signature');
 }
 
 /**
@@ -51,7 +51,7 @@ export async function verifyFile(
   context: Context,
   keyFile: string,
   [dash, extra]: readonly (string | undefined)[],
-  o: CheckOptions,
+  options: CheckOptions,
 ): Promise<number> {
   if (extra !== undefined || (dash !== undefined && dash !== '-')) {
     throw new BzzzError('BAD_USAGE', `give the key ${dash} or --key ${keyFile}, not both`, {
@@ -59,8 +59,13 @@ export async function verifyFile(
     });
   }
   const key = readKeyFile(await read(keyFile, 'public key'), keyFile);
-  const named = `the key in ${visible(keyFile)}`;
-  return verifyWith(context, { key, named, signature: await signatureOf(o) }, dash, o);
+  const keyLabel = `the key in ${visible(keyFile)}`;
+  return verifyWith(
+    context,
+    { key, keyLabel, signature: await signatureOf(options) },
+    dash,
+    options,
+  );
 }
 
 /** Verifies a signature file against a key of this cluster, and returns the exit code. */
@@ -69,9 +74,9 @@ export async function verifyNamed(
   { name, suite, publicKey }: KeyDocument,
   signatureFile: Uint8Array,
   dash: string | undefined,
-  o: CheckOptions,
+  options: CheckOptions,
 ): Promise<number> {
-  const signature = readSignatureFile(signatureFile, o.signatureFile ?? '');
+  const signature = readSignatureFile(signatureFile, options.signatureFile ?? '');
   if (suite !== 'ed25519') {
     throw new BzzzError('NOT_SUPPORTED', `key ${name} makes no signatures of ${signature.form}`, {
       why: `it is a ${suite} key, and ${signature.form} knows Ed25519`,
@@ -80,25 +85,27 @@ export async function verifyNamed(
   }
   const point = Buffer.from(publicKey, 'hex');
   const key = { plain: [minisignKey(point)], openPgp: [exportedKey(point)] };
-  return verifyWith(context, { key, named: `key ${name}`, signature }, dash, o);
+  return verifyWith(context, { key, keyLabel: `key ${name}`, signature }, dash, options);
 }
 
-interface Claim {
+interface Verification {
   readonly key: KeyFile;
   /** How the output refers to the key. */
-  readonly named: string;
+  readonly keyLabel: string;
   readonly signature: SignatureFile;
 }
 
 async function verifyWith(
   context: Context,
-  { key, named, signature }: Claim,
+  { key, keyLabel, signature }: Verification,
   dash: string | undefined,
-  o: CheckOptions,
+  options: CheckOptions,
 ): Promise<number> {
-  const expected = { namespace: o.namespace ?? NAMESPACE, now: Date.now() };
+  const expected = { namespace: options.namespace ?? NAMESPACE, now: Date.now() };
   const text = 'text' in signature ? signature.text : undefined;
-  const isAlone = [o.file, o.message, o.hex, dash].every((source) => source === undefined);
+  const isAlone = [options.file, options.message, options.hex, dash].every(
+    (source) => source === undefined,
+  );
   let verdict: Verdict | undefined;
   // A cleartext-signed file must be intact even if the text is also given separately. signify
   // ignores what follows the signature when it is given a file.
@@ -109,15 +116,15 @@ async function verifyWith(
   }
   if (verdict === undefined || (verdict.valid && !isAlone)) {
     const check = checkFile(key, signature, expected);
-    await eachPiece(o, dash, context.io.stdin, (piece) => check.update(piece));
+    await forEachChunk(options, dash, context.io.stdin, (piece) => check.update(piece));
     verdict = check.finish();
   }
   context.result({ ...verdict, form: signature.form }, () => {
     if (!verdict.valid) return `NOT valid: ${visible(verdict.why)}\n`;
-    const told =
+    const note =
       verdict.told === undefined ? '' : ` (${visible(verdict.told.replaceAll('\t', ' '))})`;
     const warning = verdict.warning === undefined ? '' : `warning: ${verdict.warning}\n`;
-    return `valid: ${named} signed this${told}\n${warning}`;
+    return `valid: ${keyLabel} signed this${note}\n${warning}`;
   });
   return verdict.valid ? 0 : 1;
 }

@@ -69,10 +69,12 @@ function wrap(value: string, width: number): readonly string[] {
 /** Formats names on the left and one value per line. Continuation lines start with `+`. */
 export function detailsText(details: readonly Detail[], columns: number, indent = '  '): string {
   const width = Math.max(0, ...details.map(({ name }) => name.length)) + 2;
-  const room = Math.max(8, columns - indent.length - width - 2);
+  const available = Math.max(8, columns - indent.length - width - 2);
   const lines = details.flatMap(({ name, values }) =>
     values
-      .flatMap((value) => wrap(visible(value), room).map((part, i) => (i > 0 ? `+ ${part}` : part)))
+      .flatMap((value) =>
+        wrap(visible(value), available).map((part, i) => (i > 0 ? `+ ${part}` : part)),
+      )
       .map((line, i) => `${indent}${(i === 0 ? visible(name) : '').padEnd(width)}${line}\n`),
   );
   return lines.join('');

@@ -9,7 +9,7 @@ import { changeDetails } from '../../../mpc/review/change.ts';
 import type { StatusDocument } from '../../../node/schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
-import { type Naming, namingOf } from '../../terminal/naming.ts';
+import { fetchNames, type NameLookup } from '../../terminal/naming.ts';
 import { visible } from '../../terminal/text.ts';
 import { whileWaiting } from '../../terminal/while-waiting.ts';
 import { detailsText } from './details-text.ts';
@@ -18,19 +18,19 @@ import { detailsText } from './details-text.ts';
 export const shortId = (context: Context, id: string): string =>
   context.full ? id : id.slice(0, 16);
 
-const list = (peers: readonly string[], called: Naming): string =>
-  peers.map(called).sort().join(', ');
+const list = (peers: readonly string[], nameOf: NameLookup): string =>
+  peers.map(nameOf).sort().join(', ');
 
 /** Shows who requested a key change, and every difference that it makes. */
 export function changeText(
   context: Context,
   { initiator, change }: SessionDocument,
-  called: Naming,
+  nameOf: NameLookup,
 ): string {
   if (change === undefined) return '';
   return (
-    `  change of key ${visible(change.key)}, asked by ${called(initiator)}\n` +
-    detailsText(changeDetails(change, called), context.columns) +
+    `  change of key ${visible(change.key)}, asked by ${nameOf(initiator)}\n` +
+    detailsText(changeDetails(change, nameOf), context.columns) +
     (change.reason === undefined ? '' : `  ${visible(change.reason)}\n`)
   );
 }
@@ -41,36 +41,36 @@ type Open = NonNullable<KeyDocument['changes']>[number];
  * Lists the pending approvers. If not all of them are needed, says how many, as in `1 of cellar,
  * shed`.
  */
-export const someOf = (
+export const approversText = (
   { waitingFor = [], needs }: Pick<SessionDocument, 'waitingFor' | 'needs'>,
-  called: Naming,
+  nameOf: NameLookup,
 ): string => {
   const some = needs !== undefined && needs < waitingFor.length ? `${needs} of ` : '';
-  return `${some}${list(waitingFor, called)}`;
+  return `${some}${list(waitingFor, nameOf)}`;
 };
 
 /** Names the hosts whose operators have yet to decide, and the command that they should run. */
 export function waitingText(
   context: Context,
   { sessionId, state, waitingFor, needs, reason }: Open,
-  called: Naming,
+  nameOf: NameLookup,
 ): string {
   if (state === 'agreed') {
     return `agreed; its new shares are not made yet${reason === undefined ? '' : `: ${reason}`}`;
   }
   const id = shortId(context, sessionId);
-  const who = someOf({ waitingFor, needs }, called);
+  const who = approversText({ waitingFor, needs }, nameOf);
   return `waits for ${who}; type there: bzzz session approve ${id}`;
 }
 
 /** Waits for a key change, and prints the pending approvers whenever they change. */
-export function whileConsenting(
+export function whileAwaitingConsent(
   context: Context,
   client: ControlClient,
   name: string,
   request: Promise<KeyDocument>,
 ): Promise<KeyDocument> {
-  let said = '';
+  let lastText = '';
   let self: string | undefined;
   return whileWaiting(context, `key ${name}`, request, async (over) => {
     const path = `/v1/keys/${encodeURIComponent(name)}`;
@@ -81,10 +81,10 @@ export function whileConsenting(
       ({ answer, initiator }) => answer === 'approved' || (answer === 'none' && initiator === self),
     );
     if (changes.length === 0) return false;
-    const called = await namingOf(context, client);
-    const text = changes.map((one) => `${waitingText(context, one, called)}\n`).join('');
-    if (text !== said && !over.aborted) context.io.err.write(text);
-    said = text;
+    const nameOf = await fetchNames(context, client);
+    const text = changes.map((one) => `${waitingText(context, one, nameOf)}\n`).join('');
+    if (text !== lastText && !over.aborted) context.io.err.write(text);
+    lastText = text;
     return false;
   });
 }

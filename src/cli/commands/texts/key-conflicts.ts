@@ -7,7 +7,7 @@ import type { KeyDocument } from '../../../mpc/api/documents.ts';
 import { changeDetails } from '../../../mpc/review/change.ts';
 import { row } from '../../../mpc/review/detail.ts';
 import type { Context } from '../../terminal/context.ts';
-import type { Naming } from '../../terminal/naming.ts';
+import type { NameLookup } from '../../terminal/naming.ts';
 import { visible } from '../../terminal/text.ts';
 import { detailsText } from './details-text.ts';
 
@@ -18,7 +18,7 @@ export function conflictText(
   context: Context,
   key: KeyDocument,
   conflict: Conflict,
-  called: Naming,
+  nameOf: NameLookup,
 ): string {
   const { peerId, configHash, configNumber, epoch, terms, localTerms } = conflict;
   const progress = (changes = 0, at = 0): string => `${counted(changes, 'change')}, epoch ${at}`;
@@ -30,17 +30,17 @@ export function conflictText(
             'history',
             `${progress(configNumber, epoch)}; here ${progress(key.configNumber, key.epoch)}`,
           ),
-          ...changeDetails({ before: localTerms, after: terms }, called),
+          ...changeDetails({ before: localTerms, after: terms }, nameOf),
         ];
-  return `${called(peerId)} has another configuration:\n${detailsText([row('config hash', configHash), ...details], context.columns)}`;
+  return `${nameOf(peerId)} has another configuration:\n${detailsText([row('config hash', configHash), ...details], context.columns)}`;
 }
 
 /** Formats all conflicts of a key with their remedies, or returns `''` if there are none. */
-export function conflictsText(context: Context, key: KeyDocument, called: Naming): string {
+export function conflictsText(context: Context, key: KeyDocument, nameOf: NameLookup): string {
   if (key.conflicts === undefined) return '';
   const name = visible(key.name);
   return (
-    `\n${key.conflicts.map((conflict) => conflictText(context, key, conflict, called)).join('')}` +
+    `\n${key.conflicts.map((conflict) => conflictText(context, key, conflict, nameOf)).join('')}` +
     `If two changes were agreed at once:  bzzz key resolve ${name} --with HOST\n` +
     `If this host has the wrong history:  bzzz key trust ${name} HASH\n`
   );

@@ -7,7 +7,7 @@ import type { KeyDocument } from '../../../mpc/api/documents.ts';
 import type { RosterDocument } from '../../../node/schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
-import { naming } from '../../terminal/naming.ts';
+import { nameLookup } from '../../terminal/naming.ts';
 import { fields, visible } from '../../terminal/text.ts';
 import { conflictsText } from './key-conflicts.ts';
 
@@ -95,14 +95,14 @@ export const keyText = (context: Context, k: KeyDocument, names: Names = new Map
       : [['creator', idsAndNames(context, [k.creator], names)] as const]),
     ...(k.configHash === undefined ? [] : [['config hash', k.configHash] as const]),
     ...k.parties.map(
-      (p) => [`party ${p.index}`, `${p.peerId} ${p.role}${beside(names, p.peerId)}`] as const,
+      (p) => [`party ${p.index}`, `${p.peerId} ${p.role}${nameSuffix(names, p.peerId)}`] as const,
     ),
     ['requesters', idsAndNames(context, k.requesters, names)],
   ]) +
   conflictsText(
     context,
     k,
-    naming(
+    nameLookup(
       [...names].map(([peerId, name]) => ({ peerId, name })),
       context.full,
     ),
@@ -110,9 +110,9 @@ export const keyText = (context: Context, k: KeyDocument, names: Names = new Map
 
 /** Lists ids with their names on one line. */
 export const idsAndNames = (context: Context, peers: readonly string[], names: Names): string =>
-  peers.map((peer) => `${context.id(peer)}${beside(names, peer)}`).join(' ');
+  peers.map((peer) => `${context.id(peer)}${nameSuffix(names, peer)}`).join(' ');
 
-const beside = (names: Names, peer: string): string => {
+const nameSuffix = (names: Names, peer: string): string => {
   const name = names.get(peer);
   return name === undefined || name === '' ? '' : ` (${name})`;
 };

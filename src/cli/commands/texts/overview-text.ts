@@ -7,7 +7,7 @@ import { counted } from '../../../base/counted.ts';
 import { durationText } from '../../../base/duration-text.ts';
 import type { Detail } from '../../../mpc/review/detail.ts';
 import type { OverviewDocument } from '../../../node/schemas/overview-schemas.ts';
-import { naming } from '../../terminal/naming.ts';
+import { nameLookup } from '../../terminal/naming.ts';
 import type { Size } from '../../terminal/screen.ts';
 import { clip, fold, table, visible, widthOf } from '../../terminal/text.ts';
 import { listedDetailsText } from './details-text.ts';
@@ -105,9 +105,9 @@ export function overviewScreen(
   // Each table is preceded by an empty line. Up to half of the rows are reserved for the hosts.
   const limits = [free - Math.min(hosts.length + 1, Math.floor(free / 2)), free, free];
   const tables = [keys, hosts, signatures].flatMap((lines, i) => {
-    const room = Math.min(free, limits[i] ?? 0) - 1;
-    if (lines.length === 0 || room < Math.min(2, lines.length)) return [];
-    const shown = ['', ...shortened(lines, room, 'top --once')];
+    const available = Math.min(free, limits[i] ?? 0) - 1;
+    if (lines.length === 0 || available < Math.min(2, lines.length)) return [];
+    const shown = ['', ...shortened(lines, available, 'top --once')];
     free -= shown.length;
     return shown;
   });
@@ -116,8 +116,8 @@ export function overviewScreen(
 
 /** Clips `text` so that the suffix fits. On a very narrow screen, drops the suffix instead. */
 function withSuffix(text: string, suffix: string, columns: number): string {
-  const room = columns - widthOf(suffix);
-  return room < SUMMARY_COLUMNS ? clip(text, columns) : clip(text, room) + suffix;
+  const available = columns - widthOf(suffix);
+  return available < SUMMARY_COLUMNS ? clip(text, columns) : clip(text, available) + suffix;
 }
 
 /**
@@ -138,20 +138,20 @@ function sectionsOf(
   columns: number,
 ): Sections {
   const { cluster, keys, questions, hosts, leader, warnings, signatures } = overview;
-  const called = naming(hosts);
+  const nameOf = nameLookup(hosts);
   const since = (time: string): string =>
     durationText(Math.max(0, Date.parse(overview.at) - Date.parse(time)));
   const more = keys.found - keys.rows.length;
-  const leads = leader === null ? 'nobody leads' : `${called(leader.peerId)} leads`;
+  const leads = leader === null ? 'nobody leads' : `${nameOf(leader.peerId)} leads`;
   const keyRows = keys.rows.map((key) => [
     key.name,
-    outlookText(key),
+    availabilityText(key),
     key.holders
-      .map(({ peerId, state }) => called(peerId) + (state === 'signs' ? '' : ` (${state})`))
+      .map(({ peerId, state }) => nameOf(peerId) + (state === 'signs' ? '' : ` (${state})`))
       .join(', '),
   ]);
   const hostRows = hosts.map((host) => [
-    `${called(host.peerId)}${host.self ? ' (here)' : ''}`,
+    `${nameOf(host.peerId)}${host.self ? ' (here)' : ''}`,
     host.state,
     host.role,
     host.version ?? '',
@@ -164,7 +164,7 @@ function sectionsOf(
     .map(({ time, key, asker, purpose, what, outcome, reason }) => [
       `${since(time)} ago`,
       key,
-      `by ${called(asker)}`,
+      `by ${nameOf(asker)}`,
       purpose,
       outcome === 'ok' ? 'signed' : (reason ?? outcome),
       what ?? '',
@@ -180,7 +180,7 @@ function sectionsOf(
       const reason = purpose === '' ? '' : `, for "${visible(purpose)}"`;
       return {
         id,
-        summary: `? ${visible(key)}${reason}, asked by ${called(asker)}`,
+        summary: `? ${visible(key)}${reason}, asked by ${nameOf(asker)}`,
         details: [
           ...(message?.text === undefined ? [] : [`  ${visible(message.text)}`]),
           ...linesOf(metaLine(meta)),
@@ -200,7 +200,11 @@ function sectionsOf(
 }
 
 /** Describes whether a key can sign, such as `signs, 1 host to spare`. */
-function outlookText({ spare, own, overdue }: OverviewDocument['keys']['rows'][number]): string {
+function availabilityText({
+  spare,
+  own,
+  overdue,
+}: OverviewDocument['keys']['rows'][number]): string {
   const here = own === null ? '' : `; its share here is ${own}`;
   if (spare < 0) return `cannot sign: ${counted(-spare, 'host')} missing${here}`;
   if (overdue) return `overdue: does not sign here${here}`;

@@ -10,10 +10,10 @@ import type { ApprovalDocument, SessionDocument } from '../../../mpc/api/documen
 import { changeDetails } from '../../../mpc/review/change.ts';
 import type { Detail } from '../../../mpc/review/detail.ts';
 import type { Context } from '../../terminal/context.ts';
-import type { Naming } from '../../terminal/naming.ts';
+import type { NameLookup } from '../../terminal/naming.ts';
 import { fields, table, visible } from '../../terminal/text.ts';
 import { detailsText, listedDetailsText } from './details-text.ts';
-import { changeText, shortId, someOf } from './key-changes.ts';
+import { approversText, changeText, shortId } from './key-changes.ts';
 
 type Row = readonly [string, string];
 
@@ -25,7 +25,7 @@ const KINDS = {
 } as const;
 
 /** Describes the kind of session. For a signature, adds a prefix of the message hash. */
-function whatText({ kind, refresh, change, messageHash }: SessionDocument): string {
+function kindText({ kind, refresh, change, messageHash }: SessionDocument): string {
   if (refresh === true) return 'refresh';
   if (change !== undefined) return change.after === null ? 'retirement' : 'new terms';
   return messageHash === undefined ? KINDS[kind] : `${KINDS[kind]} ${messageHash.slice(0, 8)}`;
@@ -36,10 +36,10 @@ export const isWaiting = ({ waitingFor = [], needs }: SessionDocument): boolean 
   waitingFor.length > 0 && needs !== 0;
 
 /** Describes each refusal of a signature, such as `cellar said no: not on a Friday`. */
-export const refusalTexts = ({ refusals = [] }: SessionDocument, called: Naming): string[] =>
+export const refusalTexts = ({ refusals = [] }: SessionDocument, nameOf: NameLookup): string[] =>
   refusals.map(({ peerId, rule, reason }) => {
     const what = rule === 'approval' ? 'said no' : 'refused';
-    return `${called(peerId)} ${what}${reason === undefined ? '' : `: ${visible(reason)}`}`;
+    return `${nameOf(peerId)} ${what}${reason === undefined ? '' : `: ${visible(reason)}`}`;
   });
 
 /**
@@ -90,7 +90,7 @@ export function requestsOf(sessions: readonly SessionDocument[]): readonly Liste
 export const sessionsText = (
   context: Context,
   sessions: readonly SessionDocument[],
-  called: Naming,
+  nameOf: NameLookup,
   nowMs: number,
   details: ReadonlyMap<string, readonly Detail[]> = new Map(),
 ): string =>
@@ -100,8 +100,8 @@ export const sessionsText = (
       requestsOf(sessions).map(({ session, sinceMs }) => [
         shortId(context, session.sessionId),
         session.key ?? '',
-        whatText(session),
-        called(session.initiator),
+        kindText(session),
+        nameOf(session.initiator),
         stateText(session),
         durationText(Math.max(0, nowMs - sinceMs)),
       ]),
@@ -112,19 +112,19 @@ export const sessionsText = (
       const id = shortId(context, sessionId);
       const request =
         approval === undefined
-          ? changeText(context, session, called)
-          : signingText(approval, called) +
+          ? changeText(context, session, nameOf)
+          : signingText(approval, nameOf) +
             listedDetailsText(details.get(sessionId) ?? [], context.columns, id);
       return `\nwaits for you: bzzz session approve ${id}\n${request}`;
     }),
   ].join('');
 
 /** Shows who requests a signature, and a summary of the message. */
-export function signingText(approval: ApprovalDocument, called: Naming): string {
+export function signingText(approval: ApprovalDocument, nameOf: NameLookup): string {
   const { key, purpose, requester, messageSize, messageHash, what, meta } = approval;
   const why = purpose === '' ? '' : `, for "${visible(purpose)}"`;
   return (
-    `  key ${visible(key)}${why}, asked by ${called(requester)}\n` +
+    `  key ${visible(key)}${why}, asked by ${nameOf(requester)}\n` +
     (what === undefined ? '' : `  ${visible(what.text)}\n`) +
     // The description of a raw message already includes its size and hash.
     (what?.form === 'raw'
@@ -160,22 +160,22 @@ const NOTES: Readonly<Record<string, string>> = {
 export const sessionText = (
   context: Context,
   s: SessionDocument,
-  called: Naming,
+  nameOf: NameLookup,
   details: readonly Detail[] = [],
 ): string =>
   fields([
     ['session', s.sessionId],
-    ['what', whatText(s)],
+    ['what', kindText(s)],
     ['state', stateText(s)],
     ...row('key', s.key),
     ...row('key id', s.keyId),
     ...row('purpose', s.purpose === '' ? undefined : s.purpose),
     ...row('signs', s.approval?.what && visible(s.approval.what.text)),
     ...row('message', messageText(s)),
-    ['asked by', `${called(s.initiator)} ${s.initiator}`],
+    ['asked by', `${nameOf(s.initiator)} ${s.initiator}`],
     ...row('meta', s.meta && `requester's note, unverified: ${metaText(s.meta)}`),
-    ...row('waits for', isWaiting(s) ? waitedFor(s, called) : undefined),
-    ...refusalTexts(s, called).map((text) => ['refused', text] as const),
+    ...row('waits for', isWaiting(s) ? waitedFor(s, nameOf) : undefined),
+    ...refusalTexts(s, nameOf).map((text) => ['refused', text] as const),
     ...row('approval', approvalText(s)),
     ...row('reason', s.change?.reason),
     ['attempt', String(s.attempt)],
@@ -185,11 +185,11 @@ export const sessionText = (
     ...row('error', s.error && `${s.error.message} (${s.error.code})`),
     ...row('request at', s.addresses?.proposal),
     ...(s.addresses?.events ?? []).map((at, i) => [i === 0 ? 'reports at' : '', at] as const),
-    ...row('culprits', s.culprits?.map((peer) => `${called(peer)} ${peer}`).join(' ')),
+    ...row('culprits', s.culprits?.map((peer) => `${nameOf(peer)} ${peer}`).join(' ')),
   ]) +
   paragraph(
     detailsText(
-      s.change === undefined ? details : changeDetails(s.change, called),
+      s.change === undefined ? details : changeDetails(s.change, nameOf),
       context.columns,
       '',
     ),
@@ -197,26 +197,26 @@ export const sessionText = (
   '\n' +
   table(
     ['PARTY', 'HOST', 'ROLE', 'STATE'],
-    s.parties.map((p) => [String(p.index), called(p.peerId), p.role, p.state]),
+    s.parties.map((p) => [String(p.index), nameOf(p.peerId), p.role, p.state]),
   ) +
   (s.events.length === 0 ? '' : '\n') +
   table(
     [],
-    s.events.map((e) => [e.time, called(e.author), NOTES[e.kind] ?? e.kind, reasonText(e, called)]),
+    s.events.map((e) => [e.time, nameOf(e.author), NOTES[e.kind] ?? e.kind, reasonText(e, nameOf)]),
     Number.POSITIVE_INFINITY,
   );
 
 /** Formats the reason in an event, such as `round1 did not end in time; silent: cellar`. */
 function reasonText(
   { message, silent }: SessionDocument['events'][number],
-  called: Naming,
+  nameOf: NameLookup,
 ): string {
-  const names = silent === undefined ? [] : [`silent: ${silent.map(called).join(' ')}`];
+  const names = silent === undefined ? [] : [`silent: ${silent.map(nameOf).join(' ')}`];
   return [...(message === undefined ? [] : [visible(message)]), ...names].join('; ');
 }
 
-const waitedFor = ({ waitingFor, needs, change }: SessionDocument, called: Naming): string =>
-  someOf({ waitingFor, needs: needs ?? change?.needs }, called);
+const waitedFor = ({ waitingFor, needs, change }: SessionDocument, nameOf: NameLookup): string =>
+  approversText({ waitingFor, needs: needs ?? change?.needs }, nameOf);
 
 const paragraph = (text: string): string => (text === '' ? '' : `\n${text}`);
 
