@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { settingsToShow } from '../../src/cli/commands/own-data.ts';
+import { settingsToShow } from '../../src/cli/commands/local-node.ts';
 import { Context, type SharedOptions } from '../../src/cli/terminal/context.ts';
 
 let home: string;

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
-import { retryAcrossRestarts } from '../../src/cli/commands/signing/sign-waiting.ts';
+import { retryAcrossRestarts } from '../../src/cli/commands/signing/session-progress.ts';
 import type { Context } from '../../src/cli/terminal/context.ts';
 import { type FakeNode, KEY, PEER_B, SESSION, SIGNED } from '../api/fake-services.ts';
 import { Harness } from '../api/harness.ts';

@@ -12,8 +12,8 @@ import { BzzzError } from '../../base/errors.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
+import { type NameLookup, namesOrIds } from '../terminal/host-names.ts';
 import { parseOptionalTime, parseTime } from '../terminal/input.ts';
-import { type NameLookup, namesOrIds } from '../terminal/naming.ts';
 import { fields, table, visible } from '../terminal/text.ts';
 import { auditNotices, DEFAULT_LIMIT, type Filters } from './audit-notices.ts';
 

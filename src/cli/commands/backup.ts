@@ -14,8 +14,8 @@ import { type Act, settingOptions } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { fields } from '../terminal/text.ts';
-import { restorePrompt } from './losses.ts';
-import { ownSettings } from './own-data.ts';
+import { ownSettings } from './local-node.ts';
+import { restorePrompt } from './prompts.ts';
 
 interface Options {
   readonly passphraseFile: string;

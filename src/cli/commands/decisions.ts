@@ -9,7 +9,7 @@ import { LINK_TYPES } from '../../ucxl/decisions/names.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { parseInteger } from '../terminal/input.ts';
-import { printPages } from '../terminal/pages.ts';
+import { printPages } from '../terminal/pagination.ts';
 import { table } from '../terminal/text.ts';
 
 interface LinksFlags {

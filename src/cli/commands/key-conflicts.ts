@@ -13,7 +13,7 @@ import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
-import { fetchNames, nameLookup } from '../terminal/naming.ts';
+import { fetchNames, nameLookup } from '../terminal/host-names.ts';
 import { visible } from '../terminal/text.ts';
 import { conflictText } from './texts/key-conflicts.ts';
 import { keyText, memberNames } from './texts/keys-text.ts';

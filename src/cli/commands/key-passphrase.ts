@@ -10,7 +10,7 @@ import { shellQuote } from '../../base/shell-quote.ts';
 import { type Act, settingOptions } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { fields } from '../terminal/text.ts';
-import { ownSettings } from './own-data.ts';
+import { ownSettings } from './local-node.ts';
 
 interface Options {
   readonly file?: string;

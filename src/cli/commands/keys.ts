@@ -10,10 +10,10 @@ import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { commaList, composition, parseInteger } from '../terminal/input.ts';
 import { table } from '../terminal/text.ts';
-import { whileEnrolling } from './gathering.ts';
+import { whileEnrolling } from './enrollment.ts';
 import { addKeyConflicts } from './key-conflicts.ts';
-import { addKeyExchange } from './key-forms.ts';
-import { addKeyLifecycle } from './key-life.ts';
+import { addKeyExchange } from './key-exchange.ts';
+import { addKeyLifecycle } from './key-lifecycle.ts';
 import {
   ALLOW,
   addKeyConfigOptions,
@@ -23,7 +23,7 @@ import {
   warnAboutRules,
 } from './key-options.ts';
 import { addKeyPassphrase } from './key-passphrase.ts';
-import { whileRunning } from './signing/sign-waiting.ts';
+import { whileRunning } from './signing/session-progress.ts';
 import { keyText, memberNames, statusText } from './texts/keys-text.ts';
 
 const segment = (name: string): string => encodeURIComponent(name);

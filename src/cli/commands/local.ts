@@ -23,7 +23,7 @@ import { type Act, settingOptions } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { parseInteger } from '../terminal/input.ts';
 import { table, visible } from '../terminal/text.ts';
-import { settingsToShow } from './own-data.ts';
+import { settingsToShow } from './local-node.ts';
 import { addSettings } from './settings.ts';
 
 async function showConfig(context: Context, origin: boolean): Promise<void> {

@@ -15,7 +15,7 @@ import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { eventLine } from '../terminal/event-text.ts';
 import { fields, table } from '../terminal/text.ts';
-import { addEventFilter, type EventFilterOptions } from './event-choice.ts';
+import { addEventFilter, type EventFilterOptions } from './event-filter.ts';
 
 type Health = StatusDocument['components'][number];
 

@@ -14,10 +14,10 @@ import { SEALED_TYPE } from '../../ucxl/sealed/type.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
-import { type NameLookup, namesOrIds } from '../terminal/naming.ts';
+import { type NameLookup, namesOrIds } from '../terminal/host-names.ts';
 import { fields, ids, mebibytes, table } from '../terminal/text.ts';
 import { whileSlow } from '../terminal/while-waiting.ts';
-import { readersOf, readRecord, streamContent } from './content/contents.ts';
+import { readersOf, readRecord, streamContent } from './content/read.ts';
 import {
   ACK,
   IF_VERSION,
@@ -26,7 +26,7 @@ import {
   versionRows,
   type WriteFlags,
 } from './content/versions.ts';
-import { unpinPrompt } from './losses.ts';
+import { unpinPrompt } from './prompts.ts';
 import { idsAndNames, memberNames, type Names } from './texts/keys-text.ts';
 
 type Resolved = ResolveDocument & { readonly readers?: readonly string[] };

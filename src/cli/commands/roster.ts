@@ -14,7 +14,7 @@ import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { commaList } from '../terminal/input.ts';
 import { fields, table } from '../terminal/text.ts';
-import { removePrompt } from './losses.ts';
+import { removePrompt } from './prompts.ts';
 import { type RecoverOptions, recover } from './recover.ts';
 
 async function roster(context: Context): Promise<void> {

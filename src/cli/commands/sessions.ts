@@ -11,11 +11,11 @@ import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { eventLine } from '../terminal/event-text.ts';
-import { fetchNames, type NameLookup } from '../terminal/naming.ts';
+import { fetchNames, type NameLookup } from '../terminal/host-names.ts';
 import { visible } from '../terminal/text.ts';
 import { confirmApproval } from './approval.ts';
-import { addEventFilter, type EventFilterOptions } from './event-choice.ts';
-import { joinSession } from './gathering.ts';
+import { joinSession } from './enrollment.ts';
+import { addEventFilter, type EventFilterOptions } from './event-filter.ts';
 import { fetchAllDetails, fetchDetails } from './texts/details-text.ts';
 import { sessionsText, sessionText } from './texts/sessions-text.ts';
 

@@ -28,10 +28,10 @@ import { type Act, settingOptions } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { durationMs, parseInteger, readStdin } from '../terminal/input.ts';
-import { confirmOverwrite, type ExistingFile } from '../terminal/replacing.ts';
+import { confirmOverwrite, type ExistingFile } from '../terminal/output-file.ts';
 import { cutMiddle, fields, table } from '../terminal/text.ts';
 import { waitForAdmission } from './admission.ts';
-import { leavePrompt } from './losses.ts';
+import { leavePrompt } from './prompts.ts';
 
 async function init(context: Context): Promise<void> {
   const effective = await context.settings();

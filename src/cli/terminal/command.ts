@@ -8,7 +8,7 @@ import { type Command, Option } from 'commander';
 import { SETTING_LIST, SETTINGS, type SettingKey } from '../../config/config.ts';
 import type { RawValue } from '../../config/values.ts';
 import { Context, type Io, type SharedOptions } from './context.ts';
-import { withNames } from './naming.ts';
+import { withNames } from './host-names.ts';
 
 /**
  * The implementation of a command. If it returns a number, that is the exit code. Otherwise the

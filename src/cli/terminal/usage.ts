@@ -8,8 +8,8 @@ import { type Command, CommanderError } from 'commander';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { nearest } from '../../config/nearest.ts';
+import { toCliError } from './cli-error.ts';
 import { pathOf } from './examples.ts';
-import { toCliError } from './typed-error.ts';
 
 const VERSION = new Set(['-v', '-V', '--version']);
 

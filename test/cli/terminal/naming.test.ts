@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { nameLookup } from '../../../src/cli/terminal/naming.ts';
+import { nameLookup } from '../../../src/cli/terminal/host-names.ts';
 import { resolveMember } from '../../../src/net/members/reference.ts';
 
 const peer = (end: string): string => `12D3KooW${'x'.repeat(38)}${end}`;

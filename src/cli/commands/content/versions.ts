@@ -15,8 +15,8 @@ import type {
 import { SEALED_TYPE } from '../../../ucxl/sealed/type.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
+import { type NameLookup, namesOrIds } from '../../terminal/host-names.ts';
 import { parseInteger } from '../../terminal/input.ts';
-import { type NameLookup, namesOrIds } from '../../terminal/naming.ts';
 import { fields, table } from '../../terminal/text.ts';
 
 /** The default media type, which is not worth displaying. */

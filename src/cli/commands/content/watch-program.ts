@@ -14,7 +14,7 @@ import type { WatchedVersion } from '../../../ucxl/versions/watching.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { visible } from '../../terminal/text.ts';
-import { readContent, withPin } from './contents.ts';
+import { readContent, withPin } from './read.ts';
 
 export interface ExecCommand {
   /** A path, or a name to look up in PATH. */

@@ -11,7 +11,7 @@ import { openPgpKey, userIdOf } from '../../../mpc/formats/files/openpgp-write.t
 import type { StatusDocument } from '../../../node/schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
-import { requestSignature } from './ask-to-sign.ts';
+import { requestSignature } from './request-signature.ts';
 
 /**
  * Returns the ASCII-armoured key.

@@ -20,7 +20,7 @@ import { findSocket } from '../../../node/control-socket/find-socket.ts';
 import { Program } from '../../../system/program.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
-import { whileApproving } from './sign-waiting.ts';
+import { whileApproving } from './session-progress.ts';
 
 /** The time that operators have to approve. The ssh-agent uses the same. */
 const SIGN_MS = 600_000;

@@ -31,9 +31,9 @@ import {
   type ExistingFile,
   requireSafeOverwrite,
   writeOutputFile,
-} from '../../terminal/replacing.ts';
+} from '../../terminal/output-file.ts';
 import { visible } from '../../terminal/text.ts';
-import { requestSignature, type SignRequest, signTimeouts } from './ask-to-sign.ts';
+import { requestSignature, type SignRequest, signTimeouts } from './request-signature.ts';
 import { checkOptions, type FileOptions } from './sign-options.ts';
 
 type Format = Exclude<FileFormat, 'raw'>;

@@ -15,6 +15,7 @@ import { SIGNATURE_BYTES } from '../../../mpc/suite-sizes.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
+import { namesOrIds } from '../../terminal/host-names.ts';
 import {
   hexBytes,
   type MessageOptions,
@@ -23,11 +24,10 @@ import {
   readMessage,
   tooLargeToSign,
 } from '../../terminal/input.ts';
-import { namesOrIds } from '../../terminal/naming.ts';
-import { confirmOverwrite, type ExistingFile } from '../../terminal/replacing.ts';
+import { confirmOverwrite, type ExistingFile } from '../../terminal/output-file.ts';
 import { fields } from '../../terminal/text.ts';
 import { whileSlow } from '../../terminal/while-waiting.ts';
-import { requestSignature, signTimeouts } from './ask-to-sign.ts';
+import { requestSignature, signTimeouts } from './request-signature.ts';
 import { checkOptions, type FileOptions, VERIFY_FILE_BYTES } from './sign-options.ts';
 import type { CheckOptions } from './verify-file.ts';
 

@@ -9,7 +9,7 @@ import { changeDetails } from '../../../mpc/review/change.ts';
 import type { StatusDocument } from '../../../node/schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
-import { fetchNames, type NameLookup } from '../../terminal/naming.ts';
+import { fetchNames, type NameLookup } from '../../terminal/host-names.ts';
 import { visible } from '../../terminal/text.ts';
 import { whileWaiting } from '../../terminal/while-waiting.ts';
 import { detailsText } from './details-text.ts';

@@ -7,7 +7,7 @@ import type { KeyDocument } from '../../../mpc/api/documents.ts';
 import { changeDetails } from '../../../mpc/review/change.ts';
 import { row } from '../../../mpc/review/detail.ts';
 import type { Context } from '../../terminal/context.ts';
-import type { NameLookup } from '../../terminal/naming.ts';
+import type { NameLookup } from '../../terminal/host-names.ts';
 import { visible } from '../../terminal/text.ts';
 import { detailsText } from './details-text.ts';
 

@@ -7,7 +7,7 @@ import type { KeyDocument } from '../../../mpc/api/documents.ts';
 import type { RosterDocument } from '../../../node/schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
-import { nameLookup } from '../../terminal/naming.ts';
+import { nameLookup } from '../../terminal/host-names.ts';
 import { fields, visible } from '../../terminal/text.ts';
 import { conflictsText } from './key-conflicts.ts';
 

@@ -7,7 +7,7 @@ import { counted } from '../../../base/counted.ts';
 import { durationText } from '../../../base/duration-text.ts';
 import type { Detail } from '../../../mpc/review/detail.ts';
 import type { OverviewDocument } from '../../../node/schemas/overview-schemas.ts';
-import { nameLookup } from '../../terminal/naming.ts';
+import { nameLookup } from '../../terminal/host-names.ts';
 import type { Size } from '../../terminal/screen.ts';
 import { clip, fold, table, visible, widthOf } from '../../terminal/text.ts';
 import { listedDetailsText } from './details-text.ts';

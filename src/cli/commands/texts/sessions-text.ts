@@ -10,7 +10,7 @@ import type { ApprovalDocument, SessionDocument } from '../../../mpc/api/documen
 import { changeDetails } from '../../../mpc/review/change.ts';
 import type { Detail } from '../../../mpc/review/detail.ts';
 import type { Context } from '../../terminal/context.ts';
-import type { NameLookup } from '../../terminal/naming.ts';
+import type { NameLookup } from '../../terminal/host-names.ts';
 import { fields, table, visible } from '../../terminal/text.ts';
 import { detailsText, listedDetailsText } from './details-text.ts';
 import { approversText, changeText, shortId } from './key-changes.ts';

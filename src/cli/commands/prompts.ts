@@ -14,7 +14,7 @@ import type {
 } from '../../node/schemas/schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Prompt } from '../terminal/confirm.ts';
-import { nameLookup } from '../terminal/naming.ts';
+import { nameLookup } from '../terminal/host-names.ts';
 import { visible } from '../terminal/text.ts';
 
 const fetchRoster = (client: ControlClient): Promise<RosterDocument> =>

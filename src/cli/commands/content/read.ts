@@ -18,7 +18,7 @@ export interface ContentQuery {
 /**
  * Loads the encryption code lazily, because importing it takes as long as the rest of a command.
  */
-export const loadEncryption = () => import('./sealing.ts');
+export const loadEncryption = () => import('./encryption.ts');
 
 /**
  * Streams the content at an address or pin (a content hash).

@@ -20,9 +20,9 @@ import type { ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
 import { Editor, type Merged } from '../../terminal/editor.ts';
-import { type NameLookup, namesOrIds } from '../../terminal/naming.ts';
-import { collectChunks, streamContent, withPin } from './contents.ts';
-import { putKeepingReaders, putText } from './putting.ts';
+import { type NameLookup, namesOrIds } from '../../terminal/host-names.ts';
+import { putKeepingReaders, putText } from './put.ts';
+import { collectChunks, streamContent, withPin } from './read.ts';
 import { isForkPoint, VersionGraph, type VersionRef } from './version-graph.ts';
 import { writeQuery } from './versions.ts';
 

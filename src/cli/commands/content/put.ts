@@ -22,10 +22,11 @@ import { DECISION_TYPE } from '../../../ucxl/decisions/names.ts';
 import type { ClientCall, ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
+import { type NameLookup, namesOrIds } from '../../terminal/host-names.ts';
 import { commaList, readChunks } from '../../terminal/input.ts';
-import { type NameLookup, namesOrIds } from '../../terminal/naming.ts';
 import { fields, mebibytes } from '../../terminal/text.ts';
 import { whileSlow } from '../../terminal/while-waiting.ts';
+import type { Encryption } from './encryption.ts';
 import {
   collectChunks,
   loadEncryption,
@@ -34,9 +35,8 @@ import {
   readPlainContent,
   streamContent,
   withPin,
-} from './contents.ts';
+} from './read.ts';
 import { resolveReaders } from './readers.ts';
-import type { Encryption } from './sealing.ts';
 import {
   ACK,
   IF_VERSION,

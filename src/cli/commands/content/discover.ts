@@ -9,11 +9,11 @@ import type { DiscoverDocument } from '../../../node/schemas/schemas.ts';
 import type { WatchedVersion } from '../../../ucxl/versions/watching.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
+import { type NameLookup, namesOrIds } from '../../terminal/host-names.ts';
 import { durationMs, parseOptionalTime } from '../../terminal/input.ts';
-import { type NameLookup, namesOrIds } from '../../terminal/naming.ts';
-import { printPages } from '../../terminal/pages.ts';
+import { printPages } from '../../terminal/pagination.ts';
 import { table } from '../../terminal/text.ts';
-import { loadEncryption } from './contents.ts';
+import { loadEncryption } from './read.ts';
 import { checkProgram, ExecQueue } from './watch-program.ts';
 
 const HEAD = ['TIME', 'VERSION', 'AUTHOR', 'ADDRESS'];

@@ -10,11 +10,11 @@ import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
+import { fetchNames } from '../terminal/host-names.ts';
 import { commaList, parseInteger } from '../terminal/input.ts';
-import { fetchNames } from '../terminal/naming.ts';
 import { ALLOW, ruleList, warnAboutRules } from './key-options.ts';
-import { resharePrompt, retirePrompt } from './losses.ts';
-import { whileRunning } from './signing/sign-waiting.ts';
+import { resharePrompt, retirePrompt } from './prompts.ts';
+import { whileRunning } from './signing/session-progress.ts';
 import { waitingText, whileAwaitingConsent } from './texts/key-changes.ts';
 import { keyText, memberNames } from './texts/keys-text.ts';
 

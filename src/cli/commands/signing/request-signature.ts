@@ -10,7 +10,7 @@ import { toBase64 } from '../../../mpc/formats/files/armour.ts';
 import { readPrivateFile } from '../../../storage/datadir.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
-import { retryAcrossRestarts, whileApproving } from './sign-waiting.ts';
+import { retryAcrossRestarts, whileApproving } from './session-progress.ts';
 
 /** The size limit for a share file, which is a key package in JSON. */
 const SHARE_BYTES = 8_192;

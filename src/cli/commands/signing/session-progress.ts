@@ -10,7 +10,7 @@ import type { SessionDocument } from '../../../mpc/api/documents.ts';
 import type { PeerDocument, StatusDocument } from '../../../node/schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
-import { fetchNames, type NameLookup } from '../../terminal/naming.ts';
+import { fetchNames, type NameLookup } from '../../terminal/host-names.ts';
 import { SLOW_MS, whileWaiting } from '../../terminal/while-waiting.ts';
 import { approversText, shortId } from '../texts/key-changes.ts';
 import { isWaiting, refusalTexts } from '../texts/sessions-text.ts';
