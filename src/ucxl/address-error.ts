@@ -1,10 +1,10 @@
 /**
- * The error for a malformed address. It names the wrong part, its position and what is allowed.
+ * Builds the error for a malformed UCXL address. It reports which part is wrong, its position, and
+ * what is allowed there.
  * @module
  */
 import { BzzzError } from '../base/errors.ts';
 
-/** The parts of an address that an error can name. */
 export type AddressPart =
   | 'address'
   | 'scheme'
@@ -17,12 +17,14 @@ export type AddressPart =
   | 'query'
   | 'fragment';
 
-/** Errors quote at most this much of the input, escaped: it may come from an unknown host. */
+/**
+ * Errors quote at most this much of the input, escaped, because it may come from an untrusted peer.
+ */
 const SHOWN_CHARACTERS = 64;
 
 /**
- * INVALID_ADDRESS with `details: {part, position, found, allowed}`; `position` counts characters
- * from 0.
+ * Returns INVALID_ADDRESS with `details: {part, position, found, allowed}`. `position` is a
+ * zero-based character offset.
  */
 export function invalidAddress(
   part: AddressPart,

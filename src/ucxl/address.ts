@@ -1,43 +1,43 @@
 /**
- * UCXL addresses, the names of everything that this project stores in the DHT: signatures, key
- * certificates, roster entries, the leader, and content.
+ * Types and formatting for UCXL addresses. These URIs name everything that bzzz stores in the DHT:
+ * signatures, key certificates, roster entries, the current leader and user content.
  *
  * ```
  * ucxl://agent:role@project:task[/temporal][/path][/][?query][#fragment]     concrete
  * ucxl://any:reviewer@lab:any/**                                             pattern
  * ```
  *
- * docs/addresses.md has the grammar. Only `parse.ts` may read addresses: the WHATWG `URL` class
- * changes case and escapes characters that are significant here.
+ * The *temporal* selects a version. The *series* is the canonical address without temporal, query
+ * and fragment. All versions of a record share one series, and its hash is the record's store key.
  *
- * The *series* of an address is its canonical text without temporal, query and fragment. All
- * versions of a record share it, and records are stored under its hash.
+ * docs/addresses.md has the grammar. Always parse addresses with `parse.ts`: the WHATWG `URL` class
+ * changes case and escapes characters that are significant here.
  * @module
  */
 import { sha256, toBase32, utf8Bytes } from '../base/bytes.ts';
 import { formatQuery, type Query } from './query.ts';
 import { formatTemporal, type Temporal } from './temporal.ts';
 
-/** The five parts of a series. The first four are lower-case; `path` keeps its case. */
+/** The five parts of a series. The first four are lower case, and `path` is case-sensitive. */
 export interface Address {
   readonly agent: string;
   readonly role: string;
   readonly project: string;
   readonly task: string;
-  /** Segments joined by `/`; `''` if there are none. */
+  /** Segments joined by `/`, or `''` if there are none. */
   readonly path: string;
 }
 
-/** An address of exactly one record or content. */
+/** An address that refers to exactly one record or content. */
 export interface ConcreteAddress extends Address {
   readonly form: 'concrete';
   readonly temporal: Temporal;
   readonly query: Query;
-  /** Only for the client, never sent to other hosts; `''` if there is none. */
+  /** Used only by the client, and never sent to other hosts. `''` if there is none. */
   readonly fragment: string;
 }
 
-/** An address that matches several: a name is `any`, or a segment is `*` or `**`. Read-only. */
+/** A read-only pattern: at least one name is `any`, or one path segment is `*` or `**`. */
 export interface PatternAddress extends Address {
   readonly form: 'pattern';
   readonly temporal: Temporal;
@@ -45,19 +45,22 @@ export interface PatternAddress extends Address {
 
 export type UcxlAddress = ConcreteAddress | PatternAddress;
 
-/** The four names, in the order in which an address has them. */
+/** The four names, in the order in which they appear in an address. */
 export const NAME_PARTS = ['agent', 'role', 'project', 'task'] as const;
 
-/** Matches every name in a pattern; reserved, so no record can have this name. */
+/** The wildcard for a name. It is reserved, so no record can use it. */
 export const ANY = 'any';
 
-/** The series of a concrete address, or the same text for a pattern. */
+/** Formats an address or a pattern without its temporal, query and fragment. */
 export function series(address: Address): string {
   const { agent, role, project, task, path } = address;
   return `ucxl://${agent}:${role}@${project}:${task}${path === '' ? '' : `/${path}`}`;
 }
 
-/** Canonical text; `parse(format(x))` equals `x`. For a plain {@link Address}, its series. */
+/**
+ * Returns the canonical text, so that `parse(format(x))` equals `x`. For a plain {@link Address},
+ * that is its series.
+ */
 export function format(address: Address | UcxlAddress): string {
   if (!('form' in address)) return series(address);
   const temporal = formatTemporal(address.temporal);
@@ -73,9 +76,9 @@ export function format(address: Address | UcxlAddress): string {
   ].join('');
 }
 
-/** Domain tag of the series hash. */
+/** Domain separator for the series hash. */
 const SERIES_TAG = 'ucxl/series/1\0';
 
-/** The store key of a series: base32 of SHA-256(tag, series), 52 characters. */
+/** Returns the store key of a series: SHA-256(tag, series) in base32, 52 characters. */
 export const seriesId = (canonicalSeries: string): string =>
   toBase32(sha256(utf8Bytes(SERIES_TAG + canonicalSeries)));

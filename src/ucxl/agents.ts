@@ -1,6 +1,7 @@
 /**
- * Agent names derived from a hash: `n-...` for a node, `g-...` for a signing key. Such a name
- * cannot be taken by anybody else. Also checks under which agents an operator may store content.
+ * The *agent* is the first name in a UCXL address, and determines who may write there. Agents of
+ * nodes (`n-...`) and signing keys (`g-...`) are self-certifying: they are derived from a hash, so
+ * nobody else can claim them. This file derives those names and checks write permission.
  * @module
  */
 import { peerIdFromString } from '@libp2p/peer-id';
@@ -11,47 +12,51 @@ import { type Address, series } from './address.ts';
 import { parse } from './parse.ts';
 
 const LIST_IDS = '`bzzz roster --full` lists the ids of all members';
-/** Placeholder for the agent of this node in addresses that an operator types. */
+/** An alias for this node's own agent, accepted in addresses that an operator types. */
 const SELF = 'self';
 /** The agent under which every member may write. */
 const SHARED = 'shared';
 
-/** 160 bits are 32 characters of base32, which fit into a name of 63 characters. */
+/** 160 bits are 32 base32 characters, which fit the 63-character limit for names. */
 const AGENT_HASH_BYTES = 20;
 
 /**
- * `n-` and base32 of the first 20 bytes of SHA-256 over the 32 bytes of the peer's Ed25519 key.
+ * Returns a node's agent: `n-` plus the first 20 bytes, in base32, of the SHA-256 of its 32-byte
+ * Ed25519 public key.
  * @throws BAD_MESSAGE unless `peer` is the id of an Ed25519 key.
  */
 export function selfAgent(peer: PeerId): string {
   return `n-${toBase32(sha256(ed25519KeyOf(peer)).subarray(0, AGENT_HASH_BYTES))}`;
 }
 
-/** `g-` and base32 of the first 20 bytes of the key id, given as 64 hex digits. */
+/**
+ * Returns a key's agent: `g-` plus the first 20 bytes of its id in base32.
+ * @param keyId 64 hex digits.
+ */
 export function keyAgent(keyId: string): string {
   const bytes = fromHex(keyId);
   if (bytes?.length !== 32) throw new BzzzError('BAD_MESSAGE', 'a key id has not 64 hex digits');
   return `g-${toBase32(bytes.subarray(0, AGENT_HASH_BYTES))}`;
 }
 
-/** Whether every member may write there. */
+/** Whether every member may write at this address. */
 export const isShared = ({ agent }: Address): boolean => agent === SHARED;
 
 /**
- * Replaces the agent `self` by `own`, also in a pattern.
+ * Replaces the agent `self` with `own` in an address or a pattern.
  * @throws INVALID_ADDRESS if the result is too long.
  */
 export function expandSelf<A extends Address>(address: A, own: string): A {
   if (address.agent !== SELF) return address;
   const expanded = { ...address, agent: own };
-  // It is longer than what it stands for.
+  // Validate again, because the expanded address is longer.
   parse(series(expanded));
   return expanded;
 }
 
 /**
- * Allows an operator to store content only under the agent of this node or under `shared`. All
- * other agents belong to other nodes, to keys or to protocols.
+ * Requires the agent to be this node's own or `shared`. All other agents belong to other nodes, to
+ * keys or to protocols.
  * @throws REFUSED_BY_POLICY.
  */
 export function requireWritable(address: Address, own: string): void {
@@ -67,7 +72,10 @@ export function requireWritable(address: Address, own: string): void {
 export const mayWriteAs = (peer: PeerId, agent: string): boolean =>
   agent === SHARED || agent === selfAgent(peer);
 
-/** The 32 bytes that a peer id stands for. @throws BAD_MESSAGE unless its key is Ed25519. */
+/**
+ * Extracts the 32-byte public key from a peer id.
+ * @throws BAD_MESSAGE unless it is an Ed25519 key.
+ */
 export function ed25519KeyOf(peer: PeerId): Uint8Array {
   try {
     const { publicKey } = peerIdFromString(peer);

@@ -1,30 +1,29 @@
 /**
- * An LRU cache with a limit in bytes, used by the resolver.
+ * The resolver's LRU cache. It is bounded by bytes, and entries can have a TTL.
  * @module
  */
 import type { Millis } from '../base/brands.ts';
 import type { Clock } from '../base/ports.ts';
 
 export interface CacheOptions {
-  /** Limit for the sum of all entries; 0 disables the cache. */
+  /** The limit on the total size of all entries. 0 disables the cache. */
   readonly maxBytes: number;
 }
 
 interface Entry<V> {
   readonly value: V;
   readonly bytes: number;
-  /** Undefined if it does not expire. */
+  /** Undefined if the entry never expires. */
   readonly expiresAt: Millis | undefined;
 }
 
-/** Generous estimate of the memory for one entry beside its value: key, objects, map slot. */
+/** A generous estimate of the memory used by an entry's key, objects and map slot. */
 const ENTRY_OVERHEAD_BYTES = 512;
 
-/** Evicts the least recently used entry first. Entries may also have a time to live. */
 export class ByteCache<V> {
   #maxBytes: number;
   readonly #clock: Clock;
-  /** Least recently used first: a Map keeps the order of insertion, and `get` inserts again. */
+  /** Ordered from least to most recently used. A Map keeps insertion order, and `get` reinserts. */
   readonly #entries = new Map<string, Entry<V>>();
   #bytes = 0;
 
@@ -33,7 +32,7 @@ export class ByteCache<V> {
     this.#clock = dependencies.clock;
   }
 
-  /** Sum of all entries, including their overhead. */
+  /** The total size of all entries, including overhead. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -55,8 +54,8 @@ export class ByteCache<V> {
   }
 
   /**
-   * Values larger than the whole cache are not stored.
-   * @param ttlMs time to live; undefined keeps the value until it is evicted.
+   * Stores a value, unless it is larger than the whole cache.
+   * @param ttlMs if undefined, the value stays until it is evicted.
    */
   set(key: string, value: V, valueBytes: number, ttlMs?: number): void {
     this.delete(key);
@@ -68,7 +67,7 @@ export class ByteCache<V> {
     this.#shrink();
   }
 
-  /** Changes the limit, and evicts what is beyond it. */
+  /** Changes the size limit, and evicts entries as needed. */
   limit(maxBytes: number): void {
     this.#maxBytes = maxBytes;
     this.#shrink();

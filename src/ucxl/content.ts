@@ -1,10 +1,10 @@
 /**
- * Helpers of the resolver for content of any size. Up to 32 KiB, content is one record. Larger
- * content is split into blocks (docs and messages call them pieces), and the record is the list of
- * their hashes. So the pin, the hash of that record, always covers every byte.
+ * Helpers for storing content of any size. Content of up to 32 KiB is a single record. Larger
+ * content is split into blocks, as in IPFS, and its record is the list of block hashes. The *pin*,
+ * which is the CID of the record, therefore always covers every byte.
  *
- * Small content that looks like such a list is stored as one block with a list of its own.
- * Otherwise a reader would take it for a list and return something else than was stored.
+ * Small content that happens to parse as a block list is stored as a block with its own list.
+ * Otherwise a reader would follow the list and return different bytes than were stored.
  * @module
  */
 
@@ -16,7 +16,7 @@ import { asBlockList } from '../dht/blocks/list.ts';
 import { meets } from '../dht/quorum.ts';
 import type { PutOutcome } from '../dht/store.ts';
 
-/** Stores blocks on several members; implemented by `Blocks` in dht/blocks. */
+/** Replicates blocks across members. Implemented in dht/blocks. */
 export interface BlockStorage {
   add(
     source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
@@ -27,15 +27,15 @@ export interface BlockStorage {
   has(root: string): boolean;
 }
 
-/** Bytes to store, in one buffer or as a stream. */
+/** The bytes to store, as one buffer or as a stream. */
 export type Source = Uint8Array | AsyncIterable<Uint8Array>;
 
-/** Content that fits into one record, or needs blocks. */
+/** Content that either fits into one record or needs blocks. */
 export type SizedContent =
   | { readonly form: 'small'; readonly bytes: Uint8Array }
   | { readonly form: 'large'; readonly parts: AsyncIterable<Uint8Array> };
 
-/** Reads the source until its form is known. @throws what the source throws. */
+/** Reads just enough of the source to decide whether it needs blocks. Its errors propagate. */
 export async function splitBySize(source: Source): Promise<SizedContent> {
   const parts = new ChunkReader(source instanceof Uint8Array ? streamOf(source) : source);
   const bytes = await parts.peek(LIMITS.contentBytes + 1);
@@ -44,7 +44,7 @@ export async function splitBySize(source: Source): Promise<SizedContent> {
   return isList ? { form: 'large', parts: streamOf(bytes) } : { form: 'small', bytes };
 }
 
-/** The outcome for a list together with its blocks: only what both of them reached. */
+/** Combines the replication outcomes of a block list and its blocks into the weaker of the two. */
 export function weakerOutcome(list: PutOutcome, blocks: PutOutcome): PutOutcome {
   return {
     ack: meets(list.ack, blocks.ack) ? blocks.ack : list.ack,
@@ -66,7 +66,7 @@ export async function readAll(parts: AsyncIterable<Uint8Array>, size: number): P
   return bytes;
 }
 
-/** A stream of one buffer. */
+/** Wraps a buffer in a stream. */
 export async function* streamOf(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
   yield bytes;
 }

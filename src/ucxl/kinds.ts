@@ -1,7 +1,8 @@
 /**
- * The interface of a record kind. `election`, `mpc` and this folder define one for each type of
- * record (leader, certificate, signature, roster entry): its addresses, size, check and merging.
- * The resolver and the validators of the store know records only through it.
+ * `RecordKind` is the extension point for the types of DHT record, such as the leader, key
+ * certificates, signatures and roster entries. A kind defines its addresses, size limit, validation
+ * and merge rule. The resolver and the store's validators handle records only through this
+ * interface.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -12,68 +13,77 @@ import type { Address } from './address.ts';
 export interface RecordFacts {
   /** The member that signed it. */
   readonly writer: PeerId;
-  /** Media type, e.g. `application/vnd.bzzz.certificate+cbor`. */
+  /** The media type, such as `application/vnd.bzzz.certificate+cbor`. */
   readonly type: string;
   /** ISO 8601 UTC, if the record has a time. */
   readonly time?: string;
-  /** ISO 8601 UTC. After this time, only readers that ask for stale records get it. */
+  /**
+   * ISO 8601 UTC. After this time, the record is returned only to readers that accept stale
+   * records.
+   */
   readonly expires?: string;
 }
 
 interface AnyKind {
   readonly name: string;
   readonly maxBytes: number;
-  /** Set if the cluster depends on the records; every store reserves room for them. */
+  /** Set if the cluster depends on these records. Every store reserves capacity for them. */
   readonly reserved?: true;
-  /** Whether `address` is one of this kind. */
+  /** Whether `address` belongs to this kind. */
   matches(address: Address): boolean;
   /**
-   * Checks encoding, signature, and that the record belongs to `address`. Every node runs it, on
-   * every record that it stores or reads, so it must need nothing but the roster.
+   * Checks the encoding, the signature, and that the record belongs at `address`. Every node runs
+   * this on every record that it stores or reads, so it may depend only on the roster.
    * @throws BAD_MESSAGE.
    */
   verify(address: Address, bytes: Uint8Array): RecordFacts;
   /**
-   * The feature tag that a host needs to read this record; other hosts get no copy. Undefined if
-   * the first release can read it.
+   * The feature tag that a host needs to read this record. Hosts without it get no replica.
+   * Undefined if every release can read the record.
    */
   needs?(bytes: Uint8Array): Tag | undefined;
 }
 
-/** Records that never change after they were stored. */
+/** Records that never change once stored. */
 interface ImmutableKind extends AnyKind {
   /**
-   * `one`: a single record that proves itself; any valid copy will do. `perAuthor`: each author may
-   * store one candidate.
+   * `one`: a single self-verifying record, of which any valid replica will do. `perAuthor`: a set
+   * with one candidate per author.
    */
   readonly copies: 'one' | 'perAuthor';
 }
 
 /**
- * Orders the versions of a head: by epoch, then by seq, then by the larger CID. It must not contain
- * a wall-clock time.
+ * Orders the values of a mutable record: by epoch, then by sequence number. The larger CID breaks
+ * ties. It must not contain a wall-clock time.
  */
 export type HeadOrder = readonly [epoch: number, seq: number];
 
-/** A head is a mutable record: a version with a higher order replaces every lower one. */
+/** A *head* record is a mutable register: a value with a higher order replaces any lower one. */
 export interface HeadKind extends AnyKind {
   readonly copies: 'newest';
-  /** The order of verified bytes. @throws BAD_MESSAGE for bytes that `verify` would refuse. */
+  /**
+   * Returns the order of a verified value.
+   * @throws BAD_MESSAGE for bytes that `verify` would reject.
+   */
   order(bytes: Uint8Array): HeadOrder;
   /**
-   * For kinds whose order does not prove which version is current: the version that this host
-   * accepts, given the highest one that a read found.
+   * For kinds whose order does not prove which value is current. Given the highest value that a
+   * read found, returns the value that this host accepts.
    */
   accepted?(bytes: Uint8Array): Promise<Uint8Array>;
 }
 
 /**
- * What a member leaves of something that is over. Nothing depends on it, so a full store deletes
- * the oldest. A value with a higher order replaces every lower one.
+ * A *trace* is a member's record of something that has finished, such as a session. Nothing depends
+ * on traces, so a full store evicts the oldest. A higher order replaces any lower one.
  */
 export interface TraceKind extends AnyKind {
   readonly copies: 'trace';
-  /** As that of a head. @throws BAD_MESSAGE for bytes that `verify` would refuse. */
+  /**
+   * Returns the order of a verified value.
+   * @throws BAD_MESSAGE for bytes that `verify` would reject.
+   */
   order(bytes: Uint8Array): HeadOrder;
 }
 

@@ -1,13 +1,17 @@
 /**
- * The namespaces of the record store, and how each validates and merges values: `i` immutable
- * records that prove themselves, `c` sets with one candidate per author, `m` content, `h` heads,
- * `t` traces of what is over.
+ * The namespaces of the DHT record store, each with a validator and a merge function:
  *
- * `c` exists because kad-dht keeps one value per key, and a store cannot verify a signature without
- * its message. In a set, a false candidate cannot hide a true one.
+ * - `i`: immutable, self-verifying records
+ * - `c`: sets with one candidate per author
+ * - `m`: content, keyed by its CID
+ * - `h`: heads, which are mutable records where the highest order wins
+ * - `t`: traces, which are evictable records of finished sessions
  *
- * `merge` must be commutative, associative and idempotent, so that all stores end up with equal
- * values, in whatever order copies arrive. It gets only values that `validate` accepted.
+ * `c` exists because kad-dht keeps one value per key, and a store cannot verify a threshold
+ * signature without its message. In a set, a bogus candidate cannot hide a valid one.
+ *
+ * As in a CRDT, `merge` must be commutative, associative and idempotent, so that replicas converge
+ * in any arrival order. It receives only values that `validate` accepted.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -37,7 +41,7 @@ import {
 } from './records.ts';
 import { authorIn, authorsIn, seriesIn } from './unverified-fields.ts';
 
-/** The namespace of each form of record; store keys are `/ucxl/<namespace>/<suffix>`. */
+/** The namespace for each form of record. Store keys are `/ucxl/<namespace>/<suffix>`. */
 export const NAMESPACES = {
   one: 'i',
   perAuthor: 'c',
@@ -46,13 +50,12 @@ export const NAMESPACES = {
   trace: 't',
 } as const;
 
-/** The namespaces that `node` passes to the record store. */
+/** Builds the namespace definitions for the record store. */
 export function recordNamespaces(rules: RecordRules): readonly Namespace[] {
-  // Validation finds out the writers of a value. They are remembered as long as its bytes exist, so
-  // that `writers` need not check the signatures again.
+  // Cache the writers that validation finds, so that `writers` need not verify signatures again.
   const writersOf = new WeakMap<Uint8Array, readonly PeerId[]>();
   const remember = (value: Uint8Array, copies: readonly Copy[]): void => {
-    // An identity that was never a member gets no quota of its own: anybody can make up more.
+    // Identities that were never members get no quota of their own, because anyone can create more.
     const signers = copies.flatMap(({ writer }) => writer ?? []);
     writersOf.set(
       value,
@@ -65,7 +68,7 @@ export function recordNamespaces(rules: RecordRules): readonly Namespace[] {
     try {
       return series === undefined ? undefined : findKind(rules.kinds, parseSeries(series));
     } catch {
-      // Damaged on disk. It counts as an ordinary record until it is replaced.
+      // The value is corrupt. Treat it as an ordinary record until it is replaced.
       return undefined;
     }
   };
@@ -88,7 +91,7 @@ export function recordNamespaces(rules: RecordRules): readonly Namespace[] {
       validate: (suffix, value) => remember(value, openCandidates(rules, suffix, value)),
       merge: (_suffix, a, b) => mergeCandidates(a, b),
       writers: (_suffix, value) => writersOf.get(value) ?? authorsIn(value),
-      // Any holder of the key can seal the same signature again, so these are evicted first.
+      // Any holder of the key can publish the same signature again, so these are evicted first.
       isEvictable: true,
     },
     {
@@ -114,22 +117,22 @@ export function recordNamespaces(rules: RecordRules): readonly Namespace[] {
       merge: (suffix, a, b) => mergeOrdered(a, b, (value) => orderOfTrace(rules, suffix, value)),
       writers: (_suffix, value) => writersOf.get(value) ?? authorIn(value),
       isEvictable: true,
-      // Unlike results they may be large.
+      // Traces count against their author's quota, because unlike results they can be large.
       isCharged: true,
       needs: () => 'sessions/1',
     },
   ];
 }
 
-/** Two valid records of one series may differ in their bytes; the one with the smaller CID wins. */
+/** Two valid records at one address may have different bytes. The smaller CID wins. */
 function mergeOne(a: Uint8Array, b: Uint8Array): Uint8Array {
   if (equalBytes(a, b)) return a;
   return compareBodies(decodeOne(a).body, decodeOne(b).body) <= 0 ? a : b;
 }
 
 /**
- * The union of both sets, with the smaller CID if an author has two candidates. Above the limit,
- * the authors that sort first are kept: that result does not depend on the order of merging.
+ * Returns the union of both sets. If an author has two candidates, the smaller CID wins. Above the
+ * size limit, the authors that sort first are kept, so the merge order does not matter.
  */
 function mergeCandidates(a: Uint8Array, b: Uint8Array): Uint8Array {
   if (equalBytes(a, b)) return a;
@@ -145,7 +148,7 @@ function mergeCandidates(a: Uint8Array, b: Uint8Array): Uint8Array {
   return encodeCandidates(left.series, sorted.slice(0, LIMITS.candidates));
 }
 
-/** The order of heads and traces: higher epoch, higher seq, larger CID (docs/addresses.md). */
+/** Merges heads or traces: the higher epoch wins, then the higher seq, then the larger CID. */
 function mergeOrdered(
   a: Uint8Array,
   b: Uint8Array,

@@ -1,6 +1,6 @@
 /**
- * The parser for UCXL addresses. It reads text from operators and other hosts, so it must throw
- * nothing but INVALID_ADDRESS, whatever the input. Each error names the wrong part and its
+ * The parser for UCXL addresses; docs/addresses.md has the grammar. Its input is untrusted, so it
+ * must throw only INVALID_ADDRESS, whatever the text. Each error names the invalid part and its
  * position.
  * @module
  */
@@ -41,9 +41,12 @@ interface PathPart {
   readonly trailingSlash: boolean;
 }
 
-/** Reads a concrete address or a pattern. @throws INVALID_ADDRESS. */
+/**
+ * Parses a concrete address or a pattern.
+ * @throws INVALID_ADDRESS.
+ */
 export function parse(text: string): UcxlAddress {
-  // Characters outside ASCII are refused later, so the number of characters is that of bytes.
+  // Non-ASCII characters are rejected later, so the character count equals the byte count.
   if (text.length > LIMITS.addressBytes) {
     throw invalidAddress(
       'address',
@@ -75,7 +78,10 @@ export function parse(text: string): UcxlAddress {
   return { form: 'concrete', ...names, path, temporal, query, fragment };
 }
 
-/** Reads a concrete address. @throws INVALID_ADDRESS also for a pattern. */
+/**
+ * Parses a concrete address.
+ * @throws INVALID_ADDRESS, also for a pattern.
+ */
 export function parseConcrete(text: string): ConcreteAddress {
   const address = parse(text);
   if (address.form === 'concrete') return address;
@@ -85,12 +91,15 @@ export function parseConcrete(text: string): ConcreteAddress {
       throw invalidAddress(part, position, ANY, 'one name; "any" is for patterns');
     position += address[part].length + 1;
   }
-  // A glob segment is only stars; in a temporal, other characters follow the star.
+  // A glob segment has only stars, whereas a version selector has other characters after its star.
   const glob = text.search(/\/\*\*?(?:\/|$)/) + 1;
   throw invalidAddress('path', glob, text.slice(glob), 'one path; "*" and "**" are for patterns');
 }
 
-/** Reads a series. @throws INVALID_ADDRESS unless `text` is in canonical form. */
+/**
+ * Parses a series: an address without version selector, query or fragment.
+ * @throws INVALID_ADDRESS unless `text` is in canonical form.
+ */
 export function parseSeries(text: string): Address {
   const { agent, role, project, task, path } = parseConcrete(text);
   const address = { agent, role, project, task, path };
@@ -100,7 +109,10 @@ export function parseSeries(text: string): Address {
   return address;
 }
 
-/** Builds an address from its parts, with the first four in lower case. @throws INVALID_ADDRESS. */
+/**
+ * Builds an address from its parts, and lower-cases the four names.
+ * @throws INVALID_ADDRESS.
+ */
 export function makeAddress(names: Address): Address {
   const { path } = names;
   const address = {
@@ -110,7 +122,8 @@ export function makeAddress(names: Address): Address {
     task: names.task.toLowerCase(),
     path,
   };
-  // Parsing the result finds names with a separator in them, and paths that begin with a temporal.
+  // A round trip detects names that contain a separator, and paths that start with a version
+  // selector.
   const read = parseSeries(series(address));
   for (const part of [...NAME_PARTS, 'path'] as const) {
     if (read[part] !== address[part]) throw invalidAddress(part, 0, names[part], 'no separators');
@@ -145,7 +158,7 @@ function parseNames(text: string): { readonly names: Names; readonly end: number
   return { names, end: at };
 }
 
-/** `text` is empty or begins with `/`. */
+/** @param text is empty or starts with `/`. */
 function parsePath(text: string, position: number): PathPart {
   if (text === '') return { temporal: LATEST, path: '', glob: false, trailingSlash: false };
   const segments = text.slice(1).split('/');

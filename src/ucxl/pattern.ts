@@ -1,12 +1,13 @@
 /**
- * Matches addresses against a pattern. `any` matches every name, `*` exactly one path segment, `**`
- * any number of segments, including none. A pattern without a path matches only series without one.
+ * Glob matching for UCXL addresses. `any` matches every name, `*` matches exactly one path segment,
+ * and `**` matches zero or more segments. A pattern without a path matches only addresses without a
+ * path.
  * @module
  */
 import { matchesPath } from '../base/glob.ts';
 import { type Address, ANY, NAME_PARTS } from './address.ts';
 
-/** An address without any of these matches itself alone. */
+/** A pattern without wildcards matches only itself. */
 export const matchesPattern = (pattern: Address, address: Address): boolean =>
   NAME_PARTS.every((part) => pattern[part] === ANY || pattern[part] === address[part]) &&
   matchesPath(pattern.path, address.path);

@@ -1,6 +1,6 @@
 /**
- * Maps an address to its place in the record store: the namespace and key, and how a value found
- * there is verified. Used by the resolver, and by `node` to plan repairs of records.
+ * Maps a UCXL address to its location in the DHT record store: the namespace, the key, and the
+ * function that verifies a value found there. Used by the resolver and by record repair.
  * @module
  */
 import { BzzzError } from '../base/errors.ts';
@@ -24,22 +24,22 @@ export interface Place {
   readonly namespace: string;
   readonly suffix: string;
   /**
-   * How a stored value can change: `never` for immutable records and content; `grows` for a set
-   * that may get more candidates, and for a trace; `replaced` for a head.
+   * How the stored value can change, which determines how it is cached. `never`: immutable records
+   * and content. `grows`: candidate sets and traces. `replaced`: mutable head records.
    */
   readonly changes: 'never' | 'grows' | 'replaced';
   /**
-   * Verifies a value.
-   * @returns its copies in ascending order of their CIDs.
+   * Verifies a stored value.
+   * @returns the records in it, sorted by CID.
    * @throws BAD_MESSAGE.
    */
   open(value: Uint8Array): readonly Copy[];
 }
 
-/** Identifies a place in maps. */
+/** A string that identifies a location, for use as a map key. */
 export const placeKey = (place: Place): string => `${place.namespace}/${place.suffix}`;
 
-/** @param kind the kind that has `address`. */
+/** @param kind the kind that `address` belongs to. */
 export function recordPlace(rules: RecordRules, kind: RecordKind, address: Address): Place {
   const suffix = seriesId(series(address));
   const at = { namespace: NAMESPACES[kind.copies], suffix };
@@ -55,7 +55,7 @@ export function recordPlace(rules: RecordRules, kind: RecordKind, address: Addre
   }
 }
 
-/** A verified record, ready to be stored: `value` at `place`. */
+/** A verified record that is ready to be stored as `value` at `location`. */
 export interface Placed {
   readonly kind: RecordKind;
   readonly copy: Copy;
@@ -63,7 +63,10 @@ export interface Placed {
   readonly value: Uint8Array;
 }
 
-/** @throws NOT_FOUND if no kind has `address`; BAD_MESSAGE if the kind refuses the record. */
+/**
+ * Verifies and encodes a record for storage.
+ * @throws NOT_FOUND if no kind matches `address`; BAD_MESSAGE if the kind rejects the record.
+ */
 export function placeRecord(rules: RecordRules, address: Address, body: Uint8Array): Placed {
   const kind = requireKind(rules, address);
   const copy = verifyBody(kind, address, body);
@@ -71,7 +74,7 @@ export function placeRecord(rules: RecordRules, address: Address, body: Uint8Arr
   return { kind, copy, value, place: recordPlace(rules, kind, address) };
 }
 
-/** @param cid text of a content CID. */
+/** @param cid the content's CID as text. */
 export const contentPlace = (cid: string): Place => ({
   namespace: NAMESPACES.content,
   suffix: cid,
@@ -79,7 +82,10 @@ export const contentPlace = (cid: string): Place => ({
   open: (value) => [openContent(cid, value)],
 });
 
-/** The place of an address that no record kind has. @throws NOT_FOUND unless it has a pin. */
+/**
+ * Returns the location of the content that an address pins with `*=CID`.
+ * @throws NOT_FOUND if the address has no pin.
+ */
 export function pinnedPlace(address: ConcreteAddress): Place {
   if (address.temporal.form === 'pin') return contentPlace(address.temporal.cid);
   throw new BzzzError('NOT_FOUND', `no record stands at ${format(address)}`, {

@@ -1,6 +1,6 @@
 /**
- * The fixed addresses of this project's own records, with a builder for each and one parser for
- * all. Record kinds use the parser to find out whether an address is theirs.
+ * The well-known addresses of bzzz's own records, with a builder for each and one parser for all.
+ * Record kinds use the parser to recognize their addresses.
  *
  * | record           | address                                                        |
  * | ---------------- | -------------------------------------------------------------- |
@@ -12,8 +12,8 @@
  * | announcement     | `ucxl://n-...:node@<cluster>:registry/self`                    |
  * | leader           | `ucxl://leader:slurp@<cluster>:election/current`               |
  *
- * Ids are 32 bytes. Addresses have them as 52 characters of base32, because a name has at most 63
- * characters; everywhere else they are 64 hex digits.
+ * Ids are 32 bytes, normally written as 64 hex digits. Addresses use 52 base32 characters instead,
+ * because a name is limited to 63 characters.
  * @module
  */
 import { base32 } from 'multiformats/bases/base32';
@@ -25,7 +25,7 @@ import type { Address } from './address.ts';
 import { keyAgent, selfAgent } from './agents.ts';
 import { makeAddress } from './parse.ts';
 
-/** The record that an address belongs to. Ids are lower-case hex. */
+/** A parsed well-known address. Ids are lower-case hex. */
 export type ProtocolAddress =
   /** The agent contains only 20 of the 32 bytes of the key id. */
   | { readonly record: 'certificate'; readonly cluster: string; readonly keyAgent: string }
@@ -43,7 +43,7 @@ export type ProtocolAddress =
 
 /**
  * @param keyId 64 hex digits.
- * @throws INVALID_ADDRESS for a bad cluster name, like all builders.
+ * @throws INVALID_ADDRESS for an invalid cluster name, as do the other builders.
  */
 export const certificateAddress = (cluster: string, keyId: string): Address =>
   addressOf(keyAgent(keyId), 'group', cluster, 'key', 'public');
@@ -69,7 +69,7 @@ export const registryAddress = (cluster: string, peer: PeerId): Address =>
 export const leaderAddress = (cluster: string): Address =>
   addressOf('leader', 'slurp', cluster, 'election', 'current');
 
-/** @returns undefined if the address belongs to no record of this project. */
+/** @returns undefined if the address is not one of the well-known addresses. */
 export function parseProtocolAddress(address: Address): ProtocolAddress | undefined {
   const { agent, role, project: cluster, task, path } = address;
   const id = decodeId(task);
@@ -108,7 +108,7 @@ function sessionRecord(
   return { record: 'events', cluster, sessionId, author: author.data };
 }
 
-/** `g-` or `n-` for an agent derived from a hash, otherwise the agent itself. */
+/** Returns the prefix `g-` or `n-` of a hash-derived agent, and any other agent unchanged. */
 const agentClass = (agent: string): string => /^([gn]-)[a-z2-7]{32}$/.exec(agent)?.[1] ?? agent;
 
 const addressOf = (
@@ -119,15 +119,15 @@ const addressOf = (
   path: string,
 ): Address => makeAddress({ agent, role, project, task, path });
 
-/** Converts 64 hex digits to 52 characters of base32. */
+/** Converts 64 hex digits to 52 base32 characters. */
 function encodeId(id: string): string {
   const bytes = fromHex(id);
   assert(bytes?.length === 32, `an id has 64 hex digits, got ${JSON.stringify(id)}`);
   return toBase32(bytes);
 }
 
-/** The reverse of {@link encodeId}; undefined for anything that it cannot have produced. */
+/** The inverse of {@link encodeId}. Returns undefined for any text that it cannot have produced. */
 function decodeId(name: string): string | undefined {
-  // 52 characters have 260 bits, an id 256: the last character holds only one bit of it.
+  // 52 characters hold 260 bits and an id has 256, so the last character carries only one bit.
   return /^[a-z2-7]{51}[aq]$/.test(name) ? toHex(base32.baseDecode(name)) : undefined;
 }

@@ -1,12 +1,13 @@
 /**
- * The query of an address. It has three parameters; any other one is an error, so that a misspelt
- * parameter is noticed.
+ * Parses and formats the query string of a UCXL address. Unknown parameters are errors, so that
+ * typos are noticed.
  *
- * - `base=*~3` or `base=*=<CID>`: the version from which `~~N` and `^^N` count.
- * - `siblings`: also return the other copies of a conflict.
- * - `stale`: also return an expired record.
+ * - `base=*~3` or `base=*=<CID>`: the version that the relative selectors `~~N` and `^^N` count
+ *   from.
+ * - `siblings`: also return the other versions in a conflict.
+ * - `stale`: return a record even if it has expired.
  *
- * The canonical form of the two flags has no value; `=true` is accepted when reading.
+ * The two flags have no value in canonical form, but the parser accepts `=true`.
  * @module
  */
 import { compareText } from '../base/bytes.ts';
@@ -23,7 +24,8 @@ export interface Query {
 const ALLOWED = 'base=*~N, base=*=<CID>, siblings, stale; each once, joined by &';
 
 /**
- * @param text what follows `?`; @param position where it starts in the address.
+ * @param text the text after `?`.
+ * @param position its offset in the address.
  * @throws INVALID_ADDRESS.
  */
 export function parseQuery(text: string, position: number): Query {
@@ -40,7 +42,9 @@ export function parseQuery(text: string, position: number): Query {
   return query;
 }
 
-/** Canonical text without `?`: parameters sorted by name; `''` for none. */
+/**
+ * Returns the canonical text without `?`, with parameters sorted by name. `''` if there are none.
+ */
 export function formatQuery(query: Query): string {
   const params = [
     ...(query.base === undefined ? [] : [`base=${formatTemporal(query.base)}`]),

@@ -1,9 +1,9 @@
 /**
- * Reads and writes the record store for the resolver, with a cache in front. It does not trust the
- * store: each value is verified again, and an invalid one is logged, counted and never returned.
+ * A verifying read-through cache in front of the DHT record store. It does not trust the store:
+ * every value is verified again, and invalid ones are logged, counted and never returned.
  *
- * Concurrent reads of one key share one request. A write removes the cached value and prevents
- * reads that began before it from filling the cache, so a node always reads its own writes.
+ * Concurrent reads of one key share one request (singleflight). A write invalidates the cached
+ * value and keeps earlier reads from filling the cache, so a node always reads its own writes.
  * @module
  */
 import { type BzzzError, toBzzzError } from '../base/errors.ts';
@@ -16,7 +16,7 @@ import type { Copy } from './records.ts';
 export interface ReaderOptions {
   /** 0 disables the cache. */
   readonly cacheMaxBytes: number;
-  /** How long values that may still change are cached. */
+  /** The TTL for values that may still change. */
   readonly cacheTtlMs: number;
 }
 
@@ -28,52 +28,50 @@ export interface ReaderDependencies {
 
 export interface ReadOptions {
   readonly timeoutMs?: number;
-  /** Reads the store even if the value is cached. */
+  /** Bypass the cache. */
   readonly fresh?: boolean;
   /**
-   * Asks other holders even if this node has a copy, and merges their copies.
-   * @default true for candidate sets and heads, false for immutable records and content.
+   * Query the other replicas even if this node has the value, and merge their values.
+   * @default true for candidate sets and mutable records, false for immutable records and content.
    */
   readonly merge?: boolean;
-  /** Reads only the store of this node, without the cache. */
+  /** Read only this node's store, bypassing the cache. */
   readonly localOnly?: boolean;
-  /** With `merge`, the resolver fails unless a majority of the holders answers. */
+  /** With `merge`, the resolver fails unless a majority of the replicas responds. */
   readonly strict?: boolean;
 }
 
-/** Valid copies in ascending order of their CIDs; empty if no valid one was found. */
+/** `copies` lists the valid records found, sorted by CID. It may be empty. */
 export interface Reading {
   readonly copies: readonly Copy[];
   readonly source: 'cache' | Found['source'];
   readonly holders: Found['holders'];
-  /**
-   * Whether a majority of the members that should hold the value answered. Only present for reads
-   * with `merge`.
-   */
+  /** Whether a majority of the replicas responded. Present only for reads with `merge`. */
   readonly majority?: boolean;
-  /** False if too few holders answered to tell that nothing is there. */
+  /** False if too few replicas responded to conclude that the record does not exist. */
   readonly certain?: false;
-  /** Why the copy that was found is invalid. */
+  /** The validation error, if an invalid value was found. */
   readonly refusal?: BzzzError;
 }
 
-/** Counters for metrics, since the start. */
+/** Cumulative counters for metrics. */
 export interface ReadCounters {
   readonly hits: number;
   readonly misses: number;
-  /** Invalid copies that the store returned. */
+  /** The number of invalid values that the store returned. */
   readonly refused: number;
 }
 
-/** How long a certain "not found" is cached: short, as the record may be written at any moment. */
+/**
+ * The TTL for a definite "not found". It is short, because the record may be written at any time.
+ */
 const NEGATIVE_TTL_MS = 5_000;
 
-/** See the head of this file. */
 export class VerifiedReader {
   readonly #deps: ReaderDependencies;
   readonly #cache: ByteCache<Reading>;
   #ttlMs: number;
-  /** Unfinished reads by key of the place, then by the options in which they differ. */
+  /** Reads in flight, by location and then by their options. */
   readonly #flights = new Map<string, Map<string, Promise<Reading>>>();
   readonly #counters = { hits: 0, misses: 0, refused: 0 };
 
@@ -87,29 +85,29 @@ export class VerifiedReader {
     return { ...this.#counters };
   }
 
-  /** Size of the cache. */
+  /** The current size of the cache. */
   get cached(): { readonly bytes: number; readonly entries: number } {
     return { bytes: this.#cache.bytes, entries: this.#cache.size };
   }
 
-  /** Entries that are there keep their time to live. */
+  /** Changes the cache limits. Existing entries keep their TTL. */
   configure({ cacheMaxBytes, cacheTtlMs }: ReaderOptions): void {
     this.#cache.limit(cacheMaxBytes);
     this.#ttlMs = cacheTtlMs;
   }
 
-  /** @throws what the store throws. */
+  /** Writes through to the store, whose errors propagate. */
   async write(place: Place, value: Uint8Array, options: PutOptions): Promise<PutOutcome> {
     try {
       return await this.#deps.store.put(place.namespace, place.suffix, value, options);
     } finally {
-      // Also after a failure: the value may already be in the journal.
+      // Invalidate after a failure too, because the value may already be in the journal.
       this.#cache.delete(placeKey(place));
       this.#flights.delete(placeKey(place));
     }
   }
 
-  /** @throws what the store throws. */
+  /** Reads from the cache or the store, whose errors propagate. */
   async read(place: Place, options: ReadOptions): Promise<Reading> {
     if (options.localOnly === true) return this.#fetch(place, { localOnly: true });
     const cached = options.fresh === true ? undefined : this.#cache.get(placeKey(place));
@@ -150,10 +148,10 @@ export class VerifiedReader {
       return found === undefined ? nothing : { ...nothing, certain: false };
     }
     const { source, holders } = found;
-    // The local backend asks no other holder and leaves `majority` out.
+    // The local backend queries no other replica, and omits `majority`.
     const majority = options.merge === true ? { majority: found.majority === true } : {};
     try {
-      // Copied, because the store may return a view into a buffer that it uses again.
+      // Copy the bytes, because the store may return a view of a buffer that it reuses.
       return { copies: place.open(new Uint8Array(found.value)), source, holders, ...majority };
     } catch (thrown) {
       const refusal = toBzzzError(thrown);
@@ -167,11 +165,11 @@ export class VerifiedReader {
   }
 
   #keep(place: Place, merge: boolean, reading: Reading): void {
-    // The next read may find a valid copy at another holder.
+    // Do not cache: the next read may find a valid value on another replica.
     if (reading.refusal !== undefined || reading.certain === false) return;
-    // This node would not notice when a head is replaced.
+    // Do not cache a mutable record: this node would not notice when it is replaced.
     if (place.changes === 'replaced') return;
-    // Without merging, the set may be incomplete, and later readers may need all of it.
+    // Do not cache an unmerged set: it may be incomplete, and later readers may need all of it.
     if (place.changes === 'grows' && !merge) return;
     const bytes = reading.copies.reduce((sum, copy) => sum + copy.bytes.length, 0);
     const positiveTtlMs = place.changes === 'grows' ? this.#ttlMs : undefined;

@@ -1,6 +1,7 @@
 /**
- * The encoding of stored records, and their verification. A record contains its own series, so that
- * nobody can store a valid record under the key of another one.
+ * Encodes and verifies the values in the DHT record store. Each value embeds its *series*, the
+ * canonical address whose hash is its key, so that nobody can store a valid record under another
+ * record's key.
  *
  * ```
  * one         {v: 1, series, body}                              /ucxl/i/<series id>
@@ -10,7 +11,9 @@
  * content     the bytes themselves                              /ucxl/m/<CID>
  * ```
  *
- * The pin of a record is the content CID of its body.
+ * `one` is an immutable record, `perAuthor` a set with one candidate per author, `newest` a mutable
+ * *head* record, and `trace` an evictable record of a finished session. A record's *pin* is the CID
+ * of its body.
  * @module
  */
 import { CID } from 'multiformats/cid';
@@ -25,42 +28,42 @@ import { type Address, series, seriesId } from './address.ts';
 import type { HeadKind, HeadOrder, RecordFacts, RecordKind, TraceKind } from './kinds.ts';
 import { parseSeries } from './parse.ts';
 
-/** What a node has to know to verify records. */
+/** The inputs that a node needs to verify records. */
 export interface RecordRules {
   readonly kinds: readonly RecordKind[];
   /**
-   * Whether `peer` is or was a member. Only such a peer may be the author of a candidate, or
-   * anybody could fill the few places of a set with new keys.
+   * Whether `peer` is or was a member. Only such peers may author candidates, or anyone could fill
+   * a set's few slots using fresh keys.
    */
   isKnown(peer: PeerId): boolean;
 }
 
-/** One verified copy of a record. */
+/** A verified record body with its metadata. */
 export interface Copy {
-  /** The peer that signed it; null for content, which is not signed. */
+  /** The peer that signed the record. Null for content, which is unsigned. */
   readonly writer: PeerId | null;
   readonly type: string;
-  /** ISO 8601 UTC; null if the record has no time. */
+  /** ISO 8601 UTC, or null if the record has no time. */
   readonly time: string | null;
-  /** ISO 8601 UTC; null if it never expires. */
+  /** ISO 8601 UTC, or null if the record never expires. */
   readonly expires: string | null;
-  /** Text of the content CID of `bytes`. */
+  /** The CID of `bytes`, as text. */
   readonly pin: string;
   readonly bytes: Uint8Array;
 }
 
-/** One entry of a candidate set, not verified. */
+/** An unverified entry of a candidate set. */
 export interface Candidate {
   readonly author: PeerId;
   readonly body: Uint8Array;
 }
 
-/** Upper limit for version, series and the CBOR around them. */
+/** An upper bound on the bytes for the format version, the series and their CBOR framing. */
 const FRAME_BYTES = LIMITS.addressBytes + 64;
-/** Upper limit for the author of a candidate and the CBOR around it. */
+/** An upper bound on the bytes for a candidate's author and its CBOR framing. */
 const CANDIDATE_FRAME_BYTES = 128;
 
-/** Largest stored value of each form, in bytes. */
+/** The maximum size of a stored value of each form, in bytes. */
 export const STORED_BYTES = {
   one: LIMITS.recordBytes + FRAME_BYTES,
   perAuthor: LIMITS.candidates * (LIMITS.candidateBytes + CANDIDATE_FRAME_BYTES) + FRAME_BYTES,
@@ -91,8 +94,8 @@ const perAuthorSchema = z.strictObject({
 });
 
 /**
- * Encodes one verified copy for the store.
- * @throws BAD_MESSAGE for a candidate of an author that was never a member, as other nodes would.
+ * Encodes a verified record for the store.
+ * @throws BAD_MESSAGE if its author was never a member, since other nodes would reject it too.
  */
 export function encodeCopy(
   rules: RecordRules,
@@ -123,7 +126,10 @@ export const encodeCandidates = (
     candidates: [...candidates].sort((a, b) => compareText(a.author, b.author)),
   });
 
-/** Decodes a record or head without verifying its body. @throws BAD_MESSAGE. */
+/**
+ * Decodes an immutable or head record without verifying its body.
+ * @throws BAD_MESSAGE.
+ */
 export const decodeOne = (value: Uint8Array) =>
   decode('record', oneSchema, value, STORED_BYTES.one);
 
@@ -132,7 +138,7 @@ export const decodeCandidates = (value: Uint8Array) =>
   decode('candidates', perAuthorSchema, value, STORED_BYTES.perAuthor);
 
 /**
- * Verifies a stored immutable record: its encoding, its key, and its body by its kind.
+ * Verifies the encoding, key and body of a stored immutable record.
  * @param suffix the store key, which must be the hash of the record's series.
  * @throws BAD_MESSAGE.
  */
@@ -142,7 +148,10 @@ export function openOne(rules: RecordRules, suffix: string, value: Uint8Array): 
   return verifyBody(kindAt(rules.kinds, address, 'one'), address, stored.body);
 }
 
-/** As {@link openOne}, for a head. @throws BAD_MESSAGE. */
+/**
+ * Like {@link openOne}, for a head record.
+ * @throws BAD_MESSAGE.
+ */
 export function openHead(rules: RecordRules, suffix: string, value: Uint8Array): Copy {
   const stored = decodeOne(value);
   const address = boundAddress(stored.series, suffix);
@@ -150,7 +159,7 @@ export function openHead(rules: RecordRules, suffix: string, value: Uint8Array):
 }
 
 /**
- * As {@link openOne}, for a trace, whose author must be or have been a member.
+ * Like {@link openOne}, for a trace. Its author must be a current or former member.
  * @throws BAD_MESSAGE.
  */
 export function openTrace(rules: RecordRules, suffix: string, value: Uint8Array): Copy {
@@ -159,7 +168,10 @@ export function openTrace(rules: RecordRules, suffix: string, value: Uint8Array)
   return openSigned(rules, kindAt(rules.kinds, address, 'trace'), address, stored);
 }
 
-/** Verifies a body, and that its author signed it and is or was a member. @throws BAD_MESSAGE. */
+/**
+ * Verifies a body, which must be signed by `author`, a current or former member.
+ * @throws BAD_MESSAGE.
+ */
 function openSigned(
   rules: RecordRules,
   kind: RecordKind,
@@ -175,7 +187,7 @@ function openSigned(
 const decodeTrace = (value: Uint8Array) => decode('record', traceSchema, value, STORED_BYTES.trace);
 
 /**
- * The body of a valid head, and the order that decides which head is newer.
+ * Returns the body of a valid head record, and the order that decides which value is newer.
  * @throws BAD_MESSAGE.
  */
 export function orderOfHead(
@@ -188,7 +200,10 @@ export function orderOfHead(
   return { order: kindAt(rules.kinds, address, 'newest').order(body), body };
 }
 
-/** As {@link orderOfHead}, for a trace. @throws BAD_MESSAGE. */
+/**
+ * Like {@link orderOfHead}, for a trace.
+ * @throws BAD_MESSAGE.
+ */
 export function orderOfTrace(
   rules: RecordRules,
   suffix: string,
@@ -200,9 +215,8 @@ export function orderOfTrace(
 }
 
 /**
- * As {@link openOne}, for a candidate set: verifies each candidate, and that its author signed it.
- * @returns the copies in ascending order of their CIDs. Readers use the first one by default, so
- * all of them choose the same.
+ * Like {@link openOne}, for a candidate set. Each candidate must be signed by its author.
+ * @returns the candidates sorted by CID. Readers use the first by default, so all choose the same.
  * @throws BAD_MESSAGE.
  */
 export function openCandidates(rules: RecordRules, suffix: string, value: Uint8Array): Copy[] {
@@ -213,7 +227,10 @@ export function openCandidates(rules: RecordRules, suffix: string, value: Uint8A
   return copies.sort((a, b) => comparePins(a.pin, b.pin));
 }
 
-/** Verifies content, whose store key is its CID. @throws BAD_MESSAGE. */
+/**
+ * Verifies content against its store key, which is its CID.
+ * @throws BAD_MESSAGE.
+ */
 export function openContent(suffix: string, value: Uint8Array): Copy {
   if (value.length > LIMITS.contentBytes) {
     throw refused(`content is too large: ${value.length} bytes, at most ${LIMITS.contentBytes}`);
@@ -224,7 +241,7 @@ export function openContent(suffix: string, value: Uint8Array): Copy {
   return { writer: null, type, time: null, expires: null, pin, bytes: value };
 }
 
-/** @throws NOT_FOUND if no kind has `address`. */
+/** @throws NOT_FOUND if no kind matches `address`. */
 export function requireKind({ kinds }: RecordRules, address: Address): RecordKind {
   const kind = findKind(kinds, address);
   if (kind !== undefined) return kind;
@@ -233,7 +250,10 @@ export function requireKind({ kinds }: RecordRules, address: Address): RecordKin
   });
 }
 
-/** @returns the kind that has `address`, if any. @throws BAD_MESSAGE if two kinds claim it. */
+/**
+ * @returns the kind that matches `address`, if any.
+ * @throws BAD_MESSAGE if two kinds match.
+ */
 export function findKind(kinds: readonly RecordKind[], address: Address): RecordKind | undefined {
   const [kind, other] = kinds.filter((k) => k.matches(address));
   if (kind !== undefined && other !== undefined) {
@@ -246,7 +266,10 @@ export function findKind(kinds: readonly RecordKind[], address: Address): Record
   return kind;
 }
 
-/** Checks the size of a body, then verifies it by its kind. @throws BAD_MESSAGE. */
+/**
+ * Checks the size of a body, then has its kind verify it.
+ * @throws BAD_MESSAGE.
+ */
 export function verifyBody(kind: RecordKind, address: Address, body: Uint8Array): Copy {
   const atMost = Math.min(kind.maxBytes, BODY_BYTES[kind.copies]);
   if (body.length > atMost) {
@@ -257,7 +280,7 @@ export function verifyBody(kind: RecordKind, address: Address, body: Uint8Array)
   return { writer, type, time, expires, pin, bytes: body };
 }
 
-/** Compares CIDs by their bytes. Their base32 text would sort differently. */
+/** Compares CIDs by their bytes, which sort differently from their base32 text. */
 export const comparePins = (a: string, b: string): number =>
   compareBytes(CID.parse(a).bytes, CID.parse(b).bytes);
 
@@ -274,7 +297,7 @@ const refused = (message: string, cause?: unknown): BzzzError =>
 const stranger = (author: PeerId): BzzzError =>
   refused(`a record was signed by ${author}, who was never a member`);
 
-/** Turns any exception that a kind throws for malformed input into BAD_MESSAGE. */
+/** Calls `kind.verify`, and converts any exception into BAD_MESSAGE. */
 function verified(kind: RecordKind, address: Address, body: Uint8Array): RecordFacts {
   try {
     return kind.verify(address, body);

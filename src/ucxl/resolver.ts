@@ -1,12 +1,14 @@
 /**
- * Reads and writes records and content by their UCXL address. `node` offers it to operators, and
- * `election` and `mpc` publish their records with it. Callers must never get bytes that were not
- * verified.
+ * Reads and writes records and content by UCXL address. Operators use it through the API, and the
+ * election and threshold protocols publish their records with it. It never returns unverified
+ * bytes.
  *
- * Immutable records and content are cached until evicted, candidate sets for a limited time because
- * they may grow, and "not found" for 5 s if enough holders answered. Heads are not cached: each
- * read asks a majority of their holders. At an address that no kind of record has, versions stand
- * (`versions/`); each names its content by the pin.
+ * An address either belongs to a `RecordKind` and holds a DHT record, or it is versioned. Each
+ * version refers to its content by a *pin*, the content's CID.
+ *
+ * Immutable records and content are cached until evicted. Candidate sets can grow, so they have a
+ * TTL. "Not found" is cached for 5 s if enough replicas responded. Mutable *head* records are never
+ * cached: each read queries a majority of their replicas.
  * @module
  */
 
@@ -61,7 +63,7 @@ export interface ResolverOptions {
   readonly cacheEnabled?: boolean;
   /** @default 64 MiB (`BZZZ_CACHE_MAX_BYTES`) */
   readonly cacheMaxBytes?: number;
-  /** How long candidate sets are cached. @default 5 min (`BZZZ_CACHE_TTL`) */
+  /** The TTL for candidate sets. @default 5 min (`BZZZ_CACHE_TTL`) */
   readonly cacheTtlMs?: number;
 }
 
@@ -69,73 +71,82 @@ export interface ResolverDependencies extends ReaderDependencies {
   readonly rules: RecordRules;
   /** This node, which the agent `self` refers to. */
   readonly self: PeerId;
-  /** Stores content that is too large for one record; without it, such content is refused. */
+  /** Stores content that is too large for one record. Without it, such content is refused. */
   readonly blocks?: BlockStorage;
-  /** Versions of addresses that no kind of record has; without them only pins lead to content. */
+  /** Resolves versioned addresses. Without it, content can be read only by its pin. */
   readonly versions?: VersionReader;
 }
 
 /** Metadata of the record or content at an address. */
 interface ResolvedMeta {
-  /** The requested address in canonical form, with `self` replaced and without fragment. */
+  /** The requested address in canonical form, with `self` expanded and the fragment removed. */
   readonly address: string;
-  /** 1 for an immutable record; null for candidates, heads and what only a pin names. */
+  /**
+   * The version number. It is 1 for an immutable record, and null for candidates, head records and
+   * content read by pin.
+   */
   readonly version: number | null;
-  /** CIDv1, raw, sha2-256 of the bytes, or of the list of their blocks if there are several. */
+  /** The CID (v1, raw, sha2-256) of the bytes, or of their block list for large content. */
   readonly pin: string;
   readonly type: string;
   readonly size: number;
   readonly writer: PeerId | null;
   /** ISO 8601 UTC. */
   readonly time: string | null;
-  /** `sync`: another member was asked for its own word. */
+  /** Where the value came from. `sync` means that its author was asked directly. */
   readonly source: 'cache' | 'local' | 'dht' | 'sync';
   /**
-   * True for an expired head, requested with `?stale`, and for a head that may have been replaced
-   * because no majority of its holders answered; for a version, while this host is out of touch
-   * with the majority. Never true for immutable records.
+   * Whether the value may be out of date: a head record that has expired (read with `?stale`) or
+   * was read without a majority, or a version read while this host is not in sync with a majority.
+   * Always false for immutable records.
    */
   readonly stale: boolean;
-  /** Members that returned a copy to the read that found it. */
+  /** The members that returned the value when it was read from the store. */
   readonly holders: readonly PeerId[];
-  /** Other versions of a conflict, for an address with `?siblings`. */
+  /** The other versions in a conflict, for an address with `?siblings`. */
   readonly siblings?: readonly VersionFacts[];
 }
 
 export interface Resolved extends ResolvedMeta {
-  /** A copy that the caller may change. */
+  /** A copy that the caller may modify. */
   readonly bytes: Uint8Array;
 }
 
-/** As {@link Resolved}, with the bytes as a stream. */
+/** Like {@link Resolved}, with the bytes as a stream. */
 export interface Opened extends ResolvedMeta {
-  /** Each block is verified before it is returned. @throws NOT_FOUND if no holder has a block. */
+  /**
+   * Verifies each block before yielding it.
+   * @throws NOT_FOUND if no member has a block.
+   */
   read(signal?: AbortSignal): AsyncIterable<Uint8Array>;
 }
 
 export interface Published extends PutOutcome {
-  /** The address that resolves to it: the series of a record, the pinned address of content. */
+  /**
+   * The address for reading it back: the canonical address of a record, or the pinned address of
+   * content.
+   */
   readonly address: string;
   readonly version: number | null;
   readonly pin: string;
 }
 
 export interface StoreOptions extends PutOptions {
-  /** Whether small content gets no record, because every host keeps it beside its version. */
+  /** Write no DHT record for small content, because every host stores it with its version. */
   readonly withoutSmall?: boolean;
-  /** Called with the pin before anything is stored. It may refuse the content by throwing. */
+  /** Called with the pin before anything is stored. It can throw to refuse the content. */
   readonly accept?: (pin: string) => Promise<void>;
 }
 
-/** Content that was stored under its hash. */
+/** Content that has been stored under its hash. */
 export interface StoredContent {
-  /** What is to lead to it: the address in canonical form, with `self` replaced. */
+  /** The destination address in canonical form, with `self` expanded. */
   readonly target: ConcreteAddress;
   readonly pin: string;
   readonly size: number;
-  /** Undefined for content in several blocks. */
+  /** The bytes, or undefined if the content was split into blocks. */
   readonly small: Uint8Array | undefined;
-  /** Whether it has several blocks, and this host did not have them. */
+  /** Whether the content was split into blocks, and this host did not already have it. */
   readonly isNewHere: boolean;
   readonly outcome: PutOutcome;
 }
@@ -145,15 +156,14 @@ interface FoundContent {
   /** Undefined for content. */
   readonly kind: RecordKind | undefined;
   readonly meta: ResolvedMeta;
-  /** The bytes of the record. For content in several blocks, the record is the list of them. */
+  /** The bytes of the record. For large content, this is the encoded block list. */
   readonly bytes: Uint8Array;
-  /** The decoded list, for content in several blocks. */
+  /** The decoded block list, for large content. */
   readonly list: BlockList | undefined;
-  /** That names the content. */
+  /** The version that references the content. */
   readonly version?: VersionFacts;
 }
 
-/** Defaults of the cache options. */
 const CACHE_BYTES = 64 * 1_048_576;
 const CACHE_TTL_MS = 300_000;
 
@@ -163,7 +173,6 @@ const readerOptions = ({
   cacheTtlMs = CACHE_TTL_MS,
 }: ResolverOptions) => ({ cacheMaxBytes: cacheEnabled ? cacheMaxBytes : 0, cacheTtlMs });
 
-/** Resolves and publishes records by their address. */
 export class Resolver {
   readonly #rules: RecordRules;
   readonly #reader: VerifiedReader;
@@ -187,7 +196,7 @@ export class Resolver {
     return this.#reader.counters;
   }
 
-  /** Size of the cache. */
+  /** The current size of the cache. */
   get cached(): VerifiedReader['cached'] {
     return this.#reader.cached;
   }
@@ -199,8 +208,8 @@ export class Resolver {
 
   /**
    * Verifies a record and stores it at `address`.
-   * @throws INVALID_ADDRESS; NOT_FOUND if no kind has that address; BAD_MESSAGE if the kind refuses
-   * the record; NO_QUORUM if fewer holders than `options.require` acknowledged it.
+   * @throws INVALID_ADDRESS; NOT_FOUND if no kind matches the address; BAD_MESSAGE if the kind
+   * rejects the record; NO_QUORUM if replication falls short of `options.require`.
    */
   async publish(
     address: Address | string,
@@ -215,7 +224,7 @@ export class Resolver {
 
   /**
    * Stores bytes under their hash, and returns `address` with their pin.
-   * @throws as `storeContent`.
+   * @throws the errors of `storeContent`.
    */
   async putContent(
     address: Address | string,
@@ -228,11 +237,11 @@ export class Resolver {
   }
 
   /**
-   * Stores bytes under their hash, for an address that this host may write. Only the pin leads to
-   * them until a version names it.
-   * @param source up to 64 MiB. A stream is never held in memory as a whole.
-   * @throws as `writable`; BAD_REQUEST if the address has the pin of other bytes; TOO_LARGE;
-   * NO_QUORUM as `publish`.
+   * Stores bytes under their hash, for an address that this host may write to. They can be read
+   * only by pin until a version references them.
+   * @param source up to 64 MiB. A stream is never buffered in full.
+   * @throws the errors of `writable`; BAD_REQUEST if the address pins different bytes; TOO_LARGE;
+   * NO_QUORUM as for `publish`.
    */
   async storeContent(
     address: Address | string,
@@ -256,9 +265,9 @@ export class Resolver {
   }
 
   /**
-   * The address in canonical form, with `self` replaced.
-   * @throws INVALID_ADDRESS for a temporal other than a pin, a query or a fragment;
-   * REFUSED_BY_POLICY for the agent of somebody else, and for an address of a kind of record.
+   * Checks that this host may write content at an address, and returns it with `self` expanded.
+   * @throws INVALID_ADDRESS for a query, a fragment, or a version selector other than a pin;
+   * REFUSED_BY_POLICY for another writer's agent, or an address that belongs to a record kind.
    */
   writable(address: Address | string): ConcreteAddress {
     const target = this.#target(address, ['pin']);
@@ -269,15 +278,15 @@ export class Resolver {
 
   /**
    * Reads and verifies the record or content at an address.
-   * @throws INVALID_ADDRESS also for a pattern; NOT_FOUND also for an expired head, unless the
-   * address has `?stale`; TEMPORAL_OUT_OF_RANGE; what the store throws.
+   * @throws INVALID_ADDRESS, also for a pattern; NOT_FOUND, also for an expired record unless the
+   * address has `?stale`; TEMPORAL_OUT_OF_RANGE; the errors of the store.
    */
   async resolve(address: Address | string, options: ReadOptions = {}): Promise<Resolved> {
     const { read, ...meta } = await this.open(address, options);
     return { ...meta, bytes: await readAll(read(), meta.size) };
   }
 
-  /** As `resolve`, but large content is fetched block by block while the caller reads it. */
+  /** Like `resolve`, but fetches large content block by block as the caller reads it. */
   async open(address: Address | string, options: ReadOptions = {}): Promise<Opened> {
     const target = this.#concrete(address);
     const found = await this.#find(target, options);
@@ -293,9 +302,9 @@ export class Resolver {
   }
 
   /**
-   * Reads a record or content and stores it again, so that missing copies are restored. For large
-   * content, only its list is read here; its blocks are copied to holders that lack them.
-   * @throws as `resolve`, and as `publish` without `require`.
+   * Restores missing replicas by reading a record or content and storing it again. For large
+   * content, only the block list is read here, and blocks are copied to the members that lack them.
+   * @throws the errors of `resolve`, and those of `publish` without `require`.
    */
   async repair(address: Address | string): Promise<PutOutcome> {
     const target = this.#concrete(address);
@@ -303,7 +312,7 @@ export class Resolver {
     if (kind !== undefined) return this.publish(target, bytes);
     const isKept = list === undefined && (await this.#versions?.content(meta.pin)) !== undefined;
     if (isKept) return { ack: 'local', holders: meta.holders, pending: 0 };
-    // The pin proves the content, so the agent in the address is not checked here.
+    // The pin authenticates the content, so the address's agent needs no permission check.
     const written = await this.#reader.write(contentPlace(meta.pin), bytes, {});
     if (list === undefined) return written;
     return weakerOutcome(written, await this.#requireBlocks(target).ensure(meta.pin, bytes));
@@ -344,7 +353,7 @@ export class Resolver {
     return { kind, meta, bytes: copy.bytes, list };
   }
 
-  /** Whether versions stand at an address; elsewhere a record, or the content of its pin. */
+  /** Whether an address resolves through versions, as opposed to a record kind or a pin. */
   hasVersions(address: ConcreteAddress): boolean {
     return address.temporal.form !== 'pin' && findKind(this.#rules.kinds, address) === undefined;
   }
@@ -360,7 +369,7 @@ export class Resolver {
     const pinned: ConcreteAddress = { ...target, query: {}, temporal: { form: 'pin', cid: pin } };
     const found = await this.#find(pinned, options).catch((thrown: unknown) => {
       const { code, details } = toBzzzError(thrown);
-      // Another host may have dropped it, and nobody has it any more.
+      // If every member was asked and none has the content, it must have been pruned.
       const isNowhere = code === 'NOT_FOUND' && details.certain !== false;
       const isAsked = options.localOnly !== true && versions.away.length === 0;
       throw code === 'GONE' || (isNowhere && isAsked) ? contentGone(target, version) : thrown;
@@ -378,15 +387,15 @@ export class Resolver {
     return { ...found, meta, version };
   }
 
-  /** @throws GONE if this host dropped the content with that pin. */
+  /** @throws GONE if this host has pruned the pinned content. */
   async #requireKept(target: ConcreteAddress): Promise<void> {
     const version = await this.#versions?.dropped(pinnedPlace(target).suffix);
     if (version !== undefined) throw contentGone(target, version);
   }
 
   /**
-   * All valid copies of a record, in ascending order of their CIDs; empty if there are none.
-   * @throws INVALID_ADDRESS; NOT_FOUND if no kind has that address; what the store throws.
+   * Returns all valid candidates for a record, sorted by CID. The list may be empty.
+   * @throws INVALID_ADDRESS; NOT_FOUND if no kind matches the address; the errors of the store.
    */
   async candidates(address: Address | string, options: ReadOptions = {}): Promise<readonly Copy[]> {
     const target = this.#concrete(address);
@@ -396,7 +405,7 @@ export class Resolver {
     return copies.map((copy) => ({ ...copy, bytes: new Uint8Array(copy.bytes) }));
   }
 
-  /** Stores the blocks before their list, so that nobody finds a list without its blocks. */
+  /** Stores the blocks before their list, so that no reader finds a list without its blocks. */
   async #putLarge(
     target: ConcreteAddress,
     parts: AsyncIterable<Uint8Array>,
@@ -448,7 +457,10 @@ export class Resolver {
     return { ...meta, size, source, read };
   }
 
-  /** Replaces the agent `self`. @throws INVALID_ADDRESS. */
+  /**
+   * Expands the agent `self`.
+   * @throws INVALID_ADDRESS.
+   */
   expand<A extends Address>(address: A): A {
     return expandSelf(address, this.#own);
   }
@@ -457,7 +469,10 @@ export class Resolver {
     return this.expand(parseConcrete(typeof address === 'string' ? address : format(address)));
   }
 
-  /** Parses the address of a write. @param allowed the temporals that it may have. */
+  /**
+   * Parses the address of a write.
+   * @param allowed the version selectors that it may have.
+   */
   #target(address: Address | string, allowed: readonly 'pin'[]): ConcreteAddress {
     requireExactAddress(typeof address === 'string' ? address : format(address));
     const target = this.#concrete(address);
@@ -473,13 +488,16 @@ export class Resolver {
     if (kind === undefined) return this.#readContent(target, options);
     const place = recordPlace(this.#rules, kind, target);
     const reading = await this.#reader.read(place, options);
-    // The set may have grown since it was cached, so a missing pin is searched again without cache.
+    // The set may have grown since it was cached, so look for a missing pin again without the
+    // cache.
     const mayBeOld = place.changes === 'grows' && reading.source === 'cache';
     if (!mayBeOld || hasPin(target, reading.copies)) return reading;
     return this.#reader.read(place, { ...options, fresh: true });
   }
 
-  /** Small contents of versions are on every host, or on their way there. */
+  /**
+   * Tries the version store first, because small contents of versions are replicated to every host.
+   */
   async #readContent(target: ConcreteAddress, options: ReadOptions): Promise<Reading> {
     const place = pinnedPlace(target);
     const bytes = await this.#versions?.content(place.suffix);

@@ -1,6 +1,7 @@
 /**
- * The record kind of roster entries, at `ucxl://roster:chain@<cluster>:membership/<epoch>`. With
- * them, any member can prove who belonged to the cluster at an epoch.
+ * Defines the DHT record kind for roster entries, stored at
+ * `ucxl://roster:chain@<cluster>:membership/<epoch>`. With these records, any member can prove who
+ * belonged to the cluster in a given epoch.
  * @module
  */
 import type { Epoch } from '../base/brands.ts';
@@ -14,8 +15,8 @@ import { parseProtocolAddress } from './protocol-addresses.ts';
 export const ROSTER_ENTRY_TYPE = 'application/vnd.bzzz.roster-entry+cbor';
 
 /**
- * @param verifyEntry must throw unless `bytes` are the entry of `epoch` in the chain of this
- * cluster, and also if this node's chain is too short to tell.
+ * @param verifyEntry must throw unless `bytes` are the entry for `epoch` in this cluster's chain.
+ * It must also throw if the local chain is too short to tell.
  */
 export function rosterKind(
   cluster: string,

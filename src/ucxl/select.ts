@@ -1,16 +1,17 @@
 /**
- * Selects the copy of a record that the temporal of an address refers to. An immutable record has
- * exactly one version, number 1. Candidates and heads have no versions:
+ * Applies an address's *temporal* (its version selector) to a DHT record, and builds the resolver's
+ * errors. An immutable record has exactly one version, number 1. Candidate sets and mutable head
+ * records have no version numbers.
  *
- * | temporal            | immutable record                | candidates, head                   |
- * | ------------------- | ------------------------------- | ---------------------------------- |
- * | latest              | the record                      | the smallest CID; the head         |
- * | `*~` `*~1`          | the record                      | out of range                       |
- * | `~~N` `^^N`         | the record if base +- N is 1    | only `~~0` and `^^0` without base  |
- * | `*@T`               | the record if its time is <= T  | out of range                       |
- * | `*=CID`             | the record if that is its CID   | the one with that CID              |
+ * | temporal    | immutable record                | candidate set or head record       |
+ * | ----------- | ------------------------------- | ---------------------------------- |
+ * | latest      | the record                      | the smallest CID, or the head      |
+ * | `*~` `*~1`  | the record                      | out of range                       |
+ * | `~~N` `^^N` | the record if base +- N is 1    | only `~~0` and `^^0` without base  |
+ * | `*@T`       | the record if its time is <= T  | out of range                       |
+ * | `*=CID`     | the record if that is its CID   | the value with that CID            |
  *
- * Addresses of no kind of record have versions; see versions/reading.ts.
+ * Versioned addresses are handled in versions/mainline.ts instead.
  * @module
  */
 import { BzzzError } from '../base/errors.ts';
@@ -28,21 +29,19 @@ const ONLY_VERSION = 1;
 
 export interface Selected {
   readonly copy: Copy;
-  /**
-   * 1 for an immutable record; null for candidates and heads, which only their pins distinguish.
-   */
+  /** 1 for an immutable record. Null for candidates and heads, which differ only by CID. */
   readonly version: number | null;
 }
 
-/** The version number of records of this kind, as in {@link Selected}. */
+/** Returns the version number that records of this kind have; see {@link Selected}. */
 export const versionOf = (kind: RecordKind | undefined): number | null =>
   kind?.copies === 'one' ? ONLY_VERSION : null;
 
 /**
- * @param copies all valid copies in ascending order of their CIDs, at least one.
- * @param kind undefined for content, which is found by its pin only.
- * @throws NOT_FOUND if no copy has the pin, TEMPORAL_OUT_OF_RANGE if there is no such version,
- * INVALID_ADDRESS for a `base` without a relative temporal.
+ * @param copies the valid records at the address, sorted by CID. There must be at least one.
+ * @param kind undefined for content, which is addressed only by its CID.
+ * @throws NOT_FOUND if no record has the pinned CID; TEMPORAL_OUT_OF_RANGE if the version does not
+ * exist; INVALID_ADDRESS for a `base` without a relative temporal.
  */
 export function selectCopy(
   address: ConcreteAddress,
@@ -64,12 +63,12 @@ export function selectCopy(
   return { copy: first, version };
 }
 
-/** False if the address has a pin that none of the copies has. */
+/** False if the address pins a CID that none of the records has. */
 export const hasPin = ({ temporal }: ConcreteAddress, copies: readonly Copy[]): boolean =>
   temporal.form !== 'pin' || copies.some((copy) => copy.pin === temporal.cid);
 
 /**
- * For writes, which must name a series: refuses a query, and every temporal that is not allowed.
+ * Validates the address of a write, which must have no query and only an allowed temporal.
  * @throws INVALID_ADDRESS.
  */
 export function requireBare(address: ConcreteAddress, allowed: readonly 'pin'[]): void {
@@ -86,7 +85,9 @@ export function requireBare(address: ConcreteAddress, allowed: readonly 'pin'[])
   }
 }
 
-/** @throws INVALID_ADDRESS for a `base` without a relative temporal, which alone uses it. */
+/**
+ * @throws INVALID_ADDRESS for a `base` without a relative temporal, where it would have no effect.
+ */
 export function requireUsedBase(address: ConcreteAddress): void {
   const { temporal, query } = address;
   const counts = temporal.form === 'back' || temporal.form === 'forward';
@@ -95,7 +96,6 @@ export function requireUsedBase(address: ConcreteAddress): void {
   throw invalidAddress('query', text.indexOf('?') + 1, 'base', 'base only beside ~~N or ^^N');
 }
 
-/** NOT_FOUND for this address. */
 export function notFound(address: ConcreteAddress, why?: string): BzzzError {
   return new BzzzError('NOT_FOUND', `nothing found at ${format(address)}`, {
     ...(why === undefined ? {} : { why }),
@@ -103,7 +103,7 @@ export function notFound(address: ConcreteAddress, why?: string): BzzzError {
   });
 }
 
-/** NOT_FOUND while so few holders answer that the others may well have it. */
+/** NOT_FOUND for the case that too few replicas responded to be certain. */
 export function notHeard(address: ConcreteAddress): BzzzError {
   return new BzzzError('NOT_FOUND', `nothing found at ${format(address)} so far`, {
     why: 'too few of the members that may hold it answered',
@@ -113,8 +113,8 @@ export function notHeard(address: ConcreteAddress): BzzzError {
 }
 
 /**
- * GONE for a version that removed the content.
- * @param beside the versions that conflict with the removal, for an address with `?siblings`.
+ * GONE for a deleted address.
+ * @param conflicting the versions that conflict with the deletion, for an address with `?siblings`.
  */
 export function gone(
   address: ConcreteAddress,
@@ -132,7 +132,7 @@ export function gone(
   });
 }
 
-/** GONE for a version whose content was dropped, because there are enough newer ones. */
+/** GONE for an old version whose content retention has pruned. */
 export function contentGone(
   address: ConcreteAddress,
   { seq, author, timeMs }: VersionFacts,
@@ -145,7 +145,7 @@ export function contentGone(
   });
 }
 
-/** NOT_FOUND for a head whose writer did not renew it in time. */
+/** NOT_FOUND for a head record that its writer did not renew in time. */
 export function expired(address: ConcreteAddress, { expires, writer }: Copy): BzzzError {
   const query = { ...address.query, stale: true } as const;
   return new BzzzError('NOT_FOUND', `what stands at ${format(address)} is past its time`, {
@@ -173,7 +173,9 @@ function isOnlyVersion(address: ConcreteAddress, record: Copy): boolean {
   }
 }
 
-/** Whether the base of a relative temporal is this record. Without a base it is the latest. */
+/**
+ * Whether the base of a relative temporal is this record. The default base is the latest version.
+ */
 function isAtBase({ query: { base } }: ConcreteAddress, record: Copy): boolean {
   if (base === undefined) return true;
   return base.form === 'version' ? base.n === ONLY_VERSION : base.cid === record.pin;
@@ -185,7 +187,7 @@ function isLatest({ temporal, query }: ConcreteAddress): boolean {
   return counts && temporal.n === 0 && query.base === undefined;
 }
 
-/** By form of record, why a version does not exist, and what to ask for instead. */
+/** The `why` and `hint` of an out-of-range error, for each form of record. */
 const OUT_OF_RANGE = {
   one: ['an immutable record has one version, number 1', 'leave the temporal away, or ask for *~1'],
   perAuthor: [
@@ -207,7 +209,7 @@ function outOfRange(address: ConcreteAddress, kind: RecordKind | undefined): Bzz
   });
 }
 
-/** @throws BAD_REQUEST if an address has the pin of other content. */
+/** @throws BAD_REQUEST if the address pins different content. */
 export function requireSamePin(target: ConcreteAddress, pin: string): void {
   if (target.temporal.form !== 'pin' || target.temporal.cid === pin) return;
   throw new BzzzError('BAD_REQUEST', `the content is not what ${format(target)} names`, {
@@ -217,7 +219,7 @@ export function requireSamePin(target: ConcreteAddress, pin: string): void {
   });
 }
 
-/** TOO_LARGE where content is kept in one record only. */
+/** TOO_LARGE for a resolver that has no block storage. */
 export const tooLargeForRecord = (): BzzzError =>
   new BzzzError('TOO_LARGE', `content of more than ${LIMITS.contentBytes} bytes is not kept here`, {
     hint: 'store it elsewhere and put its digest',

@@ -1,18 +1,18 @@
 /**
- * The temporal segment of an address, which selects a version of a series (docs/addresses.md).
+ * Parses and formats the *temporal*, the segment of a UCXL address that selects a version.
  *
- * | form     | text                   | means                                   |
- * | -------- | ---------------------- | --------------------------------------- |
- * | latest   | `*^`, or none          | the newest version                      |
- * | history  | `*~`                   | the list of all versions                |
- * | version  | `*~7`                  | version 7; the first is 1               |
- * | back     | `~~2`                  | 2 before the base                       |
- * | forward  | `^^1`                  | 1 after the base                        |
- * | asOf     | `*@20260730T120000Z`   | the newest version of that time or before |
- * | pin      | `*=bafkrei...`         | exactly the bytes with this CID         |
+ * | form     | text                 | selects                                    |
+ * | -------- | -------------------- | ------------------------------------------ |
+ * | latest   | `*^`, or omitted     | the latest version                         |
+ * | history  | `*~`                 | the list of all versions                   |
+ * | version  | `*~7`                | version 7, counting from 1                 |
+ * | back     | `~~2`                | 2 versions before the base                 |
+ * | forward  | `^^1`                | 1 version after the base                   |
+ * | asOf     | `*@20260730T120000Z` | the latest version at or before that time  |
+ * | pin      | `*=bafkrei...`       | exactly the bytes with this CID            |
  *
- * `%5E` is accepted for `^`, because some tools cannot pass a bare `^`. No other part of an address
- * has percent escapes.
+ * The base is the latest version, unless the address has `?base=`. `%5E` is accepted for `^`,
+ * because some tools cannot pass a bare `^`. No other part of an address allows percent-encoding.
  * @module
  */
 import { CID } from 'multiformats/cid';
@@ -24,9 +24,9 @@ export type Temporal =
   | { readonly form: 'version'; readonly n: number }
   | { readonly form: 'back'; readonly n: number }
   | { readonly form: 'forward'; readonly n: number }
-  /** Milliseconds since 1970. */
+  /** `atMs` is Unix time in ms. */
   | { readonly form: 'asOf'; readonly atMs: number }
-  /** Text of a CIDv1, codec raw, sha2-256, base32. */
+  /** `cid` is a CIDv1 (raw, sha2-256) in base32. */
   | { readonly form: 'pin'; readonly cid: string };
 
 /** The two forms that `?base=` accepts. */
@@ -40,18 +40,21 @@ const ALLOWED =
 
 const unescapeCaret = (segment: string): string => segment.replaceAll(/%5e/gi, '^');
 
-/** Whether a segment begins like a temporal, which no valid path segment does. */
+/** Whether a segment starts like a temporal. No valid path segment does. */
 export const looksTemporal = (segment: string): boolean =>
   /^(?:[~^]|\*[~^@=])/.test(unescapeCaret(segment));
 
-/** @throws INVALID_ADDRESS; `position` is where the segment starts in the address. */
+/**
+ * @param position the segment's offset in the address.
+ * @throws INVALID_ADDRESS.
+ */
 export function parseTemporal(segment: string, position: number): Temporal {
   const parsed = readTemporal(unescapeCaret(segment));
   if (parsed === undefined) throw invalidAddress('temporal', position, segment, ALLOWED);
   return parsed;
 }
 
-/** @throws INVALID_ADDRESS unless `text` is a version or a pin. */
+/** @throws INVALID_ADDRESS unless `text` is a version number or a pin. */
 export function parseBase(text: string, position: number): BaseVersion {
   const parsed = readTemporal(text);
   if (parsed?.form !== 'version' && parsed?.form !== 'pin') {
@@ -60,7 +63,7 @@ export function parseBase(text: string, position: number): BaseVersion {
   return parsed;
 }
 
-/** Canonical text; `''` for latest, which is omitted. */
+/** Returns the canonical text, which is `''` for `latest`. */
 export function formatTemporal(temporal: Temporal): string {
   switch (temporal.form) {
     case 'latest':
@@ -102,14 +105,14 @@ function readTemporal(text: string): Temporal | undefined {
 
 const isUint = (text: string): boolean => /^(?:0|[1-9][0-9]{0,8})$/.test(text);
 
-/** RFC 5234 literals ignore case, so `t` and `z` are read as `T` and `Z`. */
+/** ABNF literals are case-insensitive (RFC 5234), so `t` and `z` are accepted too. */
 function readInstant(text: string): Temporal | undefined {
   const match = /^(\d{4})(\d\d)(\d\d)t(\d\d)(\d\d)(\d\d)(?:\.(\d{3}))?z$/i.exec(text);
   if (match === null) return undefined;
   const [, year, month, day, hour, minute, second, ms = '000'] = match;
   const iso = `${year}-${month}-${day}T${hour}:${minute}:${second}.${ms}Z`;
   const atMs = Date.parse(iso);
-  // Date.parse turns 30 February into a day in March; here it is an error.
+  // `Date.parse` rolls 30 February over into March, which must be an error here.
   if (Number.isNaN(atMs) || new Date(atMs).toISOString() !== iso) return undefined;
   return { form: 'asOf', atMs };
 }
@@ -118,8 +121,8 @@ const formatInstant = (atMs: number): string =>
   new Date(atMs).toISOString().replaceAll(/[-:]/g, '').replace('.000Z', 'Z');
 
 /**
- * The prefix `bafkrei` stands for CIDv1, raw, sha2-256. The library then refuses another digest
- * length and non-zero padding bits.
+ * The prefix `bafkrei` encodes CIDv1, raw, sha2-256. The CID library then rejects other digest
+ * lengths and non-zero padding bits.
  */
 function readPin(text: string): Temporal | undefined {
   const cid = text.slice(0, 7).toLowerCase() + text.slice(7);
@@ -128,7 +131,7 @@ function readPin(text: string): Temporal | undefined {
     CID.parse(cid);
     return { form: 'pin', cid };
   } catch {
-    // Not a CID; the caller reports that with the position.
+    // The caller reports the invalid CID with its position.
     return undefined;
   }
 }

@@ -1,19 +1,20 @@
 /**
- * Reads single fields of a stored value in about a microsecond, without decoding or verifying the
- * rest. At its start, a node adds up the sizes of hundreds of thousands of records by series and
- * author. Only for values from this node's own disk, which were verified before they were stored.
+ * A minimal DAG-CBOR scanner (RFC 8949, section 3) that extracts single fields from a stored record
+ * in about a microsecond, and skips the rest. A node uses it at startup to total the sizes of
+ * hundreds of thousands of records by address and author.
  *
- * Walks over the items of DAG-CBOR (RFC 8949, section 3) and skips those that are not needed.
+ * It verifies nothing, so use it only on values from this node's own disk, which were verified
+ * before they were stored.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
 
-/** Major types of CBOR. */
+/** CBOR major types. */
 const TEXT = 3;
 const ARRAY = 4;
 const MAP = 5;
 
-/** A position before one item. Reading past the end throws a RangeError. */
+/** Points at the next CBOR item. Reading past the end throws a RangeError. */
 class Cursor {
   readonly #view: DataView;
   #at = 0;
@@ -22,7 +23,7 @@ class Cursor {
     this.#view = new DataView(buffer, byteOffset, byteLength);
   }
 
-  /** Reads the type and the argument of the next item, and moves past them. */
+  /** Consumes the next item's header, and returns its major type and argument. */
   head(): { readonly type: number; readonly size: number } {
     const first = this.#view.getUint8(this.#at++);
     const type = first >> 5;
@@ -46,7 +47,7 @@ class Cursor {
     return Buffer.from(bytes.buffer, bytes.byteOffset, size).toString('latin1');
   }
 
-  /** Skips the next item with everything inside it. */
+  /** Skips the next item, including nested items. */
   skip(): void {
     const { type, size } = this.head();
     if (type === ARRAY || type === MAP) {
@@ -54,7 +55,7 @@ class Cursor {
     } else if (type === 2 || type === TEXT) this.#at += size;
   }
 
-  /** Calls `visit` for each field of a map; it has to read or skip the value. */
+  /** Calls `visit` for each field of a map. The callback must read or skip the value. */
   fields(visit: (name: string) => void): void {
     const { type, size } = this.head();
     if (type !== MAP) throw new RangeError('expected a map');
@@ -62,10 +63,10 @@ class Cursor {
   }
 }
 
-/** The series of a stored record or head; undefined for anything else. */
+/** Returns the canonical address in a stored record, or undefined if there is none. */
 export const seriesIn = (value: Uint8Array): string | undefined => textIn(value, 'series');
 
-/** The author of a stored trace; none for anything else. */
+/** Returns the author of a stored trace record. Empty for any other value. */
 export function authorIn(value: Uint8Array): readonly PeerId[] {
   const author = textIn(value, 'author');
   return author === undefined ? [] : [author as PeerId];
@@ -83,7 +84,7 @@ function textIn(value: Uint8Array, wanted: string): string | undefined {
   });
 }
 
-/** The authors of a stored set of candidates; none for anything else. */
+/** Returns the authors in a stored candidate set. Empty for any other value. */
 export function authorsIn(value: Uint8Array): readonly PeerId[] {
   const authors: PeerId[] = [];
   const read = orUndefined(() => {
@@ -107,7 +108,7 @@ function orUndefined<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch (thrown) {
-    // A damaged value; the next verified read reports it.
+    // The value is corrupt, which the next verified read will report.
     if (thrown instanceof RangeError) return undefined;
     throw thrown;
   }

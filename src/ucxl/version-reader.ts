@@ -1,16 +1,17 @@
 /**
- * What the resolver has to know of versions, which `versions/` implements.
+ * The interface through which the resolver reads versioned addresses. `versions/` implements it. A
+ * *pin* is the CID of a version's content.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
 import type { ConcreteAddress } from './address.ts';
 
-/** A version at an address. */
+/** The metadata of one version. */
 export interface VersionFacts {
   readonly seq: number;
   readonly author: PeerId;
   readonly timeMs: number;
-  /** Null if it took the content away. */
+  /** Null for a deletion. */
   readonly pin: string | null;
   readonly size: number;
   readonly type: string;
@@ -18,21 +19,21 @@ export interface VersionFacts {
 
 export interface FoundVersion {
   readonly version: VersionFacts;
-  /** Open versions beside the newest, for an address with `?siblings`. */
+  /** The versions that conflict with the latest one, for an address with `?siblings`. */
   readonly siblings: readonly VersionFacts[];
 }
 
 export interface VersionReader {
   /** @throws NOT_FOUND, TEMPORAL_OUT_OF_RANGE. */
   find(address: ConcreteAddress): Promise<FoundVersion>;
-  /** Small content that this host keeps. */
+  /** Reads a small content from this host's store. */
   content(pin: string): Promise<Uint8Array | undefined>;
-  /** Small content that another host keeps, and which. */
+  /** Fetches a small content from a peer. Returns the peer and the bytes. */
   contentOfOthers(pin: string): Promise<readonly [PeerId, Uint8Array] | undefined>;
-  /** A version whose content this host dropped, as the operator wants it for old ones. */
+  /** If retention has pruned this content, returns a version that references it. */
   dropped(pin: string): Promise<VersionFacts | undefined>;
-  /** Members that this host does not reach. */
+  /** The members that are not connected. */
   readonly away: readonly PeerId[];
-  /** Whether others may have newer versions. */
+  /** Whether other members may have newer versions. */
   readonly isStale: boolean;
 }

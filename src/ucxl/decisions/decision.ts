@@ -1,9 +1,9 @@
 /**
- * Decision records: JSON documents that say what was decided and why, and that link to what the
- * decision rests on. docs/decisions.md describes them.
+ * Parses and validates decision records: JSON documents that state a decision and its reasons, and
+ * link to the decisions that it builds on. docs/decisions.md describes the format.
  *
- * The host that writes one checks it. Other hosts may have written anything, so a reader must
- * expect documents of this type that are none.
+ * A host validates the decisions that it writes. Other hosts can store anything under this media
+ * type, so readers must tolerate invalid documents.
  * @module
  */
 import { z } from 'zod';
@@ -15,10 +15,10 @@ import { type Source, splitBySize } from '../content.ts';
 import { parseConcrete } from '../parse.ts';
 import { LINK_TYPES } from './names.ts';
 
-/** Longest word that lists show. */
+/** The maximum length of the fields that listings show. */
 const WORD = 128;
 
-/** An address as a document has it, where `self` stands for the document's author. */
+/** A link target. The agent `self` refers to the document's author. */
 const address = z.string().check(({ value, issues }) => {
   try {
     parseConcrete(value);
@@ -36,12 +36,12 @@ const schema = z.looseObject({
   refs: z.array(z.string()),
 });
 
-/** Fields that a document has beside these are its author's. */
+/** A document may have additional fields, which its author defines. */
 export type Decision = Readonly<z.output<typeof schema>>;
 
 const HINT = 'docs/decisions.md has an example';
 
-/** @throws BAD_REQUEST that names the first wrong field; TOO_LARGE above 32 KiB. */
+/** @throws BAD_REQUEST, naming the first invalid field; TOO_LARGE above 32 KiB. */
 export function parseDecision(bytes: Uint8Array): Decision {
   if (bytes.length > LIMITS.contentBytes) throw tooLargeForDecision();
   const result = schema.safeParse(jsonOf(bytes));
@@ -51,24 +51,28 @@ export function parseDecision(bytes: Uint8Array): Decision {
   const wants = issue === undefined ? '' : expectedValueText(issue);
   const what = part === '' ? 'the decision is no object' : `${part} of the decision is wrong`;
   throw new BzzzError('BAD_REQUEST', what, {
-    // Not `field`, which is one of the request: `links.0.type` would be taken for `put --type`.
+    // Use `part`, not `field`, which means a request field: `links.0.type` would be mistaken for
+    // `put --type`.
     why: `expected ${wants}`,
     hint: HINT,
     details: { part, wants },
   });
 }
 
-/** For documents of other hosts. */
+/** Parses a document from another host. Returns undefined if it is invalid. */
 export function readDecision(bytes: Uint8Array): Decision | undefined {
   try {
     return parseDecision(bytes);
   } catch {
-    // Its author is free to write what is no decision.
+    // Other hosts may store invalid documents.
     return undefined;
   }
 }
 
-/** Reads a decision that is about to be stored. @throws as `parseDecision`, and what it throws. */
+/**
+ * Reads and validates a decision before it is stored.
+ * @throws the errors of `parseDecision` and of the source.
+ */
 export async function checkDecision(source: Source): Promise<Uint8Array> {
   const content = await splitBySize(source);
   if (content.form === 'large') throw tooLargeForDecision();

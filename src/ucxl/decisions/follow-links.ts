@@ -1,9 +1,9 @@
 /**
- * Follows the links of decisions from one address: the nearest first, and each address once, so
- * circles end.
+ * Paginated breadth-first search over the links between decision records. Each address is visited
+ * once, so cycles terminate.
  *
- * What was reached is remembered for a minute after each page, so that the next page goes on from
- * there. Later, or on another host, the walk is made again up to where the page begins.
+ * After each page the search is kept for a minute, so that the next page can resume it. After that,
+ * or on another host, the search is replayed up to the start of the page.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -12,48 +12,48 @@ import type { DecisionWords, Link, LinkIndex } from './link-index.ts';
 import type { LinkType } from './names.ts';
 
 export interface LinkQuery {
-  /** Whether to find who links here, in place of what is linked to. @default false */
+  /** Follow incoming links instead of outgoing ones. @default false */
   readonly back?: boolean;
-  /** Only links of this type. */
+  /** Follow only links of this type. */
   readonly type?: LinkType;
-  /** Links in a row. @default 1 */
+  /** The maximum number of hops. @default 1 */
   readonly depth?: number;
-  /** The `next` of the page before. */
+  /** The `next` value of the previous page. */
   readonly after?: string;
 }
 
 interface Reached extends Link {
-  /** Links between it and the beginning. */
+  /** The number of hops from the start. */
   readonly depth: number;
 }
 
-/** An address, and the first link that led there. */
+/** An address, with the link by which it was first reached. */
 interface Linked extends Reached {
-  /** Undefined where no decision stands. */
+  /** Undefined if the address holds no decision. */
   readonly words: DecisionWords | undefined;
 }
 
 export interface LinkedPage {
   readonly found: readonly Linked[];
-  /** Where the next page begins; undefined at the end. */
+  /** The cursor for the next page, or undefined at the end. */
   readonly next: string | undefined;
 }
 
 export type Links = Pick<LinkIndex, 'words' | 'linksFrom' | 'linksTo'>;
 
-/** Addresses in one page. */
+/** Maximum addresses per page. */
 const PAGE = 1_000;
-/** Addresses that one question reaches: they are held in memory, so that none comes twice. */
+/** Maximum addresses per search, which bounds the set of visited addresses. */
 const MOST = 100_000;
-/** Walks that wait for their clients to ask for the next page, and for how long. */
+/** How many paused searches are kept, and for how long. */
 const PAUSED = 4;
 const PAUSED_MS = 60_000;
 
-/** Answers questions page by page. */
+/** Runs link queries one page at a time. */
 export class LinkWalks {
   readonly #links: Links;
   readonly #clock: Pick<Clock, 'after'>;
-  /** By the question for the next page. */
+  /** Paused searches, keyed by the query for their next page. */
   readonly #paused = new Map<string, AsyncGenerator<Reached, void>>();
 
   constructor(links: Links, clock: Pick<Clock, 'after'>) {
@@ -62,8 +62,8 @@ export class LinkWalks {
   }
 
   /**
-   * One page of what is linked with the address `start`.
-   * @throws CONFLICT if the links changed so that `after` is no longer among them; TOO_LARGE beyond
+   * Returns one page of the addresses that are linked with `start`.
+   * @throws CONFLICT if the links changed and `after` is no longer reachable; TOO_LARGE beyond
    * 100,000 addresses; DISK_FAILED.
    */
   async find(start: string, query: LinkQuery = {}): Promise<LinkedPage> {
@@ -120,7 +120,7 @@ async function* follow(
   { back = false, type: wanted, depth: most = 1 }: LinkQuery,
 ): AsyncGenerator<Reached, void> {
   const seen = new Set([start]);
-  // The walk also comes to what is added meanwhile.
+  // This array is the queue: the loop also visits the entries that it appends.
   const reached = [{ at: start, depth: 0 }];
   for (const { at, depth } of reached) {
     if (depth === most) return;

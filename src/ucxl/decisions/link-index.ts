@@ -1,14 +1,16 @@
 /**
- * Which decision links to which, on the disk of this host. It is made from the newest version of
- * each address, and brought up to date when somebody asks. So writes cost nothing more, and a
- * question costs as much as was written since the last one.
+ * A local secondary index of the links between decision records, built from the latest version of
+ * each address. It is updated lazily, at query time, from the feed (this host's log of versions).
+ * Writes therefore cost nothing extra, and a query's cost depends on the writes since the last
+ * query.
  *
  * | key | value |
  * | --- | --- |
- * | `d/<address>` | a decision: its version, its words for lists, and its links |
- * | `b/<series id>/<address>` | the links that the decision at the address has to that series |
- * | `m/<address>` | nothing; the content of its newest version is still missing here |
- * | `at` | how far the feed of versions was read |
+ * | `d/<address>` | a decision's version, summary and outgoing links |
+ * | `b/<series id>/<address>` | backlinks: the links from `<address>` to the series (an address
+ * without a version selector) |
+ * | `m/<address>` | empty; the content of the latest version has not arrived |
+ * | `at` | the cursor in the feed |
  * @module
  */
 import { z } from 'zod';
@@ -27,10 +29,10 @@ import { readDecision } from './decision.ts';
 import { DECISION_TYPE, LINK_TYPES, type LinkType } from './names.ts';
 
 export interface LinkIndexDeps {
-  /** A namespace that nothing else uses. */
+  /** A dedicated database namespace. */
   readonly kv: KeyValue;
   readonly store: Pick<VersionStore, 'life' | 'placeOf' | 'end' | 'feed' | 'head'>;
-  /** The bytes at an address with a pin. Undefined if they are not to be had. */
+  /** Reads the content of a pinned address. Returns undefined if it is unavailable. */
   readonly content: (
     address: ConcreteAddress,
     where: 'here' | 'anywhere',
@@ -39,23 +41,23 @@ export interface LinkIndexDeps {
 }
 
 export interface Link {
-  /** The end that was asked for, as a series. */
+  /** The far end of the link, as seen by the query, without a version selector. */
   readonly address: string;
-  /** The decision that has it. */
+  /** The address of the decision that contains the link. */
   readonly from: string;
-  /** As the decision says, so it may name a version. */
+  /** The target as the decision gives it, which may select a version. */
   readonly to: string;
   readonly type: LinkType;
 }
 
-/** What lists show of a decision. */
+/** The fields of a decision that listings show. */
 export interface DecisionWords {
   readonly id: string;
   readonly kind: string;
   readonly status: string;
 }
 
-/** The series that a link leads to, its type, and what the decision says if that is more. */
+/** The target's series, the link type, and the full target if it differs from the series. */
 const linkRow = z.tuple([z.string(), z.enum(LINK_TYPES), z.string().nullable()]);
 type LinkRow = z.output<typeof linkRow>;
 const linkRows = z.array(linkRow);
@@ -68,7 +70,7 @@ const rowSchema = z.strictObject({
 });
 type Row = Readonly<z.output<typeof rowSchema>>;
 
-/** The agent `self` in a link takes more room here than in its document. */
+/** A row can be larger than its document, because the agent `self` is expanded in links. */
 const ROW_BYTES = 4 * LIMITS.contentBytes;
 const cursorRow = z.tuple([z.string(), field.uint]);
 const CURSOR_KEY = 'at';
@@ -79,17 +81,18 @@ const keys = {
   missing: (at: string) => `m/${at}`,
 } as const;
 
-/** Versions that are read in one go, and rows that are deleted in one. */
+/** Versions read, or rows deleted, per batch. */
 const BLOCK = 256;
-/** Missing contents that are fetched at once, and how often one question does that. */
+/** Missing contents fetched in parallel, and the number of such batches per query. */
 const FETCHED = 64;
 const ROUNDS = 16;
 
-/** The links between the newest decisions. */
 export class LinkIndex {
   readonly #deps: LinkIndexDeps;
   readonly #turns = new KeyQueue();
-  /** The last address whose content was looked for, so that each has its turn. */
+  /**
+   * The last address whose content was requested. Missing contents are tried in round-robin order.
+   */
   #looked = '';
 
   constructor(deps: LinkIndexDeps) {
@@ -97,8 +100,9 @@ export class LinkIndex {
   }
 
   /**
-   * Takes in what was written since the last time.
-   * @returns whether contents are missing, so that links may be too. @throws DISK_FAILED.
+   * Indexes everything written since the last update.
+   * @returns whether some contents are missing, in which case links may be missing too.
+   * @throws DISK_FAILED.
    */
   update(): Promise<boolean> {
     return this.#turns.run('', async () => {
@@ -107,12 +111,12 @@ export class LinkIndex {
     });
   }
 
-  /** Undefined where no decision stands. */
+  /** Returns undefined if the address holds no decision. */
   async words(at: string): Promise<DecisionWords | undefined> {
     return this.#row(this.#deps.kv, at);
   }
 
-  /** The links that the decision at an address has, in its own order. */
+  /** Yields the outgoing links of a decision, in document order. */
   async *linksFrom(at: string): AsyncGenerator<Link> {
     const row = await this.#row(this.#deps.kv, at);
     for (const [address, type, to] of row?.links ?? []) {
@@ -120,13 +124,13 @@ export class LinkIndex {
     }
   }
 
-  /** The links that lead to an address, or to a version there. */
+  /** Yields the incoming links of an address or of any of its versions. */
   async *linksTo(at: string): AsyncGenerator<Link> {
     const prefix = keys.linksTo(at);
     let last = prefix;
     let isMore = true;
     while (isMore) {
-      // Read block by block, so that a slow reader keeps no walk over the disk open.
+      // Read in batches, so that a slow consumer never holds a database iterator open.
       const block: (readonly [string, Uint8Array])[] = [];
       for await (const entry of this.#deps.kv.entries(prefix, last)) {
         if (entry[0] !== last && block.push(entry) === BLOCK) break;
@@ -164,7 +168,9 @@ export class LinkIndex {
     }
   }
 
-  /** Where the feed goes on. Begins anew when the versions did, or their disk went back. */
+  /**
+   * Returns the feed offset to resume from. Clears the index if the feed was reset or rolled back.
+   */
   async #begin(): Promise<number> {
     const { kv, store } = this.#deps;
     const row = await kv.get(CURSOR_KEY);
@@ -180,7 +186,10 @@ export class LinkIndex {
     return 0;
   }
 
-  /** @returns whether it has the newest version now. */
+  /**
+   * Re-indexes one address.
+   * @returns false if the content of its latest version is missing.
+   */
   async #refresh(draft: WriteBatch, at: string, where: 'here' | 'anywhere'): Promise<boolean> {
     const head = await this.#deps.store.head(parseSeries(at));
     const before = await this.#row(draft, at);
@@ -207,7 +216,7 @@ export class LinkIndex {
     return this.#deps.content(address as ConcreteAddress, where);
   }
 
-  /** @returns whether some are missing all the same. */
+  /** @returns whether some contents are still missing. */
   async #fetchMissing(): Promise<boolean> {
     const { kv } = this.#deps;
     for (let round = 0; ; round++) {
@@ -245,7 +254,7 @@ export class LinkIndex {
 const isDecision = ({ pin, type, size }: Head): boolean =>
   pin !== null && type === DECISION_TYPE && size <= LIMITS.contentBytes;
 
-/** Undefined for what another host wrote under this type, and is no decision. */
+/** Returns undefined if the content is not a valid decision. */
 function rowOf({ id: version, author }: Head, bytes: Uint8Array): Row | undefined {
   const decision = readDecision(bytes);
   if (decision === undefined) return undefined;
@@ -257,7 +266,7 @@ function rowOf({ id: version, author }: Head, bytes: Uint8Array): Row | undefine
       const [at, text] = [series(target), format({ ...target, fragment: '' })];
       return [[at, type, text === at ? null : text]];
     } catch {
-      // With the name of its author in it the address is too long for anything to stand there.
+      // With `self` expanded, the address is too long to exist, so drop the link.
       return [];
     }
   });

@@ -1,17 +1,18 @@
 /**
- * Who can open encrypted content, and with which key:
+ * Key wrapping for content that is encrypted to a list of members, similar to age's recipient
+ * stanzas. A random secret is encrypted to each reader's identity key:
  *
  * ```
- * box     = crypto_box_seal(secret, X25519 key of the reader's identity)           libsodium
+ * box        = crypto_box_seal(secret, X25519 form of the reader's identity key)     libsodium
  * key, check = HKDF-SHA-256(secret, no salt, info, 64 bytes)
- *           info = "bzzz/<clusterId>/sealed/1" || SHA-256(all in front of the check)
+ * info       = "bzzz/<clusterId>/sealed/1" || SHA-256(the preamble up to the check)
  * ```
  *
- * - The address and the list of readers are in the key: whoever changes them gets another one.
- * - The check commits to the secret, so no writer can give two readers different contents under one
- *   pin. Ciphers of this kind alone do not prevent that.
- * - A daemon answers with the key, and only if the check is right, which nobody can make who does
- *   not know the secret. So it opens nothing else that was encrypted for its identity.
+ * - The content key is bound to the address and the reader list. Changing either changes the key.
+ * - `check` is a key commitment, which Poly1305 ciphers lack. It prevents a writer from crafting
+ *   one ciphertext that decrypts differently for two readers.
+ * - A daemon returns the derived key only if `check` matches, and computing `check` requires the
+ *   secret. The daemon is therefore no decryption oracle for other data encrypted to its identity.
  * @module
  */
 import { hkdfSync, timingSafeEqual } from 'node:crypto';
@@ -27,16 +28,16 @@ await sodium.ready;
 
 const KEY_BYTES = 32;
 
-/** What encrypts one content. */
+/** The key for one content, and the preamble from which readers recover it. */
 export interface Sealing {
   readonly preamble: Uint8Array;
   readonly key: Uint8Array;
 }
 
 /**
- * Makes a new key, which only the readers can find out.
- * @param at series of the address that the content is for.
- * @throws BAD_MESSAGE for a reader whose identity is no valid key.
+ * Generates a content key that only `readers` can recover.
+ * @param at the canonical address that the content is for.
+ * @throws BAD_MESSAGE if a reader's identity is not a valid key.
  */
 export function sealingFor(clusterId: ClusterId, at: string, readers: readonly PeerId[]): Sealing {
   const secret = sodium.randombytes_buf(KEY_BYTES);
@@ -65,17 +66,17 @@ function keyOf(peer: PeerId): Uint8Array {
   }
 }
 
-/** Opens what was encrypted for one identity. */
+/** Recovers content keys with one host's identity key. */
 export interface Opener {
   readonly self: PeerId;
   /**
-   * The key of the content.
-   * @returns undefined if it is not for this identity. @throws BAD_MESSAGE if it was damaged.
+   * @returns the content key, or undefined if this host is not a reader.
+   * @throws BAD_MESSAGE if the preamble is corrupt.
    */
   open(clusterId: ClusterId, preamble: Preamble): Uint8Array | undefined;
 }
 
-/** @param identity the identity key of this host. */
+/** @param identity this host's identity key. */
 export function openerOf(identity: Ed25519PrivateKey): Opener {
   const self = identity.publicKey.toString() as PeerId;
   const publicKey = keyOf(self);
@@ -92,7 +93,7 @@ export function openerOf(identity: Ed25519PrivateKey): Opener {
         if (timingSafeEqual(derived.check, check)) return derived.key;
         derived.key.fill(0);
       } catch {
-        // The box is not for this key. The reason is the same to whoever asks.
+        // The box failed to decrypt. Throw the same error as for a wrong check, to reveal nothing.
       } finally {
         privateKey.fill(0);
         secret?.fill(0);

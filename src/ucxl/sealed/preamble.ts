@@ -1,21 +1,21 @@
 /**
- * Content that only some members can read, as it stands under its pin:
+ * The stored format of content that is encrypted to a list of members:
  *
  * ```
  * "bzzz/sealed/1\n"                                                          14 bytes
  * length of the list, big-endian                                              4
  * list: {at, readers: [{peer, box}]}                                          DAG-CBOR
- * check                                                                      32
- * header of the stream                                                       24
- * chunks of 65,536 bytes, encrypted, each 17 longer; the last may be shorter
+ * check (key commitment)                                                     32
+ * secretstream header                                                        24
+ * encrypted chunks of 65,536 + 17 bytes; the last may be shorter
  * ```
  *
- * What stands in front of the stream is the *preamble*. `at` is the series of the address that the
- * content was written for. Each `box` has the same 32 random bytes, the secret, for one reader.
- * keys.ts says what follows from them, and stream.ts what the chunks are.
+ * This file encodes the *preamble*, which is everything before the secretstream header. `at` is the
+ * canonical address that the content was written for. Each `box` is the same random 32-byte secret,
+ * encrypted to one reader.
  *
- * Whether a content is of this form, its type says, which stands in the signed version. The first
- * bytes alone say nothing, as anybody may store a file that begins like that.
+ * Only the media type in the signed version record says whether content is encrypted. The magic
+ * bytes prove nothing, because anyone can store a file that starts with them.
  * @module
  */
 import { z } from 'zod';
@@ -29,21 +29,21 @@ import { LIMITS } from '../../base/limits.ts';
 const MAGIC = utf8Bytes('bzzz/sealed/1\n');
 const BEGIN_BYTES = MAGIC.length + 4;
 const CHECK_BYTES = 32;
-/** The secret, and 48 bytes that sealing adds to it. */
+/** The 32-byte secret plus the 48-byte overhead of `crypto_box_seal`. */
 const BOX_BYTES = 80;
 const LIST_BYTES = 65_536;
 
-/** The secret for one reader. */
+/** The secret, encrypted to one reader. */
 export interface Box {
   readonly peer: PeerId;
   readonly box: Uint8Array;
 }
 
 export interface Preamble {
-  /** Series of the address. */
+  /** The canonical address. */
   readonly at: string;
   readonly readers: readonly Box[];
-  /** All that the check covers. */
+  /** The bytes before the check, all of which it covers. */
   readonly covered: Uint8Array;
   readonly check: Uint8Array;
 }
@@ -56,7 +56,7 @@ const listSchema = wireObject({
     .max(LIMITS.rosterMembers),
 });
 
-/** The bytes that the check covers. */
+/** Encodes the part of the preamble that the check covers. */
 export function encodeCovered(at: string, readers: readonly Box[]): Uint8Array {
   const list = encode({ at, readers });
   const length = new Uint8Array(4);
@@ -64,7 +64,7 @@ export function encodeCovered(at: string, readers: readonly Box[]): Uint8Array {
   return new Uint8Array(Buffer.concat([MAGIC, length, list]));
 }
 
-/** @throws BAD_MESSAGE, also if bytes follow it. */
+/** @throws BAD_MESSAGE, also for trailing bytes. */
 export function readPreamble(bytes: Uint8Array): Preamble {
   const length = lengthOf(bytes.subarray(0, BEGIN_BYTES));
   if (length === undefined || length !== bytes.length) {
@@ -79,7 +79,7 @@ export function readPreamble(bytes: Uint8Array): Preamble {
   };
 }
 
-/** The preamble of a stream, which stays in it. @returns undefined if the stream has none. */
+/** Returns a stream's preamble without consuming it, or undefined if there is none. */
 export async function peekPreamble(content: ChunkReader): Promise<Uint8Array | undefined> {
   const length = lengthOf(await content.peek(BEGIN_BYTES));
   if (length === undefined) return undefined;
@@ -87,7 +87,7 @@ export async function peekPreamble(content: ChunkReader): Promise<Uint8Array | u
   return bytes.length === length ? bytes : undefined;
 }
 
-/** Of the preamble that begins so. */
+/** Returns the length of the preamble that starts with these bytes, or undefined if none does. */
 function lengthOf(begin: Uint8Array): number | undefined {
   if (begin.length < BEGIN_BYTES || !equalBytes(begin.subarray(0, MAGIC.length), MAGIC)) {
     return undefined;

@@ -1,7 +1,7 @@
 /**
- * Encrypts and decrypts content chunk by chunk, with libsodium's
- * `crypto_secretstream_xchacha20poly1305`. Each chunk proves itself and its place; the last one is
- * marked as such, so a part of the content never passes for the whole.
+ * Streaming authenticated encryption of content, using libsodium's
+ * `crypto_secretstream_xchacha20poly1305`. Each chunk is authenticated along with its position, and
+ * the last one is tagged, so reordering and truncation are detected.
  * @module
  */
 import sodium from 'libsodium-wrappers-sumo';
@@ -21,13 +21,13 @@ const {
 
 const CHUNK_BYTES = 65_536;
 
-/** How many bytes can be encrypted so that the result is no larger than content may be. */
+/** The largest plaintext whose ciphertext still fits the size limit for content. */
 export function mostSealedBytes({ preamble }: Sealing): number {
   const room = LIMITS.chunkedBytes - preamble.length - HEADER_BYTES;
   return room - ADDED_BYTES * Math.ceil(room / (CHUNK_BYTES + ADDED_BYTES));
 }
 
-/** The encrypted form of a content. @throws what `plain` throws. */
+/** Yields the preamble followed by the ciphertext. Errors from `plain` propagate. */
 export async function* seal(
   { preamble, key }: Sealing,
   plain: AsyncIterable<Uint8Array>,
@@ -45,9 +45,9 @@ export async function* seal(
 }
 
 /**
- * The reverse of {@link seal}. No byte is given out that was not checked.
- * @param sealed what follows the preamble.
- * @throws BAD_MESSAGE as soon as something was altered, moved, left out or added.
+ * The inverse of {@link encrypt}. Yields only authenticated bytes.
+ * @param ciphertext the bytes after the preamble.
+ * @throws BAD_MESSAGE at the first chunk that was modified, reordered, removed or added.
  */
 export async function* unseal(key: Uint8Array, sealed: ChunkReader): AsyncGenerator<Uint8Array> {
   try {

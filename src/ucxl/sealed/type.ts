@@ -1,2 +1,5 @@
-/** Media type of a version whose content is encrypted for some members; see preamble.ts. @module */
+/**
+ * The media type of a version whose content is encrypted to a list of members.
+ * @module
+ */
 export const SEALED_TYPE = 'application/vnd.bzzz.sealed';

@@ -1,10 +1,16 @@
 /**
- * Adds one version to the rows of a host, and decides which versions of its address are open.
+ * Validates one version, adds it to the database, and updates the heads of its address.
  *
- * Versions with equal address, content and request are *twins*: one write that two hosts took while
- * they were out of touch. A version is open until another one names it or a twin of it, or a higher
- * twin is there. The highest of an address is the newest, open or not. All of this depends on the
- * set of versions alone, so hosts with equal sets agree, whatever the order of arrival was.
+ * The versions of an address form a DAG, like Git commits. A *head* is a version that no other
+ * version has as a parent. Several heads are a conflict (siblings, in Dynamo's terms).
+ *
+ * *Duplicates* are versions with the same address, content and request id: one client write that
+ * two disconnected hosts both accepted. Only the highest-ranked duplicate can be a head, and a
+ * child of any duplicate supersedes all of them. The highest-ranked version of an address is its
+ * *latest* version, even if it is superseded.
+ *
+ * These rules depend only on the set of versions, so hosts with the same set agree regardless of
+ * arrival order.
  * @module
  */
 import { z } from 'zod';
@@ -18,34 +24,39 @@ import type { VersionFacts } from '../version-reader.ts';
 import { encodeArrived, rowKeys, TOTAL_KEY } from './rows.ts';
 import { byRank, type Rank, type Version } from './version.ts';
 
-/** What happened to a version that arrived. */
+/** The result of trying to add a version. `known` means that it was already stored. */
 export type Admission =
-  /** `forked` is another version of the same author with the same number. */
+  /** `forked` is another version of this address with the same author and sequence number. */
   | { readonly state: 'added'; readonly forked?: Version }
   | { readonly state: 'known' }
-  /** A parent, or the entry of its author in the roster, is not here yet. */
+  /** A parent, or the author's roster entry, has not arrived yet. */
   | { readonly state: 'early' }
   | { readonly state: 'refused'; readonly reason: BzzzError };
 
-/** The newest version of an address, as lists show it. */
+/** The index entry for the latest version of an address. */
 export interface Head extends VersionFacts {
   readonly at: string;
   readonly id: VersionId;
-  /** Versions that no other was built on, and the newest; more than 1 is a conflict. */
+  /**
+   * The number of heads, counting the latest version as one. More than 1 is a conflict. `open` is
+   * the stored name.
+   */
   readonly open: number;
 }
 
-/** `marked` counts the rows of open versions, which the newest need not have. */
+/** `marked` counts the address's head rows. A superseded latest version has no such row. */
 interface HeadRow extends Head {
   readonly marked: number;
 }
 
 export interface Rows {
-  /** Undefined if this host does not have it. */
+  /** Returns undefined if this host does not have the version. */
   version(id: VersionId): Promise<Version | undefined>;
-  /** The version with the number in the feed that `row` has. */
+  /** Loads the version at the feed offset that `row` encodes. */
   arrived(row: Uint8Array): Promise<Version>;
-  /** Whether `author` may write there; undefined if this host does not know it yet. */
+  /**
+   * Whether `author` may write at `address`. Undefined if this host does not know the author yet.
+   */
   mayWrite(author: PeerId, address: Address): boolean | undefined;
 }
 
@@ -74,17 +85,17 @@ export type Total = z.output<typeof totalRow>;
 
 export const readHead = (row: Uint8Array): HeadRow =>
   decode('row of an address', headRow, row, ROW_BYTES);
-/** The version that a request made. */
+/** Decodes a row of the request index, which maps a request id to the version that it created. */
 export const readAnswer = (row: Uint8Array): Rank =>
   decode('row of a request', answerRow, row, ROW_BYTES);
-/** Numbers of addresses, and of those with several open versions. */
+/** Decodes the number of addresses and the number of addresses in conflict. */
 export const readTotal = (row: Uint8Array | undefined): Total =>
   row === undefined ? { addresses: 0, conflicts: 0 } : decode('totals', totalRow, row, 64);
 const readTwins = (row: Uint8Array) => decode('row of twins', twinsRow, row, ROW_BYTES);
 
 /**
- * @param n the place in the feed that the version gets if it is added.
- * @param draft takes the changes.
+ * Validates a version and, if it is new, adds its rows to `batch`.
+ * @param n the feed offset that the version gets if it is added.
  */
 export async function admit(
   draft: WriteBatch,
@@ -115,17 +126,17 @@ const refused = (message: string): Admission => ({
   reason: new BzzzError('BAD_MESSAGE', message),
 });
 
-/** Undefined for what is no address in canonical form. */
+/** Parses a canonical address. Returns undefined if it is invalid. */
 export function readAddress(at: string): Address | undefined {
   try {
     return parseSeries(at);
   } catch {
-    // The caller says whose version it is, or leaves it out.
+    // The caller reports the version's author or skips the version.
     return undefined;
   }
 }
 
-/** What is wrong with it beside its parents, if anything. */
+/** Checks a version against its parents. Returns a description of the problem, if any. */
 function faultOf({ at, seq }: Version, parents: readonly Version[]): string | undefined {
   if (parents.some((parent) => parent.at !== at)) return 'was built on another address';
   const [highest] = parents;
@@ -143,7 +154,7 @@ class Adding {
   readonly #address: Address;
   readonly #rows: Rows;
   readonly #sid: string;
-  /** Change of the number of open versions. */
+  /** The net change in the number of head rows. */
   #opened = 0;
 
   constructor(draft: WriteBatch, version: Version, address: Address, rows: Rows) {
@@ -172,7 +183,10 @@ class Adding {
     return { state: 'added', ...(forked === undefined ? {} : { forked }) };
   }
 
-  /** @returns whether the new version is open: it has no higher twin, and none was built on. */
+  /**
+   * Adds the new version to its set of duplicates.
+   * @returns whether it is a head: no duplicate outranks it, and none has a child.
+   */
   async #joinTwins(): Promise<boolean> {
     const { id, seq, request } = this.#version;
     if (request === undefined) return true;
@@ -189,7 +203,7 @@ class Adding {
   }
 
   /**
-   * Indexes the version by its request. If another version has the same request, both are also
+   * Indexes the version by its request id. If another version has the same id, both are also
    * indexed by address and content, so that neither hides the other.
    */
   async #keepAnswer(request: string): Promise<void> {
@@ -203,8 +217,9 @@ class Adding {
   }
 
   /**
-   * A repeated request is answered with its highest version, so by all hosts alike.
-   * @returns the version that the row had before.
+   * Keeps the highest-ranked version in an index row, so that all hosts give the same response to a
+   * retried request.
+   * @returns the row's previous value.
    */
   async #keepHighest(key: string, { id, seq }: Rank): Promise<Rank | undefined> {
     const row = await this.#draft.get(key);
@@ -215,7 +230,7 @@ class Adding {
     return before;
   }
 
-  /** Another version was built on this one: neither it nor a twin of it is open any more. */
+  /** Marks a parent and its duplicates as superseded, so that none of them is a head. */
   async #name(parent: Version): Promise<void> {
     const key = rowKeys.twins(parent);
     const row = parent.request === undefined ? undefined : await this.#draft.get(key);
@@ -233,12 +248,12 @@ class Adding {
   }
 
   /**
-   * Another version of this author with the same number. An honest host never makes two: each of
-   * its versions is higher than all that it had before.
+   * Detects equivocation: another version with the same author and sequence number. An honest host
+   * never creates one, because each of its versions outranks all that it had before.
    */
   async #sameOfAuthor(head: Head | undefined): Promise<Version | undefined> {
     const { author, seq } = this.#version;
-    // Walks over the disk are slow, and most versions are higher than all before them.
+    // Range scans are slow, and most versions have a new highest sequence number.
     if (head === undefined || seq > head.seq) return undefined;
     for await (const [, row] of this.#draft.entries(rowKeys.ofSeq(this.#sid, seq))) {
       const other = await this.#rows.arrived(row);

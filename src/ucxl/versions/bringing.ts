@@ -1,6 +1,7 @@
 /**
- * Brings the newest versions of one address here, and all that they were built on. So a host that
- * is still getting 100,000 versions can vote and write at that address within a second or two.
+ * Backfill: fetches given versions and all their missing ancestors from one peer, ahead of regular
+ * replication. A host that is still syncing 100,000 versions can then vote and write at one address
+ * within a second or two.
  * @module
  */
 import type { VersionId } from '../../base/brands.ts';
@@ -12,17 +13,20 @@ import { WANTS } from './wire.ts';
 
 export interface BringingDeps {
   readonly store: Pick<VersionStore, 'has'>;
-  /** Holds the versions until their history is complete. */
+  /** Holds the versions until all their ancestors have arrived. */
   readonly buffer: ReceiveBuffer;
-  /** Verifies versions. Leaves out what cannot be read. */
+  /** Verifies envelopes, and skips invalid ones. */
   readonly open: (envelopes: readonly Uint8Array[]) => Promise<readonly Version[]>;
   readonly add: (versions: readonly Version[]) => Promise<unknown>;
 }
 
-/** Longer histories come with the feed. */
+/** Longer histories are left to regular replication. */
 const MOST = 16_384;
 
-/** Adds all of it, or nothing. @throws as `Partner.give`. */
+/**
+ * Stores the versions and their ancestors, or nothing if they exceed the limits.
+ * @throws the errors of `SyncClient.get`.
+ */
 export async function bring(
   partner: Partner,
   ids: readonly VersionId[],
@@ -40,7 +44,7 @@ export async function bring(
   await want(ids);
   for (let round = 1; wanted.length > 0; round++) {
     const ids = wanted.slice(0, WANTS);
-    // Where the parent is missing too, more are.
+    // If a parent is missing too, older ancestors probably are, so request them in bulk.
     const past = round > 1 ? { past: true } : {};
     const { done, versions } = await partner.give({ ids, pins: [], ...past });
     const came = await open(versions);

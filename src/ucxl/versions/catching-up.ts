@@ -1,18 +1,19 @@
 /**
- * What a host does that may lack versions of the others: each one after its start, a new one, one
- * whose disk was replaced.
+ * Quorum reads for a host that may be behind, because it has just started, is new, or has a
+ * replaced disk.
  *
- * | since its start, this host has | a write at an address, and a vote that nothing stands there |
- * | --- | --- |
- * | followed so many members that one of any majority is among them | wait for nothing |
- * | after 5 s, followed a majority with itself, and tried all that are connected | the same |
- * | neither | wait until the versions are here that the others have there |
+ * Until the host has caught up, it backfills an address from other members before it writes there
+ * or votes that the address is empty. It has caught up once it has fully synced with either:
  *
- * Members that it followed may be as new as itself. Therefore one is not enough.
+ * - enough other members to intersect every majority, or
+ * - enough members to form a majority with itself, provided that 5 s have passed since the start
+ *   and it has tried every connected member.
  *
- * One faulty member must not block writes. A member that lists versions and does not deliver them
- * is skipped, unless a second member fails too, or a version signed by another member shows that
- * the history exists. Nor can a member whose feed never ends delay catching up beyond `GRACE_MS`.
+ * One peer is not enough, because that peer may be just as far behind.
+ *
+ * One faulty member must not block writes. A member that lists versions but does not deliver them
+ * is skipped, unless a second member fails too, or a version signed by another member proves that
+ * the history exists. A member with an endless feed delays catch-up by at most `GRACE_MS`.
  * @module
  */
 import type { PeerId, VersionId } from '../../base/brands.ts';
@@ -30,9 +31,9 @@ import type { Version } from './version.ts';
 export interface CatchingUpDeps extends PartnerDeps {
   readonly self: PeerId;
   readonly members: () => readonly PeerId[];
-  /** They decide which of several conditional writes succeeds. */
+  /** The members that arbitrate conditional writes. */
   readonly voters: () => readonly PeerId[];
-  /** Members that exchange versions and are connected. */
+  /** Connected members that support version sync. */
   readonly partners: () => readonly PeerId[];
   readonly rounds: Pick<Rounds, 'heard' | 'isOld' | 'knows' | 'untried'>;
   readonly store: Pick<VersionStore, 'has' | 'head'>;
@@ -43,33 +44,36 @@ export interface CatchingUpDeps extends PartnerDeps {
   readonly log: Logger;
 }
 
-/** After a start the other members connect, one after the other. */
+/** Time allowed after a start for the other members to connect. */
 const SETTLED_MS = 5_000;
-/** For the answers that a client waits for. */
+/** Timeout for querying peers while a client waits. */
 const CLIENT_MS = 5_000;
-/** The same for a voter, whose own answer has to be there after 5 s. */
+/** Timeout for querying peers before a vote, which is itself due within 5 s. */
 const VOTER_MS = 2_000;
-/** For one member to deliver the versions of one address. */
+/** Timeout for one member to deliver the versions of one address. */
 const BRING_MS = 2_000;
 const LOOK_AGAIN_MS = 100;
-/** After a start, how long a single member is waited for that claims to have more versions. */
+/** How long after a start to wait for a single member that claims to have more versions. */
 const GRACE_MS = 300_000;
 
-/** The open versions of an address at another member. */
+/** The heads that a peer reports for an address. */
 interface Listed {
   readonly peer: PeerId;
   readonly ids: readonly VersionId[];
 }
 
-/** The result of asking members for the versions of an address. */
+/** The result of querying members for the versions of an address. */
 interface Fetched {
-  /** Members whose versions are all here. Those of an earlier release count: they have none. */
+  /**
+   * The number of members whose heads are all stored here. Legacy members count, since they have no
+   * versions.
+   */
   readonly heard: number;
-  /** A member that listed versions and did not deliver them. */
+  /** A member that listed versions but did not deliver them. */
   readonly failed?: PeerId;
 }
 
-/** Brings versions of single addresses here, before the feeds of the others do. */
+/** Tracks whether this host has caught up, and backfills single addresses on demand. */
 export class CatchingUp {
   readonly #deps: CatchingUpDeps;
   #settledMs: number;
@@ -84,7 +88,7 @@ export class CatchingUp {
     this.#settledMs = this.#deps.clock.now() + SETTLED_MS;
   }
 
-  /** Whether this host lacks nothing that a majority had when it followed them. */
+  /** Whether this host has every version that a majority had at the time of its syncs. */
   get isDone(): boolean {
     const { members, rounds } = this.#deps;
     const all = members();
@@ -103,7 +107,7 @@ export class CatchingUp {
     return this.#deps.clock.now() >= this.#settledMs;
   }
 
-  /** Whether so many of these hosts were followed that one of any majority is among them. */
+  /** Whether this host has synced with enough of `hosts` to intersect every majority of them. */
   followed(hosts: readonly PeerId[]): boolean {
     const others = this.#othersOf(hosts);
     return others.filter((peer) => this.#deps.rounds.knows(peer)).length >= overlap(others.length);
@@ -115,7 +119,7 @@ export class CatchingUp {
 
   /**
    * Resolves when this host may write at an address.
-   * @throws BUSY if others have versions there that did not come.
+   * @throws BUSY if other members have versions of it that could not be fetched.
    */
   async forWrite(at: string): Promise<void> {
     if (!this.#deps.isOpen() || this.isDone) return;
@@ -132,8 +136,8 @@ export class CatchingUp {
   }
 
   /**
-   * Brings what a majority of the members has at an address here, for a read.
-   * @throws NO_QUORUM if too few answer; BUSY as `forWrite`.
+   * Quorum read: fetches the versions that a majority of the members has at an address.
+   * @throws NO_QUORUM if too few respond; BUSY as for `forWrite`.
    */
   async forRead(at: string): Promise<void> {
     const others = this.#othersOf(this.#deps.members());
@@ -142,11 +146,11 @@ export class CatchingUp {
     throw new BzzzError('NO_QUORUM', 'too few members answered');
   }
 
-  /** Whether this host can say for a majority of the voters what stands at an address. */
+  /** Whether this host has the versions that a majority of the voters has at an address. */
   async forVote(at: string): Promise<boolean> {
     const { voters, partners, log } = this.#deps;
     const others = this.#othersOf(voters());
-    // Without partners nobody else hears its word, which is no majority by itself.
+    // With no sync peers, only this host sees the vote, and one vote is not a majority.
     if (others.length === 0 || partners().length === 0 || this.followed(voters())) return true;
     try {
       const { heard } = await this.#bringNewest(at, others, overlap(others.length), VOTER_MS);
@@ -158,9 +162,10 @@ export class CatchingUp {
   }
 
   /**
-   * Brings the versions here that others have at an address.
-   * @param need how many of them have to answer; fewer do if no more can be reached in time.
-   * @throws BUSY if versions are missing, and more than one member's word says that they exist.
+   * Fetches the heads that other members have at an address, with their ancestors.
+   * @param need the number of responses to wait for. Fewer are accepted if no more members can be
+   * reached in time.
+   * @throws BUSY if versions are missing and more than one member attests that they exist.
    */
   async #bringNewest(
     at: string,
@@ -190,7 +195,7 @@ export class CatchingUp {
     return true;
   }
 
-  /** One attempt of `#bringNewest`. It ends at the first member that does not deliver. */
+  /** One attempt of `#fetchHeads`. Stops at the first member that does not deliver. */
   async #fetchFrom(
     at: string,
     others: readonly PeerId[],
@@ -213,7 +218,7 @@ export class CatchingUp {
         return lists.length + old() >= need || ended >= possible;
       },
     );
-    // One after the other, as they usually have the same.
+    // Backfill sequentially, because peers usually have the same versions.
     for (const [i, { peer, ids }] of lists.entries()) {
       await this.bring(peer, ids, BRING_MS, received);
       if (!(await this.#hasAll(ids))) return { heard: i + old(), failed: peer };
@@ -221,7 +226,10 @@ export class CatchingUp {
     return { heard: lists.length + old() };
   }
 
-  /** Brings an address here from others, up to version `seq`, or for 5 s. @throws DISK_FAILED. */
+  /**
+   * Backfills an address from peers until version `seq` is here, for at most 5 s.
+   * @throws DISK_FAILED.
+   */
   async reach(at: string, seq: number): Promise<void> {
     const { clock, partners, store } = this.#deps;
     const endMs = clock.now() + CLIENT_MS;
@@ -234,9 +242,10 @@ export class CatchingUp {
   }
 
   /**
-   * Asks each of these members once, also those that connect meanwhile.
-   * @param isEnough is asked again when one has answered, or failed, and when others may have
-   * connected. @param ms the longest time that this takes. @throws what `isEnough` throws.
+   * Sends one request to each peer in parallel, including peers that connect in the meantime.
+   * @param ms the overall timeout.
+   * @param isEnough is checked after each response or failure, and periodically. Its errors
+   * propagate.
    */
   async #askEach(
     whom: () => readonly PeerId[],
@@ -284,7 +293,7 @@ export class CatchingUp {
   }
 
   /**
-   * Brings versions of a member here, and what they were built on, if that takes a moment only.
+   * Fetches versions and their ancestors from one peer. Gives up without an error after `ms`.
    * @param received is called for each version with a valid signature, even if it is not stored.
    */
   async bring(
@@ -306,7 +315,7 @@ export class CatchingUp {
       const add: BringingDeps['add'] = (versions) => this.#deps.add(versions, peer);
       await buffers.use(peer, (buffer) => bring(partner, ids, { store, buffer, open, add }));
     } catch (thrown) {
-      // They come with the feed.
+      // Regular replication delivers the versions later.
       log.debug({ peer, error: errorText(thrown) }, 'versions of an address were not fetched');
     } finally {
       cancel();
@@ -314,7 +323,10 @@ export class CatchingUp {
   }
 }
 
-/** So many of the other hosts that one of any majority is among them, whatever this one forgot. */
+/**
+ * The number of other hosts needed to intersect every majority. This host does not count, because
+ * it may have lost data.
+ */
 const overlap = (others: number): number => Math.min(others, others + 2 - majority(others + 1));
 
 const lacks = (at: string): BzzzError =>

@@ -1,9 +1,10 @@
 /**
- * The writer's side of claims.ts: asks the voters to agree to a version before anybody gets it.
+ * The writer's side of a cluster-wide compare-and-swap. Before a host publishes a conditional
+ * write, it asks a majority of the voters for a reservation: the exclusive right to replace the
+ * current version. reservations.ts describes the protocol.
  *
- * When several hosts ask at once, as timers on all hosts do, each may get a few votes and none a
- * majority. Then those give up that the first voter refused, and the one that it agreed to asks
- * again.
+ * Concurrent writers, such as timers that fire on all hosts, can split the vote. The first voter in
+ * roster order breaks the tie: the writer that it accepted retries, and the others give up.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -17,28 +18,28 @@ import { type Claimed, type ClaimWish, decodeClaimed, encodeClaim, TOPICS } from
 
 export interface ClaimingDeps {
   readonly self: PeerId;
-  /** This host's own vote. */
+  /** This host's own voter. */
   readonly voting: Pick<Voting, 'answer' | 'holds'>;
   readonly direct: Pick<Direct, 'request'>;
   readonly clock: Clock;
   readonly log: Logger;
   readonly voters: () => readonly PeerId[];
-  /** Connected members that know what a claim is. */
+  /** Connected members that support reservations. */
   readonly partners: () => readonly PeerId[];
-  /** Whether others are told of what is written at an address. */
+  /** Whether writes at this address are replicated. */
   readonly isOpen: (at: string) => boolean;
-  /** How long to wait for an answer, in ms. */
+  /** The request timeout for a peer. */
   readonly patienceMs: (peer: PeerId) => number;
-  /** Takes versions that a voter has. */
+  /** Ingests versions that a voter returned. */
   readonly learn: (from: PeerId, versions: readonly Uint8Array[]) => Promise<unknown>;
 }
 
-/** How often a host asks that the first voter agreed to: until others gave up, or for about 3 s. */
+/** Attempts of the writer that won the tie-break. They take about 3 s in total. */
 const ROUNDS = 16;
-/** Until others have given up; longer in each round. */
+/** Linear back-off step between attempts, which gives the other writers time to give up. */
 const PAUSE_MS = 25;
 
-/** Claims versions for the writes of this host. */
+/** Obtains reservations for this host's conditional writes. */
 export class Claiming {
   readonly #deps: ClaimingDeps;
 
@@ -47,10 +48,10 @@ export class Claiming {
   }
 
   /**
-   * Claims the place of a version that this host is about to send.
-   * @returns the voters, of whom a majority agreed, and has to hold the version in the end;
-   * undefined if others stand there, which this host now knows.
-   * @throws NO_QUORUM; CONFLICT while another host writes there.
+   * Reserves the right to publish `version`.
+   * @returns the voter set, a majority of which granted the reservation and must later confirm the
+   * version. Undefined if a voter has different heads; they have then been ingested.
+   * @throws NO_QUORUM; CONFLICT if another host holds the reservation.
    */
   async claim(version: Version): Promise<readonly PeerId[] | undefined> {
     const voters = this.#deps.voters();
@@ -74,12 +75,12 @@ export class Claiming {
     });
   }
 
-  /** Whether this host's own vote is for the version, which is on its disk. */
+  /** Whether this host is a voter and confirms the version, which must be on its disk. */
   async holds(version: Version, voters: readonly PeerId[]): Promise<boolean> {
     return voters.includes(this.#deps.self) && this.#deps.voting.holds(version);
   }
 
-  /** Lets other hosts write: this version will not be sent. */
+  /** Releases the reservation of a version that will not be published. */
   end(version: Version): void {
     const voters = this.#deps.voters();
     const wish = { ...wishFor(version, voters), ends: true };
@@ -93,8 +94,8 @@ export class Claiming {
   }
 
   /**
-   * Ends as soon as a majority agreed; or when none can any more, and it is known to whom the first
-   * voter agreed, because all others give way to that host.
+   * Asks all reachable voters, and returns as soon as a majority agrees. If a majority has become
+   * impossible, it still waits for the first voter's response, which breaks the tie.
    */
   async #askAll(voters: readonly PeerId[], wish: ClaimWish): Promise<ReadonlyMap<PeerId, Claimed>> {
     const answers = new Map<PeerId, Claimed>();
@@ -121,7 +122,7 @@ export class Claiming {
     return answers;
   }
 
-  /** Undefined for a voter that gave no answer. */
+  /** Returns undefined if the voter does not respond. */
   async #ask(voter: PeerId, wish: ClaimWish): Promise<Claimed | undefined> {
     const { self, voting, direct, log, patienceMs } = this.#deps;
     try {
@@ -129,7 +130,7 @@ export class Claiming {
       const body = encodeClaim(wish);
       return decodeClaimed(await direct.request(voter, TOPICS.claim, body, patienceMs(voter)));
     } catch (thrown) {
-      // It counts as a no; whoever needs it for a majority says so.
+      // This counts as a refusal. The caller reports a missing quorum.
       log.debug({ peer: voter, error: errorText(thrown) }, 'a voter did not answer a claim');
       return undefined;
     }
@@ -141,7 +142,7 @@ const isOther = ({ answer }: Claimed): boolean => answer === 'other';
 const agreed = (answers: ReadonlyMap<PeerId, Claimed>): number =>
   [...answers.values()].filter(({ answer }) => answer === 'yes').length;
 
-/** Whether others are in the way, and have to give way. */
+/** Whether the vote is split and this host won the tie-break, so that it should retry. */
 function isPreferred(voters: readonly PeerId[], answers: ReadonlyMap<PeerId, Claimed>): boolean {
   const said = voters.flatMap((voter) => answers.get(voter)?.answer ?? []);
   const isContested = said.includes('claimed') && !said.includes('other');

@@ -1,51 +1,61 @@
 /**
- * What a voter remembers and answers when hosts write on condition that a version is still the
- * newest. The writer *claims* that version at the voters. When a majority has agreed, it sends the
- * new version, and when a majority *holds* that, the write has succeeded. Pure.
+ * A voter's state machine for compare-and-swap reservations. It does no I/O.
  *
- * A voter has one state for each old version, the last claim that it agreed to:
+ * A conditional write replaces an old version only if that version is still the latest. The writer
+ * first asks the voters to *reserve* the old version (a "claim" on the wire). When a majority
+ * agrees, it publishes the new version. The write succeeds when a majority *confirms* the new
+ * version by replying `held`.
  *
- * | input                                      | last claim               | answer  | next        |
- * | ------------------------------------------ | ------------------------ | ------- | ----------- |
- * | claim; the new version came here first     | any                      | yes     | this claim  |
- * | claim; others than the old one stand here  | any                      | other   | the same    |
- * | claim; the old one or nothing stands here  | binding, of another host | claimed | the same    |
- * |                                            | any other                | yes     | this claim  |
- * | the new version is here, and came first    | for this version         | held    | the same    |
- * |                                            | any other                | no      | the same    |
- * | the new version is here, another was first | any                      | no      | the same    |
- * | end of the write, or of its connection     | for this write           | no      | not binding |
+ * For each old version, a voter remembers the last reservation that it granted:
  *
- * "First" is meant among the versions of the address with the same number, by the order in which
- * they came to this disk. Twins, which two hosts made of one request, count as one version there.
+ * | input                                   | reservation           | reply   | next state |
+ * | --------------------------------------- | --------------------- | ------- | ---------- |
+ * | reserve; the new version arrived first  | any                   | yes     | granted    |
+ * | reserve; a head is not the old version  | any                   | other   | unchanged  |
+ * | reserve; the old version, or no version | another host's, valid | claimed | unchanged  |
+ * |                                         | any other             | yes     | granted    |
+ * | the new version arrived first           | for this version      | held    | unchanged  |
+ * |                                         | any other             | no      | unchanged  |
+ * | the new version arrived after a rival   | any                   | no      | unchanged  |
+ * | release, or the writer disconnected     | for this write        | no      | expired    |
  *
- * Why one write at most succeeds on version N: two would both have made a version N + 1, and
- * majorities share a voter, which would hold both. But only one of them came first there, and the
- * disk keeps their order. Claims only keep writers out of each other's way, so they need no disk,
- * and no clock has to be right: a voter that forgot them in a restart holds nothing until it is
- * asked again. Voters change one at a time, so majorities before and after a change share one too;
- * a voter agrees to nothing while the writer's roster names other voters than its own. Not covered
- * are a disk that was lost or put back, and several new voters before the version has reached them.
+ * "First" refers to the order in which versions with the same address and sequence number reached
+ * this voter's disk. Duplicates, which two hosts created for one request id, count as one version.
+ *
+ * Safety: at most one write succeeds on version N. Two such writes would both create a version N +
+ * 1. Their majorities share a voter, which would have to confirm both, but it confirms only the
+ * first, and its disk records that order.
+ *
+ * Reservations only keep writers from colliding, so they need neither persistence nor accurate
+ * clocks. A voter that restarts confirms nothing until it is asked again. The voter set changes by
+ * one member at a time, so majorities before and after a change also intersect, and a voter refuses
+ * writers whose voter set differs from its own.
+ *
+ * The guarantee does not cover a lost or rolled-back disk, or several new voters that the version
+ * has not reached yet.
  * @module
  */
 import type { PeerId, VersionId } from '../../base/brands.ts';
 
-/** The last claim on a version that a voter agreed to. */
+/** The last reservation that a voter granted for an old version. */
 export interface Claim {
   readonly by: PeerId;
-  /** The version that is to follow. */
+  /** The new version. */
   readonly id: VersionId;
-  /** Until then other hosts are refused. Monotonic clock of the voter, in ms. */
+  /** Other hosts are refused until this time, in ms on the voter's monotonic clock. */
   readonly bindsUntil: number;
 }
 
-/** `new`: the claimed one is here and came first. `old`: nothing else than the old one is open. */
+/**
+ * What the voter has stored. `new`: the new version is here and arrived first. `old`: there is no
+ * head other than the old version. `other`: there is a different head.
+ */
 export type Standing = 'new' | 'old' | 'other';
 
 export type ClaimInput =
   | ({ readonly type: 'claim'; readonly here: Standing; readonly now: number } & Claimant)
   | { readonly type: 'arrived'; readonly id: VersionId; readonly isFirst: boolean }
-  /** Without an id, all writes of the host have ended. */
+  /** Without an id, this releases whichever reservation the host holds. */
   | { readonly type: 'end'; readonly by: PeerId; readonly id?: VersionId };
 
 type Claimant = Pick<Claim, 'by' | 'id'>;
@@ -57,10 +67,10 @@ export interface ClaimStep {
   readonly reply: Reply;
 }
 
-/** How long a host that fell silent keeps others from writing. */
+/** How long an unresponsive writer can block other writers. */
 export const BINDS_MS = 10_000;
 
-/** What a voter answers, and the last claim that it then remembers. */
+/** Returns the voter's reply to an input, and its next state. */
 export function stepClaim(state: Claim | undefined, input: ClaimInput): ClaimStep {
   switch (input.type) {
     case 'claim':
@@ -85,8 +95,8 @@ function onClaim(
 }
 
 /**
- * What stands at a voter where `id` is to follow `old`.
- * @param first the version with the number of `id` that came first. @param open the open versions.
+ * Classifies a voter's local versions for a write that replaces `old` with `id`.
+ * @param first the first version that arrived with the same sequence number as `id`.
  */
 export function standingOf(
   { id, old }: { readonly id: VersionId; readonly old: VersionId | null },

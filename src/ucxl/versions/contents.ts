@@ -1,15 +1,15 @@
 /**
- * Contents of versions of up to 32 KiB. Every host keeps all of them, so that reading takes no
- * network. Nothing goes to make room: a full host takes no more until the operator has old ones
- * dropped (retention.ts).
+ * Content-addressed store for small version contents (up to 32 KiB), keyed by pin, which is the
+ * content's CID. Every host stores all of them, so reads need no network. Nothing is evicted on
+ * demand: a full host refuses new contents until retention prunes old ones.
  *
  * | key | value |
  * | --- | --- |
  * | `c/<pin>` | the content |
- * | `k/<pin>` | its size, and the member whose version brought it |
- * | `g/<pin>` | place of a version whose content this host has dropped |
- * | `b/<author>` | bytes that a member's contents take |
- * | `l/<pin>` | nothing; a larger content, which this host has stored for versions alone |
+ * | `k/<pin>` | its size, and the author who is charged for it |
+ * | `g/<pin>` | tombstone of a pruned content: the feed offset of a version that references it |
+ * | `b/<author>` | the bytes charged to an author |
+ * | `l/<pin>` | empty; marks a large content that this host stored only for versions |
  * @module
  */
 import { z } from 'zod';
@@ -27,7 +27,10 @@ export interface ContentsOptions {
   readonly maxBytes?: number;
 }
 
-/** What those do with a content that are about to add versions of it. */
+/**
+ * Tracks a content while versions that reference it are being added. `count` is the number of such
+ * operations in progress.
+ */
 interface Use {
   count: number;
   isNew: boolean;
@@ -41,12 +44,12 @@ interface Kept {
 
 const keptRow = z.strictObject({ size: field.uint, by: field.peerId });
 const ROW_BYTES = 256;
-/** What the rows of a content take beside it. */
+/** Bytes charged per content for its bookkeeping rows. */
 const OVERHEAD = 256;
-/** Contents that are deleted in one batch. */
+/** Contents deleted per database batch. */
 const GROUP = 256;
 
-/** The row of a content that this host has dropped. */
+/** The key of a pruned content's tombstone. */
 export const goneKey = (pin: string): string => `g/${pin}`;
 
 const keys = {
@@ -57,16 +60,18 @@ const keys = {
   large: (pin: string) => `l/${pin}`,
 } as const;
 
-/** By their pins. */
+/** Stores small contents within a per-author quota. */
 export class Contents {
   readonly #kv: KeyValue;
   readonly #maxBytes: number;
   readonly #turns = new KeyQueue();
-  /** Bytes by author. */
+  /** Bytes used per author. */
   #used: Map<PeerId, number>;
-  /** Of contents that versions are about to name. */
+  /** Contents whose versions are being added, by pin. */
   readonly #uses = new Map<string, Use>();
-  /** After a failed write, which may be on the disk all the same. */
+  /**
+   * Set after a failed write, which may still have reached the disk. Usage must then be reloaded.
+   */
   #isUncertain = false;
 
   private constructor(kv: KeyValue, maxBytes: number, used: Map<PeerId, number>) {
@@ -75,7 +80,10 @@ export class Contents {
     this.#used = used;
   }
 
-  /** @param kv shared with the versions, which use other keys. @throws DISK_FAILED. */
+  /**
+   * @param kv shared with the version store, which uses other key prefixes.
+   * @throws DISK_FAILED.
+   */
   static async open(kv: KeyValue, { maxBytes }: ContentsOptions = {}): Promise<Contents> {
     return new Contents(kv, maxBytes ?? LIMITS.versionContentBytes, await readUsed(kv, 'b/'));
   }
@@ -85,7 +93,10 @@ export class Contents {
     return this.#kv.get(keys.content(pin));
   }
 
-  /** Not before a version names it: what came for one that is refused goes again. */
+  /**
+   * A new content counts only once a stored version references it, because it is deleted again if
+   * the version is refused.
+   */
   async has(pin: string): Promise<boolean> {
     return (await this.#isStored(pin)) && !this.#mayGo(pin);
   }
@@ -99,24 +110,27 @@ export class Contents {
     return use?.isNew === true && !use.isNamed;
   }
 
-  /** Place of a version whose content this host has dropped; undefined for any other pin. */
+  /** If the content was pruned, returns the feed offset of a version that references it. */
   async goneWith(pin: string): Promise<number | undefined> {
     const row = await this.#kv.get(keys.gone(pin));
     return row === undefined ? undefined : readNumber(row);
   }
 
   /**
-   * Whether this host has stored a larger content for versions alone, so that it may go with them.
-   * What it had before, or announces, others may know by the pin.
+   * Whether this host stored a large content only for versions, so that retention may unpin it.
+   * Content that was stored earlier, or announced, may be known to others by its pin and must stay.
    */
   async isForVersions(pin: string): Promise<boolean> {
     return (await this.#kv.get(keys.large(pin))) !== undefined;
   }
 
-  /** Says so of a content. @throws DISK_FAILED. */
+  /**
+   * Sets the flag that `isForVersions` reads.
+   * @throws DISK_FAILED.
+   */
   async setForVersions(pin: string, is: boolean): Promise<void> {
     const key = keys.large(pin);
-    // Without the row it stays, so only the loss of a deletion would lose a content.
+    // Only the deletion needs an fsync: losing it could cause the content to be pruned.
     await (is ? this.#kv.put(key, new Uint8Array()) : this.#kv.del(key, { sync: true }));
   }
 
@@ -124,17 +138,19 @@ export class Contents {
     return roomUse(this.#used, this.#maxBytes);
   }
 
-  /** The authors that have too much of the room, so that the age of their contents does not count. */
+  /** The authors above their fair share, whose contents may be pruned regardless of age. */
   get authorsToEvict(): ReadonlySet<PeerId> {
     return authorsToEvict(this.#used, this.#maxBytes);
   }
 
   /**
-   * Keeps contents while `add` adds the versions that name them, so that whoever has a version on
-   * its disk has its content too. What no version names afterwards goes again.
-   * @param authors by pin; content that is not in it is skipped.
-   * @param add gets the pins for which there is no room. Its second result says what is named now.
-   * @throws DISK_FAILED; what `add` throws.
+   * Stores contents and then runs `add`, which stores their versions. This order ensures that a
+   * version on disk has its content. New contents that no version references afterwards are
+   * deleted.
+   * @param authors the author to charge, by pin. Contents without an entry are skipped.
+   * @param add receives the pins that exceeded the quota. It returns its result and a predicate for
+   * the pins that are now referenced.
+   * @throws DISK_FAILED, and the errors of `add`.
    */
   async keepFor<T>(
     contents: readonly Uint8Array[],
@@ -167,9 +183,10 @@ export class Contents {
   }
 
   /**
-   * Keeps contents of at most 32 KiB that versions name, as far as there is room.
-   * @param authors by pin; content that is not in it is skipped.
-   * @returns the pins of new ones, and of those for which there is no room. @throws DISK_FAILED.
+   * Stores the contents of existing versions, as far as the quota allows. Skips those above 32 KiB.
+   * @param authors the author to charge, by pin. Contents without an entry are skipped.
+   * @returns the pins that were added, and those that exceeded the quota.
+   * @throws DISK_FAILED.
    */
   keep(contents: readonly Uint8Array[], authors: ReadonlyMap<string, PeerId>): Promise<Kept> {
     for (const pin of authors.keys()) {
@@ -211,7 +228,7 @@ export class Contents {
     });
   }
 
-  /** @returns false if there is no room, or the author has its half. */
+  /** @returns false if the bytes exceed the capacity or the author's share. */
   #take(used: Map<PeerId, number>, author: PeerId, bytes: number): boolean {
     if (!fits(author, bytes, used, this.#maxBytes)) return false;
     used.set(author, (used.get(author) ?? 0) + bytes);
@@ -219,9 +236,9 @@ export class Contents {
   }
 
   /**
-   * Deletes contents, except for those that versions are about to name.
-   * @param gone places of versions whose contents they were, by pin, to be remembered.
-   * @param isNamed asked right before each write; what a version names by then stays.
+   * Deletes contents, except those whose versions are being added.
+   * @param tombstones the feed offset to record for each pin.
+   * @param isReferenced is checked right before each write. Contents that it matches are kept.
    * @throws DISK_FAILED.
    */
   async drop(
@@ -239,7 +256,9 @@ export class Contents {
     }
   }
 
-  /** Nothing is awaited before the write, so that no version can name one of them in between. */
+  /**
+   * Awaits nothing before the write, so no version can reference a content after it was checked.
+   */
   #drop(
     pins: readonly string[],
     rows: readonly (Uint8Array | undefined)[],
@@ -278,12 +297,12 @@ export class Contents {
     this.#isUncertain = false;
   }
 
-  /** Whether the largest small content that `author` may bring has room. */
+  /** Whether the quota allows `author` one more content of the maximum size. */
   hasRoom(author: PeerId): boolean {
     return fits(author, LIMITS.contentBytes + OVERHEAD, this.#used, this.#maxBytes);
   }
 
-  /** The error for a new content of `author` that found no room. */
+  /** The error for a content of `author` that exceeds the quota. */
   full(author: PeerId): BzzzError {
     const own = (this.#used.get(author) ?? 0) + LIMITS.contentBytes + OVERHEAD;
     const what =

@@ -1,7 +1,7 @@
 /**
- * Exchanges versions with the other members: tells them of new ones at once, and follows one member
- * after the other, so that a host that was away has everything soon after its return. As a voter it
- * also says which conditional writes succeed.
+ * Replicates versions between members. New versions are pushed to all peers at once, and
+ * anti-entropy pulls from one peer at a time, so a host that was offline catches up soon after it
+ * returns. This file assembles those parts, along with the reservations for conditional writes.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -27,7 +27,7 @@ import { Voting } from './voting.ts';
 import { decodeTaken, encodeNews, TOPICS } from './wire.ts';
 
 export interface ExchangeDeps extends Omit<TakingDeps, 'holds' | 'isBehind'> {
-  /** This host. */
+  /** Signs as this host. */
   readonly signer: Signer;
   readonly store: VersionStore;
   readonly contents: Contents;
@@ -35,35 +35,35 @@ export interface ExchangeDeps extends Omit<TakingDeps, 'holds' | 'isBehind'> {
   readonly direct: Pick<Direct, 'handle' | 'request' | 'connected' | 'onPeer'>;
   readonly tags: Pick<TagSupport, 'supports'>;
   readonly clock: Clock;
-  /** By the roster, in its order. They decide which of several conditional writes succeeds. */
+  /** The members that arbitrate conditional writes, in roster order. */
   readonly voters: () => readonly PeerId[];
   readonly members: () => readonly PeerId[];
-  /** The last round trip to a member, in ms; null while there is none. */
+  /** The last round-trip time to a member in ms, or null if none was measured. */
   readonly roundTrip: (peer: PeerId) => number | null;
   /**
-   * False while the operator wants nothing exchanged.
-   * @param at an address: whether the others are told at once of what is written there.
+   * False while the operator has turned replication off.
+   * @param at if given, asks whether writes at this address are pushed to peers.
    */
   readonly isOpen: (at?: string) => boolean;
-  /** The disk of a member, or of this host, was replaced by an older copy or an empty one. */
+  /** Called when the disk of a member, or of this host, turns out to be an older copy or empty. */
   readonly wentBack: (peer: PeerId) => void;
-  /** Whether this host was restored, and must say nothing as a voter. */
+  /** Whether this host was restored from a backup and must not vote. */
   readonly isSilent: () => boolean;
-  /** Memory for each peer's versions that cannot be stored yet; see receive-buffers.ts. */
+  /** The memory budget per peer for versions whose ancestors have not arrived. */
   readonly bufferBytes?: number | undefined;
 }
 
-/** How another host has a version. */
+/** A peer's acknowledgement of a pushed version. */
 interface Kept {
-  /** Without its content, which had no room. */
+  /** The peer stored the version, but its content exceeded the peer's quota. */
   readonly isBare: boolean;
-  /** As claims.ts says. */
+  /** The peer confirmed the version for a conditional write. */
   readonly isHeld: boolean;
 }
 
-/** Answers other members from its creation on. */
+/** Serves peers' requests from construction on. Background work begins with `start`. */
 export class Exchange {
-  /** For the conditional writes of this host. */
+  /** Obtains reservations for this host's conditional writes. */
   readonly claiming: Claiming;
   readonly #fetching: Fetching;
   readonly #taking: Taking;
@@ -71,7 +71,7 @@ export class Exchange {
   readonly #voting: Voting;
   readonly #rounds: Rounds;
   readonly #catchingUp: CatchingUp;
-  /** Of new versions, by their sender. */
+  /** Rate limits for pushed versions, per sender. */
   readonly #rates = new TokenBuckets(LIMITS.rosterMembers);
   #told = 0;
   #hasGoneBack = false;
@@ -153,7 +153,7 @@ export class Exchange {
     });
   }
 
-  /** Versions that came from others, and times that others took one of this host. */
+  /** The number of new versions received, and of pushes that peers accepted (`told`). */
   get counts(): { readonly received: number; readonly told: number } {
     return { received: this.#taking.received, told: this.#told };
   }
@@ -164,22 +164,25 @@ export class Exchange {
     this.#catchingUp.start();
   }
 
-  /** Ends what is under way. */
+  /** Aborts background work and waits for it to end. */
   async stop(): Promise<void> {
     await Promise.all([this.#rounds.stop(), this.#fetching.stop()]);
   }
 
-  /** A small content that another member has, and who. */
+  /** Fetches a small content from any peer. Returns the peer and the bytes. */
   find(pin: string): Promise<readonly [PeerId, Uint8Array] | undefined> {
     return this.#fetching.find(pin);
   }
 
-  /** As `ExchangeDeps.isOpen`. */
+  /** False while the operator has turned replication off. */
   get isOpen(): boolean {
     return this.#deps.isOpen();
   }
 
-  /** To be called when `isOpen` may have changed: this host and the others get what they missed. */
+  /**
+   * Call this when `isEnabled` may have changed. Triggers a sync in both directions with every
+   * peer.
+   */
   resume(): void {
     const { direct, log } = this.#deps;
     this.#rounds.resume();
@@ -191,14 +194,14 @@ export class Exchange {
     }
   }
 
-  /** Members that exchange versions and are connected. */
+  /** Connected members that support version sync. */
   partners(): readonly PeerId[] {
     const { direct, tags, isOpen } = this.#deps;
     if (!isOpen()) return [];
     return direct.connected().filter((peer) => tags.supports(peer, 'versions/1'));
   }
 
-  /** As `Rounds.heard`. */
+  /** The number of connected members that this host is in sync with. */
   get heard(): number {
     return this.#rounds.heard;
   }
@@ -224,8 +227,9 @@ export class Exchange {
   }
 
   /**
-   * A voter whose disk went back may have lost a version that it held. A majority had that one, so
-   * it has it again once it has followed so many voters that one of those is among them.
+   * A voter whose disk was rolled back may have lost a version that it confirmed. A majority stored
+   * that version, so the voter abstains until it has synced with enough voters to intersect every
+   * majority.
    */
   #isSilent(): boolean {
     const { voters, isSilent } = this.#deps;
@@ -238,9 +242,9 @@ export class Exchange {
   }
 
   /**
-   * Sends a new version to all partners.
-   * @param content if it is small.
-   * @param answered is called for each one that has it on its disk.
+   * Pushes a new version to all sync peers.
+   * @param content the version's content, if it is small.
+   * @param onAck is called for each peer that has stored the version.
    */
   async tell(
     version: Version,
@@ -261,14 +265,14 @@ export class Exchange {
           const isBare = taken === 'bare' || taken === 'bare held';
           answered(peer, { isBare, isHeld: taken === 'held' || taken === 'bare held' });
         } catch (thrown) {
-          // It follows this host when it is back.
+          // The peer pulls the version when it is reachable again.
           log.debug({ peer, error: errorText(thrown) }, 'a member was not told of a version');
         }
       }),
     );
   }
 
-  /** On a slow line an answer takes longer by what the line takes, there and back. */
+  /** Allows for slow links by adding two round-trip times. */
   #patienceMs(peer: PeerId): number {
     return LIMITS.directRequestMs + 2 * (this.#deps.roundTrip(peer) ?? 0);
   }

@@ -1,14 +1,15 @@
 /**
- * Signed checkpoints, by which a host detects that its disk was rolled back.
+ * Signed checkpoints that let a host detect a rollback of its own disk.
  *
  * ```
  * envelope("bzzz/<clusterId>/feed-checkpoint/1", {life, n})        DAG-CBOR
  * ```
  *
- * A host signs the end of its feed in each response to `versions/follow`. The follower stores the
- * checkpoint and presents it in its next request. If the feed on disk does not reach a checkpoint
- * that the host has signed, the disk is an older copy. A cursor alone proves nothing, because any
- * member can invent one.
+ * A host's *feed* is its log of versions in arrival order. The host signs the feed's end
+ * (incarnation `life`, offset `n`) in each response to `versions/follow`. The peer stores this
+ * checkpoint and presents it in its next request. If the feed on disk ends before a checkpoint that
+ * the host signed, the disk is an older copy. An unsigned cursor proves nothing, because any member
+ * can invent one.
  * @module
  */
 import type { ClusterId, PeerId } from '../../base/brands.ts';
@@ -39,7 +40,7 @@ export class FeedCheckpoints {
     this.#domain = `bzzz/${deps.clusterId}/feed-checkpoint/1`;
   }
 
-  /** @param end a position up to which the feed is synced to disk. */
+  /** @param end a position up to which the feed has been fsynced. */
   sign({ life, n }: Cursor): Uint8Array {
     if (this.#last?.life !== life || this.#last.n !== n) {
       this.#last = { life, n, signed: this.#deps.signer.seal(this.#domain, encode({ life, n })) };
@@ -48,9 +49,9 @@ export class FeedCheckpoints {
   }
 
   /**
-   * Whether a checkpoint proves a rollback. A checkpoint never expires, so each peer can
-   * report each lost run only once.
-   * @throws BAD_MESSAGE if this host did not sign it; DISK_FAILED.
+   * Whether a checkpoint proves a rollback. Checkpoints never expire, so to prevent replays each
+   * peer can report each incarnation only once.
+   * @throws BAD_MESSAGE if this host did not sign the checkpoint; DISK_FAILED.
    */
   async provesRollback(peer: PeerId, checkpoint: Uint8Array): Promise<boolean> {
     const { signer, store } = this.#deps;

@@ -1,30 +1,31 @@
 /**
- * The names of a host's feed, by which others say how far they followed it.
+ * Incarnations of a host's feed, which keep peers' cursors valid across disk rollbacks. They work
+ * like Kafka's leader epochs.
  *
- * Each run of the daemon has a random name of its own, and the disk keeps where it began. So where
- * a disk was replaced by an older copy, the next run goes on under a name that nobody knows, and of
- * the run in which the copy was made only the part before it counts: whoever was further goes back
- * to there.
+ * The *feed* is the host's log of versions in arrival order. Each start of the daemon begins an
+ * incarnation with a random id, and records the offset at which it began. If the disk is replaced
+ * by an older copy, the next incarnation begins where that copy ends. A cursor beyond that point is
+ * moved back to it.
  * @module
  */
 import { z } from 'zod';
 import { fromHex, toHex } from '../../base/bytes.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 
-/** A place in a feed. */
+/** A position in a feed. */
 export interface Cursor {
-  /** Name of the run that `n` was seen in. */
+  /** The id of the incarnation in which offset `n` was seen. `life` is the wire and stored name. */
   readonly life: string;
   readonly n: number;
 }
 
-/** A run of the daemon, and the end of the feed when it began. */
+/** One run of the daemon. `from` is the length of the feed when it started. */
 export interface Run {
   readonly life: string;
   readonly from: number;
 }
 
-/** Who comes with the name of an earlier run begins anew. */
+/** A peer whose cursor names an older incarnation starts again from offset 0. */
 const RUNS = 1_024;
 const rowSchema = z.array(z.tuple([field.bytes(16), field.uint])).max(RUNS);
 
@@ -37,15 +38,17 @@ export const decodeRuns = (row: Uint8Array): readonly Run[] =>
     from,
   }));
 
-/** @returns the runs that stay known when a new one begins. */
+/** Appends an incarnation, and drops the oldest ones beyond the limit. */
 export const withRun = (runs: readonly Run[], run: Run): readonly Run[] => [
   ...runs.slice(1 - RUNS),
   run,
 ];
 
 /**
- * Where someone goes on who was at `cursor`: lower than that on an older copy of the disk.
- * @param end of the feed. @returns undefined for a place that this feed never had.
+ * Returns the offset at which a reader with this cursor resumes. After a rollback, it can be lower
+ * than the cursor's.
+ * @param end the length of the feed.
+ * @returns undefined if the cursor does not belong to this feed.
  */
 export function placeIn(
   runs: readonly Run[],

@@ -1,6 +1,7 @@
 /**
- * Brings small contents here that did not come with their versions: after each run in which a
- * member was followed, those that a short absence missed; then all others, in the background.
+ * Fetches the small contents on the want-list from peers, as in Bitswap. After each sync with a
+ * peer, it asks that peer for the most urgent wants, which covers a short outage. The rest is
+ * fetched in the background from all peers.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -21,22 +22,24 @@ export interface FetchingDeps extends PartnerDeps {
   readonly direct: Pick<Direct, 'request' | 'onPeer'>;
   readonly clock: Clock;
   readonly log: Logger;
-  /** Members that can be asked now. */
+  /** Connected members that support version sync. */
   readonly partners: () => readonly PeerId[];
 }
 
-/** Between two requests in the background, so that everything else goes first. */
+/** Pause between background batches, which lets other work go first. */
 const REST_MS = 20;
-/** For one member to answer for the contents of one request. */
+/** Timeout for one peer to deliver one batch. */
 const MEMBER_MS = 60_000;
-/** Until all are asked again for what nobody had; sooner when some did not answer. */
+/**
+ * Delay before retrying contents that no peer had. The short one applies if a peer did not respond.
+ */
 const AGAIN_MS = 3_600_000;
 const SOON_MS = 60_000;
-/** For a content that is read now. */
+/** Timeout and concurrency for a content that a client is waiting for. */
 const READ_MS = 5_000;
 const READ_WIDTH = 3;
 
-/** Works in the background from `start` to `stop`. */
+/** Fetches missing contents in the background between `start` and `stop`. */
 export class Fetching {
   readonly #deps: FetchingDeps;
   readonly #stop = new AbortController();
@@ -52,7 +55,7 @@ export class Fetching {
 
   start(): void {
     this.#isStarted = true;
-    // Whoever was away may have what nobody else had.
+    // A peer that reconnects may have contents that no other peer had.
     this.#end = this.#deps.direct.onPeer((_, live) => {
       if (live) this.#askAgain(SOON_MS);
     });
@@ -67,7 +70,10 @@ export class Fetching {
     await this.#work;
   }
 
-  /** Fetches what came last from the member that was just followed, and begins with the rest. */
+  /**
+   * Requests the most urgent wants from the peer just synced with, then starts the background
+   * fetch.
+   */
   async follow(partner: Partner): Promise<void> {
     const { owed, log } = this.#deps;
     try {
@@ -83,12 +89,12 @@ export class Fetching {
     this.begin();
   }
 
-  /** Begins with the work in the background, if it is not under way. */
+  /** Starts the background fetch, unless it is running. */
   begin(): void {
     if (!this.#isStarted || this.#work !== undefined) return;
     this.#work = this.#run()
       .catch((thrown: unknown) => {
-        // The disk says more by itself.
+        // The storage layer reports disk failures itself.
         this.#deps.log.debug({ error: errorText(thrown) }, 'missing contents were not fetched');
         this.#askAgain(SOON_MS);
       })
@@ -122,14 +128,14 @@ export class Fetching {
       if (debts.length === 0 || peers.length === 0) return;
       let unfound = await this.#unpaid(debts);
       let silent = 0;
-      // Another one begins each time, so that no member has all the work.
+      // Rotate the first peer to spread the load.
       const first = this.#first++ % peers.length;
       for (const peer of [...peers.slice(first), ...peers.slice(0, first)]) {
         if (unfound.length === 0) break;
         try {
           unfound = await this.#askInTime(peer, unfound);
         } catch {
-          // It may have them all the same.
+          // The peer may still have the contents, so retry soon.
           silent++;
         }
       }
@@ -140,7 +146,7 @@ export class Fetching {
     }
   }
 
-  /** Debts whose contents did not come in another way, and were not dropped since. */
+  /** Filters out wants whose content has since arrived or been pruned. */
   async #unpaid(debts: readonly Debt[]): Promise<readonly Debt[]> {
     const { contents } = this.#deps;
     const isPaid = async ({ pin }: Debt): Promise<boolean> =>
@@ -158,7 +164,7 @@ export class Fetching {
     }
   }
 
-  /** @returns those that the member does not have, or for which there is no room. */
+  /** @returns the wants that the peer does not have or that exceed the quota. */
   async #ask(partner: Partner, debts: readonly Debt[]): Promise<readonly Debt[]> {
     const { contents } = this.#deps;
     const wanted = debts.filter(({ by }) => contents.hasRoom(by));
@@ -175,7 +181,7 @@ export class Fetching {
     return debts.filter(({ pin }) => !found.has(pin));
   }
 
-  /** Asks all members for one content that is read now. */
+  /** Fetches one content for a waiting client, from whichever peer has it. */
   async find(pin: string): Promise<readonly [PeerId, Uint8Array] | undefined> {
     const { clock, partners } = this.#deps;
     const answers = await askPeers<Uint8Array | undefined>({

@@ -1,6 +1,7 @@
 /**
- * Finds addresses with versions in the index of this host. The index is sorted by project, task,
- * agent, role and path, so a pattern that begins with names is read from there only.
+ * Searches this host's address index by pattern, one page at a time. The index is sorted by
+ * project, task, agent, role and path, so a pattern with a literal prefix scans only that key
+ * range.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -12,28 +13,28 @@ import { rowKeys } from './rows.ts';
 import type { VersionStore } from './store.ts';
 
 export interface FindOptions {
-  /** The `next` of the page before. */
+  /** The `next` value of the previous page. */
   readonly after?: string;
-  /** Whether addresses whose content was removed count. @default false */
+  /** Whether to include deleted addresses. @default false */
   readonly removed?: boolean;
 }
 
 export interface FoundHeads {
   readonly heads: readonly Head[];
-  /** Where the next page begins; undefined at the end. A page may be empty and have one. */
+  /** The cursor for the next page, or undefined at the end. An empty page may still have one. */
   readonly next: string | undefined;
 }
 
-/** Addresses in one page. */
+/** Maximum addresses per page. */
 const PAGE = 1_000;
-/** Rows that are read for one page, so that each comes within a second or so. */
+/** Maximum rows scanned per page, so that a page takes about a second at most. */
 const READ = 25_000;
-/** Rows between two turns of the event loop. */
+/** Rows scanned before yielding to the event loop. */
 const ROWS_IN_TURN = 256;
 
 /**
- * Reads a pattern, or the address of a single place.
- * @throws INVALID_ADDRESS, also if it asks for other versions than the newest.
+ * Parses a pattern or a single address.
+ * @throws INVALID_ADDRESS, also if it selects a version other than the latest.
  */
 export function parseWanted(text: string): Address {
   const address = parse(text);
@@ -45,7 +46,10 @@ export function parseWanted(text: string): Address {
   });
 }
 
-/** One page of the newest versions of all addresses that match. @throws DISK_FAILED. */
+/**
+ * Returns one page of the latest versions of matching addresses.
+ * @throws DISK_FAILED.
+ */
 export async function findHeads(
   store: Pick<VersionStore, 'head' | 'places'>,
   wanted: Address,
@@ -73,18 +77,18 @@ export async function findHeads(
   return { heads, next: undefined };
 }
 
-/** What the keys of all matches begin with. */
+/** The key prefix that all matches share. */
 function prefixOf(wanted: Address): string {
   const star = (name: string): string => (name === ANY ? '*' : name);
   const { agent, role, project, task, path } = wanted;
   const names = { agent: star(agent), role: star(role), project: star(project), task: star(task) };
   const key = rowKeys.place({ ...names, path });
   const [fixed = ''] = key.split('*', 1);
-  // `a/**` matches `a` too.
+  // `a/**` also matches `a`, so drop the trailing slash.
   return key.startsWith(`${fixed}**`) ? fixed.slice(0, -1) : fixed;
 }
 
-/** The reverse of `rowKeys.place`. */
+/** The inverse of `rowKeys.address`. */
 function addressAt(key: string): Address {
   const [, project = '', task = '', names = '', ...path] = key.split('/');
   const [agent = '', role = ''] = names.split(':');

@@ -1,18 +1,17 @@
 /**
- * Brings the versions of another host here, by following its feed from the place that was reached
- * before. What others wrote is in it too, so hosts that cannot reach each other agree through a
- * third one.
+ * Pull replication from one peer. Each host has a *feed*, a log of versions in arrival order, and
+ * this host reads the peer's feed from a stored cursor. A feed includes the versions of all
+ * authors, so hosts that cannot reach each other converge through a third one.
  *
- * | the two have | then |
+ * | situation | action |
  * | --- | --- |
- * | equal sums | the cursor moves to the end |
- * | unknown ids in the feed | those versions are fetched, in the order of the feed |
- * | different sums, and nothing new in the feed | ids are compared where the sums differ |
- * | a version without its parent | the same, and next time the feed is followed from its begin |
+ * | the range digests are equal | move the cursor to the end |
+ * | the feed lists unknown ids | fetch those versions, in feed order |
+ * | the digests differ, but the feed has nothing new | compare ids in the ranges that differ |
+ * | a version lacks its parent | compare ids, and reset the cursor to 0 |
  *
- * The last two heal a host whose disk was damaged or went back in time.
- *
- * A version that cannot be read, or must not be, is left out, and so is what was built on it.
+ * The last two cases repair a host whose disk was damaged or rolled back. Unreadable and refused
+ * versions are skipped, along with their descendants.
  * @module
  */
 import { BoundedMap } from '../../base/bounded-map.ts';
@@ -34,9 +33,9 @@ export interface FollowingDeps extends PartnerDeps {
   readonly tags: Pick<TagSupport, 'supports'>;
   readonly fetching: Pick<Fetching, 'follow'>;
   readonly buffers: ReceiveBuffers;
-  /** Verifies versions. Leaves out what cannot be read. */
+  /** Verifies envelopes, and skips invalid ones. */
   readonly open: (envelopes: readonly Uint8Array[]) => Promise<readonly Version[]>;
-  /** Stores versions that a peer sent, the lowest first. */
+  /** Stores versions that a peer sent, parents first. */
   readonly add: (versions: readonly Version[], from: PeerId) => Promise<readonly Arrival[]>;
 }
 
@@ -45,29 +44,32 @@ export interface Arrival {
   readonly admission: Admission;
 }
 
-/** Some of the versions that were asked for, and what came of them. */
+/** The ids that one response covers, and the versions that it delivered. */
 interface Batch {
   readonly ids: readonly VersionId[];
-  /** Verified, and among `ids`. */
+  /** Only verified versions that are listed in `ids`. */
   readonly versions: readonly Version[];
 }
 
-/** Unknown versions that one comparison of ids brings; the next one brings more. */
+/** One comparison stops after this many unknown ids. The next one finds the rest. */
 const MOST_COMPARED = 4 * IDS;
-/** One that was forgotten is fetched once more. */
+/** Size of the cache of rejected versions. An evicted entry only costs another fetch. */
 const MOST_UNFIT = 16_384;
 
-/** Cache key of a feed. It includes the peer, as any member can claim another's feed name. */
+/**
+ * The cache key of a feed. It includes the peer, because any member can claim another's incarnation
+ * id.
+ */
 const feedOf = ({ peer, life }: Partner): string => `${peer}/${life}`;
 
-/** Follows one host at a time. */
+/** Pulls versions from one peer at a time. */
 export class Following {
   readonly #deps: FollowingDeps;
-  /** The hashes of both sides at the last comparison of a feed, which need not be made again. */
+  /** Both sides' root hashes at the last comparison of each feed, to avoid repeating it. */
   readonly #compared = new BoundedMap<string, string>(LIMITS.rosterMembers);
   /**
-   * Versions that are not fetched from a feed again, as `feed/id`. Another host may have them, and
-   * so may this one after a restart, with another disk.
+   * Versions not to fetch from the same feed again, keyed by `feed/id`. Another peer, or a later
+   * incarnation of the same peer, may still have a valid copy.
    */
   readonly #unfit = new BoundedMap<string, true>(MOST_UNFIT);
 
@@ -76,10 +78,11 @@ export class Following {
   }
 
   /**
-   * Follows `peer` to the end of its feed.
-   * @param signal ends the run, which throws its reason. What came until then stays.
-   * @returns false if parents of some versions are missing.
-   * @throws PEER_UNREACHABLE, TIMEOUT, BAD_MESSAGE, DISK_FAILED; BUSY if nothing may be exchanged.
+   * Pulls from `peer` up to the end of its feed.
+   * @param signal aborts the sync, which then throws the signal's reason. Versions received so far
+   * are kept.
+   * @returns false if some versions lack their parents.
+   * @throws PEER_UNREACHABLE, TIMEOUT, BAD_MESSAGE, DISK_FAILED; BUSY if replication is off.
    */
   async run(peer: PeerId, signal: AbortSignal): Promise<boolean> {
     const partner = new Partner(this.#deps, peer, signal);
@@ -110,7 +113,7 @@ export class Following {
       let isWhole = await this.#fetch(partner, unknown);
       if (!isWhole) await this.#compare(partner, feed.hash);
       else if (isEnd && unknown.length === 0) isWhole = await this.#compare(partner, feed.hash);
-      // From its begin: what was early now is not early then, or never fits.
+      // If parents were missing, restart from offset 0: a feed lists parents before children.
       await store.follow(peer, { life, n: isWhole ? next : 0 }, feed.checkpoint);
       if (isEnd || !isWhole) return isWhole;
     }
@@ -124,7 +127,10 @@ export class Following {
     return unknown;
   }
 
-  /** @returns false if a parent of one is missing. */
+  /**
+   * Fetches and stores versions.
+   * @returns false if a parent is missing.
+   */
   async #fetch(partner: Partner, ids: readonly VersionId[]): Promise<boolean> {
     let isWhole = true;
     for await (const batch of this.#get(partner, ids)) {
@@ -133,7 +139,7 @@ export class Following {
     return isWhole;
   }
 
-  /** What the peer has of these versions, in their order. */
+  /** Yields the versions that the peer has, in the order of `ids`. */
   async *#get(partner: Partner, ids: readonly VersionId[]): AsyncGenerator<Batch> {
     for (let at = 0; at < ids.length; ) {
       const asked = ids.slice(at, at + WANTS);
@@ -145,18 +151,24 @@ export class Following {
     }
   }
 
-  /** As `#fetch`. */
+  /**
+   * Stores a batch.
+   * @returns false if a parent is missing.
+   */
   async #take(partner: Partner, { ids, versions }: Batch): Promise<boolean> {
     const arrivals = await this.#deps.add(versions, partner.peer);
     return this.#judge(feedOf(partner), ids, arrivals);
   }
 
-  /** Remembers which of the versions are unfit. @returns false if others came too early. */
+  /**
+   * Caches the versions that were unreadable or refused, and their descendants.
+   * @returns false if any other version lacks a parent.
+   */
   #judge(feed: string, ids: readonly VersionId[], arrivals: readonly Arrival[]): boolean {
     const read = new Set(arrivals.map(({ version }) => version.id));
     for (const id of ids) if (!read.has(id)) this.#unfit.set(`${feed}/${id}`, true);
     let isWhole = true;
-    // Parents first, as an unfit one makes its children unfit.
+    // Process parents first, because the children of a rejected version are rejected too.
     const sorted = [...arrivals].sort((a, b) => a.version.seq - b.version.seq);
     for (const { version, admission } of sorted) {
       const isEarly = admission.state === 'early';
@@ -171,7 +183,10 @@ export class Following {
     return this.#unfit.get(`${feed}/${id}`) === true;
   }
 
-  /** Finds versions that the feed did not bring. @returns as `#fetch`. */
+  /**
+   * Compares range digests, and fetches versions that the feed did not deliver.
+   * @returns false if a parent is missing.
+   */
   async #compare(partner: Partner, hash: Uint8Array): Promise<boolean> {
     const { store } = this.#deps;
     const feed = feedOf(partner);
@@ -187,14 +202,14 @@ export class Following {
       after = ids.length < IDS ? undefined : ids.at(-1);
     } while (after !== undefined && unknown.length < MOST_COMPARED);
     const isWhole = await this.#fetchInOrder(partner, unknown);
-    // One that failed on its way is made again.
+    // Recorded last, so that a comparison that throws is repeated.
     this.#compared.set(feed, both);
     return isWhole;
   }
 
   /**
-   * As `#fetch`. Ids do not tell the order, so versions are buffered until all have arrived. If the
-   * buffer fills up, the result is false: the feed then delivers the rest in order.
+   * Like `#fetch`, for ids that are not in feed order. Versions are buffered until all have
+   * arrived. Returns false if the buffer fills up; the feed then delivers the rest in order.
    */
   #fetchInOrder(partner: Partner, ids: readonly VersionId[]): Promise<boolean> {
     return this.#deps.buffers.use(partner.peer, async (buffer) => {

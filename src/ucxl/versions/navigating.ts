@@ -1,6 +1,6 @@
 /**
- * Walks along the versions of an address. The client says from where, so no host remembers where
- * anybody is.
+ * Steps forwards or backwards through the history of an address. The client supplies the starting
+ * version, so hosts keep no navigation state.
  * @module
  */
 import type { ConcreteAddress } from '../address.ts';
@@ -8,17 +8,17 @@ import { Line, lineFrom, newestAt, outOfRange, type ReadableVersions } from './r
 import type { Version } from './version.ts';
 
 export interface Navigated {
-  /** From the version where it began to the one where it ended. */
+  /** The versions visited, from the start to the destination. */
   readonly path: readonly [Version, ...Version[]];
-  /** Number of the newest version. */
+  /** The sequence number of the latest version. */
   readonly last: number;
 }
 
 /**
- * @param from names the version to begin at.
- * @param steps how many versions to go on; back if negative.
- * @returns undefined if the address has no version at all.
- * @throws TEMPORAL_OUT_OF_RANGE with the numbers that exist.
+ * @param from selects the starting version.
+ * @param steps how many versions to move forwards, or backwards if negative.
+ * @returns undefined if the address has no versions.
+ * @throws TEMPORAL_OUT_OF_RANGE, with the range that exists.
  */
 export async function navigate(
   store: ReadableVersions,

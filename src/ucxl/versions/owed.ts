@@ -1,13 +1,14 @@
 /**
- * The small contents that this host still has to get. Each version that arrived is looked at once,
- * also over restarts; what is missing gets a row.
+ * Persistent want-list, as in Bitswap: the small contents that stored versions reference but this
+ * host lacks. It is built by scanning the feed, the log of versions in arrival order, from a cursor
+ * that survives restarts. Feed offsets in keys sort in descending order.
  *
  * | key | value |
  * | --- | --- |
- * | `w` | place in the feed of the first version that was not looked at |
- * | `w/0/<place, highest first>` | pin and author of a version that was the newest of its address |
- * | `w/1/<place, highest first>` | the same for any other version |
- * | `w/2/<place, highest first>` | the same, when no member that was there had the content |
+ * | `w` | the offset of the first version not yet scanned |
+ * | `w/0/<offset>` | pin (content CID) and author, for the latest version of an address |
+ * | `w/1/<offset>` | the same for any other version |
+ * | `w/2/<offset>` | the same for a deferred want, which no reachable peer had |
  * @module
  */
 import { z } from 'zod';
@@ -23,36 +24,36 @@ import { readSome, type VersionStore } from './store.ts';
 import type { Version } from './version.ts';
 
 export interface OwedDeps {
-  /** Shared with the versions. */
+  /** Shared with the version store. */
   readonly kv: KeyValue;
   readonly store: Pick<VersionStore, 'end' | 'feed' | 'head' | 'onAdded'>;
   readonly contents: Pick<Contents, 'has' | 'goneWith'>;
 }
 
-/** A content that is not here. */
+/** A missing content. */
 export interface Debt {
   readonly key: string;
   readonly pin: string;
-  /** Whose version named it. */
+  /** The author of the version that references the content. */
   readonly by: PeerId;
 }
 
 const BEGUN_KEY = 'w';
-/** Rows of contents that can be asked for, and of those that nobody had. */
+/** Key prefixes of active wants, by priority, and of deferred wants. */
 const [OPEN, UNFOUND] = [['w/0/', 'w/1/'], 'w/2/'] as const;
 const rowSchema = z.strictObject({ pin: z.string(), by: field.peerId });
 const ROW_BYTES = 256;
-/** Versions that are looked at together. */
+/** Rows per database batch. */
 const GROUP = 512;
 
 /** An index on the disk. */
 export class Owed {
   readonly #deps: OwedDeps;
   readonly #turns = new KeyQueue();
-  /** Place of the first version that was not looked at, and what the disk has of that. */
+  /** The offset of the first version not yet scanned, in memory and as last persisted. */
   #next: number;
   #stored: number;
-  /** Versions that have just arrived, and the place of the first, so that few are read again. */
+  /** Versions that just arrived, starting at offset `from`. Saves reading them back from disk. */
   #fresh: { readonly from: number; readonly versions: Version[] } | undefined;
 
   private constructor(deps: OwedDeps, next: number) {
@@ -70,11 +71,14 @@ export class Owed {
   static async open(deps: OwedDeps): Promise<Owed> {
     const row = await deps.kv.get(BEGUN_KEY);
     const next = row === undefined ? 0 : decode('place in a feed', field.uint, row, 16);
-    // After the loss of the newest rows the feed is shorter, and goes on otherwise.
+    // If the feed lost its tail, those offsets get reused, so scan from the start.
     return new Owed(deps, next > deps.store.end ? 0 : next);
   }
 
-  /** Looks at all versions that have arrived. @throws DISK_FAILED. */
+  /**
+   * Scans all new versions for missing contents.
+   * @throws DISK_FAILED.
+   */
   async look(): Promise<void> {
     const { store } = this.#deps;
     await this.#turns.run('', async () => {
@@ -94,7 +98,7 @@ export class Owed {
     for (const [i, version] of versions.entries()) {
       const { pin, size, author } = version;
       if (pin === null || (await this.#deps.contents.has(pin))) continue;
-      // It was dropped before, and is wanted again.
+      // A new version references a pruned content, so the content is wanted again.
       if ((await this.#deps.contents.goneWith(pin)) !== undefined) {
         ops.push({ type: 'del', key: goneKey(pin) });
       }
@@ -104,7 +108,7 @@ export class Owed {
       ops.push({ type: 'put', key, value: encode({ pin, by: author }) });
     }
     const next = this.#next + Math.max(1, versions.length);
-    // Without new rows a restart may look at some versions once more.
+    // Persist the cursor lazily: after a restart, rescanning a few versions is harmless.
     if (ops.length > 0 || next - this.#stored >= GROUP) {
       await this.#deps.kv.batch([...ops, { type: 'put', key: BEGUN_KEY, value: encode(next) }]);
       this.#stored = next;
@@ -116,7 +120,7 @@ export class Owed {
     return (await this.#deps.store.head(parseSeries(at)))?.id === id;
   }
 
-  /** What to ask for next: contents of newest versions first, then the latest. */
+  /** Returns the most urgent wants: latest versions before others, and recent arrivals first. */
   async first(limit: number): Promise<readonly Debt[]> {
     const debts: Debt[] = [];
     for (const rows of OPEN) {
@@ -129,8 +133,8 @@ export class Owed {
   }
 
   /**
-   * Removes debts.
-   * @param unfound of those, what nobody had. It is asked for again after `again`.
+   * Removes wants.
+   * @param notFound the subset that no peer had. These are deferred until `retryDeferred`.
    */
   async settle(debts: readonly Debt[], unfound: ReadonlySet<Debt> = new Set()): Promise<void> {
     const ops = debts.flatMap((debt): KeyValueOp[] => {
@@ -144,7 +148,7 @@ export class Owed {
     if (ops.length > 0) await this.#deps.kv.batch(ops);
   }
 
-  /** What nobody had is asked for again. */
+  /** Makes all deferred wants active again. */
   async again(): Promise<void> {
     let ops: KeyValueOp[] = [];
     const write = async (): Promise<void> => {

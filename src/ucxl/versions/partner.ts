@@ -1,6 +1,7 @@
 /**
- * What a member is asked while this host follows it. One that hangs or lies must not keep this host
- * from following the others, so a run ends with its signal, and with an answer that leads back.
+ * RPC client for one version sync with one peer. A hanging or lying peer must not block syncs with
+ * other peers, so every request obeys the abort signal, and responses that make no progress are
+ * rejected.
  * @module
  */
 
@@ -28,20 +29,22 @@ import {
 
 export interface PartnerDeps {
   readonly direct: Pick<Direct, 'request'>;
-  /** False while this host exchanges nothing. */
+  /** False while replication is turned off. */
   readonly isOpen: () => boolean;
-  /** The disk of a member was replaced by an older copy, or by an empty one. */
+  /** Called when the peer's disk turns out to be an older copy or empty. */
   readonly wentBack: (peer: PeerId) => void;
 }
 
-/** For an answer of 512 KiB on a slow line. */
+/** Long enough for a 512 KiB response on a slow link. */
 const ANSWER_MS = 30_000;
 
-/** The error while the operator wants nothing exchanged. */
+/** The error for requests while replication is turned off. */
 export const closed = (): BzzzError =>
   new BzzzError('BUSY', 'this host exchanges no versions at present');
 
-/** A member during one run. All methods throw what ended the run, or BAD_MESSAGE. */
+/**
+ * All methods throw the signal's reason after an abort, and BAD_MESSAGE for an invalid response.
+ */
 export class Partner {
   readonly peer: PeerId;
   readonly #deps: PartnerDeps;
@@ -55,20 +58,21 @@ export class Partner {
     this.#signal = signal;
   }
 
-  /** Name of the feed that it gave last. */
+  /** The peer's incarnation id, from its last feed response. */
   get life(): string {
     return this.#life;
   }
 
   /**
-   * The part of its feed that follows `cursor`.
-   * @param hash of this host's sums. @param checkpoint the last one that this member signed.
+   * Requests the page of the peer's feed (its log of version ids) that starts at `cursor`.
+   * @param hash the root hash of this host's range digests.
+   * @param checkpoint the last checkpoint that the peer signed.
    */
   async feed(cursor: Cursor | undefined, hash: Uint8Array, checkpoint?: Uint8Array): Promise<Feed> {
     const question = { life: cursor?.life ?? null, from: cursor?.n ?? 0, hash };
     const body = encodeFollow({ ...question, ...(checkpoint && { checkpoint }) });
     const feed = decodeFeed(await this.#ask(TOPICS.follow, body));
-    // Between two runs its name changes, and its disk may be another one, but not with each answer.
+    // Only the first response may change the incarnation or move the cursor back.
     const isFirst = !this.#hasBegun && feed.from <= question.from;
     const isNext = feed.life === question.life && feed.from === question.from;
     this.#hasBegun = true;
@@ -78,7 +82,7 @@ export class Partner {
     return feed;
   }
 
-  /** The highest open versions of an address. */
+  /** Returns the ids of the peer's highest-ranked heads at an address. */
   async newest(at: string): Promise<readonly VersionId[]> {
     return (await this.#list([], undefined, at)).ids.slice(0, SHOWN);
   }
@@ -87,14 +91,14 @@ export class Partner {
     return (await this.#list([])).sums;
   }
 
-  /** Ids that begin with one of these bytes, ascending. */
+  /** Lists the peer's ids that start with one of these bytes, in ascending order. */
   async ids(bytes: readonly string[], after: VersionId | undefined): Promise<Listed['ids']> {
     const { ids } = await this.#list(bytes, after);
     if (ids.every((id, i) => id > (ids[i - 1] ?? after ?? ''))) return ids;
     throw this.#fault('listed them in another order');
   }
 
-  /** Rejects a response that has more items than the part of the request that it covers. */
+  /** Fetches versions and contents. Rejects a response with more items than it claims to cover. */
   async give(wants: Wants): Promise<Given> {
     const given = decodeGiven(await this.#ask(TOPICS.get, encodeWants(wants)));
     const { done, versions, contents } = given;
@@ -133,7 +137,7 @@ export class Partner {
   }
 }
 
-/** Rejects with the reason of the signal if it aborts first. Nothing of the work is kept then. */
+/** Waits for `work`, or rejects with the signal's reason if that aborts first. */
 function unlessAborted<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
     const abort = (): void => reject(signal.reason);

@@ -1,6 +1,6 @@
 /**
- * How fast one host may write versions. Each write is work for all members, so a program that
- * writes without end would slow down everybody else.
+ * Token-bucket rate limits for writing versions. Every write is replicated to all members, so a
+ * runaway writer would otherwise slow down the whole cluster.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -8,11 +8,11 @@ import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Rate } from '../../base/token-buckets.ts';
 
-/** On the host that writes. */
+/** The limit that a host applies to its own clients. */
 export const OWN_RATE: Rate = { burst: LIMITS.versionBurst, everyMs: LIMITS.versionEveryMs };
 /**
- * On those that it tells. Twice as much, so that an honest host never gets there. Versions that are
- * refused for it come when the host is followed, so no set lacks them.
+ * The limit on versions pushed by one peer. It is twice `OWN_RATE`, so an honest peer never reaches
+ * it. Versions refused by this limit arrive later through anti-entropy.
  */
 export const NEWS_RATE: Rate = {
   burst: 2 * OWN_RATE.burst,

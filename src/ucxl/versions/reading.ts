@@ -1,9 +1,9 @@
 /**
- * Finds the version that the temporal of an address means.
+ * Resolves the temporal part of an address, such as a version number or a time, to a version.
  *
- * The *line* of an address leads from its newest version over first parents to version 1. Each
- * number stands on it once. After a partition a number may therefore name another version than
- * before; a pin never does.
+ * The *mainline* of an address is its first-parent history, from the latest version back to version
+ * 1. It contains each sequence number exactly once. When a partition heals, a number may therefore
+ * refer to a different version than before. A pin (content CID) always refers to the same bytes.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -16,8 +16,8 @@ import type { Version } from './version.ts';
 export type ReadableVersions = Pick<VersionStore, 'head' | 'open' | 'version' | 'withNumber'>;
 
 /**
- * @returns undefined if the address has no version at all.
- * @throws TEMPORAL_OUT_OF_RANGE with the numbers that exist.
+ * @returns undefined if the address has no versions.
+ * @throws TEMPORAL_OUT_OF_RANGE, with the range that exists.
  */
 export async function findVersion(
   store: ReadableVersions,
@@ -31,7 +31,7 @@ export async function findVersion(
   return found;
 }
 
-/** Undefined if the address has no version at all. */
+/** Returns undefined if the address has no versions. */
 export async function newestAt(
   store: ReadableVersions,
   address: Address,
@@ -40,12 +40,12 @@ export async function newestAt(
   return head === undefined ? undefined : required(store, head.id);
 }
 
-/** Lets everything else on this host go first. */
+/** Yields to the event loop. */
 type NextTurn = () => Promise<void>;
-/** Versions that are read in one go. */
+/** Versions read before yielding to the event loop. */
 const PER_TURN = 256;
 
-/** The versions of the line from `newest` down. */
+/** Yields a version and its first-parent ancestors, in descending order. */
 export async function* lineFrom(
   store: Pick<VersionStore, 'version'>,
   newest: Version,
@@ -66,7 +66,7 @@ async function required(store: Pick<VersionStore, 'version'>, id: Version['id'])
   throw missing(id);
 }
 
-/** The way from the newest version of an address to version 1. */
+/** The first-parent history of an address. */
 export class Line {
   readonly #store: ReadableVersions;
   readonly #newest: Version;
@@ -102,8 +102,8 @@ export class Line {
   }
 
   /**
-   * Where one version alone has the number, it stands on the line. Else the way there begins at the
-   * nearest later number of which that is true, so long histories are not read as a whole.
+   * Finds the mainline version with sequence number `n`. A version whose number is unique must be
+   * on the mainline, so the walk starts at the nearest such version instead of at the latest.
    */
   async withNumber(n: number): Promise<Version | undefined> {
     if (n < 1 || n > this.#newest.seq) return undefined;
@@ -139,7 +139,7 @@ export class Line {
   }
 }
 
-/** For an address that names a version that is not there. */
+/** The error for an address that selects a version that does not exist. */
 export function outOfRange(address: ConcreteAddress, { seq, timeMs }: Version): BzzzError {
   const { temporal } = address;
   const what = formatTemporal(temporal);

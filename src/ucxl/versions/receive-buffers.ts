@@ -1,17 +1,17 @@
 /**
- * Memory for versions that a peer has sent and that cannot be stored before their ancestors have
- * arrived. All buffers of one peer share one budget, so parallel transfers do not multiply it.
+ * Bounded memory for received versions that cannot be stored until their ancestors arrive. All
+ * buffers of one peer share one budget, so parallel transfers do not multiply it.
  * @module
  */
 import type { PeerId, VersionId } from '../../base/brands.ts';
 import type { Version } from './version.ts';
 
-/** Budget for each peer, in bytes of signed records: some 40,000 typical versions. */
+/** The budget per peer, in bytes of signed records: about 40,000 typical versions. */
 const PEER_BYTES = 16 * 1_048_576;
 
-/** Verified versions, each at most once. */
+/** A set of verified versions. */
 export interface ReceiveBuffer {
-  /** @returns false if the peer's budget is used up. The version is not kept then. */
+  /** @returns false, and drops the version, if the peer's budget is used up. */
   add(version: Version): boolean;
   versions(): readonly Version[];
 }

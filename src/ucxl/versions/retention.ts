@@ -1,20 +1,21 @@
 /**
- * Drops contents of old versions, where the operator wants that. A content may go when each version
- * that names it, at whatever address,
+ * Garbage collection of old version contents, if the operator has configured it. Version records
+ * are never deleted. A content is pruned when every version that references it, at any address:
  *
- * - is not among the newest ones of its address, of which so many stay,
- * - is not open: another version was built on it,
- * - is old enough. Age does not count while its author has too much of the room (room.ts); the
- *   oldest go first then.
+ * - is not among the newest `versions` of its address,
+ * - is not a head, which means that it has a child, and
+ * - is older than `ageMs`. Age is ignored while the author exceeds its fair share of the quota; the
+ *   oldest contents are then pruned first.
  *
- * All of this stays true once it is. So a version is looked at when it arrives, when it leaves the
- * newest ones, and when another one is built on it; not in between.
+ * Each condition stays true once it holds. A version therefore needs checking only when it arrives,
+ * when it drops out of the newest ones, and when it gets a child. Below, a pin is a content's CID,
+ * and an offset is a position in the feed, the log of versions in arrival order.
  *
  * | key | value |
  * | --- | --- |
- * | `n/<pin>/<place>` | time of a version in the feed that names the content |
- * | `x/<time>/<pin>` | when to look whether the content may go; the author, if it is known |
- * | `x` | place of the first version that was not looked at, and for how many newest ones |
+ * | `n/<pin>/<offset>` | the time of a version that references the content |
+ * | `x/<time>/<pin>` | a candidate for pruning; the value is the author, if known |
+ * | `x` | the first offset not yet scanned, and the `versions` setting used so far |
  * @module
  */
 import { z } from 'zod';
@@ -32,23 +33,23 @@ import { readSome, type VersionStore } from './store.ts';
 import type { Version } from './version.ts';
 
 export interface KeepRule {
-  /** Newest versions of each address whose contents stay. Undefined: all contents stay. */
+  /** How many of the newest versions of each address keep their contents. Undefined keeps all. */
   readonly versions: number | undefined;
-  /** Contents of younger versions stay as well. */
+  /** Versions younger than this also keep their contents. */
   readonly ageMs: number;
 }
 
-/** Contents in pieces, which only the host that stored them gives up. */
+/** Large contents, which are stored as blocks. Only the host that stored one may unpin it. */
 interface LargeContents {
-  /** Pins of those that this host has stored. */
+  /** The pins of the contents that this host stored. */
   readonly own: () => ReadonlySet<string>;
   readonly giveUp: (pin: string) => Promise<unknown>;
-  /** Whether one is being stored here now, which may be any of them. */
+  /** Whether an upload is in progress. Its pin is not known yet, so it could be any of them. */
   readonly isStoring: () => boolean;
 }
 
 export interface RetentionDeps {
-  /** Shared with the versions. */
+  /** Shared with the version store. */
   readonly kv: KeyValue;
   readonly store: Pick<
     VersionStore,
@@ -57,7 +58,7 @@ export interface RetentionDeps {
   readonly contents: Contents;
   readonly clock: Clock;
   readonly log: Logger;
-  /** Read at each run. */
+  /** Called on each run, so that changed settings apply. */
   readonly rule: () => KeepRule;
   readonly owed: Pick<Owed, 'look'>;
   readonly large: LargeContents;
@@ -65,7 +66,7 @@ export interface RetentionDeps {
 
 const EVERY_MS = 600_000;
 const SOON_MS = 60_000;
-/** Versions, or contents, that are looked at together. */
+/** Versions or contents per batch. */
 const GROUP = 256;
 
 const rowSchema = z.strictObject({ next: field.uint, versions: field.uint });
@@ -77,21 +78,21 @@ const keys = {
 const placeIn = (key: string): number => Number(key.slice(key.lastIndexOf('/') + 1));
 const pinIn = (key: string): string => key.slice(key.lastIndexOf('/') + 1);
 
-/** Which versions are too young to lose their contents. */
+/** Defines which versions are too young to be pruned. */
 interface AgeLimit {
-  /** Versions from this time on are young. */
+  /** Versions from this time on are too young. */
   readonly fromMs: number;
-  /** Authors whose versions never are. */
+  /** Authors whose versions are pruned regardless of age. */
   readonly except: ReadonlySet<PeerId>;
 }
 
-/** Works in the background from `start` to `stop`. */
+/** Prunes contents periodically between `start` and `stop`. */
 export class Retention {
   readonly #deps: RetentionDeps;
   #run: Promise<void> | undefined;
   #next: Cancel | undefined;
   #isStopped = false;
-  /** Pins that versions named since the present group of contents was begun. */
+  /** Pins referenced by versions that arrived during the current batch. */
   #named = new Set<string>();
 
   constructor(deps: RetentionDeps) {
@@ -118,11 +119,14 @@ export class Retention {
     this.#isStopped = true;
     this.#next?.();
     await this.#run?.catch(() => {
-      // The run has logged it.
+      // The run has already logged the error.
     });
   }
 
-  /** Drops what may go now. @throws DISK_FAILED. */
+  /**
+   * Prunes everything that is eligible now.
+   * @throws DISK_FAILED.
+   */
   run(): Promise<void> {
     this.#run ??= this.#work().finally(() => {
       this.#run = undefined;
@@ -135,7 +139,7 @@ export class Retention {
     if (versions === undefined) return;
     let after: string | undefined = '';
     while (!this.#isStopped && after !== undefined) {
-      // Versions that come from now on are in this set, and all others are looked at before.
+      // Versions that arrive from now on go into this set, and the scans below cover the rest.
       this.#named = new Set();
       await this.#deps.owed.look();
       await this.#lookAtNew(versions);
@@ -148,7 +152,7 @@ export class Retention {
     const row = await kv.get(keys.place);
     const place = row && decode('place of retention', rowSchema, row, 64);
     const isSame = place?.versions === versions && place.next <= store.end;
-    // The rows say what may go with another number of newest versions.
+    // The index was built for another `versions` setting or a longer feed, so rebuild it.
     if (!isSame) for (const prefix of ['x/', 'n/']) await this.#clear(prefix);
     let next = isSame ? place.next : 0;
     while (next < store.end && !this.#isStopped) {
@@ -176,7 +180,7 @@ export class Retention {
     const known = new Map<VersionId, Version>(group.map((version) => [version.id, version]));
     const heads = new Map<string, number>();
     const ops: KeyValueOp[] = [];
-    // A clock that is ahead would keep a content for ever.
+    // Clamp the time, or an author whose clock is ahead could keep a content forever.
     const timeOf = ({ timeMs }: Version): number => Math.min(timeMs, now);
     const lookLater = (version: Version): void => {
       if (version.pin === null) return;
@@ -193,7 +197,7 @@ export class Retention {
       heads.set(at, newest);
       if (seq > keep) for await (const old of store.withNumber(at, seq - keep)) lookLater(old);
       if (seq <= newest - keep) lookLater(version);
-      // The usual parent is the number before; a merged one may be far below.
+      // A single parent has the previous sequence number, but a merged one can be much older.
       if (parents.length === 1 && seq - 1 > newest - keep) continue;
       for (const id of parents) {
         const parent = known.get(id) ?? (await store.version(id));
@@ -203,7 +207,9 @@ export class Retention {
     return ops;
   }
 
-  /** The next group of `x/` rows after the key `after` whose contents may be old enough. */
+  /**
+   * Returns the keys of the next batch of candidates, following `after`, that may be old enough.
+   */
   async #due({ fromMs, except }: AgeLimit, after: string): Promise<readonly string[]> {
     const young = keys.due(Math.max(0, fromMs), '');
     const due: string[] = [];
@@ -211,7 +217,7 @@ export class Retention {
       if (key === after) continue;
       if (key >= young) {
         if (except.size === 0) break;
-        // Rows of earlier releases name no author.
+        // Rows written by earlier releases have no author.
         if (row.length > 0 && !except.has(Buffer.from(row).toString() as PeerId)) continue;
       }
       due.push(key);
@@ -220,7 +226,10 @@ export class Retention {
     return due;
   }
 
-  /** @returns the key after which the run continues; undefined if it is over. */
+  /**
+   * Prunes one batch.
+   * @returns the key to continue after, or undefined to end the run.
+   */
   async #dropSome(keep: number, after: string): Promise<string | undefined> {
     const { kv, contents, clock, rule, large } = this.#deps;
     const age = { fromMs: clock.wallMs() - rule().ageMs, except: contents.authorsToEvict };
@@ -238,11 +247,11 @@ export class Retention {
       if (mayGo) gone.set(pin, last.n);
     }
     const ownGone = [...gone.keys()].filter((pin) => own.has(pin));
-    // The whole group has its turn again in the next run.
+    // The whole batch is retried in the next run.
     if (ownGone.length > 0 && large.isStoring()) return undefined;
     await contents.drop([...gone.keys()], gone, (pin) => this.#named.has(pin));
     for (const pin of ownGone) {
-      // Somebody may have begun meanwhile to store the same bytes.
+      // An upload of the same bytes may have started in the meantime.
       if (large.isStoring()) return undefined;
       if (!this.#named.has(pin)) await large.giveUp(pin);
     }
@@ -251,8 +260,8 @@ export class Retention {
   }
 
   /**
-   * Looks at the versions that name a content, until one of them keeps it.
-   * @returns the last one if none does, and the changes of rows.
+   * Checks the versions that reference a content, and stops at the first one that must keep it.
+   * @returns the index updates and, if the content may be pruned, the last referencing version.
    */
   async #look(pin: string, keep: number, { fromMs, except }: AgeLimit) {
     const { kv, store } = this.#deps;
@@ -263,7 +272,7 @@ export class Retention {
       const timeMs = readNumber(row);
       const version = await store.at(n).catch((thrown: unknown) => {
         if (toBzzzError(thrown).code === 'DISK_FAILED') throw thrown;
-        // A damaged version keeps nothing.
+        // A corrupt version does not keep its content.
         return undefined;
       });
       if (version === undefined) continue;
@@ -281,7 +290,7 @@ export class Retention {
     const { store } = this.#deps;
     const head = await store.head(parseSeries(at));
     if (head === undefined || seq > head.seq - keep) return false;
-    // The newest is always open.
+    // The only head is the latest version, and this version is older.
     if (head.open === 1) return true;
     for await (const open of store.open(at)) if (open.id === id) return false;
     return true;

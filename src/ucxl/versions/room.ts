@@ -1,53 +1,57 @@
 /**
- * The quota for version records and for small contents. Pure.
+ * Per-author storage quotas for version records and small contents, as pure functions.
  *
- * Bytes are charged to the author who signed the version, not to the relay. An author's share is
- * half of the capacity. Totals count each author up to its share, so what one author has beyond that
- * never causes a refusal or an eviction for another.
+ * Bytes are charged to the author who signed a version, not to the host that relayed it. An
+ * author's *share* is half of the capacity. Totals count each author only up to its share, so one
+ * author's excess never causes a refusal or an eviction for another.
  *
- * Replicas converge only if no host refuses a record that another host has accepted. Therefore the
- * limit for an author depends on where a record comes from:
+ * Replicas converge only if no host refuses a record that another host has accepted. An author's
+ * limit therefore depends on where the record comes from:
  *
- * | origin | limit for the author | why |
+ * | origin | limit | reason |
  * | --- | --- | --- |
- * | a client of this host | its share | |
- * | the author's host | 9/8 of that | an honest author stops before any peer refuses it |
- * | a third host | 9/8 of it for each member | a faulty author can give each host other records |
+ * | a client of this host | one share | |
+ * | the author's host | 9/8 of a share | an honest author stops before any peer refuses it |
+ * | a third host | 9/8 of a share per member | a faulty author can send each host different records
+ * |
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 
-/** Who hands a version to this host: a client, the host of its author, or another one. */
+/** Where a version came from: a local client, its author's host, or a third host. */
 export type Origin = 'own' | 'author' | 'others';
 
-/** Multiples of the capacity up to which records are accepted from any author. */
+/** The limit on total usage for each origin, as a multiple of the capacity. */
 const PART = { own: 1, author: 9 / 8, others: 3 / 2 } as const;
-/** One author's part of the capacity. */
+/** One author's share, as a fraction of the capacity. */
 const SHARE = 1 / 2;
-/** Used part of a share, or of the capacity, from which on old contents are evicted early. */
+/** Old contents are evicted early once this fraction of a share, or of the capacity, is used. */
 const NEARLY_FULL = 0.8;
 
-/** Bytes by author. */
+/** Bytes used per author. */
 type Usage = ReadonlyMap<PeerId, number>;
 
-/** The sum over all authors, each counted with at most `cap` bytes. */
+/** Sums the usage of all authors, counting at most `cap` bytes for each. */
 function totalUpTo(used: Usage, cap: number): number {
   let total = 0;
   for (const bytes of used.values()) total += Math.min(bytes, cap);
   return total;
 }
 
-/** How much of a room is taken. */
+/** A summary of how full a store is. */
 export interface RoomUse {
   readonly bytes: number;
-  /** Used part, 0 to 1. One member gets half of the room, so its part counts twice. */
+  /**
+   * The fraction used, from 0 to 1: of the capacity or of the largest author's share, whichever is
+   * higher.
+   */
   readonly part: number;
-  /** Who takes most of it. */
+  /** The author who uses the most bytes. */
   readonly largest: { readonly author: PeerId; readonly bytes: number } | undefined;
 }
 
-/** @param used bytes by author. */
+/** @param used bytes used per author. */
 export function roomUse(used: ReadonlyMap<PeerId, number>, maxBytes: number): RoomUse {
   let all = 0;
   let largest: RoomUse['largest'];
@@ -59,16 +63,16 @@ export function roomUse(used: ReadonlyMap<PeerId, number>, maxBytes: number): Ro
   return { bytes: all, part, largest };
 }
 
-/** Whether `bytes` more of an author fit into its share and into the capacity. */
+/** Whether `bytes` more fit into both the author's share and the capacity. */
 export function fits(author: PeerId, bytes: number, used: Usage, maxBytes: number): boolean {
   const share = SHARE * maxBytes;
   return (used.get(author) ?? 0) + bytes <= share && totalUpTo(used, share) + bytes <= maxBytes;
 }
 
 /**
- * The authors whose contents may be evicted early: those near their share, and those above the
- * max-min fair share of a nearly full store. The latter would nearly fill the store even if no other
- * author had more than they do.
+ * Returns the authors whose contents may be evicted early: those near their share, and those above
+ * the max-min fair share of a nearly full store. An author is above it if the store would still be
+ * nearly full with every other author capped at that author's usage.
  */
 export function authorsToEvict(used: Usage, maxBytes: number): ReadonlySet<PeerId> {
   const most = NEARLY_FULL * maxBytes;
@@ -78,14 +82,14 @@ export function authorsToEvict(used: Usage, maxBytes: number): ReadonlySet<PeerI
   return new Set(over.map(([author]) => author));
 }
 
-/** The limits of one host for version records. */
+/** The inputs to a host's quota for version records. */
 export interface RecordLimits {
   readonly maxBytes: number;
-  /** Number of members of the cluster. */
+  /** The number of cluster members. */
   readonly members: number;
 }
 
-/** @returns why a version record is not accepted. */
+/** @returns the error for a version record that exceeds the quota, or undefined if it fits. */
 export function refusalFor(
   author: PeerId,
   origin: Origin,

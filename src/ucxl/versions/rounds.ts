@@ -1,14 +1,13 @@
 /**
- * Follows one member after the other, and knows of whom everything is here.
+ * Schedules anti-entropy for versions, and tracks which peers this host has caught up with. It
+ * pulls from a peer:
  *
- * | a member is followed | |
- * | --- | --- |
- * | soon after it connected | as it may have what was written meanwhile |
- * | in its turn, each minute one | as it may have sent something that did not arrive |
- * | when it asks, or sent a version too early | once, however often it does |
+ * - soon after the peer connects, to get the writes that were missed;
+ * - in round-robin order, one peer a minute, to recover lost pushes;
+ * - when the peer asks for it, or pushes a version whose parents are missing. Repeated triggers are
+ *   coalesced.
  *
- * There is one run at a time, and it takes a minute at most, so that no member keeps this host from
- * following the others.
+ * Syncs run one at a time and are limited to a minute, so that no peer can starve the others.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -21,22 +20,24 @@ export interface RoundsDeps extends FollowingDeps {
   readonly direct: Pick<Direct, 'request' | 'connected' | 'onPeer'>;
   readonly clock: Clock;
   readonly log: Logger;
-  /** Members that can be followed now. */
+  /** Connected members that support version sync. */
   readonly partners: () => readonly PeerId[];
 }
 
-/** One member is followed each time, in turn. */
+/** The interval of the round-robin sync. */
 const FOLLOW_MS = 60_000;
-/** Before a member is followed that has just connected, as its tags are told only then. */
+/** Delay before syncing with a newly connected peer, so that its feature tags can arrive. */
 const MEET_MS = 250;
-/** Before a member is followed again that had a version too early, or more than one run brings. */
+/** Delay before retrying a peer whose sync was incomplete. */
 const AGAIN_MS = 1_000;
-/** Then the next member has its turn, whatever this one still has. */
+/** Time limit for one sync, after which the next peer is served. */
 const RUN_MS = 60_000;
-/** A member that told no tags for so long after it connected is of an earlier release. */
+/** A peer that has not announced version support this long after connecting is a legacy peer. */
 const TAGS_MS = 5_000;
 
-/** Otherwise its run would keep this host from following others until the answer is late. */
+/**
+ * Aborts the sync with a disconnected peer, which would otherwise block others until it times out.
+ */
 const gone = (peer: PeerId): BzzzError =>
   new BzzzError('PEER_UNREACHABLE', `${peer} was disconnected while it was followed`);
 
@@ -45,16 +46,16 @@ export class Rounds {
   readonly #deps: RoundsDeps;
   readonly #following: Following;
   readonly #turns = new KeyQueue();
-  /** Runs that have not begun. */
+  /** Syncs that are queued but have not started. */
   readonly #waiting = new Map<PeerId, Promise<void>>();
   readonly #soon = new Map<PeerId, Cancel>();
-  /** Connected members of whom everything is here. */
+  /** Connected peers whose last sync was complete. */
   readonly #followed = new Set<PeerId>();
-  /** Connected members whose last run brought nothing, as they refused, or did not answer. */
+  /** Connected peers whose last sync failed without delivering anything. */
   readonly #failed = new Set<PeerId>();
-  /** Members of whom everything was here once since the start. */
+  /** Peers with at least one complete sync since this host started. */
   readonly #known = new Set<PeerId>();
-  /** When members connected. */
+  /** The time at which each peer connected. */
   readonly #since = new Map<PeerId, number>();
   #run: { readonly peer: PeerId; readonly end: AbortController } | undefined;
   #end: Cancel | undefined;
@@ -88,7 +89,7 @@ export class Rounds {
     this.#turn = turn();
   }
 
-  /** Ends a run, and waits for what it is writing. */
+  /** Aborts the current sync and waits for its writes to finish. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#end?.();
@@ -98,14 +99,14 @@ export class Rounds {
     await this.#turns.settled('');
   }
 
-  /** To be called when `isOpen` may have changed. */
+  /** Call this when `isEnabled` may have changed. */
   resume(): void {
-    // What others write while it is closed does not come.
+    // While replication is off, this host misses its peers' writes.
     if (!this.#deps.isOpen()) this.#followed.clear();
     for (const peer of this.#deps.partners()) this.#followSoon(peer, 0);
   }
 
-  /** Number of connected members of whom everything is here. Earlier releases have no versions. */
+  /** The number of connected peers that this host is in sync with, including legacy peers. */
   get heard(): number {
     return this.#deps.direct.connected().filter((peer) => this.#isHeard(peer)).length;
   }
@@ -114,32 +115,37 @@ export class Rounds {
     return this.#followed.has(peer) || this.isOld(peer);
   }
 
-  /** Whether a connected member is of an earlier release, and so has no versions. */
+  /** Whether a connected peer runs a release that predates versions, and so has none. */
   isOld(peer: PeerId): boolean {
     const { direct, tags } = this.#deps;
     const hasNone = !tags.supports(peer, 'versions/1') && !this.#isNew(peer);
     return hasNone && direct.connected().includes(peer);
   }
 
-  /** Whether everything that a member had at some time since the start is here. */
+  /** Whether a sync with this peer has completed since this host started. */
   knows(peer: PeerId): boolean {
     return this.#known.has(peer);
   }
 
-  /** Number of connected members that were not followed since they connected, nor tried in vain. */
+  /**
+   * The number of connected peers with neither a complete nor a failed sync since they connected.
+   */
   get untried(): number {
     const { direct } = this.#deps;
     const isTried = (peer: PeerId): boolean => this.#isHeard(peer) || this.#failed.has(peer);
     return direct.connected().filter((peer) => !isTried(peer)).length;
   }
 
-  /** Whether a member may not have told its tags yet. */
+  /** Whether a peer connected so recently that its feature tags may not have arrived. */
   #isNew(peer: PeerId): boolean {
     const since = this.#since.get(peer);
     return since === undefined || this.#deps.clock.now() - since < TAGS_MS;
   }
 
-  /** Follows a peer as soon as it is its turn. @throws as `Following.run`. */
+  /**
+   * Queues a sync with a peer and waits for it.
+   * @throws the errors of `PullReplicator.run`.
+   */
   follow(peer: PeerId): Promise<void> {
     const waiting = this.#waiting.get(peer);
     if (waiting !== undefined) return waiting;
@@ -184,7 +190,9 @@ export class Rounds {
     if (peer !== undefined) this.#followSoon(peer, 0);
   }
 
-  /** For a peer that asks for it, or sent a version whose parents are not here. */
+  /**
+   * Schedules a sync with a peer that asked for one, or pushed a version whose parents are missing.
+   */
   followAgain(peer: PeerId): void {
     this.#followSoon(peer, this.#followed.has(peer) ? 0 : AGAIN_MS);
   }
@@ -198,12 +206,13 @@ export class Rounds {
     this.#soon.set(peer, this.#deps.clock.after(ms, begin));
   }
 
-  /** As `follow`, as far as the peer can be reached. */
+  /** Like `sync`, but logs errors instead of throwing them. */
   async catchUp(peer: PeerId): Promise<void> {
     try {
       await this.follow(peer);
     } catch (thrown) {
-      // What is missing then decides by itself.
+      // A later sync retries, and operations that need the missing versions report their own
+      // errors.
       this.#deps.log.debug(
         { peer, error: errorText(thrown) },
         'a member was not followed to its end',

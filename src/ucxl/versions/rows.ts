@@ -1,23 +1,25 @@
 /**
- * The rows in which a host keeps versions.
+ * The key layout of the version store. `n` is an offset in the *feed*, this host's log of versions
+ * in arrival order. A series id identifies an address. A *head* is a version without children, and
+ * *duplicates* are versions that different hosts created for the same client write.
  *
  * | key | value |
  * | --- | --- |
- * | `f/<n>` | the id and the envelope of the version that arrived as number n |
+ * | `f/<n>` | the id and envelope of the version at offset n |
  * | `i/<id>` | n |
  * | `h/<series id>/<seq>/<id>` | n |
- * | `o/<series id>/<seq>/<id>` | n; only while it is open, and with the highest first |
- * | `a/<project>/<task>/<agent>:<role>/<path>` | the newest version, and the number of open ones |
- * | `r/<request>` | the highest version with that request |
- * | `q/<hash>` | the same by address, and by address and content; only if a request has several |
- * | `t/<hash>` | the highest of some twins, and whether another version was built on one |
- * | `s/<first byte of id>` | number and sum of such ids |
- * | `u/<author>` | bytes of its versions |
- * | `runs` | names of the feed, one for each run of the daemon; see feed-names.ts |
- * | `p/<peer>` | how far its versions were followed |
- * | `pc/<peer>` | the last checkpoint that it signed; see feed-checkpoints.ts |
- * | `pr/<peer>/<life>` | nothing; the peer has proved that this host lost a part of that run |
- * | `total` | number of addresses, and of those with several open versions |
+ * | `o/<series id>/<seq>/<id>` | n; for heads only, sorted highest first |
+ * | `a/<project>/<task>/<agent>:<role>/<path>` | the latest version and the number of heads |
+ * | `r/<request>` | the highest-ranked version with that request id |
+ * | `q/<hash>` | the same per address, and per address and content; only for reused request ids |
+ * | `t/<hash>` | the highest of a set of duplicates, and whether any of them has a child |
+ * | `s/<first byte of id>` | the range digest: count and sum of those ids |
+ * | `u/<author>` | the bytes used by the author's versions |
+ * | `runs` | the feed's incarnations, one per daemon start |
+ * | `p/<peer>` | this host's cursor in the peer's feed |
+ * | `pc/<peer>` | the last feed checkpoint that the peer signed |
+ * | `pr/<peer>/<incarnation>` | empty; the peer proved a rollback of that incarnation |
+ * | `total` | the number of addresses, and of addresses in conflict |
  * @module
  */
 import type { PeerId, VersionId } from '../../base/brands.ts';
@@ -27,12 +29,12 @@ import type { KeyValue } from '../../base/ports.ts';
 import type { Address } from '../address.ts';
 import type { Arrived, Rank, Version } from './version.ts';
 
-/** Digits of the largest safe integer, so that numbers sort as text. */
+/** Numbers are padded to the width of the largest safe integer, so that they sort as text. */
 const DIGITS = 16;
 export const padded = (n: number): string => `${n}`.padStart(DIGITS, '0');
-/** Sorts the highest number first. */
+/** Encodes a number so that higher numbers sort first. */
 export const falling = (n: number): string => padded(Number.MAX_SAFE_INTEGER - n);
-/** Sorts the highest id first: each bit is the other one. */
+/** Inverts every bit of an id, so that higher ids sort first. */
 const mirrored = (id: string): string => {
   const bytes = Buffer.from(id, 'hex');
   for (const [i, byte] of bytes.entries()) bytes[i] = 0xff ^ byte;
@@ -42,7 +44,7 @@ const mirrored = (id: string): string => {
 export const RUNS_KEY = 'runs';
 export const TOTAL_KEY = 'total';
 
-/** What a version says about its content. */
+/** The fields of a version that identify its content. */
 export type Content = Pick<Version, 'pin' | 'type'>;
 
 export const rowKeys = {
@@ -68,10 +70,13 @@ export const rowKeys = {
   rollback: (peer: PeerId, life: string) => `pr/${peer}/${life}`,
 } as const;
 
-/** The value of a row that has a number alone. @throws BAD_MESSAGE. */
+/**
+ * Decodes a row that holds a single number.
+ * @throws BAD_MESSAGE.
+ */
 export const readNumber = (row: Uint8Array): number => decode('number', field.uint, row, 16);
 
-/** Bytes by author. @param prefix in front of each author. */
+/** Loads the bytes used per author, for contents (`b/`) or version records (`u/`). */
 export async function readUsed(kv: KeyValue, prefix: 'b/' | 'u/'): Promise<Map<PeerId, number>> {
   const used = new Map<PeerId, number>();
   for await (const [key, row] of kv.entries(prefix)) {

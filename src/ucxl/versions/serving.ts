@@ -1,5 +1,5 @@
 /**
- * Answers the other hosts that exchange versions with this one.
+ * The server side of version sync: handlers for the `versions/*` requests of peers.
  * @module
  */
 
@@ -44,19 +44,19 @@ export interface ServingDeps {
   readonly store: VersionStore;
   readonly contents: Contents;
   readonly direct: Pick<Direct, 'handle'>;
-  /** False while this host exchanges nothing; others then get an error at once. */
+  /** False while replication is turned off. Requests then fail immediately. */
   readonly isOpen: () => boolean;
-  /** Takes versions that another host wrote. */
+  /** Ingests versions that a peer pushed. */
   readonly take: (from: PeerId, news: News) => Promise<readonly Taken[]>;
-  /** Answers a host that writes on condition. */
+  /** Votes on a reservation for a conditional write. */
   readonly claim: (from: PeerId, wish: ClaimWish) => Promise<Claimed>;
   readonly log: Logger;
   readonly checkpoints: FeedCheckpoints;
-  /** Another host has proved that this host's disk was rolled back. */
+  /** Called when a peer proves that this host's disk was rolled back. */
   readonly wentBack: () => void;
 }
 
-/** To be called once, before the first connection. */
+/** Registers the handlers. Call it once, before the first connection. */
 export function serveVersions({ direct, isOpen, take, claim, ...deps }: ServingDeps): void {
   const answer = (topic: Topic, work: (from: PeerId, body: Uint8Array) => Promise<Uint8Array>) =>
     direct.handle(topic, async (from, body) => {
@@ -74,7 +74,10 @@ export function serveVersions({ direct, isOpen, take, claim, ...deps }: ServingD
 
 type Held = Pick<ServingDeps, 'store' | 'contents' | 'log' | 'checkpoints' | 'wentBack'>;
 
-/** A host that followed other rows than these goes back to where they part. */
+/**
+ * Returns a page of this host's feed, its log of version ids. If the requester's cursor is in a
+ * part that was rolled back, the page starts where the two histories diverge.
+ */
 async function feedFor(held: Held, peer: PeerId, follow: Follow): Promise<Feed> {
   const { store, checkpoints } = held;
   const { life, from, hash } = follow;
@@ -87,7 +90,10 @@ async function feedFor(held: Held, peer: PeerId, follow: Follow): Promise<Feed> 
   return { ...own, ids: await store.ids(begin, IDS) };
 }
 
-/** An invalid checkpoint does not fail the request: the follower needs the response to replace it. */
+/**
+ * An invalid checkpoint does not fail the request, because the peer needs the response to replace
+ * it.
+ */
 async function provesRollback(
   { checkpoints, log }: Held,
   peer: PeerId,
@@ -139,7 +145,7 @@ async function giveTo(held: Held, { ids, pins, past = false }: Wants): Promise<G
     (i < ids.length ? given.versions : given.contents).push(bytes);
   }
   if (!past || given.done < ids.length) return given;
-  // So that a long history takes a few answers, and not one for each version.
+  // Add ancestors breadth-first, so that a long history takes few round trips.
   const versionOf = (id: VersionId) => readable(held, id, () => held.store.version(id));
   const seen = new Set(ids);
   const line = await Promise.all(ids.map(versionOf));
@@ -158,7 +164,7 @@ async function giveTo(held: Held, { ids, pins, past = false }: Wants): Promise<G
   return given;
 }
 
-/** Undefined also for a damaged version: the asker gets the others, and this one elsewhere. */
+/** Also returns undefined for a corrupt version, which the requester can get from another peer. */
 const envelopeOf = (held: Held, id: VersionId): Promise<Uint8Array | undefined> =>
   readable(held, id, () => held.store.envelope(id));
 

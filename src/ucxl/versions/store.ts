@@ -1,6 +1,10 @@
 /**
- * The versions of all addresses of a cluster, as this host has them on its disk. Versions that
- * arrive while others are being written wait, and are then written together.
+ * This host's persistent replica of all version records in the cluster. Versions are appended to a
+ * log, the *feed*, and indexed by id, address and request id. Concurrent writes are batched into
+ * one fsync (group commit).
+ *
+ * The versions of an address form a DAG. A *head* is a version without children, and the *latest*
+ * version is the one with the highest sequence number, with ties broken by id.
  * @module
  */
 import { z } from 'zod';
@@ -41,14 +45,14 @@ import { decodeSum, encodeSum, hashOfSums, NO_SUM, plus, type Sum, type Sums } f
 import { type Arrived, readStoredVersion, type Version } from './version.ts';
 
 export interface VersionStoreDeps {
-  /** A namespace that nothing else uses. */
+  /** A dedicated database namespace. */
   readonly kv: KeyValue;
   readonly clusterId: ClusterId;
   readonly random: Random;
   readonly mayWrite: Rows['mayWrite'];
-  /** Number of members of the cluster. */
+  /** The number of cluster members. */
   readonly memberCount: () => number;
-  /** Resolves in the next turn of the event loop. */
+  /** Yields to the event loop. */
   readonly nextTurn: () => Promise<void>;
   /** @default LIMITS.versionStoreBytes */
   readonly maxBytes?: number;
@@ -62,31 +66,33 @@ interface Waiting {
 }
 
 const cursorRow = z.strictObject({ life: z.string(), n: field.uint });
-/** What its rows take on the disk beside the record itself, as measured. */
+/** Disk usage of a version's index rows in bytes, as measured. */
 const ROW_OVERHEAD = 400;
-/** Versions in one batch, so that nobody waits long for a first answer. */
+/** Maximum versions per commit, which bounds write latency. */
 const GROUP = 1_024;
-/** Versions that are looked at before everything else on this host has its turn. */
+/** Versions processed before yielding to the event loop. */
 const PER_TURN = 32;
-/** New versions that stay in memory, as the next ones are often built on them. */
+/** Size of the cache of recent versions, which are the likely parents of the next ones. */
 const RECENT = 1_024;
 
-/** Every version record of the cluster that this host knows. */
 export class VersionStore {
   readonly #deps: VersionStoreDeps;
   readonly #runs: readonly Run[];
   #end: number;
   #sums: Map<string, Sum>;
-  /** Bytes by author. */
+  /** Bytes used per author. */
   #used: Map<PeerId, number>;
   #total: Total;
   #recent = new BoundedMap<VersionId, Version>(RECENT);
   readonly #listeners = new Set<(version: Version, n: number) => void>();
   #waiting: Waiting[] = [];
   #isWriting = false;
-  /** Versions whose rows cannot be read any more, until another host sends them again. */
+  /** Versions whose rows are corrupt. They count as missing until a peer sends them again. */
   readonly #damaged = new Set<VersionId>();
-  /** After a failed write, whose versions may be on the disk all the same. */
+  /**
+   * Set after a failed write, which may still have reached the disk. Counters must then be
+   * reloaded.
+   */
   #isUncertain = false;
 
   private constructor(deps: VersionStoreDeps, runs: readonly Run[], begun: Begun) {
@@ -98,29 +104,34 @@ export class VersionStore {
     this.#total = begun.total;
   }
 
-  /** @throws DISK_FAILED; BAD_MESSAGE for damaged rows. */
+  /**
+   * Opens the store and begins a new incarnation of its feed.
+   * @throws DISK_FAILED; BAD_MESSAGE for corrupt rows.
+   */
   static async open(deps: VersionStoreDeps): Promise<VersionStore> {
     const { kv, random } = deps;
     const begun = await begin(kv);
     const row = await kv.get(RUNS_KEY);
     const run = { life: toHex(random.bytes(16)), from: begun.end };
     const runs = withRun(row === undefined ? [] : decodeRuns(row), run);
-    // Before anybody hears the new name.
+    // The incarnation must be durable before any peer learns its id.
     await kv.put(RUNS_KEY, encodeRuns(runs), { sync: true });
     return new VersionStore(deps, runs, begun);
   }
 
-  /** Name of the feed in this run. */
+  /** The random id of the feed for this run of the daemon. */
   get life(): string {
     return this.#runs.at(-1)?.life ?? '';
   }
 
-  /** Where someone goes on in the feed; see `placeIn`. */
+  /**
+   * Returns the offset at which a cursor resumes, or undefined if it does not belong to this feed.
+   */
   placeOf(cursor: Cursor): number | undefined {
     return placeIn(this.#runs, this.#end, cursor);
   }
 
-  /** Number of versions; the next one gets it as its place in the feed. */
+  /** The number of versions, which is also the feed offset of the next one. */
   get end(): number {
     return this.#end;
   }
@@ -133,7 +144,7 @@ export class VersionStore {
     return hashOfSums(this.#sums);
   }
 
-  /** Numbers of addresses, and of those that have a conflict. */
+  /** The number of addresses, and of addresses in conflict. */
   get total(): Total {
     return this.#total;
   }
@@ -142,7 +153,7 @@ export class VersionStore {
     return roomUse(this.#used, this.#deps.maxBytes ?? LIMITS.versionStoreBytes);
   }
 
-  /** Why `author` can write no more here, if that is so. */
+  /** Returns the error that a local write by `author` would get if its quota is used up. */
   full(author: PeerId): BzzzError | undefined {
     return refusalFor(author, 'own', this.#used, this.#limits);
   }
@@ -152,21 +163,21 @@ export class VersionStore {
     return { maxBytes, members: memberCount() };
   }
 
-  /** Whether the author of a version is known to this host, and may write at its address. */
+  /** Whether this host knows the version's author, and that author may write at its address. */
   isAuthorized({ author, at }: Version): boolean {
     const address = readAddress(at);
     return address !== undefined && this.#deps.mayWrite(author, address) === true;
   }
 
-  /** Called for each version that is added, in the order of the feed, once it is on the disk. */
+  /** Subscribes to new versions. They are reported in feed order, once they are on disk. */
   onAdded(listener: (version: Version, n: number) => void): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }
 
   /**
-   * Adds versions, parents before children.
-   * @throws DISK_FAILED: none of them was added.
+   * Adds versions. Parents must precede their children.
+   * @throws DISK_FAILED, in which case none was added.
    */
   async add(
     versions: readonly Version[],
@@ -198,9 +209,12 @@ export class VersionStore {
     this.#isWriting = false;
   }
 
-  /** Counts what is on the disk. @throws DISK_FAILED while nothing can be written there. */
+  /**
+   * Reloads the counters from disk.
+   * @throws DISK_FAILED while the disk is not writable.
+   */
   async #beginAgain(): Promise<void> {
-    // A database that failed opens again with the next write, and only then shows what it has.
+    // A failed database reopens on the next write, and only then shows its true contents.
     await this.#deps.kv.put(RUNS_KEY, encodeRuns(this.#runs), { sync: true });
     const { end, sums, used, total } = await begin(this.#deps.kv);
     this.#end = end;
@@ -260,7 +274,9 @@ export class VersionStore {
     return admissions;
   }
 
-  /** One damaged version must not keep away what others build on it, and all that comes with it. */
+  /**
+   * Loads a parent. A corrupt one counts as missing, so it is fetched again and the batch proceeds.
+   */
   async #parent(id: VersionId, rows: Pick<KeyValue, 'get'>): Promise<Version | undefined> {
     try {
       return await this.#version(id, rows);
@@ -271,12 +287,18 @@ export class VersionStore {
     }
   }
 
-  /** Undefined if this host does not have it. @throws DISK_FAILED. */
+  /**
+   * Returns undefined if this host does not have the version.
+   * @throws DISK_FAILED.
+   */
   version(id: VersionId): Promise<Version | undefined> {
     return this.#version(id, this.#deps.kv);
   }
 
-  /** The signed record alone, as others get it. @throws as `version`. */
+  /**
+   * Returns the signed record without decoding it.
+   * @throws DISK_FAILED.
+   */
   async envelope(id: VersionId): Promise<Uint8Array | undefined> {
     const { kv } = this.#deps;
     const n = await kv.get(rowKeys.id(id));
@@ -298,19 +320,22 @@ export class VersionStore {
     throw missing(n);
   }
 
-  /** The version that arrived as number n. @throws STORE_CORRUPT if it is not there. */
+  /**
+   * Returns the version at feed offset `n`.
+   * @throws STORE_CORRUPT if it is missing.
+   */
   at(n: number): Promise<Version> {
     return this.#arrived(n, this.#deps.kv);
   }
 
-  /** Versions in the order of their arrival. @param from the first one's place in the feed. */
+  /** Yields versions in arrival order, starting at offset `from`. */
   async *feed(from: number): AsyncGenerator<Version> {
     for await (const arrived of this.#arrivals(from)) {
       yield readStoredVersion(this.#deps.clusterId, arrived);
     }
   }
 
-  /** As `feed`, their ids only. */
+  /** Like `feed`, but returns only the ids. */
   async ids(from: number, limit: number): Promise<VersionId[]> {
     const ids: VersionId[] = [];
     for await (const { id } of this.#arrivals(from)) {
@@ -333,16 +358,17 @@ export class VersionStore {
     throw missing(n);
   }
 
-  /** The newest version of an address. */
+  /** Returns the index entry for the latest version of an address. */
   async head(address: Address): Promise<Head | undefined> {
     const row = await this.#deps.kv.get(rowKeys.place(address));
     return row === undefined ? undefined : readHead(row);
   }
 
   /**
-   * Newest versions of many addresses, in the order of project, task, agent, role and path: the key
-   * of each row, which is decoded only if it is asked for.
-   * @param prefix as `rowKeys.place` begins. @param from the key to begin at.
+   * Scans the address index, which is sorted by project, task, agent, role and path. Yields each
+   * key with a function that decodes its row on demand.
+   * @param prefix a prefix of `rowKeys.address`.
+   * @param from the key to start at.
    */
   async *places(
     prefix: string,
@@ -353,7 +379,7 @@ export class VersionStore {
     }
   }
 
-  /** Open versions of an address, the highest first. The newest counts as open in any case. */
+  /** Yields the heads of an address, highest first. The latest version is always included. */
   async *open(at: string): AsyncGenerator<Version> {
     const head = await this.head(parseSeries(at));
     const newest = head === undefined ? undefined : await this.version(head.id);
@@ -364,7 +390,7 @@ export class VersionStore {
     }
   }
 
-  /** The highest open versions of an address. */
+  /** Returns up to `limit` heads of an address, highest first. */
   async newest(at: string, limit: number): Promise<readonly Version[]> {
     const newest: Version[] = [];
     for await (const version of this.open(at)) {
@@ -374,12 +400,12 @@ export class VersionStore {
     return newest;
   }
 
-  /** All versions of an address with that number. */
+  /** Yields all versions of an address that have this sequence number. */
   async *withNumber(at: string, seq: number): AsyncGenerator<Version> {
     yield* this.#listed(rowKeys.ofSeq(seriesId(at), seq));
   }
 
-  /** Of the versions of an address with that number, the one that came here first. */
+  /** Returns the version that arrived first among those with this address and sequence number. */
   async first(at: string, seq: number): Promise<Version | undefined> {
     const { kv } = this.#deps;
     let first: number | undefined;
@@ -395,9 +421,9 @@ export class VersionStore {
   }
 
   /**
-   * The version that a client's request made. Request ids are public, so other members can reuse
-   * them. The closest match counts: same address and content, then same address, then any. Of equal
-   * matches it is the highest, as hosts that were out of touch may have made one each.
+   * Finds the version that a client's request created. Request ids are public, so other members can
+   * reuse them. The closest match wins: same address and content, then same address, then any. Ties
+   * go to the highest rank, because disconnected hosts may each have created a version.
    */
   async ofRequest(request: string, at: string, content?: Content): Promise<Version | undefined> {
     const versionIn = async (key: string): Promise<Version | undefined> => {
@@ -419,19 +445,19 @@ export class VersionStore {
     return !this.#damaged.has(id) && (await this.#deps.kv.get(rowKeys.id(id))) !== undefined;
   }
 
-  /** Ids of versions with that first byte, given in hex. */
+  /** Yields the version ids that start with this byte, given in hex. */
   async *idsBeginning(byte: string): AsyncGenerator<VersionId> {
     const prefix = rowKeys.id(byte);
     for await (const [key] of this.#deps.kv.entries(prefix)) yield key.slice(2) as VersionId;
   }
 
-  /** How far this host followed a peer. */
+  /** Returns this host's cursor in a peer's feed. */
   async followed(peer: PeerId): Promise<Cursor | undefined> {
     const row = await this.#deps.kv.get(rowKeys.followed(peer));
     return row === undefined ? undefined : decode('cursor', cursorRow, row, 128);
   }
 
-  /** The last feed checkpoint that a peer signed. */
+  /** Returns the last feed checkpoint that a peer signed. */
   checkpointOf(peer: PeerId): Promise<Uint8Array | undefined> {
     return this.#deps.kv.get(rowKeys.checkpoint(peer));
   }
@@ -443,7 +469,10 @@ export class VersionStore {
     await this.#deps.kv.batch(ops);
   }
 
-  /** Records that a peer proved a rollback of the run `life`. @returns false if it did so before. */
+  /**
+   * Records that a peer proved a rollback of an incarnation.
+   * @returns false if it already had.
+   */
   async noteRollback(peer: PeerId, life: string): Promise<boolean> {
     const { kv } = this.#deps;
     const key = rowKeys.rollback(peer, life);
@@ -453,15 +482,15 @@ export class VersionStore {
   }
 }
 
-/** Writes a damaged version anew, at its old place. */
+/** Rewrites a corrupt version at its existing feed offset. */
 async function mend(version: Version, draft: WriteBatch): Promise<void> {
   const row = await draft.get(rowKeys.id(version.id));
   if (row !== undefined) draft.put(rowKeys.feed(readNumber(row)), encodeArrived(version));
 }
 
 /**
- * Versions from a place in the feed on, as far as they can be read. None if the first one is
- * damaged: it names nothing, and whoever reads goes on behind it.
+ * Reads up to `limit` versions from the feed, and stops before a corrupt one. An empty result means
+ * that the first version is corrupt and the caller should skip it.
  * @throws DISK_FAILED.
  */
 export async function readSome(
@@ -481,7 +510,7 @@ export async function readSome(
   return versions;
 }
 
-/** Whether rows are there and make no sense. */
+/** Whether an error indicates corrupt rows, as opposed to a failed disk. */
 export const isDamage = (thrown: unknown): boolean =>
   thrown instanceof BzzzError && ['BAD_MESSAGE', 'STORE_CORRUPT'].includes(thrown.code);
 
@@ -500,6 +529,9 @@ async function begin(kv: KeyValue): Promise<Begun> {
   return { end, sums, used, total: readTotal(await kv.get(TOTAL_KEY)) };
 }
 
-/** @param which the id of a version, or its place in the feed. */
+/**
+ * The error for a version that is indexed but missing.
+ * @param which its id or feed offset.
+ */
 export const missing = (which: VersionId | number): BzzzError =>
   new BzzzError('STORE_CORRUPT', `a stored file version is gone from the data directory: ${which}`);

@@ -1,7 +1,8 @@
 /**
- * Number and sum of the versions that a host has, by the first byte of their ids. Two hosts with
- * equal sums have the same versions; different ones show where to look. Adding is all that it
- * takes, so the order of arrival does not matter.
+ * Range digests for set reconciliation, like a Merkle tree with one level. Version ids are split
+ * into 256 ranges by their first byte, and a range's digest is the count and sum of its ids. Hosts
+ * with equal digests have the same versions, and unequal digests show which ranges to compare.
+ * Addition is commutative, so arrival order does not matter.
  * @module
  */
 import { compareText, fromHex, taggedHash, toHex } from '../../base/bytes.ts';
@@ -13,7 +14,7 @@ const ROW_BYTES = 64;
 
 export interface Sum {
   readonly count: number;
-  /** Of the ids, modulo 2^256. */
+  /** The sum of the ids, modulo 2^256. */
   readonly total: bigint;
 }
 
@@ -26,7 +27,7 @@ export const plus = ({ count, total }: Sum, id: string): Sum => ({
   total: (total + BigInt(`0x${id}`)) % MODULUS,
 });
 
-/** As a field of a row or a message. */
+/** Converts a digest to its wire and stored form. */
 export const plainSum = ({ count, total }: Sum) => ({
   n: count,
   sum: fromHex(total.toString(16).padStart(2 * SUM_BYTES, '0')) ?? new Uint8Array(SUM_BYTES),
@@ -41,16 +42,16 @@ export const encodeSum = (sum: Sum): Uint8Array => encode(plainSum(sum));
 export const decodeSum = (row: Uint8Array): Sum =>
   readSum(decode('sum of versions', sumSchema, row, ROW_BYTES));
 
-/** Of the first byte of an id, as two hex digits. */
+/** Digests keyed by the first byte of the ids, as two hex digits. */
 export type Sums = ReadonlyMap<string, Sum>;
 
-/** One hash over all of them. */
+/** Hashes all range digests into one value. */
 export function hashOfSums(sums: Sums): Uint8Array {
   const rows = [...sums].sort(([a], [b]) => compareText(a, b));
   return taggedHash('ucxl/version/sums', encode(rows.map(([byte, sum]) => [byte, plainSum(sum)])));
 }
 
-/** The first bytes of ids for which two hosts differ. */
+/** Returns the first bytes of the ranges whose digests differ. */
 export const differing = (one: Sums, other: Sums): readonly string[] =>
   [...new Set([...one.keys(), ...other.keys()])].filter((byte) => {
     const [a, b] = [one.get(byte) ?? NO_SUM, other.get(byte) ?? NO_SUM];

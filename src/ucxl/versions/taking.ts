@@ -1,5 +1,6 @@
 /**
- * Verifies versions that other members sent, and puts them on the disk with their small contents.
+ * Ingests versions from peers: verifies their signatures, and stores them with their small
+ * contents.
  * @module
  */
 import type { ClusterId, PeerId, VersionId } from '../../base/brands.ts';
@@ -17,34 +18,40 @@ export interface TakingDeps {
   readonly store: Pick<VersionStore, 'add' | 'has' | 'isAuthorized'>;
   readonly contents: Pick<Contents, 'keepFor' | 'goneWith'>;
   readonly log: Logger;
-  /** As `Voting.holds`. */
+  /** Whether this host, as a voter, confirms the version for a conditional write. */
   readonly holds: (version: Version) => Promise<boolean>;
-  /** A member sent a version whose parents are not here, or asks to be followed. */
+  /**
+   * Schedules a pull from a member that asked for one, or pushed a version whose parents are
+   * missing.
+   */
   readonly isBehind: (member: PeerId) => void;
-  /** An author wrote two versions of which neither was built on the other. */
+  /**
+   * Reports equivocation: one author signed two versions with the same address and sequence number.
+   */
   readonly forked: (one: Version, other: Version) => void;
-  /** `peer` sent a version that must not be. */
+  /** Reports a peer that is responsible for an invalid version. */
   readonly refused: (peer: PeerId, reason: string) => void;
-  /** `verifyVersions`, or less where nothing may wait for other threads. */
+  /**
+   * Normally `verifyVersions`. Simulations pass a stub, because they cannot wait for other threads.
+   */
   readonly verifyAhead: typeof verifyVersions;
 }
 
-/** Versions that are verified together, before everything else on this host has its turn. */
+/** Versions verified before yielding to the event loop. */
 const PER_TURN = 32;
-/** So many are verified sooner than other threads begin. */
+/** Up to this many signatures are faster to verify inline than on other threads. */
 const FEW = 4;
 
-/** Takes what other members send. */
 export class Taking {
   readonly #deps: TakingDeps;
-  /** Versions that were new here. */
+  /** The number of new versions stored. */
   received = 0;
 
   constructor(deps: TakingDeps) {
     this.#deps = deps;
   }
 
-  /** What this host answers for each version. */
+  /** Handles a push, and returns a status for each version. */
   async take(from: PeerId, { versions: envelopes, contents }: News): Promise<readonly Taken[]> {
     const { contents: kept, holds, isBehind } = this.#deps;
     const versions = await this.#openEach(envelopes, from);
@@ -74,9 +81,9 @@ export class Taking {
   }
 
   /**
-   * The author who is charged for each content, by pin. The sender must not be able to choose a
-   * payer: neither an identity that it made up, nor the author of an old version that it replays
-   * after this host has dropped the content.
+   * Decides which author is charged for each content, by pin. The sender must not be able to choose
+   * who pays, either by inventing an identity or by replaying an old version whose content this
+   * host has pruned.
    */
   async #chargesFor(versions: readonly Version[]) {
     const { store, contents } = this.#deps;
@@ -92,12 +99,12 @@ export class Taking {
     return { authors, skipped };
   }
 
-  /** Leaves out what cannot be read: it may be damaged, or of a later release. */
+  /** Verifies envelopes. Skips unreadable ones, which may be corrupt or from a later release. */
   async open(envelopes: readonly Uint8Array[]): Promise<readonly Version[]> {
     return (await this.#openEach(envelopes)).filter(isReadable);
   }
 
-  /** @param from who sent them; it is named if it gives a wrong signature as its own. */
+  /** @param from the sender. It is reported if an invalid envelope names it as the author. */
   async #openEach(
     envelopes: readonly Uint8Array[],
     from?: PeerId,
@@ -124,12 +131,15 @@ export class Taking {
     }
   }
 
-  /** @param from who handed them to this host. */
+  /**
+   * Stores verified versions, parents first.
+   * @param from the peer that sent them.
+   */
   async add(versions: readonly Version[], from: PeerId): Promise<readonly Arrival[]> {
     const { store, refused, forked } = this.#deps;
     const sorted = [...versions].sort((a, b) => a.seq - b.seq);
     const admissions: Admission[] = [];
-    // Not all at once: what somebody writes meanwhile has its turn between two parts.
+    // Store in chunks, so that local writes can run in between.
     for (let at = 0; at < sorted.length; at += WANTS) {
       const part = sorted.slice(at, at + WANTS);
       const originOf = ({ author }: Version) => (author === from ? 'author' : 'others');
@@ -152,12 +162,14 @@ export class Taking {
 
 const isReadable = (version: Version | undefined): version is Version => version !== undefined;
 
-/** Who wrote a version by its form, whatever its signature says. Undefined without that form. */
+/**
+ * Returns the author that an envelope names, without verifying it. Undefined if it is malformed.
+ */
 function authorOf(clusterId: ClusterId, envelope: Uint8Array): PeerId | undefined {
   try {
     return readStoredVersion(clusterId, { id: '' as VersionId, envelope }).author;
   } catch {
-    // Nobody can be blamed for it.
+    // A malformed envelope cannot be attributed to anyone.
     return undefined;
   }
 }

@@ -1,14 +1,14 @@
 /**
- * The signed record of one version at an address, which every host keeps.
+ * The signed record of one version of an address. Every host stores all records.
  *
  * ```
  * envelope("bzzz/<clusterId>/version/1",
  *          {v: 1, at, seq, parents, time, pin, size, type, request?})        DAG-CBOR
  * ```
  *
- * The parents are the versions that this one was built on, so a version fixes its whole history: by
- * their ids, which are hashes of author and payload. Fields that later versions of bzzz add are
- * ignored, but they count for the id.
+ * Versions form a Merkle DAG, like Git commits. A version's id is a hash of its author and payload,
+ * and the payload lists the parents' ids, so an id commits to the whole history. Fields added by
+ * later releases are ignored, but they are part of the hash.
  * @module
  */
 import { CID } from 'multiformats/cid';
@@ -21,23 +21,23 @@ import { LAST_INSTANT_MS, LIMITS } from '../../base/limits.ts';
 import type { Signer } from '../../base/ports.ts';
 import { blockLink } from '../../dht/blocks/list.ts';
 
-/** What its author says of a version. */
+/** The fields that the author signs. */
 export interface VersionBody {
-  /** Series of the address. */
+  /** The canonical address, without a version selector or query. */
   readonly at: string;
-  /** 1 without parents, else 1 more than the highest of theirs. */
+  /** The sequence number: 1 if there are no parents, otherwise the highest parent's plus 1. */
   readonly seq: number;
-  /** The open versions that the author knew, the highest first. */
+  /** The heads (versions without children) that the author knew, highest first. */
   readonly parents: readonly VersionId[];
-  /** By the author's clock, in ms since 1970. For display and `*@T` only. */
+  /** Unix time in ms, by the author's clock. Used for display and for `*@T`, never for ordering. */
   readonly timeMs: number;
-  /** CID of the content; null for a deletion. */
+  /** The CID of the content, or null for a deletion. */
   readonly pin: string | null;
-  /** Of the content, in bytes. */
+  /** The size of the content in bytes. */
   readonly size: number;
-  /** Media type. */
+  /** The media type of the content. */
   readonly type: string;
-  /** By which a client repeats a write without making a second version. Hex. */
+  /** The client's idempotency key in hex. A retry with the same key creates no second version. */
   readonly request?: string;
 }
 
@@ -47,10 +47,10 @@ export interface Version extends VersionBody {
   readonly envelope: Uint8Array;
 }
 
-/** A stored version, whose id is known already. */
+/** A stored envelope with its id, which need not be computed again. */
 export type Arrived = Pick<Version, 'id' | 'envelope'>;
 
-/** What orders the versions of one address. */
+/** The fields that order the versions of one address. */
 export type Rank = Pick<Version, 'seq' | 'id'>;
 
 const TYPE_BYTES = 128;
@@ -71,14 +71,14 @@ const schema = wireObject({
 
 const domainOf = (clusterId: ClusterId): string => `bzzz/${clusterId}/version/1`;
 
-/** The higher of two versions first. No clock has a part in it. */
+/** Sorts by sequence number and then by id, highest first. Clocks play no part. */
 export const byRank = (a: Rank, b: Rank): number => b.seq - a.seq || compareText(b.id, a.id);
 
-/** Whether two versions are one write, which two hosts took while they were out of touch. */
+/** Whether two versions are the same client write, accepted by two disconnected hosts. */
 export const areTwins = (a: Version, b: Version): boolean =>
   a.request !== undefined && a.request === b.request && a.pin === b.pin && a.at === b.at;
 
-/** @throws BAD_MESSAGE if it is too large. */
+/** @throws BAD_MESSAGE if the record is too large. */
 export function sealVersion(signer: Signer, clusterId: ClusterId, body: VersionBody): Version {
   const { at, seq, parents, timeMs, pin, size, type, request } = body;
   const payload = encode({
@@ -96,21 +96,21 @@ export function sealVersion(signer: Signer, clusterId: ClusterId, body: VersionB
 }
 
 /**
- * Verifies the signature and the form. Whether it fits to its parents, and whether its author may
- * write there, is for the store to decide.
+ * Verifies the signature and the encoding. The store checks the parents and the author's
+ * permission.
  * @throws BAD_MESSAGE.
  */
 export function openVersion(clusterId: ClusterId, envelope: Uint8Array): Version {
   return read(envelope, openEnvelope(domainOf(clusterId), envelope));
 }
 
-/** Makes opening many versions quicker, and lets this thread do other work meanwhile. */
+/** Verifies signatures on other threads in advance, which speeds up later `openVersion` calls. */
 export const verifyVersions = (
   clusterId: ClusterId,
   envelopes: readonly Uint8Array[],
 ): Promise<void> => preverifyEnvelopes(domainOf(clusterId), envelopes);
 
-/** As {@link openVersion}, for versions of this host's store, whose signatures were verified. */
+/** Like {@link openVersion}, but skips verification. Only for versions from this host's store. */
 export function readStoredVersion(clusterId: ClusterId, { id, envelope }: Arrived): Version {
   return read(envelope, readStoredEnvelope(domainOf(clusterId), envelope), id);
 }

@@ -1,5 +1,7 @@
 /**
- * Addresses with versions, as operators and the resolver use them.
+ * The API for versioned addresses, used by operators and by the resolver: put, remove, find,
+ * history, search and watch. Reads are served from the local replica. A *pin* is the CID of a
+ * version's content, and *siblings* are concurrent versions of one address, as in Dynamo.
  * @module
  */
 
@@ -36,55 +38,54 @@ export interface VersionsDeps {
   readonly exchange: Exchange;
   readonly writing: Writing;
   readonly members: () => readonly PeerId[];
-  /** Members that this host can reach. */
+  /** The other members that are connected. */
   readonly connected: () => readonly PeerId[];
-  /** Resolves in the next turn of the event loop. */
+  /** Yields to the event loop. */
   readonly nextTurn: () => Promise<void>;
 }
 
 export interface VersionPutOptions extends WriteOptions {
-  /** By which a client repeats the same write. 16 bytes in hex. */
+  /** The client's idempotency key: 16 bytes in hex. */
   readonly request?: string;
-  /** Media type of the content. @default application/octet-stream */
+  /** The media type of the content. @default application/octet-stream */
   readonly type?: string;
   /**
-   * Who can read the content. `some`: it is encrypted, as `sealed/` describes. Without this, it is
-   * for all, and is refused where what stands at the address is not.
+   * Who can read the content. `some` means that the client has encrypted it. If omitted, the
+   * content is plaintext, and the write is refused if it would replace encrypted content.
    */
   readonly readers?: 'some' | 'all';
 }
 
 export interface PutVersion extends PutOutcome {
-  /** With the pin, so that it names these bytes for ever. */
+  /** The address with its pin, which always refers to these bytes. */
   readonly address: string;
   readonly version: number;
   readonly pin: string;
   readonly merged: readonly Version[];
 }
 
-/** One number of an address's history. */
+/** One sequence number in the history of an address. */
 export interface Entry {
   readonly version: Version;
-  /** Others with the same number, which a later version merged or will merge. */
+  /** Concurrent versions with the same number, which a later version has merged or will merge. */
   readonly siblings: readonly Version[];
 }
 
 export interface VersionFigures {
   readonly versions: number;
   readonly addresses: number;
-  /** Addresses with several open versions. */
+  /** The number of addresses with several heads. */
   readonly conflicts: number;
   readonly exchanged: Exchange['counts'];
   readonly room: Readonly<Record<'records' | 'contents', RoomUse>>;
-  /** Connected members of whom this host does not have everything yet. */
+  /** The number of connected members that this host is not yet in sync with. */
   readonly behind: number;
 }
 
 const TYPE = 'application/octet-stream';
-/** Numbers of one history that are looked at between two turns of the event loop. */
+/** Sequence numbers scanned before yielding to the event loop. */
 const NUMBERS_IN_TURN = 64;
 
-/** Writes and reads versions. */
 export class Versions implements VersionReader {
   readonly #deps: VersionsDeps;
   #storing = 0;
@@ -100,21 +101,25 @@ export class Versions implements VersionReader {
     return !exchange.isOpen || !exchange.hasCaughtUp || exchange.heard + 1 < majority(all);
   }
 
-  /** Members that this host does not reach. */
+  /** The members that are not connected. */
   get away(): readonly PeerId[] {
     const { self, members, connected } = this.#deps;
     const near = new Set([self, ...connected()]);
     return members().filter((peer) => !near.has(peer));
   }
 
-  /** The newest versions of all addresses that match. @throws INVALID_ADDRESS; DISK_FAILED. */
+  /**
+   * Returns a page of the latest versions of matching addresses.
+   * @throws INVALID_ADDRESS; DISK_FAILED.
+   */
   discover(wanted: Address, options?: FindOptions): Promise<FoundHeads> {
     return findHeads(this.#deps.store, wanted, this.#deps.nextTurn, options);
   }
 
   /**
-   * New versions of all addresses that match.
-   * @param from where a client left off; see `Watch`. @throws BAD_REQUEST.
+   * Streams new versions of matching addresses.
+   * @param from the cursor at which the client resumes.
+   * @throws BAD_REQUEST.
    */
   watch(wanted: Address, signal: AbortSignal, from?: string): Watch {
     const { store, nextTurn } = this.#deps;
@@ -129,7 +134,7 @@ export class Versions implements VersionReader {
     return this.#deps.exchange.find(pin);
   }
 
-  /** The newest version of an address that has this content, also one that stands beside others. */
+  /** Returns the newest version of an address that has this content, including siblings. */
   async withContent(at: string, pin: string): Promise<Version | undefined> {
     const { store, nextTurn } = this.#deps;
     const newest = await store.head(parseSeries(at));
@@ -146,12 +151,12 @@ export class Versions implements VersionReader {
     return n === undefined ? undefined : this.#deps.store.at(n);
   }
 
-  /** Has this host keep a content, whatever becomes of the versions that name it. */
+  /** Exempts a large content from retention. */
   keepForGood(pin: string): Promise<void> {
     return this.#deps.contents.setForVersions(pin, false);
   }
 
-  /** Numbers for metrics, and how much room is taken. */
+  /** Counters and quota usage for metrics. */
   get figures(): VersionFigures {
     const { store, contents, exchange, connected } = this.#deps;
     return {
@@ -163,13 +168,13 @@ export class Versions implements VersionReader {
     };
   }
 
-  /** Why this host can write no more versions, if that is so. */
+  /** The error that a write would get if this host's quota is used up. */
   get full(): BzzzError | undefined {
     const { self, store, contents } = this.#deps;
     return store.full(self) ?? (contents.hasRoom(self) ? undefined : contents.full(self));
   }
 
-  /** Whether large content is being stored at the moment. */
+  /** Whether an upload is in progress. */
   get isStoring(): boolean {
     return this.#storing > 0;
   }
@@ -191,8 +196,8 @@ export class Versions implements VersionReader {
   }
 
   /**
-   * Makes the next version of an address.
-   * @throws as `Resolver.storeContent` and `Writing.write`.
+   * Creates the next version of an address.
+   * @throws the errors of `Resolver.storeContent` and `VersionWriter.write`.
    */
   async put(
     resolver: Resolver,
@@ -201,7 +206,7 @@ export class Versions implements VersionReader {
     options: VersionPutOptions,
   ): Promise<PutVersion> {
     const { request, type = TYPE, require: required, readers, ...write } = options;
-    // Hosts of earlier releases keep records, and no versions.
+    // Legacy hosts store contents but not versions, so only content replicas can reach a quorum.
     const countsContent = this.#isMostlyOld();
     const at = series(resolver.writable(address));
     await this.#catchUp(at, options);
@@ -214,7 +219,7 @@ export class Versions implements VersionReader {
     try {
       const stored = await resolver.storeContent(address, source, {
         withoutSmall: !countsContent,
-        // Other hosts get copies of large content at once, so it is refused before that.
+        // Large content is replicated immediately, so a reused request id must be refused first.
         accept: async (pin) => {
           if (before !== undefined)
             await writing.requireSameWrite(request, at, { pin, type: shown });
@@ -227,7 +232,7 @@ export class Versions implements VersionReader {
       const { target, pin, small, outcome } = stored;
       const version = written.version.seq;
       const reached = countsContent ? outcome : outcomeOf(written, outcome, small);
-      // The version stands whatever becomes of its content, which gets its copies later.
+      // The version is committed even if this check fails. Its content is replicated later.
       const why = `all of it is on ${counted(reached.holders.length, 'member')}`;
       requireAck(`content ${pin}`, reached, required, why, { version });
       return {
@@ -242,7 +247,7 @@ export class Versions implements VersionReader {
     }
   }
 
-  /** Makes the version that leads to a content. */
+  /** Writes the version record for a stored content. */
   #name(
     { target, pin, size, small }: StoredContent,
     { type, request }: { readonly type: string; readonly request: string | undefined },
@@ -258,7 +263,9 @@ export class Versions implements VersionReader {
     return this.#deps.writing.write(target, wish, options);
   }
 
-  /** Without it, a host that was restored would write version 1 beside everybody's 57. */
+  /**
+   * Without catching up, a restored host would write version 1 as a sibling of everyone else's 57.
+   */
   async #catchUp(at: string, { seen = 0 }: WriteOptions): Promise<void> {
     const { exchange } = this.#deps;
     await exchange.caughtUp(at);
@@ -266,8 +273,8 @@ export class Versions implements VersionReader {
   }
 
   /**
-   * Checked before any content is stored: nothing would lead to it, and other hosts get copies of
-   * it at once.
+   * Checks preconditions before the content is stored. Otherwise a refused write would leave
+   * unreferenced content replicated on other hosts.
    */
   async #checkPlace(at: string, options: VersionPutOptions): Promise<void> {
     const open = await this.#deps.store.newest(at, LIMITS.versionParents);
@@ -275,7 +282,9 @@ export class Versions implements VersionReader {
     if (options.readers === undefined) requireNoReaders(at, open);
   }
 
-  /** Hosts of earlier versions keep contents only. */
+  /**
+   * Whether so many members run a release without versions that the rest cannot form a majority.
+   */
   #isMostlyOld(): boolean {
     const { members, connected, exchange } = this.#deps;
     if (!exchange.isOpen) return false;
@@ -285,9 +294,10 @@ export class Versions implements VersionReader {
   }
 
   /**
-   * Makes a version without content. Earlier ones stay readable.
-   * @throws NOT_FOUND, GONE if there is none to remove; CONFLICT if the address has the pin of
-   * another content than the newest; as `Writing.write`.
+   * Deletes an address by writing a version without content (a tombstone). Earlier versions stay
+   * readable.
+   * @throws NOT_FOUND or GONE if there is nothing to remove; CONFLICT if the address pins a content
+   * other than the latest; the errors of `VersionWriter.write`.
    */
   async remove(
     resolver: Resolver,
@@ -318,8 +328,9 @@ export class Versions implements VersionReader {
   }
 
   /**
-   * The newest versions of an address, oldest first.
-   * @param limit at most so many numbers. @param before only numbers below this one.
+   * Returns the most recent part of an address's history, oldest first.
+   * @param limit the maximum number of entries.
+   * @param before include only sequence numbers below this one.
    * @throws NOT_FOUND.
    */
   async history(address: ConcreteAddress, limit: number, before?: number): Promise<Entry[]> {
@@ -341,7 +352,10 @@ export class Versions implements VersionReader {
     return entries.reverse();
   }
 
-  /** @throws NOT_FOUND; as `navigate`. */
+  /**
+   * Moves `steps` versions through the history.
+   * @throws NOT_FOUND; TEMPORAL_OUT_OF_RANGE.
+   */
   async navigate(from: ConcreteAddress, steps: number): Promise<Navigated> {
     const { store, nextTurn } = this.#deps;
     const way = await navigate(store, from, steps, nextTurn);
@@ -351,7 +365,7 @@ export class Versions implements VersionReader {
 }
 
 /**
- * A removal always applies to the newest version, so a pin in its address must name that one.
+ * A removal always applies to the latest version, so a pin in its address must match that version.
  * @throws CONFLICT.
  */
 function requireNewestPin(target: ConcreteAddress, newest: VersionFacts): void {
@@ -365,7 +379,7 @@ function requireNewestPin(target: ConcreteAddress, newest: VersionFacts): void {
 }
 
 /**
- * A script that knows nothing of readers must not publish by accident what was for some of them.
+ * Keeps a script that is unaware of encryption from replacing encrypted content with plaintext.
  * @throws REFUSED_BY_POLICY.
  */
 function requireNoReaders(at: string, open: readonly Version[]): void {
@@ -378,7 +392,7 @@ function requireNoReaders(at: string, open: readonly Version[]): void {
   });
 }
 
-/** Large content counts as held where all of its pieces are. */
+/** For large content, returns the weaker of the record's and the blocks' replication outcomes. */
 const outcomeOf = (
   { ack, holders, pending }: Written,
   content: PutOutcome,

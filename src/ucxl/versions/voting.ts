@@ -1,5 +1,7 @@
 /**
- * This host as a voter on conditional writes: it reads what stands here, and claims.ts decides.
+ * The voter's side of a cluster-wide compare-and-swap on an address. A writer first reserves the
+ * old version at a majority of the voters, and then needs a majority to confirm its new version.
+ * This file reads the local versions and feeds them to the state machine in reservations.ts.
  * @module
  */
 import { BoundedMap } from '../../base/bounded-map.ts';
@@ -15,41 +17,44 @@ import { type Claimed, type ClaimWish, SHOWN } from './wire.ts';
 export interface VotingDeps {
   readonly store: VersionStore;
   readonly clock: Clock;
-  /** By the roster, in its order. */
+  /** The voters, in roster order. */
   readonly voters: () => readonly PeerId[];
-  /** Whether a host is connected, or is this one. */
+  /** Whether a peer is connected. True for this host. */
   readonly isThere: (peer: PeerId) => boolean;
-  /** Brings a version of a host here, and what it was built on, if that takes a moment only. */
+  /** Fetches a version and its ancestors from a peer, with a short timeout. */
   readonly bring: (peer: PeerId, id: VersionId) => Promise<void>;
-  /** Whether this host can say for a majority what stands at an address. */
+  /** Whether this host has the versions that a majority of the voters has at an address. */
   readonly knows: (at: string) => Promise<boolean>;
-  /** Whether the disk of this host may have forgotten what it said, so that it must say nothing. */
+  /** Whether this host must not vote, because its disk may have lost earlier votes. */
   readonly isSilent: () => boolean;
 }
 
-/** A claim that was forgotten costs its writer this voter's word, and nothing else. */
+/** Evicting a reservation only costs its writer this voter's confirmation. */
 const CLAIMS = 4_096;
 
-/** Claims of voters under another roster have other keys, so they count for nothing. */
+/** The key includes the voter set, so reservations made under another roster do not count. */
 const keyOf = (voters: string, at: string, old: string | null | undefined): string =>
   `${voters}/${old ?? at}`;
 
-/** What both sides compare before they count votes. */
+/** Identifies a voter set. Writer and voter must agree on it for a vote to count. */
 export const hashOfVoters = (voters: readonly PeerId[]): string =>
   toHex(taggedHash('ucxl/version/voters', ...voters.map(utf8Bytes)));
 
-/** Remembers claims in memory only. */
+/** Keeps reservations in memory only. */
 export class Voting {
   readonly #deps: VotingDeps;
   readonly #claims = new BoundedMap<string, Claim>(CLAIMS);
-  /** So that the end of a write comes after its claim. */
+  /** Serializes requests per key, so that a release cannot overtake its reservation. */
   readonly #turns = new KeyQueue();
 
   constructor(deps: VotingDeps) {
     this.#deps = deps;
   }
 
-  /** @throws INVALID_ADDRESS; DISK_FAILED. */
+  /**
+   * Handles a request to reserve or release.
+   * @throws INVALID_ADDRESS; DISK_FAILED.
+   */
   async answer(by: PeerId, wish: ClaimWish): Promise<Claimed> {
     const { voters, isSilent } = this.#deps;
     if (wish.voters !== hashOfVoters(voters())) return { answer: 'voters', by: null, versions: [] };
@@ -81,17 +86,23 @@ export class Voting {
     return { answer: 'other', by: null, versions: open.map(({ envelope }) => envelope) };
   }
 
-  /** Whether this voter stands for a version, which is on its disk. @throws DISK_FAILED. */
+  /**
+   * Whether this voter confirms a version, which must be on its disk.
+   * @throws DISK_FAILED.
+   */
   async holds({ id, at, seq, parents }: Version): Promise<boolean> {
     if (this.#deps.isSilent()) return false;
     const key = keyOf(hashOfVoters(this.#deps.voters()), at, parents[0]);
-    // Most versions were never claimed, and need no look at the disk.
+    // Most versions have no reservation, and need no disk read.
     if (this.#claims.get(key)?.id !== id) return false;
     const isFirst = (await this.#first(at, seq, id)) === id;
     return this.#step(key, { type: 'arrived', id, isFirst }) === 'held';
   }
 
-  /** Whether the version that is to be replaced is here; or, for none, all that stands there. */
+  /**
+   * Ensures that the version to be replaced is here. If there is none, ensures that this host is up
+   * to date on the address. Returns false if that fails.
+   */
   async #knows(by: PeerId, at: string, id: VersionId | null): Promise<boolean> {
     const { store, bring, knows } = this.#deps;
     if (id === null) return knows(at);
@@ -100,7 +111,10 @@ export class Voting {
     return store.has(id);
   }
 
-  /** Which version with that number came here first: `id`, if it was a twin of that one. */
+  /**
+   * Returns the id of the first version that arrived with this number, or `id` if that version is a
+   * duplicate of it.
+   */
   async #first(at: string, seq: number, id: VersionId): Promise<VersionId | undefined> {
     const { store } = this.#deps;
     const first = await store.first(at, seq);

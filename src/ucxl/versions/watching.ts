@@ -1,11 +1,12 @@
 /**
- * Follows the versions of all addresses that match a pattern, in the order in which this host gets
- * them.
+ * A resumable change feed, like an etcd watch: streams the versions of matching addresses in the
+ * order in which this host received them.
  *
- * A cursor `life.n` stands before version n of this host's feed, which keeps all of them. So a
- * client that comes back with its last cursor misses nothing, however long it was away. Where the
- * disk was replaced by an older copy, it goes on from there, and where the rows were lost and begun
- * anew, the newest version of every match comes first: then it may see some of them again.
+ * The cursor `<incarnation>.<n>` points just before offset n in this host's feed, its log of all
+ * versions. The feed is never compacted, so a client that resumes from its last cursor misses
+ * nothing. After a disk rollback, the stream resumes where the older copy ends. If the cursor is
+ * unknown, the stream starts with the latest version of every match. In both cases the client may
+ * see versions twice.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -19,15 +20,15 @@ import { findHeads } from './finding.ts';
 import { readSome, type VersionStore } from './store.ts';
 import type { Version } from './version.ts';
 
-/** A new version, as those who follow its address see it. */
+/** The event for one new version. */
 export interface WatchedVersion {
   readonly address: string;
   readonly version: number;
-  /** Null if it took the content away. */
+  /** The CID of the content, or null for a deletion. */
   readonly pin: string | null;
-  /** `conflict`: it and another version stand side by side. */
+  /** `conflict` means that the version is one of several concurrent heads. */
   readonly kind: 'put' | 'rm' | 'conflict';
-  /** Where to go on after this one. */
+  /** The cursor for resuming after this event. */
   readonly cursor: string;
 }
 
@@ -37,11 +38,11 @@ export interface WatchDeps {
     'life' | 'end' | 'placeOf' | 'feed' | 'onAdded' | 'head' | 'open' | 'places'
   >;
   readonly nextTurn: () => Promise<void>;
-  /** Ends it. */
+  /** Ends the watch. */
   readonly signal: AbortSignal;
 }
 
-/** Versions that are read at once, so that a slow client keeps no walk over the disk open. */
+/** Versions read per batch, so that a slow client never holds a database iterator open. */
 const BLOCK = 256;
 
 /** @throws BAD_REQUEST. */
@@ -56,16 +57,16 @@ function parseCursor(text: string): Cursor {
 const kindOf = (pin: string | null, isBeside: boolean): WatchedVersion['kind'] =>
   isBeside ? 'conflict' : pin === null ? 'rm' : 'put';
 
-/** The versions for one client, which iterates over them once. */
+/** One client's stream. It can be iterated only once. */
 export class Watch implements AsyncIterable<WatchedVersion> {
   readonly #deps: WatchDeps;
   readonly #wanted: Address;
-  /** Place of the next version in the feed; undefined before the newest ones were given. */
+  /** The feed offset of the next version. Undefined until the initial snapshot has been sent. */
   #next: number | undefined;
   readonly #given: string;
 
   /**
-   * @param from a cursor; without one, only versions that come from now on.
+   * @param from a cursor. Without one, only future versions are streamed.
    * @throws BAD_REQUEST.
    */
   constructor(deps: WatchDeps, wanted: Address, from?: string) {
@@ -77,7 +78,7 @@ export class Watch implements AsyncIterable<WatchedVersion> {
     this.#next = deps.store.placeOf(given);
   }
 
-  /** Where a client goes on that has got all so far. */
+  /** The cursor for resuming after everything delivered so far. */
   get cursor(): string {
     return this.#next === undefined ? this.#given : this.#cursorAt(this.#next);
   }
@@ -88,7 +89,8 @@ export class Watch implements AsyncIterable<WatchedVersion> {
       LIMITS.subscriberQueue,
     );
     const stop = store.onAdded((version, n) => queue.push({ version, n }));
-    // A client that left does not ask for another one, so nothing behind a `yield` would run.
+    // Clean up on abort: a client that has left never resumes the generator, so no `finally` would
+    // run.
     const end = (): void => {
       stop();
       queue.close();
@@ -103,13 +105,16 @@ export class Watch implements AsyncIterable<WatchedVersion> {
       const { version, n } = item.value;
       const next = this.#next ?? from;
       if (n < next) continue;
-      // Of a slow client's versions the queue lost some.
+      // Read from disk any versions that the queue dropped because the client was slow.
       yield* this.#upTo(next, n);
       yield* this.#give(version, n);
     }
   }
 
-  /** @returns where the feed goes on. */
+  /**
+   * Yields the latest version of every match.
+   * @returns the feed offset to continue from.
+   */
   async *#newest(): AsyncGenerator<WatchedVersion, number, undefined> {
     const { store, nextTurn, signal } = this.#deps;
     const { end } = store;
@@ -120,7 +125,7 @@ export class Watch implements AsyncIterable<WatchedVersion> {
       const page = await findHeads(store, this.#wanted, nextTurn, options);
       for (const { at, seq, pin, open } of page.heads) {
         if (last !== undefined) yield last;
-        // Who is interrupted here has to begin anew.
+        // Repeat the client's own cursor, so that an interrupted snapshot starts over.
         last = { address: at, version: seq, pin, kind: kindOf(pin, open > 1), cursor: this.#given };
       }
       after = page.next;
@@ -134,7 +139,7 @@ export class Watch implements AsyncIterable<WatchedVersion> {
     const { store, nextTurn, signal } = this.#deps;
     for (let n = from; n < end && !signal.aborted; ) {
       const block = await readSome(store, n, Math.min(BLOCK, end - n));
-      // Nobody can read the damaged one, and a client that comes back would stop there again.
+      // Skip a corrupt version, or a resuming client would get stuck on it again.
       if (block.length === 0) this.#next = ++n;
       for (const version of block) yield* this.#give(version, n++);
       await nextTurn();
@@ -147,7 +152,7 @@ export class Watch implements AsyncIterable<WatchedVersion> {
       const kind = kindOf(pin, await this.#isBeside(version));
       yield { address: at, version: seq, pin, kind, cursor: this.#cursorAt(n + 1) };
     }
-    // Behind the `yield`: only now is it certain that the client got it.
+    // Advance only after the `yield`, when the client has certainly received the event.
     this.#next = n + 1;
   }
 

@@ -1,13 +1,15 @@
 /**
- * Messages by which hosts exchange versions, over the direct stream.
+ * The wire messages of version sync, sent as requests over the direct stream. A *feed* is a host's
+ * log of versions in arrival order, a *pin* is a content's CID, and a *head* is a version without
+ * children.
  *
- * | topic | request | answer |
+ * | topic | request | response |
  * | --- | --- | --- |
- * | `versions/new` | new versions, with small contents | for each, what became of it |
- * | `versions/follow` | life and place in the feed, hash of the sums | end of the feed, hash, ids |
- * | `versions/ids` | first bytes of ids, or an address | the ids; without a request, the sums |
- * | `versions/get` | ids, or pins | versions, or contents |
- * | `versions/claim` | a version that is to follow another; or the end of that write | yes or no |
+ * | `versions/new` | new versions and their small contents | a status for each version |
+ * | `versions/follow` | a feed cursor and a root hash | the feed's end, a root hash, ids |
+ * | `versions/ids` | id ranges, an address, or neither | ids, head ids, or range digests |
+ * | `versions/get` | ids and pins | versions and contents |
+ * | `versions/claim` | a compare-and-swap reservation, or its release | a vote |
  * @module
  */
 import { z } from 'zod';
@@ -25,11 +27,11 @@ export const TOPICS = {
   claim: 'versions/claim',
 } as const;
 
-/** An answer ends when it has this size, so that it is there within its time on a slow line. */
+/** A response is cut off at about this size, so that it arrives in time on a slow link. */
 export const ANSWER_BYTES = 524_288;
-/** Ids of a feed in one answer. */
+/** Maximum ids per response. */
 export const IDS = 8_192;
-/** Versions or contents in one request. */
+/** Maximum versions or contents per request. */
 export const WANTS = 1_024;
 const MOST_BYTES = LIMITS.directFrameBytes;
 
@@ -45,9 +47,9 @@ const newsSchema = wireObject({
   contents: z.array(content).max(WANTS),
 });
 export interface News {
-  /** Without any, the sender asks to be followed. */
+  /** An empty list asks the receiver to pull from the sender. */
   readonly versions: readonly Uint8Array[];
-  /** Of those that are small. */
+  /** The small contents of those versions. */
   readonly contents: readonly Uint8Array[];
 }
 export const encodeNews = (news: News): Uint8Array => encode(news);
@@ -55,8 +57,9 @@ export const decodeNews = (bytes: Uint8Array): News =>
   decode('new versions', newsSchema, bytes, MOST_BYTES);
 
 /**
- * `held`: the write has this voter's word that it is the only one; see claims.ts. `bare`: the
- * version is there, and its content had no room. `bare held`: both.
+ * The status of a pushed version. `held`: stored, and this voter confirms it as the winner of a
+ * conditional write. `bare`: stored, but its content exceeded the quota. `bare held`: both.
+ * `early`: a parent or the author is not known yet.
  */
 const STATES = ['added', 'known', 'held', 'bare', 'bare held', 'early', 'refused'] as const;
 export type Taken = (typeof STATES)[number];
@@ -74,14 +77,14 @@ const followSchema = wireObject({
   checkpoint,
 });
 export interface Follow {
-  /** Null if the asker knows nothing of this feed. */
+  /** The incarnation id from the requester's cursor, or null if it has no cursor. */
   readonly life: string | null;
   readonly from: number;
-  /** Of the asker's sums. */
+  /** The root hash of the requester's range digests. */
   readonly hash: Uint8Array;
   /**
-   * The last one that the requester got from this host, or empty. The response has a checkpoint
-   * only if this field is present. Needs the tag `checkpoints/1`.
+   * The last checkpoint that the requester got from this host, or empty. The response has a
+   * checkpoint only if this field is present. Requires the feature tag `checkpoints/1`.
    */
   readonly checkpoint?: Uint8Array;
 }
@@ -97,16 +100,16 @@ const feedSchema = wireObject({
   checkpoint,
   ids: z.array(versionId).max(IDS),
 });
-/** A part of a feed. */
+/** A page of a feed. `life` is the wire name of the incarnation id, which changes at each start. */
 export interface Feed {
   readonly life: string;
-  /** Place of the first id. */
+  /** The offset of the first id. */
   readonly from: number;
   readonly end: number;
   readonly hash: Uint8Array;
-  /** `life` and `end`, signed; see feed-checkpoints.ts. */
+  /** The responder's signature over `life` and `end`, with which it can later detect a rollback. */
   readonly checkpoint?: Uint8Array;
-  /** Empty if both have the same versions. */
+  /** Empty if both hosts have the same versions. */
   readonly ids: readonly VersionId[];
 }
 export const encodeFeed = ({ ids, ...feed }: Feed): Uint8Array =>
@@ -121,11 +124,13 @@ const listSchema = wireObject({
   at: field.text(LIMITS.addressBytes).exactOptional(),
 });
 export interface ListWish {
-  /** First bytes of the ids; without any, the sums are meant. */
+  /**
+   * The ranges to list, by the first byte of their ids. An empty list requests the range digests.
+   */
   readonly bytes: readonly string[];
-  /** Only ids after this one. */
+  /** List only ids greater than this one. */
   readonly after: Uint8Array | null;
-  /** Only the open versions of this address are meant. */
+  /** If set, list the heads of this address instead. */
   readonly at?: string;
 }
 export const encodeListWish = (wish: ListWish): Uint8Array => encode(wish);
@@ -136,7 +141,7 @@ const listedSchema = wireObject({
   sums: z.array(z.tuple([firstByte, sumSchema])).max(256),
   ids: z.array(versionId).max(IDS),
 });
-/** Sums of ids, or ids. */
+/** Either range digests or ids. `sums` is the wire name of the digests. */
 export interface Listed {
   readonly sums: Sums;
   readonly ids: readonly VersionId[];
@@ -157,7 +162,7 @@ const wantsSchema = wireObject({
 export interface Wants {
   readonly ids: readonly VersionId[];
   readonly pins: readonly string[];
-  /** Whether the answer may go on with what the versions were built on. */
+  /** Whether the response may also include ancestors of the requested versions. */
   readonly past?: boolean;
 }
 export const encodeWants = ({ ids, ...wants }: Wants): Uint8Array =>
@@ -170,9 +175,9 @@ const givenSchema = wireObject({
   versions: z.array(envelope).max(WANTS),
   contents: z.array(content).max(WANTS),
 });
-/** In the order of the wishes, without those that the host does not have; then what is past. */
+/** The items in request order, without those that the host lacks, followed by any ancestors. */
 export interface Given {
-  /** How many of the ids and pins this answer covers. */
+  /** How many of the requested ids and pins this response covers. */
   readonly done: number;
   readonly versions: readonly Uint8Array[];
   readonly contents: readonly Uint8Array[];
@@ -189,18 +194,18 @@ const claimSchema = wireObject({
   voters: idBytes.transform(toHex),
   ends: z.boolean(),
 });
-/** Asks a voter to agree that a version follows another. */
+/** Asks a voter to reserve the replacement of one version by another. */
 export interface ClaimWish {
-  /** Series of the address. */
+  /** The canonical address. */
   readonly at: string;
-  /** Number and id of the new version. */
+  /** The sequence number of the new version, whose id is `id`. */
   readonly seq: number;
   readonly id: VersionId;
-  /** Null if nothing stands at the address. */
+  /** The version to replace, or null if the address is expected to be empty. */
   readonly old: VersionId | null;
-  /** Hash of the voters by the writer's roster. Hex. */
+  /** The hash of the voter set in the writer's roster, in hex. */
   readonly voters: string;
-  /** The write has failed, and others may go on. */
+  /** True to release the reservation after a failed write. */
   readonly ends: boolean;
 }
 export const encodeClaim = ({ id, old, voters, ...claim }: ClaimWish): Uint8Array =>
@@ -208,23 +213,24 @@ export const encodeClaim = ({ id, old, voters, ...claim }: ClaimWish): Uint8Arra
 export const decodeClaim = (bytes: Uint8Array): ClaimWish =>
   decode('claim of a version', claimSchema, bytes, 2_048);
 
-/** Open versions in one answer. */
+/** Maximum heads per response. */
 export const SHOWN = 16;
 const claimedSchema = wireObject({
   answer: z.enum(['yes', 'other', 'claimed', 'voters', 'behind', 'silent']),
   by: field.peerId.nullable(),
   versions: z.array(envelope).max(SHOWN),
 });
-/** What a voter says to a claim. */
+/** A voter's response to a reservation request. */
 export interface Claimed {
   /**
-   * `voters`: its roster names others than the writer's. `behind`: it does not have the old version
-   * yet. `silent`: its disk may have forgotten what it said before.
+   * `yes`: granted. `other`: the voter has different heads. `claimed`: another host holds the
+   * reservation. `voters`: the voter sets differ. `behind`: the voter lacks the old version.
+   * `silent`: the voter abstains, because its disk may have lost earlier votes.
    */
   readonly answer: 'yes' | 'other' | 'claimed' | 'voters' | 'behind' | 'silent';
-  /** Who claimed the version before. */
+  /** With `claimed`, the host that holds the reservation. */
   readonly by: PeerId | null;
-  /** What stands there in place of the old version. */
+  /** With `other`, the voter's heads. */
   readonly versions: readonly Uint8Array[];
 }
 export const encodeClaimed = (claimed: Claimed): Uint8Array => encode(claimed);

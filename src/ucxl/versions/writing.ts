@@ -1,11 +1,13 @@
 /**
- * Makes the next version at an address, and tells the other members of it.
+ * Creates the next version of an address and pushes it to the other members.
  *
- * Writes of one address take turns on this host. Each is built on all open versions that are here,
- * so it merges what was written on both sides of a partition, and its answer names what it merged.
+ * Writes to one address are serialized on this host. A new version takes all local heads (versions
+ * without children) as parents, so it merges the siblings that a partition left behind. The result
+ * lists the merged versions.
  *
- * A write on condition that a version is the newest needs a turn on this host only, where no other
- * host may write. Under the agent `shared` it needs a majority of the voters too; see claims.ts.
+ * A conditional write (`ifVersion`) is a compare-and-swap. Where only this host may write, local
+ * serialization is enough. At addresses of the agent `shared`, which all members may write, it also
+ * needs a reservation from a majority of the voters.
  * @module
  */
 import type { ClusterId, PeerId } from '../../base/brands.ts';
@@ -34,35 +36,35 @@ export interface WritingDeps {
   readonly clusterId: ClusterId;
   readonly clock: Clock;
   readonly members: () => readonly PeerId[];
-  /** How many versions clients may write here. @default OWN_RATE */
+  /** The rate limit for local writes. @default OWN_RATE */
   readonly rate?: Rate;
 }
 
-/** What a version consists of, beside its place in the history. */
+/** The fields of a new version that the caller chooses. */
 export type VersionWish = Pick<VersionBody, 'pin' | 'size' | 'type' | 'request'> & {
-  /** Sent along, if it is small. */
+  /** The content, if it is small enough to be pushed with the version. */
   readonly content?: Uint8Array;
 };
 
 export interface WriteOptions {
   /**
-   * The write fails with CONFLICT unless this is the newest version, and the only open one; 0 if
-   * there is none. Of all such writes in the cluster one at most succeeds.
+   * The write fails with CONFLICT unless this version is the only head. Use 0 to require an empty
+   * address. At most one such write per version succeeds in the whole cluster.
    */
   readonly ifVersion?: number;
   /**
-   * Compare-and-swap for a write that resolves a conflict: it fails with CONFLICT if it would replace
-   * a version that is not listed. No voters are needed, because a version that this host does not
-   * have yet is not replaced, and becomes a sibling.
+   * Compare-and-swap for a write that resolves a conflict: it fails with CONFLICT if it would
+   * replace a version that is not listed. No voters are needed, because a version that this host
+   * does not have yet is not replaced and becomes a sibling.
    */
   readonly replaces?: readonly Pick<Version, 'seq' | 'pin'>[];
   /**
-   * The number of a version that the client knows. This host gets it first if it lacks it, so that
-   * the new one stands behind it; that version may be lost meanwhile.
+   * The highest version number that the client has seen. This host first tries to fetch that
+   * version, so that the new one follows it. This is best effort, since the version may be lost.
    */
   readonly seen?: number;
   readonly require?: Acknowledgement;
-  /** Whether the answer waits for no other host, unless voters have to decide. */
+  /** Return without waiting for other hosts, unless the write needs the voters. */
   readonly optimistic?: true;
 }
 
@@ -70,23 +72,22 @@ type Conditions = Pick<WriteOptions, 'ifVersion' | 'replaces'>;
 
 export interface Written extends PutOutcome {
   readonly version: Version;
-  /** Versions beside the newest that this one was built on, the highest first. */
+  /** The parents other than the previous latest version, highest first. */
   readonly merged: readonly Version[];
 }
 
 /**
- * Wait for those that are slower than the majority. Whoever writes on one host and then on another
- * expects the second to know of the first write.
+ * How long to wait for slower members once a majority has acknowledged. Users who write on one host
+ * and then on another expect the second host to have the first write.
  */
 const REST_MS = 200;
 
-/** A version that is on this host's disk. */
+/** A version that has been stored locally. */
 interface Made extends Pick<Written, 'version' | 'merged'> {
-  /** Of whom a majority has to hold it. */
+  /** For a reserved write, the voters, a majority of which must confirm the version. */
   readonly voters?: readonly PeerId[];
 }
 
-/** Writes the versions of this host. */
 export class Writing {
   readonly #deps: WritingDeps;
   readonly #turns = new KeyQueue();
@@ -97,10 +98,11 @@ export class Writing {
   }
 
   /**
-   * @throws CONFLICT if a condition fails, and for a request that wrote something else before;
-   * NO_QUORUM if too few voters answer to a write with `ifVersion`, or below `require`. If details
-   * name a `version`, that one stays, and reaches the others later. BUSY without room, and for too
-   * many writes in a row; DISK_FAILED.
+   * @throws CONFLICT if a condition fails, or if the request id was used for a different write.
+   * @throws NO_QUORUM if too few voters respond to a write with `ifVersion`, or if replication
+   * falls short of `require`. If the details include `version`, the write is kept and replicates
+   * later.
+   * @throws BUSY if the quota or the rate limit is exceeded; DISK_FAILED.
    */
   async write(address: Address, wish: VersionWish, options: WriteOptions = {}): Promise<Written> {
     const at = series(address);
@@ -118,10 +120,10 @@ export class Writing {
     return { version, merged };
   }
 
-  /** As `#make`, when a majority of the voters has agreed. */
+  /** Like `#commit`, but first obtains a reservation from a majority of the voters. */
   async #claim(at: string, wish: VersionWish, conditions: Conditions): Promise<Made> {
     const { claiming } = this.#deps.exchange;
-    // A second time with what the voters have, which shows the conflict, or an earlier attempt.
+    // The second attempt sees the voters' heads, which reveal a conflict or an earlier attempt.
     for (let attempt = 1; attempt <= 2; attempt++) {
       const { version, merged, isNew } = await this.#next(at, wish, conditions);
       const voters = await claiming.claim(version);
@@ -140,7 +142,7 @@ export class Writing {
     });
   }
 
-  /** The version that an earlier attempt of the same request made, or else a new one. */
+  /** Returns the version from an earlier attempt of the same request, or signs a new one. */
   async #next(at: string, wish: VersionWish, conditions: Conditions) {
     const before = await this.requireSameWrite(wish.request, at, wish);
     if (before !== undefined) {
@@ -159,9 +161,10 @@ export class Writing {
   }
 
   /**
-   * The version that an earlier attempt of the same request made. At another address only this
-   * host's own versions count, or any member could make a write fail by reusing its request id.
-   * @param content if it is known already.
+   * Returns the version that an earlier attempt of the same request created. At other addresses
+   * only this host's own versions count, or any member could make a write fail by reusing its
+   * request id.
+   * @param content the content, if it is already known.
    */
   async earlierAttempt(
     request: string | undefined,
@@ -173,7 +176,10 @@ export class Writing {
     return before?.at === at || before?.author === signer.peerId ? before : undefined;
   }
 
-  /** As `earlierAttempt`. @throws CONFLICT if the request wrote something else. */
+  /**
+   * Like `earlierAttempt`.
+   * @throws CONFLICT if the request id was used for a different write.
+   */
   async requireSameWrite(
     request: string | undefined,
     at: string,
@@ -223,13 +229,16 @@ export class Writing {
     });
   }
 
-  /** The version may have come here without its content, from a host that is gone since. */
+  /**
+   * Stores the content on a retry. The version may have arrived without it, from a host that has
+   * since gone offline.
+   */
   async #keepAgain({ pin, author }: Version, { content }: VersionWish): Promise<void> {
     if (pin === null || content === undefined) return;
     await this.#deps.contents.keep([content], new Map([[pin, author]]));
   }
 
-  /** Ends soon after a majority of the members has the version. The others get it meanwhile. */
+  /** Pushes the version, and returns soon after a majority has it. The other pushes continue. */
   async #spread(
     { version, voters }: Made,
     content: Uint8Array | undefined,
@@ -265,7 +274,7 @@ export class Writing {
     });
   }
 
-  /** The error for a version that was sent, and that no majority of the voters holds. */
+  /** The error for a published version that no majority of the voters confirmed. */
   async #beaten(
     { at, seq, id, pin }: Version,
     votes: readonly PeerId[],
@@ -289,7 +298,7 @@ export class Writing {
   }
 }
 
-/** @throws CONFLICT unless the open versions meet the conditions of a write. */
+/** @throws CONFLICT unless the heads satisfy the write's preconditions. */
 export function requireConditions(
   at: string,
   open: readonly Version[],
@@ -313,7 +322,7 @@ const conflictDetails = (open: readonly Version[]) => ({
   open: open.map(({ pin, seq }) => ({ pin, version: seq })),
 });
 
-/** @throws CONFLICT unless `wanted` is the only one of the open versions. */
+/** @throws CONFLICT unless version `wanted` is the only head. */
 function requireVersion(at: string, open: readonly Version[], wanted: number | undefined): void {
   if (wanted === undefined) return;
   const [newest, other] = open;
@@ -327,7 +336,7 @@ function requireVersion(at: string, open: readonly Version[], wanted: number | u
   });
 }
 
-/** 0 stands for no version. */
+/** Version 0 means that the address was expected to be empty. */
 const notNewest = (at: string, wanted: number | undefined): string =>
   wanted === 0
     ? `there is a version at ${at} already`
