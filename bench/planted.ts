@@ -13,7 +13,7 @@ import { KAD_PREFIX } from '../src/dht/storage/guard.ts';
 import { resultAddress } from '../src/mpc/protocols/sign/machine/result.ts';
 import type { Store } from '../src/storage/store.ts';
 import { parseConcrete } from '../src/ucxl/parse.ts';
-import { recordPlace } from '../src/ucxl/places.ts';
+import { recordLocation } from '../src/ucxl/places.ts';
 import { encodeCandidates, type RecordRules, requireKind } from '../src/ucxl/records.ts';
 
 const GROUP = 2_000;
@@ -32,7 +32,7 @@ const idOf = (i: number): RequestId => i.toString(16).padStart(64, '0') as Reque
 /** The place in the record store of a planted result. */
 export function plantedKey({ kinds, rules }: Pick<Planting, 'kinds' | 'rules'>, i: number) {
   const address = parseConcrete(resultAddress('lab', idOf(i)));
-  const place = recordPlace(kinds, requireKind(kinds, address), address);
+  const place = recordLocation(kinds, requireKind(kinds, address), address);
   return { place, key: rules.key(place.namespace, place.suffix) };
 }
 

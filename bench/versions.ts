@@ -10,7 +10,7 @@ import { parseArgs } from 'node:util';
 import { toHex } from '../src/base/bytes.ts';
 import { LIMITS } from '../src/base/limits.ts';
 import { openStore } from '../src/storage/store.ts';
-import { sealVersion, type Version } from '../src/ucxl/versions/version.ts';
+import { signVersion, type Version } from '../src/ucxl/versions/version.ts';
 import { TOPICS } from '../src/ucxl/versions/wire.ts';
 import { CLUSTER, type TestHost, TestLan } from '../test/ucxl/versions/support.ts';
 import { report, round, timed } from './stats.ts';
@@ -35,7 +35,7 @@ function* written({ signer }: TestHost, count: number, folder: string): Generato
   let before: Version | undefined;
   for (let i = 0; i < count; i++) {
     if (i % HISTORY === 0) before = undefined;
-    before = sealVersion(signer, CLUSTER, {
+    before = signVersion(signer, CLUSTER, {
       at: `ucxl://shared:notes@lab:${folder}/page-${Math.floor(i / HISTORY)}.md`,
       ...CONTENT,
       seq: 1 + (before?.seq ?? 0),
@@ -59,7 +59,7 @@ async function measure(folder: string, count: number): Promise<void> {
   const { peerId } = one.host.signer;
   const follow = async (host: TestHost, way: string, differences: number): Promise<void> => {
     lan.bytes.clear();
-    const ms = await timed(() => host.exchange.follow(peerId));
+    const ms = await timed(() => host.exchange.sync(peerId));
     const fetched = lan.bytes.get(TOPICS.get) ?? 0;
     const found = [...lan.bytes.values()].reduce((sum, bytes) => sum + bytes, -fetched);
     if (toHex(host.store.hash) !== toHex(one.host.store.hash)) throw new Error('they differ');
@@ -72,12 +72,12 @@ async function measure(folder: string, count: number): Promise<void> {
       ms: round(ms),
     });
   };
-  await other.host.exchange.follow(peerId);
+  await other.host.exchange.sync(peerId);
   for (const way of ['feed', 'sums']) {
     for (const differences of DIFFERENCES) {
       await one.host.store.add([...written(one.host, differences, `${way}-${differences}`)]);
-      const { life, end } = one.host.store;
-      if (way === 'sums') await other.host.store.follow(peerId, { life, n: end });
+      const { incarnation: life, end } = one.host.store;
+      if (way === 'sums') await other.host.store.saveCursor(peerId, { life, n: end });
       await follow(other.host, way, differences);
     }
   }

@@ -32,8 +32,8 @@ import { logWarnings, warningsOf } from '../status/warnings.ts';
 import type { LogLosses } from '../system/log/lines.ts';
 import { series } from '../ucxl/address.ts';
 import { streamOf } from '../ucxl/content.ts';
-import type { Opener } from '../ucxl/sealed/keys.ts';
-import { parseWanted } from '../ucxl/versions/finding.ts';
+import type { KeyUnwrapper } from '../ucxl/sealed/keys.ts';
+import { parseSearchPattern } from '../ucxl/versions/finding.ts';
 import { tokenServices } from './token-services.ts';
 
 /**
@@ -47,7 +47,7 @@ export function nodeServices(
   settings: Pick<ConfigReloader, 'effective' | 'set'>,
   shutdown: () => void,
   logLosses: () => LogLosses,
-  opener: Opener,
+  opener: KeyUnwrapper,
 ): NodeServices {
   const { party, roster, records, leadership, deps } = node;
   const effective = (): EffectiveConfig => settings.effective;
@@ -57,7 +57,7 @@ export function nodeServices(
       book: node.tokens,
       accessPoint: () => accessPointOf(deps.access),
       keyCalled: (name) => party.key(name).keyId as KeyId,
-      patternOf: (text) => series(records.resolver.expand(parseWanted(text))),
+      patternOf: (text) => series(records.resolver.expand(parseSearchPattern(text))),
     }),
     setup: setupHandlers(effective(), () => {
       const isMember = roster.view.members.has(roster.self);

@@ -1,7 +1,7 @@
 /**
- * Archives of the audit log: one JSON document a line, so that any tool can read them. The first
- * line says whose log it is and what comes before; the last one has the signature on the end.
- * Reading needs no daemon and no key.
+ * Writes and verifies archives of the audit log. An archive is in JSON Lines format, so any tool
+ * can read it. The first line identifies the host and the row that precedes the archive. The last
+ * line holds a signed checkpoint of the final row. Verification needs neither a daemon nor a key.
  * @module
  */
 import { z } from 'zod';
@@ -23,11 +23,11 @@ const first = z.object({
 });
 const end = z.object({ sealedAt: time, seal: z.string() });
 
-/** Longest line, for files that are none of ours. */
+/** The maximum line length, which bounds memory if the file is not an archive. */
 const LINE = 65_536;
 const PART = 262_144;
 
-/** The lines of an archive, in pieces of some size. */
+/** Yields the bytes of an archive, in chunks of whole lines. */
 export async function* archiveOf(
   part: AuditPart,
   rows: AsyncIterable<AuditRow>,
@@ -49,8 +49,8 @@ export async function* archiveOf(
 }
 
 /**
- * Checks an archive. The answer names each line that was changed.
- * @throws BAD_MESSAGE when it is no archive, or lacks its last line with the signature.
+ * Verifies an archive. The result lists the rows that were tampered with.
+ * @throws BAD_MESSAGE if it is not an archive, or its signed last line is missing.
  */
 export async function verifyArchive(bytes: AsyncIterable<Uint8Array>): Promise<AuditVerified> {
   const lines = linesOf(bytes);
@@ -75,17 +75,21 @@ export async function verifyArchive(bytes: AsyncIterable<Uint8Array>): Promise<A
   return { valid: checked.faults.length === 0, peerId, ...checked, witnesses: [] };
 }
 
-/** @returns undefined for a signature on other lines, or on those after another `begin`. */
+/**
+ * @returns undefined if the signature is invalid, or is for an archive with a different `begin`.
+ */
 function openEnd(clusterId: ClusterId, begin: Head, seal: Uint8Array): Seal | undefined {
   try {
     return openSeal(clusterId, seal, { use: archiveAfter(begin) });
   } catch {
-    // The caller says what is wrong with the file.
+    // The caller reports the error.
     return undefined;
   }
 }
 
-/** A line stands where its number says, so that one that is missing moves no other. */
+/**
+ * Checks a row at the position that its own `seq` gives, so that a missing row shifts no others.
+ */
 function addLine(check: ChainCheck, line: string): void {
   const row = documentOf(line);
   const seq = typeof row === 'object' && row !== null && 'seq' in row ? row.seq : undefined;
@@ -103,14 +107,14 @@ function documentOf(line: string): unknown {
 const NO_ARCHIVE = 'the file was altered, or is something else';
 const GIVE_ARCHIVE = 'give a file that `bzzz audit archive` wrote';
 
-/** @throws BAD_MESSAGE with `what`. */
+/** @throws BAD_MESSAGE with `message`. */
 function parse<S extends z.ZodType>(schema: S, line: string | undefined, what: string) {
   const result = schema.safeParse(documentOf(line ?? ''));
   if (result.success) return result.data;
   throw new BzzzError('BAD_MESSAGE', what, { why: NO_ARCHIVE, hint: GIVE_ARCHIVE });
 }
 
-/** @throws BAD_MESSAGE for a line that no archive has. */
+/** @throws BAD_MESSAGE for a line that is too long. */
 async function* linesOf(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<string, undefined> {
   const decoder = new TextDecoder();
   let rest = '';

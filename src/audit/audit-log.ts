@@ -1,9 +1,11 @@
 /**
- * The audit log of a node: writes acts to the store, seals them, and makes room. Acts are written
- * at once, but nobody waits for them: neither a slow nor a full disk may stop a signature.
+ * A node's tamper-evident audit log: an append-only hash chain with signed checkpoints. Each audit
+ * event becomes a *row* that contains the hash of the previous row. Rows are written promptly but
+ * asynchronously, because a slow or full disk must never block signing.
  *
- * A signature by the identity key covers all rows of a minute. What a crash leaves without one is
- * sealed by the next start, which notes how many rows that were.
+ * About once a minute the identity key signs a checkpoint, which covers all rows so far. After a
+ * crash, the next start signs the remaining rows and records how many there were. When the log is
+ * full, its oldest rows are deleted. The last row deleted or archived is called the *floor*.
  * @module
  */
 
@@ -18,58 +20,58 @@ import { entriesFrom, FLOOR, floorOf, rowKey, sealKey } from './rows.ts';
 import { openSeal, sealHead } from './seal.ts';
 
 export interface AuditLogOptions {
-  /** Size of all rows. @default 256 MiB */
+  /** The maximum total size of all rows. @default 256 MiB */
   readonly roomBytes?: number;
-  /** Time between the first row without a seal and the next seal. @default 60,000 */
+  /** The delay from the first unsigned row to the next checkpoint. @default 60,000 */
   readonly sealMs?: number;
 }
 
 export interface AuditLogDeps {
   /** The `audit` namespace. */
   readonly kv: KeyValue;
-  /** The `node` namespace, which has the last sealed head as well. */
+  /** The `node` namespace, which holds a second copy of the last checkpointed head. */
   readonly node: KeyValue;
   readonly clusterId: ClusterId;
   readonly signer: Signer;
   readonly clock: Clock;
   readonly log: Logger;
-  /** Called with each new seal, for the other members. Must not throw. */
+  /** Called with each new signed checkpoint, to send it to the other members. Must not throw. */
   readonly sealed: (seal: Uint8Array) => void;
 }
 
 export interface AuditState {
-  /** Number of the last row that the store has. */
+  /** The number of the last row in the store. */
   readonly last: number;
-  /** Number of the last row that was archived or dropped. */
+  /** The number of the last row that was archived or dropped. */
   readonly floor: number;
-  /** Used part of the room, 0 to 1. */
+  /** The fraction of the capacity in use, from 0 to 1. */
   readonly used: number;
-  /** Acts that the disk has not taken yet. */
+  /** Events that are queued because a write failed. */
   readonly waiting: number;
-  /** Acts that were not written at all since the start. */
+  /** Events discarded without being written, since the daemon started. */
   readonly lost: number;
-  /** Rows that were dropped because the room was full, since the start or the last archive. */
+  /** Rows deleted because the log was full, since the start or the last archive. */
   readonly dropped: number;
 }
 
 const ROOM_BYTES = 256 * 1_048_576;
-/** Part of the room that a full log gives up. */
+/** A full log frees its capacity divided by this number. */
 const DROPPED_PART = 8;
 const SEAL_MS = 60_000;
 /**
- * Signatures are written down together, this much later: a write for each would delay the writes
- * that other signatures wait for.
+ * Rows about signatures are batched for this long. One write for each would delay the writes that
+ * other signatures depend on.
  */
 const GATHER_MS = 20;
-/** Pause after the disk refused a write. */
+/** The delay before retrying a failed write. */
 const RETRY_MS = 5_000;
-/** Acts that wait for a disk that refuses them. Further ones are counted. */
+/** Maximum queued rows. Further events are only counted. */
 const WAITING = 4_096;
-/** Rows in one write. */
+/** Rows per database batch. */
 const BATCH = 512;
-/** Seals that stay when their rows are moved away. */
+/** How many checkpoints of deleted rows are kept. */
 const SEALS = 65_536;
-/** What a row takes beside its content. */
+/** The bytes counted per row for its key. */
 const KEY_BYTES = 24;
 
 const HEAD = 'audit';
@@ -77,7 +79,7 @@ const stateSchema = z.object({
   v: z.literal(1),
   seq: field.uint,
   hash,
-  /** Size of the rows after `floor`, up to this one. */
+  /** The total size of the rows after `floor`, up to and including row `seq`. */
   bytes: field.uint,
   floor: field.uint,
 });
@@ -87,11 +89,11 @@ const isSignature = ({ action }: Act): boolean => action === 'key.sign' || actio
 interface KnownHead extends Head {
   readonly bytes: number;
   readonly floor: number;
-  /** Whether its seal is in the store too. */
+  /** Whether a matching checkpoint is in the store. */
   readonly isSealed: boolean;
 }
 
-/** The last sealed head. Without a readable one, all rows count as not sealed yet. */
+/** Loads the last checkpointed head. If it is unreadable, all rows count as unsigned. */
 async function knownHead(deps: AuditLogDeps): Promise<KnownHead | undefined> {
   const bytes = await deps.node.get(HEAD);
   try {
@@ -108,12 +110,12 @@ async function hasSeal({ kv, clusterId, signer }: AuditLogDeps, head: Head): Pro
     const seal = openSeal(clusterId, stored ?? new Uint8Array());
     return seal.signer === signer.peerId && seal.seq === head.seq && seal.hash === head.hash;
   } catch {
-    // Missing or damaged.
+    // The checkpoint is missing or corrupt.
     return false;
   }
 }
 
-/** Appends acts. Reading is in `reader.ts`. */
+/** The write side of the audit log. `AuditReader` is the read side. */
 export class AuditLog {
   readonly #deps: AuditLogDeps;
   readonly #roomBytes: number;
@@ -121,18 +123,18 @@ export class AuditLog {
   #head: Head;
   #sealed: Head;
   #floor: number;
-  /** The floor up to which all rows are deleted. */
+  /** All rows up to this one have been deleted. It lags behind `#floor` during a deletion. */
   #cleared: number;
   #bytes = 0;
-  /** Size of the rows up to the sealed head. */
+  /** The total size of the rows up to the last checkpoint. */
   #sealedBytes = 0;
   #waiting: KeyValueOp[] = [];
   #lost = 0;
-  /** Those of them that no row tells of yet. */
+  /** Lost events that no `audit.lost` row has reported yet. */
   #untold = 0;
   #dropped = 0;
   #writing: Promise<void> | undefined;
-  /** Whether rows that came during a write have to follow at once. */
+  /** Whether urgent rows arrived during a write, so that another write must follow at once. */
   #isUrgent = false;
   #retry: Cancel | undefined;
   #soon: Cancel | undefined;
@@ -150,8 +152,8 @@ export class AuditLog {
   }
 
   /**
-   * Continues the log of the last run, and notes what that run left without a seal. A log that was
-   * changed or damaged is continued too: it must not keep the node from its work.
+   * Continues the previous run's log, and records how many rows that run left unsigned. A tampered
+   * or corrupt log is continued too, because it must not keep the node from starting.
    */
   static async open(options: AuditLogOptions, deps: AuditLogDeps): Promise<AuditLog> {
     const { kv, clusterId, signer } = deps;
@@ -170,8 +172,8 @@ export class AuditLog {
   }
 
   /**
-   * Finds the last row, and the size of all.
-   * @param counted absent after a crash that interrupted a deletion: its end is made up for.
+   * Finds the last row and the total size of all rows.
+   * @param counted undefined if a crash interrupted a deletion, which is then completed.
    */
   async #readEnd(counted: KnownHead | undefined): Promise<void> {
     const { seq } = this.#sealed;
@@ -189,7 +191,9 @@ export class AuditLog {
     }
   }
 
-  /** Adds an act. It is written soon after, and survives if the process is killed then. */
+  /**
+   * Appends an event. It is written shortly afterwards, and from then on survives a killed process.
+   */
   append(act: Act, wallMs: number = this.#deps.clock.wallMs()): void {
     if (this.#isClosed || this.#waiting.length >= WAITING) {
       this.#lost++;
@@ -216,7 +220,10 @@ export class AuditLog {
     };
   }
 
-  /** Signs all rows that are on the disk. @throws DISK_FAILED. */
+  /**
+   * Writes the queued rows and signs a checkpoint that covers them.
+   * @throws DISK_FAILED.
+   */
   seal(): Promise<void> {
     return this.#inTurn(async () => {
       this.#timer?.();
@@ -227,7 +234,7 @@ export class AuditLog {
       if (!isWritten) this.#sealSoon();
       if (!isWritten || head.seq === this.#sealed.seq) return;
       const seal = this.#sign(head);
-      // First, so that a head without a seal was changed.
+      // Write the checkpoint first, so that a saved head without a checkpoint indicates tampering.
       await this.#deps.kv.put(sealKey(head.seq), seal, { sync: true });
       await this.#saveHead(head, bytes);
       this.#sealed = head;
@@ -237,8 +244,8 @@ export class AuditLog {
   }
 
   /**
-   * Deletes the rows up to `through`, whose hash is `hash`. The chain goes on from there.
-   * @returns how many were deleted.
+   * Deletes all rows up to `through`, after checking its hash. The chain then starts from that row.
+   * @returns the number of rows deleted.
    */
   moveFloor(through: Head): Promise<number> {
     return this.#inTurn(async () => {
@@ -248,10 +255,10 @@ export class AuditLog {
     });
   }
 
-  /** Writes and seals what is left. Acts that come later are lost. */
+  /** Writes the remaining rows and signs a final checkpoint. Later events are lost. */
   async close(): Promise<void> {
     this.append({ actor: 'self', action: 'node.stopped', outcome: 'ok' });
-    // A disk that refused gets one more chance.
+    // Cancel the retry delay, so that a failed disk gets one more attempt.
     this.#stopTimers();
     this.#writeNow();
     this.#isClosed = true;
@@ -293,10 +300,10 @@ export class AuditLog {
     this.#sealSoon();
   }
 
-  /** Seals and deletions follow one another. */
+  /** Serializes checkpoints and deletions. */
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
     const run = this.#upkeep.then(work);
-    // A failure is reported to its caller.
+    // The caller receives the error through `run`.
     this.#upkeep = run.catch(() => {});
     return run;
   }
@@ -314,12 +321,12 @@ export class AuditLog {
     else this.#isUrgent = true;
   }
 
-  /** Number of the last row that the store has. */
+  /** The number of the last row in the store. */
   get #written(): number {
     return this.#head.seq - this.#waiting.length;
   }
 
-  /** @returns false if the disk refuses the rows. */
+  /** @returns false if the write fails. */
   async #writeUpTo(seq: number): Promise<boolean> {
     while (this.#written < seq) {
       this.#writeNow();
@@ -329,9 +336,11 @@ export class AuditLog {
     return true;
   }
 
-  /** Writes what waits now. On a busy host a write that took later rows too would never end. */
+  /**
+   * Writes only the rows queued so far. On a busy host, including later rows would never finish.
+   */
   async #write(): Promise<void> {
-    // Acts of the same turn of the event loop are written together.
+    // Batch the events that are appended in the same tick.
     await Promise.resolve();
     this.#isUrgent = false;
     try {
@@ -368,7 +377,7 @@ export class AuditLog {
     this.#deps.log.warn({ code, hint: CHECK_DISK }, `the audit log was not written: ${message}`);
   }
 
-  /** A full log gives up its oldest rows, and says so in a new one. */
+  /** If the log is full, deletes its oldest rows and records that in a new row. */
   async #makeRoom(): Promise<void> {
     if (this.#bytes <= this.#roomBytes) return;
     const { kv } = this.#deps;
@@ -387,7 +396,10 @@ export class AuditLog {
     this.#deps.log.warn(details, 'the audit log was full and gave up its oldest lines');
   }
 
-  /** @param act tells why. It is written before the rows go, which may take long. */
+  /**
+   * @param event records the reason. It is appended before the deletion, which may take a long
+   * time.
+   */
   async #moveFloor(through: Head, act?: Act): Promise<number> {
     const { kv } = this.#deps;
     if (through.seq > this.#sealed.seq || !(await this.#has(through))) {
@@ -396,7 +408,7 @@ export class AuditLog {
         hint: 'see `bzzz audit verify`, then archive again',
       });
     }
-    // First, so that after a crash the missing rows are explained.
+    // Sign the floor first, so that missing rows are accounted for after a crash.
     await kv.put(FLOOR, this.#sign(through, 'floor'), { sync: true });
     this.#floor = through.seq;
     if (act !== undefined) this.append(act);
@@ -426,7 +438,10 @@ export class AuditLog {
     return count;
   }
 
-  /** Seals prove what rows stood here, so they outlive them. */
+  /**
+   * Deletes the oldest checkpoints. They outlive their rows, because they prove what those rows
+   * were.
+   */
   async #forgetSeals(): Promise<void> {
     const { kv } = this.#deps;
     const old: KeyValueOp[] = [];

@@ -1,5 +1,6 @@
 /**
- * The audit log of a running node, with all its parts. `node.ts` opens it.
+ * Assembles a node's audit log from its three parts: the writer, the reader, and the witness that
+ * exchanges signed checkpoints with other members.
  * @module
  */
 import type { ClusterId } from '../base/brands.ts';
@@ -26,11 +27,11 @@ export interface Audit {
   readonly log: AuditLog;
   readonly reader: AuditReader;
   readonly witness: Witness;
-  /** Writes and seals what is left. */
+  /** Writes the remaining rows and signs a final checkpoint. */
   readonly close: () => Promise<void>;
 }
 
-/** @throws DISK_FAILED, BAD_MESSAGE for a damaged head. */
+/** @throws DISK_FAILED; BAD_MESSAGE if the saved head is corrupt. */
 export async function openAudit({ store, ...deps }: AuditDeps): Promise<Audit> {
   const kv = store.sub('audit');
   const witness = new Witness({ ...deps, kv, self: deps.signer.peerId });

@@ -1,6 +1,7 @@
 /**
- * Checks the chain of the audit log: finds rows that were changed, removed, moved or cut off, and
- * names them. Pure; it takes one row after the other, so a log of any length fits.
+ * Verifies the audit log's hash chain against signed checkpoints, and reports which rows were
+ * changed, removed, reordered or truncated. It does no I/O and takes one row at a time, so it
+ * handles a log of any length.
  * @module
  */
 import { z } from 'zod';
@@ -9,26 +10,26 @@ import { type AuditRow, decodeRow, type Head, hashOf } from './row.ts';
 
 export const fault = z.strictObject({
   line: z.int().min(1),
-  /** The last one of several. */
+  /** The last row, if the fault spans several. */
   to: z.int().min(1).exactOptional(),
   what: z.enum(['changed', 'missing', 'moved', 'unreadable', 'rewritten']),
-  /** `rewritten`: when the lines that stood here were sealed. */
+  /** For `rewritten`: when the original rows were checkpointed. */
   sealedAt: time.exactOptional(),
-  /** `rewritten`, `missing`: who remembers the seal; absent if it is this host. */
+  /** For `rewritten` and `missing`: the member that holds the checkpoint. Absent for this host. */
   witness: z.string().exactOptional(),
 });
 export type Fault = ViewOf<typeof fault>;
 
-/** A head that was signed once. @property witness the member that remembers it. */
+/** A verified checkpoint. @property witness the member that supplied it, unless it is this host. */
 export interface Proof extends Head {
   readonly timeMs: number;
   readonly witness?: string;
 }
 
-/** Faults that are named one by one; the rest only shows that there are more. */
+/** At most this many faults are reported. */
 const FAULTS = 100;
 
-/** The result, when all rows were given. */
+/** The result of verifying all rows. */
 export interface Checked {
   readonly faults: readonly Fault[];
   readonly rows: number;
@@ -36,7 +37,7 @@ export interface Checked {
   readonly last: number;
 }
 
-/** Checks the rows of one log, from the first to the last. */
+/** Verifies one log. Call `row` for each row in order, and then `end`. */
 export class ChainCheck {
   readonly #proofs = new Map<number, Proof[]>();
   readonly #faults: Fault[] = [];
@@ -44,14 +45,17 @@ export class ChainCheck {
   readonly #begin: Head;
   #head: Head;
   #rows = 0;
-  /** Rows in a row that do not name the hash of the one before. */
+  /** The current run of consecutive rows whose `prev` does not match the previous row's hash. */
   #torn: { readonly from: number; readonly to: number } | undefined;
-  /** The newest proof that a row agreed with. */
+  /** The number of the last row that matched a checkpoint. */
   #proven: number;
-  /** The first proof that a row did not agree with. @property after the last good one. */
+  /** The first checkpoint that did not match its row. `after` is the last row that matched one. */
   #contradiction: (Proof & { readonly after: number }) | undefined;
 
-  /** @param begin what comes before the first row. @param proofs seals of rows after it. */
+  /**
+   * @param begin the head that precedes the first row.
+   * @param proofs checkpoints of later rows.
+   */
   constructor(begin: Head, proofs: Iterable<Proof>) {
     this.#begin = begin;
     this.#head = begin;
@@ -62,12 +66,15 @@ export class ChainCheck {
     }
   }
 
-  /** Number of the line that should come now. */
+  /** The number expected for the next row. */
   get next(): number {
     return this.#head.seq + 1;
   }
 
-  /** The next stored row. @param at its place, in which it was found. */
+  /**
+   * Checks the next row.
+   * @param at the position at which it was stored.
+   */
   row(at: number, bytes: Uint8Array): void {
     const { seq } = this.#head;
     if (at <= seq) {
@@ -87,7 +94,10 @@ export class ChainCheck {
     this.#compare(this.#proofs.get(at) ?? []);
   }
 
-  /** @param proof of the last row, where it comes after all rows. */
+  /**
+   * Finishes the verification.
+   * @param proof a checkpoint of the last row, if it was not known earlier.
+   */
   end(proof?: Proof): Checked {
     if (proof !== undefined) this.#proofs.set(proof.seq, [proof]);
     if (proof?.seq === this.#head.seq) this.#compare([proof]);
@@ -113,17 +123,17 @@ export class ChainCheck {
   }
 
   /**
-   * Names the changed rows before a good link, and at the end. A changed row always breaks the link
-   * of the next one, and its own if its `prev` was changed. So the row before several broken links
-   * may be good; it is named too.
+   * Reports the rows responsible for a run of broken links. A changed row always breaks the next
+   * row's link, and also its own if its `prev` was changed. The row before several broken links may
+   * therefore be intact, but it is reported too.
    */
   #settle(): void {
     if (this.#torn === undefined) return;
     const { from, to } = this.#torn;
     this.#torn = undefined;
-    // Nothing stands before the first row: it belongs to another log, or was written anew.
+    // If the first row's link is broken, that row was rewritten or belongs to another log.
     const line = Math.max(from - 1, this.#begin.seq + 1);
-    // No row follows the last one, but a proof of it may tell.
+    // No link covers the last row, but a checkpoint may show that it changed.
     const last = Math.max(line, this.#contradiction?.seq === to ? to : to - 1);
     if (last === line) {
       this.#blame(line, 'changed');
@@ -147,7 +157,7 @@ export class ChainCheck {
     this.#add({ line, what });
   }
 
-  /** The proof of a row that is named contradicts it for the same reason. */
+  /** Marks a row as reported. Its mismatch with a checkpoint has the same cause, so drop that. */
   #clear(line: number): void {
     this.#blamed.add(line);
     if (this.#contradiction?.seq === line) this.#contradiction = undefined;
@@ -165,7 +175,7 @@ function read(bytes: Uint8Array): AuditRow | undefined {
   try {
     return decodeRow(bytes);
   } catch {
-    // The caller names the row.
+    // The caller reports the row as unreadable.
     return undefined;
   }
 }

@@ -1,16 +1,19 @@
 /**
- * Counts refused control calls for the security score.
+ * Counts the refused API calls in the audit log, as an input to the security score.
  * @module
  */
 import type { AuditPage, AuditQuery } from './documents.ts';
 
-/** The newest refusals of each user that are looked at. */
+/** At most this many recent refusals are counted per user. */
 const NEWEST = 200;
 
-/** An operator who says no to a signature refuses what was asked, not who asked. */
+/** An operator's denial of a signature rejects the request, not the caller's access. */
 const isNo = ({ details }: AuditPage['rows'][number]): boolean => details?.rule === 'approval';
 
-/** Calls of this host's users that were refused since then. @throws DISK_FAILED. */
+/**
+ * Counts the refused calls of this host's users since an ISO 8601 time.
+ * @throws DISK_FAILED.
+ */
 export async function deniedCalls(
   reader: { page(query: AuditQuery): Promise<AuditPage> },
   since: string,

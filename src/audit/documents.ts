@@ -1,5 +1,5 @@
 /**
- * Requests and answers of the control API about the audit log.
+ * Schemas for the API's audit requests and responses.
  * @module
  */
 import { z } from 'zod';
@@ -7,7 +7,7 @@ import { count, peerId, text, time, type ViewOf } from '../base/api-schemas.ts';
 import { fault } from './chain.ts';
 import { auditRow, hash, head, OUTCOMES } from './row.ts';
 
-/** Rows in one answer. */
+/** Maximum rows per response. */
 const PAGE = 1_000;
 
 const number = z
@@ -15,7 +15,7 @@ const number = z
   .regex(/^\d{1,15}$/)
   .transform(Number);
 
-/** Absent fields match every row. */
+/** An omitted field matches every row. */
 export const auditQuery = z.strictObject({
   since: z.iso.datetime().optional(),
   until: z.iso.datetime().optional(),
@@ -26,12 +26,12 @@ export const auditQuery = z.strictObject({
   address: text(1_024).optional(),
   outcome: z.enum(OUTCOMES).optional(),
   limit: number.refine((n) => n >= 1 && n <= PAGE, { message: `1 to ${PAGE}` }).optional(),
-  /** Begins after this line; without it the answer has the newest lines. */
+  /** Return the rows after this one. If omitted, the newest rows are returned. */
   after: number.optional(),
 });
 export type AuditQuery = z.output<typeof auditQuery>;
 
-/** @property next what `after` takes to go on. */
+/** @property next the value of `after` for the next page. */
 export const auditPage = z.strictObject({ rows: z.array(auditRow), next: count });
 export type AuditPage = ViewOf<typeof auditPage>;
 
@@ -39,30 +39,30 @@ export const auditVerified = z.strictObject({
   valid: z.boolean(),
   peerId,
   rows: count,
-  /** Numbers of the first and the last line; 0 without any. */
+  /** The numbers of the first and last rows, or 0 if there are none. */
   first: count,
   last: count,
-  /** In order; at most 100. */
+  /** At most 100, sorted by row. */
   faults: z.array(fault),
-  /** Members that were asked for the seals that they remember. */
+  /** The members that supplied their stored checkpoints of this log. */
   witnesses: z.array(peerId),
 });
 export type AuditVerified = ViewOf<typeof auditVerified>;
 
-/** A part of the log from its first line on. @property before of which only older lines count. */
+/** Requests the oldest part of the log for archiving: the rows from before the time `before`. */
 export const auditPartRequest = z.strictObject({ before: z.iso.datetime() });
 export const auditPart = z.strictObject({
   peerId,
   clusterId: z.string(),
-  /** What comes before the first line. */
+  /** The head that precedes the first row. */
   begin: head,
-  /** The last line. The same as `begin` if no line is older. */
+  /** The last row. Equals `begin` if no row is old enough. */
   end: head,
   seal: z.string().meta({ description: 'base64 of the signature on `begin` and `end`' }),
   sealedAt: time,
 });
 export type AuditPart = ViewOf<typeof auditPart>;
 
-/** Deletes the lines up to `seq`, which are in an archive. */
+/** Deletes the rows up to `seq`, once they have been archived. */
 export const auditArchivedRequest = z.strictObject({ seq: z.int().min(1), hash });
 export const auditArchived = z.strictObject({ rows: count });

@@ -1,18 +1,18 @@
 /**
- * Which events of the node are acts for the audit log, and what a row says of them. An event is
- * written to the log before anybody hears of it. Pure.
+ * Maps node events, as shown by `bzzz events`, to audit events. The tables here define which node
+ * events are audited, and which of their fields are recorded.
  * @module
  */
 import type { Act, Detail, Outcome } from './row.ts';
 
 type Data = Readonly<Record<string, unknown>>;
 
-/** What is known of a session. Never the message, and no share. */
+/** The session metadata for the audit log. It never includes the message or a share. */
 export interface SessionFacts {
   /** The audit action for this kind of session, such as `key.signed`. */
   readonly action: string;
   readonly requester: string;
-  /** Name of the key, if it is known here. */
+  /** The key's name, if this host knows it. */
   readonly key?: string | undefined;
   readonly keyId?: string | undefined;
   readonly purpose?: string | undefined;
@@ -20,15 +20,15 @@ export interface SessionFacts {
   readonly meta?: string | undefined;
 }
 
-/** How events of one kind are written down. */
+/** How one kind of node event maps to an audit event. */
 interface Shape {
   /** @default ok */
   readonly outcome?: Outcome;
-  /** Fields of the event that go into the row's details, if they are there. */
+  /** The event fields to copy into `details`, if present. */
   readonly details?: readonly string[];
-  /** Field with the peer that the act is about. */
+  /** The event field that holds the peer concerned. */
   readonly peer?: string;
-  /** Field with the name of the key. */
+  /** The event field that holds the key's name. */
   readonly key?: string;
 }
 
@@ -37,7 +37,7 @@ const ofKey = (...details: readonly string[]): Shape => ({
   details: ['keyId', 'epoch', ...details],
 });
 
-/** Events that are acts. Sessions and violations are written down by functions of their own. */
+/** The audited node events. Sessions and protocol violations are handled separately. */
 const ACTS: Readonly<Record<string, Shape>> = {
   'author.forked': { outcome: 'failed', peer: 'peerId', details: ['address', 'versions'] },
   'backend.switched': { details: ['component', 'command', 'from', 'to', 'percent', 'by'] },
@@ -73,8 +73,8 @@ const ACTS: Readonly<Record<string, Shape>> = {
 };
 
 /**
- * Events that are no acts, with the reason. An event that is in neither list would be missing from
- * the log, so a test looks for it.
+ * The node events that are not audited, with the reason. A test checks that every event is in one
+ * of the two tables.
  */
 const NOT_AUDITED: Readonly<Record<string, string>> = {
   'agent.refused': 'a refused signature has a row `key.sign`',
@@ -97,7 +97,7 @@ const isDetail = (value: unknown): value is Detail =>
   Number.isFinite(value) ||
   (Array.isArray(value) && value.every((item) => typeof item === 'string'));
 
-/** The named fields that have a value which a row can hold. */
+/** Picks the named fields, skipping values that an audit row cannot hold. */
 export function detailsOf(data: Data, names: readonly string[]): Record<string, Detail> {
   const out: Record<string, Detail> = {};
   for (const name of names) {
@@ -110,13 +110,13 @@ export function detailsOf(data: Data, names: readonly string[]): Record<string, 
 const textOf = (value: unknown): string | undefined =>
   typeof value === 'string' ? value : undefined;
 
-/** The line that says what was to be signed, if the event has one. */
+/** The one-line summary of the message to be signed, if the event has one. */
 const whatOf = ({ what }: Data): Record<string, Detail> =>
   typeof what === 'object' && what !== null && 'text' in what
     ? detailsOf({ what: what.text }, ['what'])
     : {};
 
-/** Ends of sessions, by what the event is called. */
+/** The audit outcome for each event that ends a session. */
 const ENDS: Readonly<Record<string, Outcome>> = {
   'session.completed': 'ok',
   'session.refused': 'refused',
@@ -126,8 +126,8 @@ const ENDS: Readonly<Record<string, Outcome>> = {
 };
 
 /**
- * @param facts looks up a session.
- * @returns undefined for an event that is no act.
+ * @param lookup returns the metadata of a session.
+ * @returns undefined if the event is not audited.
  */
 export function actOfEvent(
   kind: string,
@@ -153,7 +153,10 @@ export function actOfEvent(
   };
 }
 
-/** The end of a session on this host. What others report about theirs names an author. */
+/**
+ * Audits the end of a session on this host. Events with an `author` are other hosts' reports, and
+ * are skipped.
+ */
 function sessionAct(
   outcome: Outcome,
   data: Data,
@@ -178,7 +181,7 @@ function sessionAct(
   };
 }
 
-/** The answer of this host's operator to a request for a signature. */
+/** Audits the local operator's approval or denial of a signing request. */
 function answerAct(data: Data): Act | undefined {
   const { state } = data;
   if (state !== 'approved' && state !== 'denied') return undefined;
@@ -198,6 +201,6 @@ function answerAct(data: Data): Act | undefined {
   };
 }
 
-/** Whether somebody decided about events of this kind. */
+/** Whether this kind of event is listed, as either audited or not audited. */
 export const isDecided = (kind: string): boolean =>
   kind in ACTS || kind in NOT_AUDITED || kind.replace(/\..*/, '.*') in NOT_AUDITED;

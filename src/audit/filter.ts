@@ -1,5 +1,5 @@
 /**
- * Which rows of the audit log a question is about. Pure.
+ * Matches audit log rows against the filters of a query.
  * @module
  */
 import { BzzzError } from '../base/errors.ts';
@@ -8,16 +8,18 @@ import { parse } from '../ucxl/parse.ts';
 import type { KeyFilter } from './key-references.ts';
 import type { AuditRow, Outcome } from './row.ts';
 
-/** Absent fields match every row. */
+/** An omitted field matches every row. */
 export interface AuditFilter {
   readonly sinceMs?: number | undefined;
   readonly untilMs?: number | undefined;
   readonly actor?: string | undefined;
-  /** An action, or its beginning up to a dot: `key.`, `key` and `key.sign`. */
+  /**
+   * An action, or a prefix that ends at a dot. `key`, `key.` and `key.sign` all match `key.sign`.
+   */
   readonly action?: string | undefined;
   readonly key?: KeyFilter | undefined;
   readonly peer?: string | undefined;
-  /** An address, or its beginning. Without a version it matches every version. */
+  /** An address or an address prefix. Without a version, it matches every version. */
   readonly address?: string | undefined;
   readonly outcome?: Outcome | undefined;
 }
@@ -25,7 +27,7 @@ export interface AuditFilter {
 const matchesAction = (action: string, wanted: string): boolean =>
   action === wanted || action.startsWith(wanted.endsWith('.') ? wanted : `${wanted}.`);
 
-/** A row has the address as it was requested, perhaps with a version or with upper-case names. */
+/** Rows hold the address as requested, which may have a version selector or upper-case names. */
 function matchesAddress(address: string | undefined, wanted: string): boolean {
   if (address === undefined) return false;
   if (address.startsWith(wanted)) return true;
@@ -39,8 +41,8 @@ function matchesAddress(address: string | undefined, wanted: string): boolean {
 }
 
 /**
- * A quick look at stored rows, which are decoded only if it returns true: their texts stand in them
- * as they are, so a row without the texts of the filter cannot match.
+ * Returns a fast pre-filter that avoids decoding most rows. CBOR stores strings verbatim, so a row
+ * whose bytes lack the filter's strings cannot match.
  */
 export function mayMatch(wanted: AuditFilter): (row: Uint8Array) => boolean {
   const { actor, action, key, peer, address, outcome } = wanted;
@@ -57,7 +59,7 @@ export function mayMatch(wanted: AuditFilter): (row: Uint8Array) => boolean {
   };
 }
 
-/** Whether a row is one of those asked for. A peer counts as an actor and as a subject. */
+/** Whether a row matches the filter. `peer` matches both the actor and the subject. */
 export function matches(row: AuditRow, wanted: AuditFilter): boolean {
   const timeMs = Date.parse(row.time);
   const { sinceMs, untilMs, actor, action, key, peer, address, outcome } = wanted;

@@ -1,11 +1,12 @@
 /**
- * Which seals a member keeps of those that another host announced. A thief of that host's identity
- * key can announce any number of new ones, so the time at which a seal was heard decides, and the
- * first of each hour and of each day stays. Pure.
+ * The retention policy for the audit checkpoints that this host stores for another member. It keeps
+ * the newest ones, and the first of each hour and of each day, like a backup rotation. An attacker
+ * with the member's identity key can send any number of checkpoints, so the policy uses the local
+ * time of receipt.
  * @module
  */
 
-/** When a seal was heard, by this host's wall clock. */
+/** When a checkpoint was received, by this host's wall clock. */
 export interface Heard {
   readonly heardAtMs: number;
 }
@@ -15,10 +16,13 @@ const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 const DAYS = 90;
 
-/** Seals that {@link toForget} leaves of one host. */
+/** The most checkpoints that {@link checkpointsToPrune} leaves for one member. */
 export const MOST_KEPT = NEWEST + 24 + 1 + DAYS + 1;
 
-/** @param seals in the order in which they were heard. @returns those that may go. */
+/**
+ * @param checkpoints in order of receipt.
+ * @returns those that may be deleted.
+ */
 export function toForget<S extends Heard>(seals: readonly S[], nowMs: number): readonly S[] {
   const slots = new Set<string>();
   return seals.filter((seal, i) => {

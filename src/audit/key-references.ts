@@ -1,7 +1,7 @@
 /**
- * Relates audit rows to keys. A request may name a key by its name, its id or a prefix of the id,
- * or only name a session. New rows get the name and the id when they are written. Rows cannot be
- * changed, so those of earlier releases are resolved when they are read. Pure.
+ * Associates audit rows with signing keys. A request may refer to a key by name, by id, by a prefix
+ * of the id, or only through a session. New rows get both name and id when they are written. Rows
+ * are immutable, so those from earlier releases are resolved when they are read.
  * @module
  */
 import { BzzzError } from '../base/errors.ts';
@@ -12,16 +12,18 @@ export interface KeyIdentity {
   readonly keyId: string;
 }
 
-/** What this host knows about keys and their sessions. */
+/** Looks up the keys and sessions that this host knows. */
 export interface KeyDirectory {
-  /** The keys that a request with this name or full id would reach. */
+  /** The keys that have exactly this name or id. */
   exactly(reference: string): readonly KeyIdentity[];
   all(): readonly KeyIdentity[];
-  /** The key of a session, by the session's id or a unique prefix. */
+  /** The key of a session, given the session's id or a unique prefix of it. */
   ofSession(id: string): Partial<KeyIdentity> | undefined;
 }
 
-/** At least four digits of an id, or the abbreviation that tables print: `1a2b3c4d..5e6f70`. */
+/**
+ * Matches at least four digits of an id, or the abbreviation that tables print: `1a2b3c4d..5e6f70`.
+ */
 const PARTIAL_ID = /^([0-9a-f]{4,64})(?:\.\.([0-9a-f]+))?$/;
 
 function abbreviates(reference: string, keyId: string): boolean {
@@ -29,7 +31,7 @@ function abbreviates(reference: string, keyId: string): boolean {
   return start !== undefined && keyId.startsWith(start) && keyId.endsWith(end);
 }
 
-/** Actions whose rows may name a session and no key, with the detail that has its id. */
+/** Actions whose rows may name only a session, mapped to the detail that holds the session id. */
 const SESSION_DETAIL: ReadonlyMap<string, string> = new Map([
   ['session.approve', 'id'],
   ['session.deny', 'id'],
@@ -40,7 +42,7 @@ const SESSION_DETAIL: ReadonlyMap<string, string> = new Map([
   ['party.reported', 'sessionId'],
 ]);
 
-/** The key that a row is about, as far as it is known. */
+/** Returns as much as is known about the key that a row refers to. */
 function keyOf({ action, key, details = {} }: Act, keys: KeyDirectory): Partial<KeyIdentity> {
   const { keyId } = details;
   if (typeof keyId === 'string') {
@@ -59,33 +61,33 @@ function keyOf({ action, key, details = {} }: Act, keys: KeyDirectory): Partial<
   return only !== undefined && found.length === 1 ? only : { name: key };
 }
 
-/** Actions that name a key which does not exist yet, although another one may have the name. */
+/** Actions that name a key that does not exist yet. An existing key may have the same name. */
 const CREATING: readonly string[] = ['key.brought', 'session.keygen'];
 
-/** The act with the name of its key in `key`, and the id in the detail `keyId`. */
+/** Returns the event with its key's name in `key`, and the key's id in `details.keyId`. */
 export function withKeyIdentity(act: Act, keys: KeyDirectory): Act {
   if (CREATING.includes(act.action)) return act;
   const { name, keyId } = keyOf(act, keys);
   return {
     ...act,
     ...(name === undefined ? {} : { key: name }),
-    // First, because the last details are dropped from a row that is too large.
+    // Put the id first, because an oversized row loses its last details.
     ...(keyId === undefined ? {} : { details: { keyId, ...act.details } }),
   };
 }
 
-/** Selects the rows of a key. */
+/** Selects the rows that concern one key. */
 export interface KeyFilter {
-  /** The bytes of a matching row contain at least one of these. */
+  /** The encoded bytes of a matching row contain at least one of these strings. */
   readonly texts: readonly string[];
   readonly matches: (row: Act) => boolean;
 }
 
 /**
- * A name selects every key that has or had it, and takes precedence over a prefix of an id. A
- * reference to no known key selects the rows that have it literally.
+ * A name selects every key that has or had that name, and takes precedence over an id prefix. A
+ * reference to an unknown key selects the rows that contain it literally.
  * @param forgotten keys that this host no longer knows.
- * @throws CONFLICT if a prefix fits several keys.
+ * @throws CONFLICT if a prefix matches several keys.
  */
 export function keyFilter(
   reference: string,
@@ -115,7 +117,7 @@ export function keyFilter(
         ? { name: row.key, keyId: row.details?.keyId }
         : keyOf(row, keys);
       if (typeof keyId !== 'string') return name !== undefined && isWanted(name);
-      // The id decides, because two keys can have the same name.
+      // Compare ids, because two keys can have the same name.
       if (name === reference || ids.has(keyId)) return true;
       return ids.size === 0 && abbreviates(reference, keyId);
     },

@@ -1,6 +1,7 @@
 /**
- * Reads the audit log: pages for `bzzz audit`, its verification, and the part that goes into an
- * archive. A long log is read in pieces, so that the daemon goes on signing meanwhile.
+ * The read side of the audit log: paginated queries for `bzzz audit`, verification of the hash
+ * chain, and selection of rows to archive. The *floor* is the last row that was archived or
+ * dropped. Rows are read in batches, so that the daemon keeps signing during a long scan.
  * @module
  */
 import type { ClusterId } from '../base/brands.ts';
@@ -27,12 +28,14 @@ export interface AuditReaderDeps {
 }
 
 const PAGE = 50;
-/** Clocks may be set back. Only a block that is older by more than this ends a search. */
+/**
+ * Clocks can be set back, so a backward scan stops only at a block this much older than `since`.
+ */
 const CLOCK_MS = 3_600_000;
-/** Own seals whose signatures are checked. */
+/** How many of the newest local checkpoints have their signatures verified. */
 const CHECKED = 64;
 
-/** A row that cannot be read is left out here; the verification names it. */
+/** Skips an unreadable row. `verify` reports it. */
 function read([, bytes]: Stored): readonly AuditRow[] {
   try {
     return [decodeRow(bytes)];
@@ -41,10 +44,10 @@ function read([, bytes]: Stored): readonly AuditRow[] {
   }
 }
 
-/** All calls may take seconds on a long log. */
+/** Any method may take seconds on a long log. */
 export class AuditReader {
   readonly #deps: AuditReaderDeps;
-  /** The keys in the rows `key.forgotten` up to the line `through`. */
+  /** A cache of the keys in `key.forgotten` rows, complete up to row `through`. */
   #forgotten: { readonly keys: readonly KeyIdentity[]; readonly through: number } = {
     keys: [],
     through: 0,
@@ -55,7 +58,7 @@ export class AuditReader {
   }
 
   /**
-   * Rows in order: those after a line, or the newest.
+   * Returns matching rows in order: those after `query.after`, or else the newest.
    * @throws CONFLICT if `key` is a prefix of several key ids.
    */
   async page(query: AuditQuery): Promise<AuditPage> {
@@ -71,8 +74,8 @@ export class AuditReader {
   }
 
   /**
-   * Checks the chain against all seals: those of this store, and those that other members remember.
-   * @param since leaves out what was sealed before.
+   * Verifies the chain against the local checkpoints and those that other members have stored.
+   * @param since ignore other members' checkpoints from before this time.
    */
   async verify(since = 0): Promise<AuditVerified> {
     const { log, signer, witness } = this.#deps;
@@ -84,7 +87,7 @@ export class AuditReader {
       const floor = await this.#floor();
       const check = new ChainCheck(floor, [...own, ...told]);
       for await (const [seq, bytes] of this.#rowsAfter(floor.seq)) check.row(seq, bytes);
-      // Meanwhile a full log may have given up lines.
+      // Start over if a full log dropped rows in the meantime.
       if ((await this.#floor()).seq !== floor.seq) continue;
       const checked = check.end();
       const faults = [...denied(told, own, floor), ...checked.faults];
@@ -92,7 +95,7 @@ export class AuditReader {
     }
   }
 
-  /** The rows from the first one on that are older than a time, for an archive. */
+  /** Selects the rows from before `beforeMs` for an archive, and signs that range. */
   async part(beforeMs: number): Promise<AuditPart> {
     const { clusterId, signer, clock, log } = this.#deps;
     await log.seal();
@@ -103,7 +106,7 @@ export class AuditReader {
       const [row] = read(stored);
       const madeMs = row === undefined ? 0 : Date.parse(row.time);
       if (madeMs < beforeMs) last = stored;
-      // A clock that was ahead for a while must not keep all later lines here.
+      // Rows dated in the future, by a clock that was ahead, must not block archiving later rows.
       else if (madeMs <= timeMs) break;
     }
     const end = last === undefined ? begin : { seq: last[0], hash: hashOf(last[1]) };
@@ -113,7 +116,7 @@ export class AuditReader {
     return { peerId: signer.peerId, clusterId, begin, end, seal, sealedAt };
   }
 
-  /** Searches the whole log once, and later only its new rows. */
+  /** Scans the whole log on the first call, and only new rows afterwards. */
   async #forgottenKeys(): Promise<readonly KeyIdentity[]> {
     const { keys: earlier, through } = this.#forgotten;
     const filter = { action: 'key.forgotten' };
@@ -135,7 +138,7 @@ export class AuditReader {
     for await (const block of blocksBefore(kv, last, floor)) {
       const rows = block.filter(([, bytes]) => may(bytes)).flatMap(read);
       found.unshift(...rows.filter((row) => matches(row, filter)));
-      // A host without a battery for its clock begins each run in 1970, so one row does not tell.
+      // A host without an RTC battery starts each run in 1970, so check both ends of the block.
       const ends = [...block.slice(0, 1), ...block.slice(-1)].flatMap(read);
       const newestMs = Math.max(...ends.map(({ time }) => Date.parse(time)));
       const isOlder = ends.length > 0 && newestMs < (filter.sinceMs ?? 0) - CLOCK_MS;
@@ -158,8 +161,8 @@ export class AuditReader {
   }
 
   /**
-   * Rows that the store has now. Those that come while it reads are left out: of them it might find
-   * the later ones only.
+   * Yields the rows that are stored now. Rows written during the scan are excluded, because the
+   * scan might see only some of them.
    */
   async *#rowsAfter(seq: number): AsyncGenerator<Stored> {
     const { kv, log } = this.#deps;
@@ -176,8 +179,8 @@ export class AuditReader {
   }
 
   /**
-   * Seals of this store. The newest one covers all rows, so the signatures of old ones are not
-   * checked again. One that cannot be read proves nothing.
+   * Loads the local checkpoints, skipping unreadable ones. The newest covers all rows, so the
+   * signatures of older ones are not verified again.
    */
   async #ownProofs(): Promise<readonly Proof[]> {
     const { kv, clusterId } = this.#deps;
@@ -196,8 +199,8 @@ export class AuditReader {
 }
 
 /**
- * Rows that were moved away cannot be read any more, but their seals stay. A member that remembers
- * another one than this store proves that the log was written anew before.
+ * Checks the rows below the floor, of which only the checkpoints remain. If a witness holds a
+ * different checkpoint for such a row, the log was rewritten before that row was removed.
  */
 function denied(told: readonly Proof[], own: readonly Proof[], floor: Head): readonly Fault[] {
   const [oldest] = own;

@@ -1,16 +1,17 @@
 /**
- * Where acts come from: control calls, events of the node, changes of the roster, and violations by
- * peers. Each is written to the audit log first and published afterwards, so that the two agree.
+ * Collects audit events from API calls, node events, roster changes and peers' protocol violations,
+ * and rate-limits them. A node event is audited before it is published, so the audit log and the
+ * event stream agree.
  *
- * Always written: the owner's acts, successful control calls other than `BULK_ACTIONS`, new
- * signatures, agreed changes, and `LOCAL` events. The shared rates in base/budgets.ts bound those
- * calls by refusing them before they run. Reads, also the owner's, and every other row count
- * against an allowance of their sender, so that a cheap flood cannot push the history out of the
- * log. When a window ends, the last suppressed row of each kind is written, and its detail
- * `omitted` counts the others.
+ * Some events are always written: the owner's actions, successful API calls other than
+ * `BULK_ACTIONS`, new signatures, changes that a quorum agreed to, and `LOCAL` events. API rate
+ * limits already bound those calls. All other events, and all reads including the owner's, count
+ * against a per-sender allowance, so that a cheap flood cannot push history out of the log. At the
+ * end of each window, the last suppressed event of each kind is written, with the number of other
+ * suppressed events in `details.omitted`.
  *
- * A daemon takes control calls before it belongs to a cluster and has a store. These acts wait here
- * until there is a log.
+ * A daemon accepts API calls before it has joined a cluster and opened its store. Those events are
+ * buffered here until the log exists.
  * @module
  */
 
@@ -30,27 +31,29 @@ import { type KeyDirectory, withKeyIdentity } from './key-references.ts';
 import type { Act } from './row.ts';
 import { PAUSE_MS, type ViolationKind, Violations } from './violations.ts';
 
-/** Acts that wait for a log. Further ones are counted. */
+/** Maximum events buffered before the log exists. Further events are only counted. */
 const WAITING = 1_024;
 
-/** Rows in ten minutes that one sender can cause. */
+/** The rows that one sender can cause per ten minutes. */
 export const AUDIT_ROWS = {
-  /** Successful `BULK_ACTIONS`. A host writes at most 130,000 versions in that time. */
+  /** Successful `BULK_ACTIONS`. A host can write at most 130,000 versions in that time. */
   bulk: 200_000,
   /** Cached signatures, which repeat an earlier result. */
   cached: 1_000,
-  /** Operators' answers that a session reports after the control call, which has its own row. */
+  /** Approval decisions that a session reports in addition to the API call's own row. */
   answers: 10_000,
   /** Successful `READ_ACTIONS`. */
   reads: 10_000,
-  /** Refused and failed ones. Any token can cause them, with an address of its choice. */
+  /** Refused and failed reads. Any token can cause them, with an address of its choice. */
   failedReads: 100,
   other: 100,
-  /** For each action and outcome, even when the sender has used up the rest. */
+  /** Guaranteed for each action and outcome, even if the sender has used up its allowance. */
   reserved: 5,
 } as const;
 
-/** Completed signatures and changes that a quorum agreed to, if their outcome is `ok`. */
+/**
+ * Completed signatures, and changes that a quorum agreed to, provided that their outcome is `ok`.
+ */
 const AGREED: ReadonlySet<string> = new Set([
   'key.sign',
   'key.signed',
@@ -67,7 +70,7 @@ const isAgreed = ({ action, outcome, details }: Act): boolean =>
   outcome === 'ok' &&
   (AGREED.has(action) || (action === 'key.change' && details?.state === 'done'));
 
-/** The only successful calls that may be summarised, apart from cached signatures. */
+/** The only successful calls that may be summarized, apart from cached signatures. */
 export const BULK_ACTIONS: ReadonlySet<string> = new Set([
   'record.put',
   'record.post',
@@ -92,7 +95,7 @@ export const READ_ACTIONS = [
   'session.review',
 ] as const;
 
-/** Events that no peer can repeat at will: changes of a share's state, and local operations. */
+/** Events that no peer can trigger at will: changes in a share's state, and local operations. */
 const LOCAL: ReadonlySet<string> = new Set([
   'key.stale',
   'key.lost',
@@ -104,12 +107,12 @@ const LOCAL: ReadonlySet<string> = new Set([
 
 const isClient = (sender: string): boolean => /^(?:group$|token |page of )/.test(sender);
 
-/** Each follows a control call, though the session may report it in another context. */
+/** Each of these follows an API call, but the session may report it outside that call's context. */
 const ANSWERS: readonly string[] = ['session.approved', 'session.denied'];
 
 type Limit = Exclude<keyof typeof AUDIT_ROWS, 'reserved'>;
 
-/** The allowance that a row counts against; undefined if the row is always written. */
+/** Returns the allowance that an event counts against, or undefined if it is always written. */
 function limitOf(act: Act, sender: string): Limit | undefined {
   const { action, outcome, details } = act;
   if (READ_ACTIONS.some((read) => read === action)) {
@@ -123,14 +126,14 @@ function limitOf(act: Act, sender: string): Limit | undefined {
   return ANSWERS.includes(action) ? 'answers' : 'other';
 }
 
-/** Refusals for which the requester is to blame, and not the state of this host. */
+/** Refusal codes that are the requester's fault, not caused by this host's state. */
 const FORBIDDEN: readonly unknown[] = ['REFUSED_BY_POLICY', 'BAD_MESSAGE', 'UNAUTHORISED'];
 
-/** An operator who says no accuses nobody. */
+/** An operator's denial does not count as a violation by the requester. */
 const isForbidden = ({ actor }: Act, { code, message }: Readonly<Record<string, unknown>>) =>
   actor !== 'self' && FORBIDDEN.includes(code) && !String(message).startsWith(deniedText(''));
 
-/** The parts of a node that acts are written with. */
+/** The parts of a running node that the recorder needs. */
 export interface RecorderTarget {
   readonly log: Pick<AuditLog, 'append'>;
   readonly facts: (sessionId: string) => SessionFacts | undefined;
@@ -145,7 +148,7 @@ const ROSTER_ACTIONS = {
   recover: 'roster.recovered',
 } as const;
 
-/** One for each run of the daemon, before there is a node. */
+/** Created once per run of the daemon, before the node exists. */
 export class Recorder {
   readonly violations = new Violations();
   readonly #allowances: Readonly<Record<Limit, Allowance>>;
@@ -175,7 +178,9 @@ export class Recorder {
     events.beforeEach((kind, data) => this.#event(kind, data));
   }
 
-  /** Writes to this log from now on, beginning with what waits. undefined: acts wait again. */
+  /**
+   * Starts writing to this log, beginning with the buffered events. Pass undefined to buffer again.
+   */
   attach(target: RecorderTarget | undefined): void {
     for (const allowance of Object.values(this.#allowances)) allowance.flush();
     this.#target = target;
@@ -188,7 +193,7 @@ export class Recorder {
     this.#write({ actor: 'self', action: 'audit.lost', outcome: 'failed', details });
   }
 
-  /** Writes a row, unless its sender has used up its allowance. Never throws. */
+  /** Writes an event, unless its sender has used up its allowance. Never throws. */
   record(act: Act): void {
     const { actor, action, outcome } = act;
     const sender = currentSender() ?? (actor === 'self' ? (act.peer ?? actor) : actor);
@@ -216,7 +221,7 @@ export class Recorder {
     }
   }
 
-  /** Counts what a peer did against the rules, and writes it down at a bounded rate. */
+  /** Counts a protocol violation by a peer, and audits it at a bounded rate. */
   violated(peer: PeerId, kind: ViolationKind, reason: string): void {
     const count = this.violations.add(peer, kind, this.#clock.now());
     if (count === 0) return;
@@ -224,7 +229,7 @@ export class Recorder {
     this.#write({ actor: peer, action: 'peer.violation', peer, outcome: 'refused', details });
   }
 
-  /** New entries of the roster. */
+  /** Audits new roster entries. */
   rosterGrew(entries: readonly Entry[]): void {
     for (const { body } of entries) {
       const { kind, ...change } = body.change;

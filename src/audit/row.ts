@@ -1,6 +1,6 @@
 /**
- * The rows of the audit log: what a row holds, its size, and its hash. A row has the same fields on
- * the disk, in answers of the control socket and in archives, so its hash can be computed anywhere.
+ * Defines, encodes and hashes one row of the audit log's hash chain. A row has the same fields on
+ * disk, in API responses and in archives, so its hash can be recomputed from any of them.
  * @module
  */
 import { z } from 'zod';
@@ -20,9 +20,9 @@ const detail = z.union([z.string(), z.number(), z.boolean(), z.array(z.string())
 export type Detail = ViewOf<typeof detail>;
 
 export const auditRow = z.strictObject({
-  /** Number of the line; the first is 1, and none is left out. */
+  /** The row number. Rows are numbered consecutively from 1. */
   seq: z.int().min(1),
-  /** Hash of the line before. */
+  /** The hash of the previous row. */
   prev: hash,
   time,
   actor: z.string().meta({ description: 'owner, group, self, or a peer id' }),
@@ -35,24 +35,24 @@ export const auditRow = z.strictObject({
 });
 export type AuditRow = ViewOf<typeof auditRow>;
 
-/** What happened, before it has a place in the log. */
+/** An auditable event, before it is appended to the log. */
 export type Act = Omit<AuditRow, 'seq' | 'prev' | 'time'>;
 
-/** The end of a chain: the number and the hash of its last row. */
+/** The head of a chain: the number and hash of its last row. */
 export const head = z.strictObject({ seq: count, hash });
 export type Head = ViewOf<typeof head>;
 
-/** Size of a stored row. */
+/** The size budget of a stored row. */
 const ROW_BYTES = 4_096;
 const TEXT = 200;
 const ITEMS = 16;
 
-/** A later version may add fields. They are part of the hash, so they are kept. */
+/** Later releases may add fields. They are part of the hash, so they must be preserved. */
 const rowSchema = z.looseObject(auditRow.shape);
 
 /**
- * Text of bounded length, cut between two characters. People paste invitations where an id belongs,
- * so those are hidden.
+ * Truncates text without splitting a surrogate pair. Also redacts it, because users sometimes paste
+ * an invitation in place of an id.
  */
 function cut(given: string, most = TEXT): string {
   const text = redactText(given);
@@ -66,7 +66,7 @@ const cutDetail = (value: Detail): Detail => {
   return Array.isArray(value) ? value.slice(0, ITEMS).map((item: string) => cut(item, 64)) : value;
 };
 
-/** Gives an act its place behind `before`. Long texts are cut. */
+/** Encodes an event as the row that follows `before`. Long strings are truncated. */
 export function encodeRow(
   before: Head,
   { key, peer, address, details, ...act }: Act,
@@ -87,7 +87,7 @@ export function encodeRow(
   return { row, bytes: encode(row) };
 }
 
-/** Fields are left out from the end when they would make the row too large. */
+/** Drops trailing details that would make the row too large. */
 function bounded(details: Readonly<Record<string, Detail>>): Record<string, Detail> {
   const out: Record<string, Detail> = {};
   let room = ROW_BYTES / 2;
@@ -100,7 +100,7 @@ function bounded(details: Readonly<Record<string, Detail>>): Record<string, Deta
   return out;
 }
 
-/** Reads a stored row. @throws BAD_MESSAGE when it is damaged. */
+/** @throws BAD_MESSAGE if the row is corrupt. */
 export const decodeRow = (bytes: Uint8Array): AuditRow =>
   decode('line of the audit log', rowSchema, bytes, 2 * ROW_BYTES) as AuditRow;
 

@@ -1,14 +1,14 @@
 /**
- * The rows of the audit log in the node's store: their names, and reading them in both directions.
+ * The audit log's key layout in the node's store, with forward and backward scans.
  *
- * | key            | value                                            |
- * | -------------- | ------------------------------------------------ |
- * | `r/<number>`   | a row                                            |
- * | `s/<number>`   | the seal of the row with that number             |
- * | `floor`        | signature on the last row that was moved away    |
- * | `w/…`          | seals of other hosts, see witness.ts             |
+ * | key          | value                                                            |
+ * | ------------ | ---------------------------------------------------------------- |
+ * | `r/<number>` | a row                                                            |
+ * | `s/<number>` | the signed checkpoint of that row                                |
+ * | `floor`      | a signed checkpoint of the last row that was archived or dropped |
+ * | `w/…`        | other members' checkpoints; see witness.ts                       |
  *
- * Numbers have 12 hex digits, so that they are in order and the first ten name a block.
+ * Numbers are 12 hex digits, so they sort as text. The first ten identify a block of 256 rows.
  * @module
  */
 import type { ClusterId, PeerId } from '../base/brands.ts';
@@ -24,21 +24,23 @@ export const rowKey = (seq: number): string => `r/${hexOf(seq)}`;
 export const sealKey = (seq: number): string => `s/${hexOf(seq)}`;
 export const FLOOR = 'floor';
 
-/** What comes before the first row. A floor that this host did not sign counts as none. */
+/**
+ * Returns the head that precedes the first stored row. Ignores a floor that this host did not sign.
+ */
 export async function floorOf(kv: KeyValue, clusterId: ClusterId, self: PeerId): Promise<Head> {
   const seal = await kv.get(FLOOR);
   try {
     const { signer, seq, hash } = openSeal(clusterId, seal ?? new Uint8Array(), { use: 'floor' });
     if (signer === self) return { seq, hash };
   } catch {
-    // Missing or damaged: the verification finds that the first rows are gone.
+    // The floor is missing or corrupt. Verification reports any rows that are missing as a result.
   }
   return beginningOf(clusterId, self);
 }
 
 export type Stored = readonly [seq: number, bytes: Uint8Array];
 
-/** Entries of `r/` or `s/` with at least the number `from`, in order. */
+/** Yields rows (`r`) or checkpoints (`s`) in order, starting at number `from`. */
 export async function* entriesFrom(
   kv: KeyValue,
   kind: 'r' | 's',
@@ -51,7 +53,8 @@ export async function* entriesFrom(
     }
   };
   yield* read(begin);
-  // A store reads by prefix only: after `12ab` come `12ac`…`12af`, `12b`…`12f`, `13` and so on.
+  // Cover the range with prefix scans: after `12ab` come `12ac`…`12af`, `12b`…`12f`, `13` and so
+  // on.
   for (let length = DIGITS - 1; length >= 0; length--) {
     const digit = Number.parseInt(begin.charAt(length), 16);
     for (let next = digit + 1; next < 16; next++) {
@@ -60,7 +63,7 @@ export async function* entriesFrom(
   }
 }
 
-/** Rows with at most the number `to`, a block at a time, the newest block first. */
+/** Yields the rows up to number `to` in blocks, newest block first. */
 export async function* blocksBefore(
   kv: KeyValue,
   to: number,

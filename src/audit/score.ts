@@ -1,9 +1,8 @@
 /**
- * The security score of a node: 100 points, less what each weakness costs. Pure. The weights are on
- * the page docs/audit.md, and a test compares them.
+ * Computes a node's security score: 100 points minus a penalty for each weakness. docs/audit.md
+ * lists the weights, and a test keeps the two in sync.
  *
- * It is monotonic: a node that is better in one respect and equal in all others never has a lower
- * score.
+ * The score is monotonic: improving one input never lowers it.
  * @module
  */
 import { z } from 'zod';
@@ -12,7 +11,7 @@ import { counted } from '../base/counted.ts';
 
 export const scoreDocument = z.strictObject({
   score: z.int().min(0).max(100),
-  /** What costs points, the most expensive first. */
+  /** The weaknesses found, largest penalty first. */
   findings: z.array(
     z.strictObject({
       what: z.string(),
@@ -24,32 +23,32 @@ export const scoreDocument = z.strictObject({
 });
 export type ScoreDocument = ViewOf<typeof scoreDocument>;
 
-/** What a score depends on. Every field is a number that is better when it is lower. */
+/** The inputs to the score. Lower is better for every field. */
 export interface Posture {
-  /** Keys whose shares are older than BZZZ_KEY_REFRESH, or than a year without that setting. */
+  /** Keys whose shares are older than BZZZ_KEY_REFRESH, or than a year if that is unset. */
   readonly expiredKeys: number;
   readonly expiringKeys: number;
-  /** Keys whose share here is lost or stale, or that have holders who were removed. */
+  /** Keys whose local share is lost or stale, or that have a holder who was removed. */
   readonly brokenKeys: number;
-  /** Refused control calls within a day. */
+  /** API calls refused in the last day. */
   readonly deniedCalls: number;
-  /** Signatures that `bzzz verify` found false within a day. */
+  /** Signatures that failed `bzzz verify` in the last day. */
   readonly falseSignatures: number;
-  /** Members with violations since the start of the daemon. */
+  /** Members with protocol violations since the daemon started. */
   readonly offenders: number;
-  /** 1 if shares here are encrypted under a key file, not a passphrase. */
+  /** 1 if the local shares are encrypted with a key file instead of a passphrase. */
   readonly keyFile: number;
   /** Keys whose share is not in the last backup. */
   readonly keysWithoutBackup: number;
-  /** Members that run an earlier version than this host. */
+  /** Members that run an older release than this host. */
   readonly oldMembers: number;
-  /** Voters that are missing to tolerate the loss of one: 3 less their number. */
+  /** How many more voters are needed to have 3, which tolerates the loss of one. */
   readonly missingVoters: number;
-  /** Acts that the audit log lost since the start, or dropped since its last archive. */
+  /** Audit events lost since the start, plus rows dropped since the last archive. */
   readonly lostActs: number;
 }
 
-/** A weakness: each costs `each` points, all together at most `most`. */
+/** The penalty for a weakness: `each` points per occurrence, up to `max` in total. */
 interface Weight {
   readonly each: number;
   readonly most: number;
@@ -126,7 +125,7 @@ export const WEIGHTS: Readonly<Record<keyof Posture, Weight>> = {
   },
 };
 
-/** @param posture whole numbers from 0 on. */
+/** @param posture non-negative integers. */
 export function scoreOf(posture: Posture): ScoreDocument {
   const findings = (Object.keys(WEIGHTS) as (keyof Posture)[]).flatMap((what) => {
     const { each, most, text, remedy } = WEIGHTS[what];

@@ -1,9 +1,11 @@
 /**
- * Seals of the audit log: this host's signature on the number and hash of a row, and with it on all
- * rows before. Other members remember them.
+ * Signed checkpoints of the audit log, like the signed tree heads of Certificate Transparency. A
+ * checkpoint is this host's signature over a row's number and hash, and through the hash chain it
+ * covers all earlier rows. Other members store checkpoints as witnesses. In JSON and on the wire, a
+ * checkpoint is called a "seal".
  *
- * A seal is good for one use. If a seal that any member has could also say that the rows up to it
- * were archived, they could be removed without a trace.
+ * Each use has its own signature domain. Otherwise any checkpoint could serve as proof that the
+ * rows before it were archived, and they could be deleted without a trace.
  * @module
  */
 import { z } from 'zod';
@@ -14,7 +16,7 @@ import { openEnvelope } from '../base/envelope.ts';
 import type { Signer } from '../base/ports.ts';
 import { type Head, hash } from './row.ts';
 
-/** A sealed head is about 240 bytes long. */
+/** A signed checkpoint is about 240 bytes long. */
 export const SEAL_BYTES = 512;
 
 const sealSchema = wireObject({
@@ -29,21 +31,23 @@ export interface Seal extends Head {
   readonly timeMs: number;
 }
 
-/** `seal`: the end of the log. `floor`: the last row that was moved away. */
+/** `seal`: a regular checkpoint. `floor`: marks the last row that was archived or dropped. */
 type Use = 'seal' | 'floor' | `archive/${string}`;
 
-/** The end of an archive whose lines begin after `begin`. */
+/** The use for the checkpoint that ends an archive whose rows follow `begin`. */
 export const archiveAfter = ({ seq, hash }: Head): Use => `archive/${seq}/${hash}`;
 
 const domain = (clusterId: ClusterId, use: Use): string => `bzzz/${clusterId}/audit-${use}/1`;
 
-/** What the first row names as its predecessor, so that no log passes for that of another host. */
+/**
+ * The predecessor of row 1. It is unique to the host, so one host's log cannot pass for another's.
+ */
 export const beginningOf = (clusterId: ClusterId, peer: PeerId): Head => ({
   seq: 0,
   hash: toHex(taggedHash(`bzzz/${clusterId}/audit/1`, utf8Bytes(peer))),
 });
 
-/** Signs a row, with all before it. */
+/** Signs a checkpoint for a row and all rows before it. */
 export const sealHead = (
   clusterId: ClusterId,
   signer: Signer,
@@ -52,8 +56,8 @@ export const sealHead = (
 ): Uint8Array => signer.seal(domain(clusterId, use), encode({ v: 1, seq, hash, timeMs }));
 
 /**
- * @param open `readStoredEnvelope` skips the check of the signature.
- * @throws BAD_MESSAGE: malformed, or not signed for this cluster and use.
+ * @param open pass `readStoredEnvelope` to skip signature verification.
+ * @throws BAD_MESSAGE if the checkpoint is malformed, or not signed for this cluster and use.
  */
 export function openSeal(
   clusterId: ClusterId,

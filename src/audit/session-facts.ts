@@ -1,6 +1,6 @@
 /**
- * Looks up what the audit log says about sessions and keys: who asked, for which key and which
- * message.
+ * Adapts the session store and the keyring to the lookups that the audit log needs: who requested a
+ * session, and for which key and message.
  * @module
  */
 import type { KeyId, PeerId, SessionId } from '../base/brands.ts';
@@ -14,7 +14,7 @@ import type { Proposal } from '../mpc/types.ts';
 import type { SessionFacts } from './event-acts.ts';
 import type { KeyDirectory } from './key-references.ts';
 
-/** What the audit log says of a session; undefined for one that is not known. */
+/** Creates a lookup of session metadata, which returns undefined for an unknown session. */
 export const sessionFacts =
   ({
     sessions,
@@ -43,7 +43,7 @@ export const sessionFacts =
     };
   };
 
-/** @param session finds a session or a key change. It throws NOT_FOUND or CONFLICT. */
+/** @param session finds a session or a key change, or throws NOT_FOUND or CONFLICT. */
 export const keyDirectory = (
   keyring: Pick<Keyring, 'byId' | 'byName' | 'list'>,
   session: (id: string) => Pick<SessionDocument, 'key' | 'keyId'>,

@@ -1,23 +1,24 @@
 /**
- * Counts what each member did against the rules. The log gets the first one of a kind at once, and
- * the others together after a pause: a flood must not fill it. Pure: the caller passes the time.
+ * Counts each member's protocol violations, and throttles their audit rows so that a flood cannot
+ * fill the log. The first violation of a kind is reported at once, and later ones are aggregated.
+ * The caller supplies the time.
  * @module
  */
 import { z } from 'zod';
 import { count, type ViewOf } from '../base/api-schemas.ts';
 import type { PeerId } from '../base/brands.ts';
 
-/** Number of violations since the start of the daemon, by kind. */
+/** The number of violations of each kind since the daemon started. */
 export const violations = z.strictObject({
-  /** Messages of wrong form, forged, or of no topic. */
+  /** Messages that were malformed, forged, or for an unknown topic. */
   messages: count,
-  /** Streams that broke their protocol. */
+  /** Streams that violated their protocol. */
   streams: count,
-  /** Records that were refused. */
+  /** Invalid records. */
   records: count,
-  /** False shares and complaints in sessions. */
+  /** Invalid shares and false complaints in sessions. */
   shares: count,
-  /** Requests that the rules of a key, or of this host, do not allow. */
+  /** Requests that the policy of a key or of this host forbids. */
   requests: count,
   /** Two votes in one term. */
   votes: count,
@@ -34,7 +35,7 @@ const NONE: ViolationCounts = {
   votes: 0,
 };
 
-/** Pause between two rows about one kind of violation by one member. */
+/** The minimum interval between rows for the same member and kind of violation. */
 export const PAUSE_MS = 600_000;
 
 interface Told {
@@ -42,12 +43,14 @@ interface Told {
   readonly count: number;
 }
 
-/** The counts of all members. */
 export class Violations {
   readonly #counts = new Map<PeerId, ViolationCounts>();
   readonly #told = new Map<string, Told>();
 
-  /** @returns how many the next row is about; 0 if it has to wait. */
+  /**
+   * Counts a violation.
+   * @returns how many violations to report now, or 0 if reporting must wait.
+   */
   add(peer: PeerId, kind: ViolationKind, nowMs: number): number {
     const before = this.of(peer);
     const total = before[kind] + 1;

@@ -1,10 +1,10 @@
 /**
- * Tells the other members the seals of this host's audit log, remembers theirs, and gives each its
- * own back. So a host finds out that the end of its log was cut, or that all of it was written
- * anew, even by somebody who has its identity key.
+ * Members act as witnesses for each other's audit logs. This host sends its signed checkpoints to
+ * the others, stores theirs, and returns them on request. A host can thus detect that its log was
+ * truncated or rewritten, even by an attacker who has its identity key.
  *
- * Each member is told by itself: an announcement reaches all, and could have a seal only while
- * every member is known to run a version that reads it.
+ * Checkpoints are sent to each member directly. Gossip would reach all members, so it could carry
+ * them only while every member runs a release that understands them.
  * @module
  */
 
@@ -24,7 +24,7 @@ import { openSeal, SEAL_BYTES } from './seal.ts';
 
 const AUDIT_TOPIC = 'audit/seals';
 const SEAL_TOPIC = 'audit/seal';
-/** A host seals its log once a minute; more seals than this are not remembered. */
+/** The minimum interval between checkpoints from one peer. An honest host sends one a minute. */
 const PAUSE_MS = 10_000;
 
 export const answerSchema = wireObject({
@@ -32,7 +32,7 @@ export const answerSchema = wireObject({
 });
 
 export interface WitnessDeps {
-  /** The `audit` namespace. Rows are `w/<peer>/<time heard>`. */
+  /** The `audit` namespace. Keys are `w/<peer>/<time received>`. */
   readonly kv: KeyValue;
   readonly clusterId: ClusterId;
   readonly self: PeerId;
@@ -47,23 +47,23 @@ interface Kept extends Heard {
   readonly seal: Uint8Array;
 }
 
-/** What the other members remember of this host's log. */
+/** The checkpoints of this host's log that other members have stored. */
 export interface Testimony {
-  /** Members that answered. */
+  /** The members that responded. */
   readonly witnesses: readonly PeerId[];
   readonly proofs: readonly Proof[];
 }
 
-/** Answers other members from its creation on. */
+/** Serves peers' requests from construction on. */
 export class Witness {
   readonly #deps: WitnessDeps;
-  /** The last seal of each peer, which may tell it again. */
+  /** The last checkpoint received from each peer, to ignore repeats and limit the rate. */
   readonly #last = new BoundedMap<PeerId, { readonly seal: Uint8Array; readonly at: number }>(
     LIMITS.rosterMembers,
   );
   #turns: Promise<void> = Promise.resolve();
   #own: Uint8Array | undefined;
-  /** The last own seal that each peer was told. */
+  /** The last checkpoint sent to each peer. */
   readonly #told = new BoundedMap<PeerId, Uint8Array | undefined>(LIMITS.rosterMembers);
 
   constructor(deps: WitnessDeps) {
@@ -78,15 +78,15 @@ export class Witness {
     });
   }
 
-  /** Tells the connected members of a new seal of this host's log. */
+  /** Sends a new checkpoint of this host's log to all connected members. */
   tell(seal: Uint8Array): void {
     this.#own = seal;
     for (const peer of this.#deps.direct.connected()) this.meet(peer);
   }
 
   /**
-   * Tells a member the newest seal, unless it has it. To be called whenever the member was heard:
-   * it may have been away, or have had no time for the last one.
+   * Sends a member the latest checkpoint, unless it already has it. Call this whenever the member
+   * is heard from, because it may have been offline or have refused the last one as too early.
    */
   meet(peer: PeerId): void {
     const { direct, tags, log } = this.#deps;
@@ -100,7 +100,7 @@ export class Witness {
     });
   }
 
-  /** @throws BAD_MESSAGE for a seal that its sender did not sign; BUSY when it comes too soon. */
+  /** @throws BAD_MESSAGE if the sender did not sign the checkpoint; BUSY if it comes too soon. */
   #hear(peer: PeerId, seal: Uint8Array): void {
     const { clock, clusterId, log } = this.#deps;
     const last = this.#last.get(peer);
@@ -125,12 +125,12 @@ export class Witness {
       });
   }
 
-  /** Resolves when nothing is being written. */
+  /** Resolves when all pending writes have finished. */
   idle(): Promise<void> {
     return this.#turns;
   }
 
-  /** Asks all connected members what they remember of this host's log. */
+  /** Asks all connected members for their stored checkpoints of this host's log. */
   async ask(): Promise<Testimony> {
     const { direct, tags } = this.#deps;
     const able = direct.connected().filter((peer) => tags.supports(peer, 'audit/1'));
@@ -141,7 +141,10 @@ export class Witness {
     };
   }
 
-  /** @returns undefined when the member does not answer. What this host did not sign is skipped. */
+  /**
+   * @returns undefined if the member does not respond. Skips checkpoints that this host did not
+   * sign.
+   */
   async #askOne(peer: PeerId): Promise<readonly Proof[] | undefined> {
     const { direct, clusterId, self, log } = this.#deps;
     try {

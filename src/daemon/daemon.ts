@@ -27,7 +27,7 @@ import { EventLog } from '../system/log/events.ts';
 import { openLog } from '../system/log/log.ts';
 import { systemClock, systemRandom } from '../system/system.ts';
 import { programVersion } from '../system/version.ts';
-import { openerOf } from '../ucxl/sealed/keys.ts';
+import { keyUnwrapper } from '../ucxl/sealed/keys.ts';
 import { joinFromFile } from './setup/invitation-file.ts';
 import { hasNewInvitation } from './setup/new-invitation.ts';
 import { WaitingHost, waitingHost } from './setup/waiting-host.ts';
@@ -156,7 +156,7 @@ async function run(
       });
       const reloader = new ConfigReloader(effective, { load: reload, node, setLogLevel: setLevel });
       hangup.handle(() => void reloader.reload());
-      running.resolve(nodeServices(node, reloader, end.now, losses, openerOf(files.key)));
+      running.resolve(nodeServices(node, reloader, end.now, losses, keyUnwrapper(files.key)));
       await openControl();
       if (wait) await waitToListen(node, config.listen, end.signal);
       if (!end.signal.aborted) await start(node, effective);

@@ -7,7 +7,7 @@ import type { Logger } from '../base/ports.ts';
 import type { Config, EffectiveConfig } from '../config/config.ts';
 import type { PartyOptions } from '../mpc/runtime/ports.ts';
 import type { NodeFiles } from '../storage/cluster.ts';
-import type { KeepRule } from '../ucxl/versions/retention.ts';
+import type { RetentionRule } from '../ucxl/versions/retention.ts';
 import { cacheOptions, hybridOptions, type LiveSettings } from './config-reload.ts';
 
 interface OptionsDeps {
@@ -29,7 +29,7 @@ export function recordsOptions(config: Config) {
 }
 
 /** The retention rule for the content of old versions. */
-export const keepRule = ({ keepVersions, keepAge }: Config): KeepRule => ({
+export const keepRule = ({ keepVersions, keepAge }: Config): RetentionRule => ({
   versions: keepVersions,
   ageMs: keepAge,
 });

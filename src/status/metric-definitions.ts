@@ -9,7 +9,7 @@ import { performance } from 'node:perf_hooks';
 import { isOverdue } from '../mpc/policy/max-age.ts';
 import { shortNameOf } from '../net/members/reference.ts';
 import type { Node } from '../node/node.ts';
-import type { VersionFigures } from '../ucxl/versions/versions.ts';
+import type { VersionStats } from '../ucxl/versions/versions.ts';
 import { differingSettings } from './settings-drift.ts';
 
 /** A single value, or one value per label value. Undefined omits the metric. */
@@ -56,8 +56,8 @@ const counts = (all: object): Samples => new Map(Object.entries(all));
 const seconds = (ms: number | undefined): number | undefined => ms && ms / 1_000;
 
 const usageByKind = (
-  { room }: VersionFigures,
-  read: (use: VersionFigures['room']['records']) => number,
+  { usage: room }: VersionStats,
+  read: (use: VersionStats['usage']['records']) => number,
 ): Samples => new Map(Object.entries(room).map(([kind, use]) => [kind, read(use)]));
 
 /**
@@ -228,43 +228,39 @@ export const METRICS: readonly MetricDefinition[] = [
     ({ records }) => records.resolver.cached.entries,
   ),
   // Versioned content
-  gauge(
-    'versions',
-    'Versions at all addresses',
-    ({ records }) => records.versions.figures.versions,
-  ),
+  gauge('versions', 'Versions at all addresses', ({ records }) => records.versions.stats.versions),
   gauge(
     'version_addresses',
     'Addresses with versions',
-    ({ records }) => records.versions.figures.addresses,
+    ({ records }) => records.versions.stats.addresses,
   ),
   gauge(
     'version_conflicts',
     'Addresses where versions stand beside each other',
-    ({ records }) => records.versions.figures.conflicts,
+    ({ records }) => records.versions.stats.conflicts,
   ),
   gauge(
     'version_bytes',
     'Room that versions take: their records, and their contents of up to 32 KiB',
-    ({ records }) => usageByKind(records.versions.figures, ({ bytes }) => bytes),
+    ({ records }) => usageByKind(records.versions.stats, ({ bytes }) => bytes),
     'kind',
   ),
   gauge(
     'version_room_used_ratio',
     'Used part of that room, or of the half that one member may take, 0 to 1',
-    ({ records }) => usageByKind(records.versions.figures, ({ part }) => part),
+    ({ records }) => usageByKind(records.versions.stats, ({ part }) => part),
     'kind',
   ),
   counter(
     'versions_exchanged_total',
     'Versions that came from other members, and times that one was told of a new one',
-    ({ records }) => counts(records.versions.figures.exchanged),
+    ({ records }) => counts(records.versions.stats.exchanged),
     'direction',
   ),
   gauge(
     'version_members_behind',
     'Connected members of whom this node does not have all versions yet',
-    ({ records }) => records.versions.figures.behind,
+    ({ records }) => records.versions.stats.behind,
   ),
   // Keys and sessions
   gauge('keys', 'Keys that this node knows', ({ party }) => party.keyCount),

@@ -19,7 +19,7 @@ import { networkWarnings } from '../net/warnings.ts';
 import type { Node } from '../node/node.ts';
 import type { BackendDocument } from '../node/schemas/schemas.ts';
 import type { LogLosses } from '../system/log/lines.ts';
-import type { VersionFigures } from '../ucxl/versions/versions.ts';
+import type { VersionStats } from '../ucxl/versions/versions.ts';
 import { riskFacts } from './risk-facts.ts';
 import { risksOf } from './risks.ts';
 import { settingWarnings } from './settings-drift.ts';
@@ -39,7 +39,7 @@ export function otherWarnings(node: Node, { keyRefresh, keyMaxAge }: Config): re
     ...maxAgeWarnings(party.keyAges(), keyMaxAge, keyRefresh),
     ...party.historyWarnings(),
     ...recordStoreWarnings(records.space),
-    ...versionWarnings(records.versions.figures.room, nameOf),
+    ...versionWarnings(records.versions.stats.usage, nameOf),
     ...contentWarnings(roster.self, records.content.blocks),
     ...auditWarnings(audit.log.state),
     ...recoveryWarnings(node),
@@ -130,7 +130,7 @@ const NEARLY_FULL = 0.8;
  * author.
  */
 export function versionWarnings(
-  room: VersionFigures['room'],
+  room: VersionStats['usage'],
   nameOf: (peer: PeerId) => string,
 ): readonly string[] {
   const kinds = [

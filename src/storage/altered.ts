@@ -1,10 +1,11 @@
 /**
- * The error for data of this host that cannot be read. It has the code of bad data from others.
+ * The error for corrupt data in this host's data directory. It uses the code BAD_MESSAGE, like
+ * malformed data from peers.
  * @module
  */
 import { BzzzError, errorText } from '../base/errors.ts';
 
-/** @param what names the file or the row. */
+/** @param what the name of the file or database row. */
 export const altered = (what: string, cause: unknown): BzzzError =>
   new BzzzError('BAD_MESSAGE', `${what} was altered or cut short`, {
     why: `a file in the data directory of this host is damaged: ${errorText(cause)}`,

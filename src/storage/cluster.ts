@@ -1,7 +1,7 @@
 /**
- * Reads and writes the two files that say which cluster a data directory belongs to: the genesis,
- * and the invitation of a node that is not admitted yet. Used by `bzzz init`, `bzzz join` and the
- * daemon. A directory never changes its cluster.
+ * Reads and writes the two files that tie a data directory to its cluster: the genesis record, and
+ * the invitation of a node that has not been admitted yet. Used by `bzzz init`, `bzzz join` and the
+ * daemon. A data directory never moves to another cluster.
  * @module
  */
 import { randomBytes } from 'node:crypto';
@@ -16,7 +16,7 @@ import { altered } from './altered.ts';
 import type { DataDirPaths } from './datadir.ts';
 import { readPrivateFile, removePrivateFile, writePrivateFile } from './datadir.ts';
 
-/** The small files of this node's data directory, as the daemon reads them at its start. */
+/** The files that the daemon loads from the data directory at startup. */
 export interface NodeFiles {
   readonly paths: DataDirPaths;
   readonly key: Ed25519PrivateKey;
@@ -25,10 +25,13 @@ export interface NodeFiles {
   readonly invitation: Invitation | undefined;
 }
 
-/** In base32, 5 bytes take 8 characters. */
+/** Base32 needs 8 characters for 5 bytes, so twice the binary size is enough. */
 const INVITATION_TEXT_BYTES = LIMITS.invitationBytes * 2;
 
-/** @returns undefined before `init` or `join`. @throws BAD_MESSAGE when the file was altered. */
+/**
+ * @returns undefined before `init` or `join`.
+ * @throws BAD_MESSAGE if the file is corrupt.
+ */
 export async function loadGenesis(paths: DataDirPaths): Promise<Genesis | undefined> {
   const bytes = await readPrivateFile(paths.genesis, LIMITS.genesisBytes);
   try {
@@ -38,7 +41,7 @@ export async function loadGenesis(paths: DataDirPaths): Promise<Genesis | undefi
   }
 }
 
-/** What a new cluster's genesis says about its name and its first member. */
+/** The name and first member of a new cluster. */
 export interface Founding {
   readonly cluster: string;
   readonly founder: PeerId;
@@ -46,8 +49,8 @@ export interface Founding {
 }
 
 /**
- * Creates the genesis of a new cluster. Repeating it with the same name changes nothing.
- * @throws ALREADY_INITIALISED when the directory belongs to a cluster of another name; BAD_USAGE.
+ * Creates the genesis of a new cluster. Idempotent for the same cluster name.
+ * @throws ALREADY_INITIALISED if the directory belongs to a cluster with another name; BAD_USAGE.
  */
 export async function foundCluster(
   paths: DataDirPaths,
@@ -76,9 +79,9 @@ const taken = (paths: DataDirPaths, existing: Genesis): BzzzError =>
   });
 
 /**
- * Stores an invitation, with which the next start of the daemon asks to be admitted. Repeating it
- * with the same string changes nothing; a newer string for the same cluster replaces the old one.
- * @throws INVALID_INVITATION; ALREADY_INITIALISED when the directory belongs to another cluster.
+ * Stores an invitation, which the daemon uses at its next start to request admission. Idempotent. A
+ * new invitation for the same cluster replaces the old one.
+ * @throws INVALID_INVITATION; ALREADY_INITIALISED if the directory belongs to another cluster.
  */
 export async function acceptInvitation(paths: DataDirPaths, text: string): Promise<Invitation> {
   const invitation = parseInvitation(text);
@@ -94,12 +97,15 @@ export async function acceptInvitation(paths: DataDirPaths, text: string): Promi
   return invitation;
 }
 
-/** @returns the unused invitation, if there is one. @throws INVALID_INVITATION when damaged. */
+/**
+ * @returns the unused invitation, if there is one.
+ * @throws INVALID_INVITATION if it is corrupt.
+ */
 export async function loadInvitation(paths: DataDirPaths): Promise<Invitation | undefined> {
   const bytes = await readPrivateFile(paths.invitation, INVITATION_TEXT_BYTES);
   return bytes === undefined ? undefined : parseInvitation(new TextDecoder().decode(bytes));
 }
 
-/** Deletes the invitation once the node is admitted; it contains a secret. */
+/** Deletes the invitation once the node is admitted, because it contains a secret. */
 export const dropInvitation = (paths: DataDirPaths): Promise<void> =>
   removePrivateFile(paths.invitation);

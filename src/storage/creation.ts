@@ -1,9 +1,10 @@
 /**
- * Creates the data directory of a new node (`bzzz init`, `bzzz join`), and opens the store of a
- * node that starts.
+ * Creates a new node's data directory for `bzzz init` and `bzzz join`, and opens the store at
+ * startup.
  *
- * The empty store is created first and the identity last. So a node with an identity had a store,
- * and a missing store must never be replaced by an empty one: the shares would be gone.
+ * Creation is crash-safe: the empty store comes first and the identity last. A node with an
+ * identity therefore once had a store. If that store is missing, it must not be replaced with an
+ * empty one, which would hide the loss of the key shares.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -16,10 +17,11 @@ import { loadIdentity, newIdentity, peerIdOf, saveIdentity } from './identity.ts
 import { openStore, type Store } from './store.ts';
 
 /**
- * Completes a data directory, or creates a new one.
- * @param writeCluster writes the node's cluster, after its store and before its identity.
- * @throws ALREADY_INITIALISED for the store of a node whose identity or genesis is missing; what
- * {@link openStore} throws.
+ * Creates a data directory, or completes an interrupted creation.
+ * @param writeCluster writes the cluster's files. It runs after the store is created and before the
+ * identity is saved.
+ * @throws ALREADY_INITIALISED if a used store exists without its identity or genesis; the errors of
+ * {@link openStore}.
  */
 export async function createNode<T>(
   paths: DataDirPaths,
@@ -27,12 +29,12 @@ export async function createNode<T>(
 ): Promise<{ readonly peerId: PeerId; readonly written: T }> {
   const isWhole =
     (await loadIdentity(paths)) !== undefined && (await loadGenesis(paths)) !== undefined;
-  // Open until the identity is written: its lock keeps out whoever creates a node here as well.
+  // Keep the store open until the identity is saved: its lock excludes a concurrent creation.
   const store = isWhole ? undefined : await createStore(paths);
   try {
     const known = await loadIdentity(paths);
     if (known === undefined) {
-      // An interrupted creation left them, for a key that was never written.
+      // Remove the leftovers of an interrupted creation, whose identity was never saved.
       await removePrivateFile(paths.genesis);
       await removePrivateFile(paths.invitation);
     }
@@ -65,15 +67,16 @@ async function createStore(paths: DataDirPaths): Promise<Store> {
 }
 
 /**
- * Opens the store of a node that starts.
+ * Opens the store at startup.
  *
- * Version 0.1.0 created the store at the first start, so a directory that it prepared and never
- * ran on has none. A new store is created in two cases only: for a host that is not admitted yet,
- * and for a founder without any sign of an earlier store. Such a sign is the file `format`, which
- * later versions write, or the key file, which the first start writes without a passphrase.
- * @param hasPassphrase whether a passphrase locks the shares: then no key file would show an
- * earlier start.
- * @throws what {@link openStore} throws.
+ * Release 0.1.0 created the store at the first start, so a directory that it prepared but never
+ * used has none. A store is therefore created here in two cases only: for a host that has not been
+ * admitted yet, and for a founder with no sign of an earlier store. Such signs are the `format`
+ * file, which later releases write, and the share key file, which the first start writes if there
+ * is no passphrase.
+ * @param hasPassphrase whether a passphrase protects the shares, in which case the absence of a key
+ * file proves nothing.
+ * @throws the errors of {@link openStore}.
  */
 export async function openNodeStore(files: NodeFiles, hasPassphrase: boolean): Promise<Store> {
   const { paths, key, genesis, invitation } = files;

@@ -1,7 +1,7 @@
 /**
- * The data directory: its paths, its permissions, and the reading and writing of its small files.
- * Used by the daemon and by every command that works without one. A crash during a write leaves
- * either the old or the new content, and no other user may read any of it.
+ * The layout and permissions of the data directory, and reading and writing of its small files.
+ * Used by the daemon and by offline commands. Writes are atomic (write, fsync, rename), and no
+ * other user may read the files.
  * @module
  */
 import { constants } from 'node:fs';
@@ -16,21 +16,21 @@ import { syncDir, writeWhole } from '../system/whole-file.ts';
 
 const NAME_ANOTHER = 'name another path, or move away what is there';
 
-/** The files of a data directory; docs/data.md describes them. */
+/** The files in a data directory. docs/data.md describes them. */
 export interface DataDirPaths {
   readonly dir: string;
-  /** libp2p protobuf of this node's Ed25519 key. */
+  /** This node's Ed25519 key, in libp2p's protobuf encoding. */
   readonly identityKey: string;
   readonly genesis: string;
-  /** The invitation of a node that is not admitted yet; removed once it is. */
+  /** The invitation, which exists only until the node is admitted. */
   readonly invitation: string;
   readonly config: string;
   readonly socket: string;
   readonly db: string;
   readonly shareKey: string;
-  /** PEM of the key by which programs know this host over HTTP. */
+  /** The PEM key with which this host identifies itself to HTTP clients. */
   readonly httpKey: string;
-  /** The name that files of messages have for a moment; see spool-file.ts. */
+  /** The temporary name of spool files, which are unlinked as soon as they are opened. */
   readonly spool: string;
 }
 
@@ -48,8 +48,8 @@ export const dataDirPaths = (dir: string): DataDirPaths => ({
 });
 
 /**
- * Creates the directory with mode 0700, whatever the umask is, or checks the one that exists.
- * @throws LOOSE_PERMISSIONS when others may enter it or own it; DISK_FAILED.
+ * Creates the directory with mode 0700 regardless of the umask, or checks an existing one.
+ * @throws LOOSE_PERMISSIONS if another user owns it or has access to it; DISK_FAILED.
  */
 export async function prepareDataDir(dir: string): Promise<DataDirPaths> {
   try {
@@ -63,11 +63,10 @@ export async function prepareDataDir(dir: string): Promise<DataDirPaths> {
 }
 
 /**
- * Checks that only this user may enter `dir`. It may be a symbolic link of this user or of root, as
- * systemd creates one for `DynamicUser=`. Any other owner could point the link elsewhere.
- * @param mode with `750`, members of the directory's group must be able to enter it too.
- * @throws LOOSE_PERMISSIONS, or DISK_FAILED when it is missing, no directory, or closed to this
- *   user.
+ * Checks that only this user can access `dir`. It may be a symbolic link owned by this user or by
+ * root, such as systemd creates for `DynamicUser=`. Any other owner could redirect the link.
+ * @param mode with `750`, the directory's group must also be able to enter it.
+ * @throws LOOSE_PERMISSIONS; DISK_FAILED if it is missing, not a directory, or inaccessible.
  */
 export async function checkPrivateDir(dir: string, mode: '700' | '750' = '700'): Promise<void> {
   const failed = (thrown: unknown): never => {
@@ -97,22 +96,22 @@ interface Ownership {
 }
 
 interface Remedy {
-  /** The most that the path may allow. */
+  /** The most permissive mode allowed. */
   readonly mode: '600' | '700' | '750';
-  /** What to name in place of this path. */
+  /** The alternative that the hint suggests in place of this path. */
   readonly instead: string;
 }
 
 /**
- * The path may be a mistake, such as /tmp or /etc/passwd. So the hints contain no command to copy:
- * it would lock all other users out of that path.
+ * The path may be a mistake, such as /tmp or /etc/passwd. The hints therefore contain no command to
+ * paste, which could lock other users out of that path.
  */
 function refuseForeign(path: string, info: Pick<Ownership, 'uid'>, instead: string): void {
   const uid = process.getuid?.();
   if (uid !== undefined && info.uid !== uid) {
     throw new BzzzError('LOOSE_PERMISSIONS', `${path} belongs to another user`, {
       why: `its owner is uid ${info.uid}, this is uid ${uid}`,
-      // Nobody should run bzzz as root because of a wrong path.
+      // Do not suggest running as root, since the path is probably wrong.
       hint: info.uid === 0 ? `name ${instead}` : `run bzzz as its owner, or name ${instead}`,
     });
   }
@@ -129,8 +128,8 @@ function refuseLoose(path: string, info: Ownership, { mode, instead }: Remedy): 
 }
 
 /**
- * Reads a file that only this user may read. Symbolic links are not followed.
- * @returns undefined when there is none.
+ * Reads a file that must be accessible only to this user. Does not follow symbolic links.
+ * @returns undefined if the file does not exist.
  * @throws LOOSE_PERMISSIONS, TOO_LARGE, DISK_FAILED.
  */
 export async function readPrivateFile(
@@ -157,9 +156,9 @@ export async function readPrivateFile(
 }
 
 /**
- * Writes a file with mode 0600 so that after a crash all of it exists, or none: it syncs a
- * temporary file, renames it, and syncs the directory.
- * @param mode `create` refuses to replace a file. @throws CONFLICT then; DISK_FAILED.
+ * Atomically writes a file with mode 0600: fsyncs a temporary file, renames it, and fsyncs the
+ * directory.
+ * @throws CONFLICT if `mode` is `create` and the file exists; DISK_FAILED.
  */
 export const writePrivateFile = (
   path: string,
@@ -191,7 +190,10 @@ async function writeDurably(
   }
 }
 
-/** Whether the name is taken, also by a dangling link. @throws DISK_FAILED. */
+/**
+ * Whether the path exists, even as a dangling symbolic link.
+ * @throws DISK_FAILED.
+ */
 export async function exists(path: string): Promise<boolean> {
   try {
     await lstat(path);
@@ -202,7 +204,10 @@ export async function exists(path: string): Promise<boolean> {
   }
 }
 
-/** Removes a file, and does nothing if there is none. @throws DISK_FAILED. */
+/**
+ * Removes a file if it exists.
+ * @throws DISK_FAILED.
+ */
 export async function removePrivateFile(path: string): Promise<void> {
   await unlink(path).catch((thrown: unknown) => {
     if (systemCode(thrown) !== 'ENOENT') throw diskError(thrown, path);
@@ -210,7 +215,7 @@ export async function removePrivateFile(path: string): Promise<void> {
   await syncDir(dirname(path));
 }
 
-/** With O_NOFOLLOW, opening a symbolic link fails with ELOOP. */
+/** Converts a system error. ELOOP means that an open with O_NOFOLLOW met a symbolic link. */
 function diskError(thrown: unknown, path: string): BzzzError {
   if (thrown instanceof BzzzError) return thrown;
   if (systemCode(thrown) === 'ELOOP') {

@@ -1,7 +1,7 @@
 /**
- * Looks at the disk of the data directory. A disk that hangs or has become read-only reports
- * nothing by itself, and an idle node would notice it with the next signature. So a small row is
- * written now and then.
+ * A health check for the data directory's disk. A hung or read-only disk reports nothing by itself,
+ * so an idle node would find out only at its next signature. The probe therefore writes a small row
+ * periodically, and measures the latency and the free space.
  * @module
  */
 import { utf8Bytes } from '../base/bytes.ts';
@@ -9,22 +9,21 @@ import type { Clock } from '../base/ports.ts';
 import type { Store } from './store.ts';
 
 const KEY = 'probe';
-/** Rare, because memory cards wear out. */
+/** Infrequent, to limit wear on SD cards. */
 const EVERY_MS = 30_000;
-/** While the disk is in trouble, so that the node is soon ready again. */
+/** The interval while the disk is failing, so that the node notices a recovery quickly. */
 const URGENT_MS = 2_000;
 
-/** Times in ms. */
 export interface DiskState {
-  /** Infinite until it was read. */
+  /** Infinity until the first measurement. */
   readonly freeBytes: number;
-  /** How long the present write has been waiting; 0 when there is none. */
+  /** How long the current write has been pending, or 0 if there is none. */
   readonly waitingMs: number;
-  /** Duration of the last two writes, newest first. */
+  /** The durations of the last two writes, newest first. */
   readonly lastMs: readonly number[];
 }
 
-/** The caller calls {@link tick} about once a second. */
+/** The owner must call {@link tick} about once a second. */
 export class DiskProbe {
   readonly #store: Pick<Store, 'root' | 'freeBytes'>;
   readonly #clock: Clock;
@@ -48,7 +47,7 @@ export class DiskProbe {
     };
   }
 
-  /** Reads the free space, and writes if it is time. */
+  /** Measures the free space, and writes if a write is due. */
   tick(isUrgent: boolean): void {
     void this.#readRoom();
     const idleMs = this.#clock.now() - this.#wroteAt;
@@ -57,13 +56,13 @@ export class DiskProbe {
   }
 
   async #readRoom(): Promise<void> {
-    // On a disk that hangs, each call would take one of this process's few threads.
+    // On a hung disk, each call would block one of libuv's few worker threads.
     if (this.#isReading) return;
     this.#isReading = true;
     try {
       this.#freeBytes = await this.#store.freeBytes();
     } catch {
-      // The folder cannot be read: then the next write fails, and the store says why.
+      // If the directory is unreadable, the next write fails and the store reports why.
     } finally {
       this.#isReading = false;
     }
@@ -77,7 +76,7 @@ export class DiskProbe {
       await this.#store.root.sub('fitness').put(KEY, row, { sync: true });
       this.#lastMs = [this.#clock.now() - since, ...this.#lastMs].slice(0, 2);
     } catch {
-      // The store keeps the reason, and gives it as its `refusal`.
+      // The store records the error, and reports it through `writeError`.
     } finally {
       this.#writingSince = undefined;
       this.#wroteAt = this.#clock.now();

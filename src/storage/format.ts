@@ -1,16 +1,16 @@
 /**
- * Reads and writes the format number of a data directory, and counts the runs of the daemon on it.
- * The daemon calls `beginRun` at its start. An older program must never open data of a newer
- * format.
+ * Tracks the format version of a data directory, runs migrations, and counts the daemon's runs. An
+ * older release must never open data in a newer format.
  *
- * | where                 | holds               | read                                      |
- * | --------------------- | ------------------- | ----------------------------------------- |
- * | the file `format`     | `bzzz-data N`       | before the store, which writes by opening |
- * | the row `node!format` | {v, boot}, DAG-CBOR | after it; counts where the two differ     |
- * | the row `node!boot`   | the run, DAG-CBOR   | by every version                          |
+ * | location | content | read |
+ * | --------------------- | ------------------------ | -------------------------------------------
+ * |
+ * | the file `format` | `bzzz-data N` | before opening the store, since that writes |
+ * | the row `node!format` | {v, boot}, DAG-CBOR | after opening; overrides the file |
+ * | the row `node!boot` | run counter, DAG-CBOR | by every release |
  *
- * Format 1 has neither of the first two. `boot` in the format's row is the run that wrote the row.
- * If the counter is ahead of it, an earlier version ran on the data since then.
+ * Format 1 has only the counter. In the format row, `boot` is the run that wrote the row. If the
+ * counter is higher, a release that predates formats has run on the data since then.
  * @module
  */
 import { readFile } from 'node:fs/promises';
@@ -27,15 +27,15 @@ import { DATA_FORMAT, MIGRATIONS, type Migration } from './migrations.ts';
 const MAGIC = 'bzzz-data';
 const ROW = 'node!format';
 const BOOT = 'node!boot';
-/** Not strict: the number of a later format must be readable even if its row has more fields. */
+/** Not strict, so that the version can be read even if a later format adds fields. */
 const rowSchema = z.object({ v: field.uint, boot: field.uint });
 
-/** The file that names the format, beside the store in `db`. */
+/** The path of the format file, next to the store directory `db`. */
 export const formatFile = (db: string): string => join(dirname(db), 'format');
 
 /**
- * @returns the format that the file names; 1 when there is no file.
- * @throws SCHEMA_TOO_NEW for one that this version does not know; DISK_FAILED.
+ * @returns the format in the file, or 1 if there is no file.
+ * @throws SCHEMA_TOO_NEW if this release does not know the format; DISK_FAILED.
  */
 export async function readFormat(file: string): Promise<number> {
   const text = await readFile(file, 'utf8').catch((thrown: unknown) => {
@@ -53,12 +53,13 @@ export async function readFormat(file: string): Promise<number> {
 }
 
 /**
- * Migrates the store to the format of this version and counts the run. Call it once at each start,
- * before anything leaves the node. All changes are on disk when the promise resolves, so no two
- * runs share a number.
- * @param root the whole store. @param file see {@link formatFile}.
- * @returns the number of this run, 1 for the first.
- * @throws SCHEMA_TOO_NEW; BAD_MESSAGE when a row was altered; DISK_FAILED.
+ * Migrates the store to the current format and increments the run counter. Call it once per start,
+ * before the node sends anything. The changes are durable when it resolves, so no two runs share a
+ * number.
+ * @param root the whole store.
+ * @param file see {@link formatFile}.
+ * @returns the number of this run, starting at 1.
+ * @throws SCHEMA_TOO_NEW; BAD_MESSAGE if a row is corrupt; DISK_FAILED.
  */
 export async function beginRun(
   root: KeyValue,
@@ -67,7 +68,7 @@ export async function beginRun(
 ): Promise<number> {
   const last = await lastRun(root);
   const from = await formatOf(root, last);
-  // Before the migration: if it is interrupted, an earlier version must not misread its result.
+  // Write the file first, so that an older release cannot misread the data after a crash here.
   if ((await readFormat(file)) !== DATA_FORMAT) await writeFormat(file);
   const changes: KeyValueOp[] = [];
   for (const { to, changes: changesOf } of migrations) {
@@ -78,23 +79,32 @@ export async function beginRun(
   return boot;
 }
 
-/** The number of the last run, of any version; 0 before the first. @throws BAD_MESSAGE. */
+/**
+ * Returns the number of the last run by any release, or 0 if there was none.
+ * @throws BAD_MESSAGE.
+ */
 export async function lastRun(root: KeyValue): Promise<number> {
   const stored = await root.get(BOOT);
   return stored === undefined ? 0 : read(BOOT, field.uint, stored);
 }
 
-/** Names the format of this version. @throws DISK_FAILED. */
+/**
+ * Writes the current format to the format file.
+ * @throws DISK_FAILED.
+ */
 export const writeFormat = (file: string): Promise<void> =>
   writePrivateFile(file, utf8Bytes(`${MAGIC} ${DATA_FORMAT}\n`), 'replace');
 
-/** Rows of a store in the format of this version. @param boot the run that writes them. */
+/**
+ * The rows that record the current format and the run counter.
+ * @param boot the current run.
+ */
 export const formatRows = (boot: number): readonly KeyValueOp[] => [
   { type: 'put', key: BOOT, value: encode(boot) },
   { type: 'put', key: ROW, value: encode({ v: DATA_FORMAT, boot }) },
 ];
 
-/** @param last the last run of any version. */
+/** @param last the number of the last run by any release. */
 async function formatOf(root: KeyValue, last: number): Promise<number> {
   const bytes = await root.get(ROW);
   if (bytes === undefined) return 1;

@@ -1,15 +1,14 @@
 /**
- * Group commit: requests that arrive during a write are written together by the next one.
- * `store.ts` wraps the database in it. A request must never fail because of another one in its
- * group.
+ * Group commit for LevelDB: writes that arrive during a commit are merged into the next one. A
+ * write never fails because of another write in its group.
  *
- * Handing a write to LevelDB's thread costs more than the write itself, and on a busy machine the
- * caller waits for that thread. A signature makes six writes on each host, most of them at once.
+ * Handing a write to LevelDB's thread costs more than the write itself, especially on a busy
+ * machine. One signature causes six writes on each host, most of them at the same time.
  * @module
  */
 import type { Database } from './reopen-after-failure.ts';
 
-/** Within a group, the last change of a key wins. */
+/** Within a group, the last change to a key wins. */
 type Change =
   | { readonly type: 'put'; readonly key: string; readonly value: Uint8Array }
   | { readonly type: 'del'; readonly key: string };
@@ -24,7 +23,7 @@ interface Request {
   readonly failed: (error: unknown) => void;
 }
 
-/** Writes requests in groups, in the order of their arrival. */
+/** Commits writes in groups, in arrival order. */
 class Groups {
   readonly #commit: (changes: readonly Change[], options: Options) => Promise<void>;
   #waiting: Request[] = [];
@@ -35,7 +34,7 @@ class Groups {
     this.#commit = commit;
   }
 
-  /** Resolves when the changes are in the database; with `sync`, on the disk. */
+  /** Resolves when the changes are in the database and, with `sync`, fsynced. */
   write(changes: readonly Change[], { sync = false }: Options): Promise<void> {
     return new Promise((done, failed) => {
       this.#waiting.push({ changes, done, failed });
@@ -44,13 +43,13 @@ class Groups {
     });
   }
 
-  /** Resolves when nothing waits. */
+  /** Resolves when no write is pending. */
   async idle(): Promise<void> {
     await this.#running;
   }
 
   async #run(): Promise<void> {
-    // Wait for the other writes of this turn of the event loop: they belong to the first group.
+    // Let the other writes of this tick join the first group.
     await Promise.resolve();
     while (this.#waiting.length > 0) {
       const group = this.#waiting;
@@ -72,7 +71,7 @@ class Groups {
         for (const { failed } of group) failed(error);
         return;
       }
-      // One request may have caused the failure: write each alone, so that each has its own result.
+      // One write may have caused the failure, so retry each separately for its own result.
       for (const one of group) await this.#write([one], options);
       return;
     }
@@ -81,8 +80,8 @@ class Groups {
 }
 
 /**
- * Replaces `put`, `del` and `batch` of `db`.
- * @returns a function whose promise resolves when nothing waits to be written.
+ * Patches `db.put`, `db.del` and `db.batch` to use group commit.
+ * @returns a function that waits until no write is pending.
  */
 export function commitInGroups(db: Database): () => Promise<void> {
   const batch = db.batch.bind(db) as (changes: Change[], options: Options) => Promise<void>;

@@ -1,6 +1,6 @@
 /**
- * Creates, reads and writes this node's identity, a libp2p Ed25519 key. An existing identity is
- * never replaced, and no error message may quote the key.
+ * Creates, loads and saves this node's identity, a libp2p Ed25519 key. An existing identity is
+ * never overwritten, and no error message may contain key bytes.
  * @module
  */
 import { generateKeyPair, privateKeyFromProtobuf, privateKeyToProtobuf } from '@libp2p/crypto/keys';
@@ -10,18 +10,18 @@ import { BzzzError } from '../base/errors.ts';
 import type { DataDirPaths } from './datadir.ts';
 import { readPrivateFile, writePrivateFile } from './datadir.ts';
 
-/** Protobuf of an Ed25519 key: 4 bytes of header, 64 of key. */
+/** A size limit. The protobuf encoding has a 4-byte header and 64 bytes of key. */
 const KEY_FILE_BYTES = 128;
 
-/** The peer id of `key`, which is also the node's party id. */
+/** Returns the peer id of `key`, which also identifies the node in threshold protocols. */
 export const peerIdOf = (key: Ed25519PrivateKey): PeerId => key.publicKey.toString() as PeerId;
 
-/** Makes a new identity, in memory. */
+/** Generates an identity without saving it. */
 export const newIdentity = (): Promise<Ed25519PrivateKey> => generateKeyPair('Ed25519');
 
 /**
- * Writes an identity and syncs it.
- * @throws CONFLICT when there is one already.
+ * Saves an identity durably.
+ * @throws CONFLICT if one already exists.
  */
 export async function saveIdentity(paths: DataDirPaths, key: Ed25519PrivateKey): Promise<void> {
   const bytes = privateKeyToProtobuf(key);
@@ -33,9 +33,8 @@ export async function saveIdentity(paths: DataDirPaths, key: Ed25519PrivateKey):
 }
 
 /**
- * Loads the identity.
- * @returns undefined when the directory has none.
- * @throws LOOSE_PERMISSIONS; DISK_FAILED when the file is no Ed25519 key.
+ * @returns undefined if the directory has no identity.
+ * @throws LOOSE_PERMISSIONS; DISK_FAILED if the file is not an Ed25519 key.
  */
 export async function loadIdentity(paths: DataDirPaths): Promise<Ed25519PrivateKey | undefined> {
   const bytes = await readPrivateFile(paths.identityKey, KEY_FILE_BYTES);
@@ -44,7 +43,7 @@ export async function loadIdentity(paths: DataDirPaths): Promise<Ed25519PrivateK
   try {
     key = privateKeyFromProtobuf(bytes);
   } catch {
-    // No cause: the parser's message may quote the bytes.
+    // Omit the cause, because the parser's message may contain key bytes.
     throw damaged(paths);
   } finally {
     bytes.fill(0);

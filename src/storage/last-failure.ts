@@ -1,6 +1,6 @@
 /**
- * The reason why the daemon did not start, in a file of the data directory, for `bzzz doctor`. Only
- * a start can find out some of them, such as a passphrase that opens nothing.
+ * Saves the reason for a failed daemon start in the data directory, for `bzzz doctor` to show. Some
+ * problems, such as a wrong passphrase, can be detected only by starting.
  * @module
  */
 import { stat } from 'node:fs/promises';
@@ -11,7 +11,7 @@ import { redact } from '../system/log/redact.ts';
 import { exists, readPrivateFile, removePrivateFile, writePrivateFile } from './datadir.ts';
 
 const MAX_BYTES = 65_536;
-/** These say nothing about the node: another daemon has it, or there is none. */
+/** These errors are not faults of the node: another daemon is using it, or it does not exist. */
 const NOT_NOTED: readonly string[] = ['STORE_LOCKED', 'CONFLICT', 'NOT_INITIALISED'];
 
 const rowSchema = z.object({
@@ -22,37 +22,37 @@ const rowSchema = z.object({
   try: z.string().optional(),
 });
 
-/** @property at ISO 8601. */
+/** @property at the time in ISO 8601. */
 export type LastFailure = ErrorShape & { readonly at: string };
 
 const pathIn = (dataDir: string): string => join(dataDir, 'last-failure');
 
-/** Writes it down as far as that is possible: the disk may be the reason. */
+/** Saves the failure on a best-effort basis, since the disk itself may be the cause. */
 export async function noteFailure(dataDir: string, error: BzzzError, at: Date): Promise<void> {
   const { code, message, why, try: hint } = error.toShape();
   if (NOT_NOTED.includes(code)) return;
   const row = { at: at.toISOString(), code, message, why, try: hint };
   try {
-    // Root must not leave files that the daemon's own user cannot replace.
+    // Root must not create files that the daemon's own user cannot replace.
     if ((await stat(dataDir)).uid !== process.getuid?.()) return;
     const bytes = new TextEncoder().encode(JSON.stringify(redact(row)));
     await writePrivateFile(pathIn(dataDir), bytes, 'replace');
   } catch {
-    // The error itself is in the log.
+    // The original error is still in the log.
   }
 }
 
-/** Called when the daemon has started. */
+/** Deletes the saved failure after a successful start. */
 export async function forgetFailure(dataDir: string): Promise<void> {
   const path = pathIn(dataDir);
   try {
     if (await exists(path)) await removePrivateFile(path);
   } catch {
-    // It is read only where no daemon runs, and the next start replaces it.
+    // A leftover file is harmless: it is read only while no daemon runs.
   }
 }
 
-/** @returns undefined if there is none, or it cannot be read. */
+/** @returns undefined if no failure is saved, or the file is unreadable. */
 export async function lastFailure(dataDir: string): Promise<LastFailure | undefined> {
   try {
     const bytes = await readPrivateFile(pathIn(dataDir), MAX_BYTES);
@@ -70,7 +70,7 @@ export async function lastFailure(dataDir: string): Promise<LastFailure | undefi
     };
     return { at, code: knownCode(code), message, ...more };
   } catch {
-    // Half a file, or one of another user, tells nothing.
+    // Ignore a truncated file, or one that belongs to another user.
     return undefined;
   }
 }

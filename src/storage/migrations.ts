@@ -1,47 +1,42 @@
 /**
- * The steps that migrate the store from one data format to the next. `format.ts` runs them at a
- * start.
+ * Schema migrations for the store, which `beginRun` applies at startup.
  *
- * To add a step, add a line to {@link MIGRATIONS} with a function that reads the store and returns
- * the changes. All steps of a start and the new format number are written in one batch, so a crash
- * leaves none or all of them.
+ * To add one, append an entry to {@link MIGRATIONS} with a function that reads the store and
+ * returns the changes. All pending migrations and the new format number are written in one atomic
+ * batch.
  *
- * - A step must be repeatable. All steps run again if version 0.1.0, which does not know formats,
- *   ran on the data in between, and after a restore, because a backup's rows have format 1. None
- *   runs on the store of a new node.
- * - Rows that version 0.1.0 reads must keep their form for ever: it opens a store of any format.
- * - `bzzz key passphrase` may work on the shares before the first start of a new version, so before
- *   that version's steps.
+ * - A migration must be idempotent. All of them run again after a restore, because backups use
+ *   format 1, and after release 0.1.0 has run on the data. None runs on a new node's store.
+ * - Rows that release 0.1.0 reads must never change shape, because it opens stores of any format.
+ * - `bzzz key passphrase` may access the shares before a new release's first start, and therefore
+ *   before its migrations.
  * @module
  */
 import type { KeyValue, KeyValueOp } from '../base/ports.ts';
 import { DUE, SWEEP_DUE } from '../mpc/keys/erasure.ts';
 
 export interface Migration {
-  /** The format after this step. */
+  /** The format after this migration. */
   readonly to: number;
   /**
-   * @param root the whole store; read only.
-   * @returns changes whose keys are relative to the root; {@link within} makes them.
+   * @param root the whole store, which must only be read.
+   * @returns changes with keys relative to the root; see {@link inNamespace}.
    */
   readonly changes: (root: KeyValue) => Promise<readonly KeyValueOp[]>;
 }
 
-/** Changes of a namespace, with their keys relative to the root. */
+/** Prefixes the keys of changes with their namespace. */
 export const within = (owner: string, ops: readonly KeyValueOp[]): readonly KeyValueOp[] =>
   ops.map((op) => ({ ...op, key: `${owner}!${op.key}` }));
 
-/**
- * All steps, in the order in which they run. Format 2 adds new namespaces, which begin empty, to
- * the rows of format 1.
- */
+/** All migrations, in order. Format 2 is format 1 plus new namespaces, which start empty. */
 export const MIGRATIONS: readonly Migration[] = [
   {
-    // Earlier versions left deleted shares in the database files.
+    // Schedule a compaction, because earlier releases left deleted shares in the database files.
     to: 2,
     changes: async () => within('shares', [{ type: 'put', key: SWEEP_DUE, value: DUE }]),
   },
 ];
 
-/** The format that this version writes. */
+/** The format that this release writes. */
 export const DATA_FORMAT = Math.max(...MIGRATIONS.map(({ to }) => to));

@@ -1,20 +1,20 @@
 /**
- * Replaces the database's iterators by ones that read page by page. `store.ts` calls it.
+ * Replaces LevelDB's iterators with paged ones, which open a short-lived iterator for each page.
  *
- * LevelDB ends an open iterator when the database is closed for reopening. And while an iterator is
- * open, no compaction removes rows that were deleted since it began: a long pass over the records
- * must not keep a wiped share in the files. So each page has its own short-lived iterator, and an
- * interrupted page is read again. A pass may see rows that are written while it runs.
+ * Long-lived iterators cause two problems. They are invalidated when the database is reopened after
+ * a failure. They also hold a snapshot, which keeps compaction from removing deleted rows, so a
+ * long scan would keep a wiped share in the files. The cost of paging is that a scan may see rows
+ * written while it runs.
  * @module
  */
 import { systemCode } from '../base/errors.ts';
 import type { Database } from './reopen-after-failure.ts';
 
-/** Size of a page; the last entry may exceed it. */
+/** The size of a page. Its last entry may exceed the limit. */
 const PAGE_BYTES = 262_144;
 const PAGE_ENTRIES = 4_096;
 
-/** Options that limit a pass. All others are passed on for each page. */
+/** The options that bound a scan. All other options are passed through to each page's iterator. */
 interface Range {
   readonly gt?: unknown;
   readonly gte?: unknown;
@@ -30,13 +30,13 @@ interface Page {
 }
 
 /**
- * Replaces `iterator`, `keys` and `values` of `db`. Reverse iterators are not paged.
+ * Patches `db.iterator`, `db.keys` and `db.values`. Reverse iterators are not paged.
  * @param settled resolves when the database is not being reopened.
  */
 export function iterateInPages(db: Database, settled: () => Promise<void>): void {
   const plain = db.iterator.bind(db) as (options: object) => Page;
 
-  /** Reads a page, and again if the database was closed for reopening meanwhile. */
+  /** Reads a page, and retries if the database was reopened in the meantime. */
   const read = async (options: object, entries: number): Promise<Entry[]> => {
     for (;;) {
       await settled();
@@ -71,7 +71,7 @@ export function iterateInPages(db: Database, settled: () => Promise<void>): void
     const entries = pass(options);
     return Object.assign(entries, { close: async () => void (await entries.return(undefined)) });
   }) as unknown as Database['iterator'];
-  // The database's own `keys` and `values` would silently find nothing with the new iterator.
+  // With the patched iterator, the built-in `keys` and `values` would silently return nothing.
   async function* part(at: 0 | 1, options: object): AsyncGenerator<unknown> {
     for await (const entry of db.iterator(options) as unknown as AsyncIterable<Entry>) {
       yield entry[at];

@@ -1,15 +1,15 @@
 /**
- * After a failed write, refuses all others until the database was closed and reopened. `store.ts`
- * wraps the database in it, so no write of this node may bypass it.
+ * Protects LevelDB from losing data after a failed write, by refusing all writes until the database
+ * has been reopened. No write may bypass this wrapper.
  *
- * LevelDB appends every write to a log. When the disk refuses one, half a record may remain in the
- * log. Later writes are appended after it, and are acknowledged, synced and readable. But reading
- * the log ends at the torn record, so all of them are lost at the next start (measured: 60 of 60
- * writes after a full disk had room again). And after a failed compaction LevelDB refuses every
- * write until it is reopened, however much room there is.
+ * LevelDB appends each write to a write-ahead log. A failed write can leave a torn record there.
+ * Later writes are appended after it, and are acknowledged, fsynced and readable. Recovery stops at
+ * the torn record, however, so they are all lost at the next start (measured: 60 of 60 writes after
+ * a full disk was cleared). Also, after a failed compaction LevelDB refuses every write until it is
+ * reopened, regardless of free space.
  *
- * Reopening begins a new log. It is tried only when the disk accepts bytes again, because a
- * database that fails to open cannot be read either. Until then reads continue.
+ * Reopening starts a new log. It is attempted only once the disk is writable again, because a
+ * database that fails to open cannot be read either. Reads keep working until then.
  * @module
  */
 import { open, statfs, unlink } from 'node:fs/promises';
@@ -20,29 +20,31 @@ import type { Clock } from '../base/ports.ts';
 import { systemClock } from '../system/system.ts';
 
 const MIB = 1_048_576;
-/** Free space that reopening needs: it writes the old log to a table, a new log and a manifest. */
+/**
+ * The free space needed to reopen, which writes a table from the old log, a new log and a manifest.
+ */
 export const ROOM_BYTES = 16 * MIB;
-/** Shortest time between two attempts to reopen. */
+/** The minimum interval between attempts to reopen. */
 const RETRY_MS = 1_000;
-/** Errors of the caller, after which the log is intact. */
+/** Usage errors, which leave the write-ahead log intact. */
 const HARMLESS = /^LEVEL_(?:INVALID|ENCODING|DECODING|DATABASE_NOT_OPEN|ITERATOR|BATCH|LEGACY)/;
 
-/** A Level database with keys `utf8` and values `view`. */
+/** A Level database with `utf8` keys and `view` values. */
 export type Database = LevelDatastore['db'];
 
 export interface Reopening {
   /** Resolves when the database is not being reopened. */
   settled(): Promise<void>;
-  /** Why writes are refused now; undefined while they are accepted. */
+  /** The reason why writes are currently refused, or undefined if they are accepted. */
   refusal(): string | undefined;
 }
 
 /**
- * Replaces `put`, `del`, `batch` and `get` of `db`.
+ * Patches `db.put`, `db.del`, `db.batch` and `db.get`.
  *
- * `get` reads synchronously: most reads find nothing, which LevelDB's filter in memory can tell,
- * and handing the read to a worker thread takes ten times as long as the answer.
- * @param path the folder of the database.
+ * The patched `get` reads synchronously. Most reads are misses that LevelDB's in-memory Bloom
+ * filter answers, and handing them to a worker thread takes ten times as long.
+ * @param path the database directory.
  */
 export function reopenAfterFailure(
   db: Database,
@@ -56,13 +58,13 @@ export function reopenAfterFailure(
     get: db.get.bind(db) as (...args: unknown[]) => Promise<Uint8Array | undefined>,
   };
   let failure: unknown;
-  /** Counts failures: a write that was under way during one may follow a torn record. */
+  /** Detects writes that overlapped a failure, which may have landed after a torn record. */
   let failures = 0;
   let triedAt = Number.NEGATIVE_INFINITY;
   let reopening: Promise<void> | undefined;
 
   const settled = async (): Promise<void> => {
-    // The write that started the reopening reports its error.
+    // The write that triggered the reopening reports its error.
     await reopening?.catch(() => {});
   };
   const reopen = async (): Promise<void> => {
@@ -89,11 +91,11 @@ export function reopenAfterFailure(
         failures++;
         throw thrown;
       }
-      // Closed for a reopening: write again after it. Otherwise its owner closed it for good.
+      // Retry if the database was closed for reopening. Otherwise its owner has closed it.
       if (reopening === undefined) throw thrown;
       return write(work);
     }
-    // Acknowledged, but perhaps after a torn record: write it again, into the new log.
+    // The write may have landed after a torn record, so repeat it in the new log.
     if (before !== failures) return write(work);
   };
 
@@ -105,7 +107,7 @@ export function reopenAfterFailure(
       : write(() => plain.batch(...args))) as unknown as Database['batch'];
   db.get = (async (...args: unknown[]) => {
     await settled();
-    // While the database opens, only the asynchronous form waits.
+    // Only the asynchronous `get` can wait for the database to open.
     const [key, options] = args as Parameters<Database['getSync']>;
     return db.status === 'open' ? db.getSync(key, options) : plain.get(...args);
   }) as Database['get'];
@@ -117,22 +119,22 @@ async function reopenNow(db: Database, path: string, failure: unknown): Promise<
   await requireRoom(path, failure);
   await db.close();
   try {
-    // If the folder disappeared meanwhile, an empty database must not replace it.
+    // If the directory has disappeared, do not replace it with an empty database.
     await db.open({ createIfMissing: false });
   } catch (cause) {
     throw new BzzzError('DISK_FAILED', 'the store could not be opened again', { cause });
   }
 }
 
-/** Free space for this user on the disk of `path`. */
+/** Returns the free space available to this user on the file system of `path`. */
 export async function freeBytes(path: string): Promise<number> {
   const { bavail, bsize } = await statfs(path);
   return bavail * bsize;
 }
 
 /**
- * Writes and syncs a small file, because free space alone does not reveal a read-only disk.
- * @throws DISK_FAILED when there is no room, or nothing can be written.
+ * Checks the free space, and fsyncs a small file to detect a read-only disk.
+ * @throws DISK_FAILED if the disk is full or not writable.
  */
 async function requireRoom(path: string, failure: unknown): Promise<void> {
   const bytes = await freeBytes(path);

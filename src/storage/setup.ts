@@ -1,6 +1,6 @@
 /**
- * The work of `bzzz init` and `bzzz join`. Only these commands load this file, because it imports
- * the identity and roster code, which would slow down every other command's start.
+ * Implements `bzzz init` and `bzzz join`. Only those commands load this file, because its identity
+ * and roster imports would slow down the start of every other command.
  * @module
  */
 import { readFile } from 'node:fs/promises';
@@ -14,7 +14,7 @@ import { createNode } from './creation.ts';
 import { prepareDataDir, writePrivateFile } from './datadir.ts';
 import { loadIdentity } from './identity.ts';
 
-/** Creates or completes a founder's data directory. */
+/** Creates or completes the data directory of a cluster's first member. */
 export async function initNode(
   dir: string,
   cluster: string,
@@ -46,15 +46,15 @@ export async function joinNode(
   readonly role: Role;
   readonly expiresAt: string;
   readonly dataDir: string;
-  /** Whether the directory already had a node of this cluster. */
+  /** Whether the directory already held a node of this cluster. */
   readonly existed: boolean;
 }> {
-  // Before anything is written, so that a wrong string leaves no incomplete node behind.
+  // Parse first, so that an invalid invitation leaves no partial node behind.
   const { genesis, token } = parseInvitation(text);
   const paths = await prepareDataDir(dir);
   const existed = (await loadIdentity(paths)) !== undefined;
   const { peerId } = await createNode(paths, () => acceptInvitation(paths, text));
-  // Last: without a node, a cluster in the settings would only be in the way of another one.
+  // Do this last: if creation failed, a leftover cluster name would block joining another cluster.
   await nameCluster(paths.config, genesis.name);
   return {
     peerId,
@@ -67,14 +67,14 @@ export async function joinNode(
   };
 }
 
-/** Writes the cluster's name into the configuration file, unless the file has settings already. */
+/** Writes the cluster's name to the configuration file, unless that file already has settings. */
 async function nameCluster(path: string, cluster: string): Promise<void> {
   const text = await readFile(path, 'utf8').catch((thrown: unknown) => {
     if (systemCode(thrown) === 'ENOENT') return undefined;
     throw thrown;
   });
   if (text !== undefined && parseDocument(text).contents !== null) return;
-  // Without a line end, a comment at the end of the file would swallow the setting.
+  // Without a newline, a trailing comment would swallow the setting.
   const before = text === undefined || text === '' || text.endsWith('\n') ? text : `${text}\n`;
   const setting = stringify({ node: { cluster } });
   await writePrivateFile(path, utf8Bytes(`${before ?? ''}${setting}`), 'replace');

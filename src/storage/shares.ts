@@ -1,6 +1,7 @@
 /**
- * Opens this node's key shares and changes the lock on them: a passphrase file, or a key file that
- * the node made itself. Used by the daemon and by `bzzz key passphrase`.
+ * Opens this node's encrypted key shares, and changes the secret that protects them. That secret is
+ * either a passphrase file or a key file that the node generated. Used by the daemon and by `bzzz
+ * key passphrase`.
  * @module
  */
 import { BzzzError, toBzzzError } from '../base/errors.ts';
@@ -14,7 +15,7 @@ import { loadIdentity, peerIdOf } from './identity.ts';
 import { openStore, type Store } from './store.ts';
 
 /**
- * @param passphrase path of the passphrase file in the settings; undefined selects the key file.
+ * @param passphrase the path of the configured passphrase file, or undefined to use the key file.
  */
 export const keySource = (
   paths: DataDirPaths,
@@ -23,7 +24,7 @@ export const keySource = (
 ): KeySource =>
   passphrase === undefined ? keyFile(paths.shareKey, random) : passphraseFile(passphrase);
 
-/** @throws what {@link Keystore.open} throws. */
+/** @throws the errors of {@link Keystore.open}. */
 export async function openShares(
   { paths, store }: { readonly paths: DataDirPaths; readonly store: Store },
   deps: Omit<KeystoreDeps, 'kv' | 'sweep'>,
@@ -49,9 +50,10 @@ export async function openShares(
 }
 
 /**
- * Locks the shares under another passphrase file, or under a new key file. No daemon may run.
- * @param current the passphrase file in the settings. @param wanted the new one, if any.
- * @throws NOT_INITIALISED; what {@link openStore} and {@link relock} throw.
+ * Switches the shares to another passphrase file, or to a new key file. The daemon must be stopped.
+ * @param current the configured passphrase file.
+ * @param wanted the new one, if any.
+ * @throws NOT_INITIALISED; the errors of {@link openStore} and {@link relock}.
  */
 export async function changePassphrase(
   paths: DataDirPaths,
@@ -77,7 +79,9 @@ export async function changePassphrase(
   }
 }
 
-/** Removes the key file once a passphrase locks the shares: now it could only help a thief. */
+/**
+ * Removes the key file once a passphrase protects the shares, since it could only help an attacker.
+ */
 async function dropKeyFile(paths: DataDirPaths, { kind }: KeySource): Promise<void> {
   if (kind === 'passphrase' && (await exists(paths.shareKey))) {
     await removePrivateFile(paths.shareKey);

@@ -1,6 +1,6 @@
 /**
- * Files for messages that are being signed. Each loses its name before anything is written, so the
- * system frees its place when it is closed, and also when the process is killed.
+ * Anonymous temporary files for messages that are being signed. Each file is unlinked before
+ * anything is written, so the kernel frees its space when it is closed or the process is killed.
  * @module
  */
 import { type FileHandle, open, unlink } from 'node:fs/promises';
@@ -9,9 +9,9 @@ import { KeyQueue } from '../base/key-queue.ts';
 import type { SpoolFile } from '../dht/blocks/spool.ts';
 
 /**
- * @param path for one file after the other, as long as each has a name. A process that is killed in
- * that moment leaves an empty file, which the next one takes.
- * @returns opens a file; it throws DISK_FAILED.
+ * @param path the name under which each file exists briefly, one at a time. If the process is
+ * killed at that moment, an empty file remains and is reused.
+ * @returns a function that opens a new file, or throws DISK_FAILED.
  */
 export function spoolFiles(path: string): () => Promise<SpoolFile> {
   const turns = new KeyQueue();
@@ -32,7 +32,7 @@ async function openUnnamed(path: string): Promise<SpoolFile> {
       const { buffer, bytesRead } = await onDisk(handle.read(into, 0, length, at));
       return buffer.subarray(0, bytesRead);
     },
-    // Waits for reads that are under way: another file may get the same number afterwards.
+    // `close` waits for pending reads, which matters because the descriptor may be reused.
     close: () => onDisk(handle.close()),
   };
 }

@@ -1,9 +1,9 @@
 /**
- * Opens the embedded store: one LevelDB database with a namespace for each component. The daemon
- * and the commands that work without one use it.
+ * Opens the embedded store: one LevelDB database with a key namespace for each component. Used by
+ * the daemon and by offline commands.
  *
- * A store that is missing or incomplete must never be replaced by an empty one: this node's shares
- * and its roster are in it.
+ * A missing or incomplete store must never be replaced with an empty one, because it holds this
+ * node's key shares and roster.
  * @module
  */
 import { readdir } from 'node:fs/promises';
@@ -20,27 +20,31 @@ export interface Store {
   readonly db: Database;
   readonly root: KeyValue;
   /**
-   * Removes deleted and replaced rows of a namespace from the files. Allowed at any time.
-   * @throws DISK_FAILED: some of these rows may still be in the files.
+   * Compacts a namespace, which purges its deleted and overwritten rows from the files. Safe to
+   * call at any time.
+   * @throws DISK_FAILED, in which case some of those rows may remain.
    */
   sweep(owner: string): Promise<void>;
-  /** Why writes are refused now, for example on a full disk; undefined while they are accepted. */
+  /**
+   * The reason why writes are currently refused, such as a full disk. Undefined if they are
+   * accepted.
+   */
   refusal(): string | undefined;
-  /** Free space on the disk. */
+  /** The free space on the store's file system. */
   freeBytes(): Promise<number>;
   close(): Promise<void>;
 }
 
-/** `headless`: the folder has rows, but not the file through which LevelDB finds them. */
+/** `headless` means that data files exist, but the `CURRENT` file that points to them does not. */
 type StoreState = 'absent' | 'whole' | 'headless';
 
-/** In a folder without this file LevelDB creates a new database, and deletes the rows it finds. */
+/** If this file is missing, LevelDB creates a new database and deletes the existing data files. */
 const HEAD = 'CURRENT';
-/** Files with rows. LevelDB writes them after `CURRENT`, so an interrupted creation has none. */
+/** LevelDB writes its data files after `CURRENT`, so an interrupted creation has none. */
 const ROWS = /\.(?:ldb|sst|log)$/;
 
 /**
- * Looks at the file names only.
+ * Determines the state from the file names alone.
  * @throws DISK_FAILED.
  */
 async function storeState(path: string): Promise<StoreState> {
@@ -54,9 +58,9 @@ async function storeState(path: string): Promise<StoreState> {
 
 /**
  * Opens the store of a data directory.
- * @param mode `create` makes an empty store if there is none: for new identities only.
- * @throws SCHEMA_TOO_NEW, STORE_MISSING: nothing was changed; STORE_CORRUPT; STORE_LOCKED when
- * another process has it open; DISK_FAILED otherwise.
+ * @param mode `create` creates an empty store if there is none. Use it only for a new identity.
+ * @throws SCHEMA_TOO_NEW or STORE_MISSING, before changing anything; STORE_CORRUPT; STORE_LOCKED if
+ * another process has the store open; DISK_FAILED otherwise.
  */
 export async function openStore(path: string, mode: 'create' | 'existing'): Promise<Store> {
   await readFormat(formatFile(path));
@@ -64,7 +68,7 @@ export async function openStore(path: string, mode: 'create' | 'existing'): Prom
   if (state === 'headless' || (state === 'absent' && mode === 'existing')) {
     throw missing(path, state);
   }
-  // The libp2p datastore for records opens the database that all components share.
+  // Open the shared database through libp2p's datastore, which holds the DHT records.
   const { db } = new LevelDatastore(path, { createIfMissing: mode === 'create' });
   try {
     await db.open();
@@ -90,7 +94,7 @@ export async function openStore(path: string, mode: 'create' | 'existing'): Prom
   };
 }
 
-/** `restore --force` moves the existing files aside and deletes nothing. */
+/** `restore --force` moves the existing files aside without deleting them. */
 const RESTORE = '`bzzz restore FILE --passphrase-file F --force` goes on with a backup';
 
 function missing(path: string, state: StoreState): BzzzError {
@@ -112,7 +116,7 @@ function openingError(thrown: unknown, path: string): BzzzError {
       cause,
     });
   }
-  // The folder exists, so a missing file is one of the database's.
+  // The directory exists, so "No such file" refers to one of the database's files.
   if (code === 'LEVEL_CORRUPTION' || why.includes('No such file')) {
     const hint = `keep the folder, its shares may be whole; ${RESTORE}`;
     return new BzzzError('STORE_CORRUPT', `the store ${path} is damaged`, { why, hint, cause });
@@ -121,7 +125,7 @@ function openingError(thrown: unknown, path: string): BzzzError {
 }
 
 /**
- * Keys are `namespace!namespace!key`; `!` (0x21) sorts before every character in names and keys.
+ * Keys are `namespace!namespace!key`. `!` (0x21) sorts before every character in names and keys.
  */
 function keyValueOf(db: Database, prefix: string): KeyValue {
   const guard = async <T>(work: Promise<T>): Promise<T> => {

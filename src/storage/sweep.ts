@@ -1,20 +1,23 @@
 /**
- * Removes deleted rows from the database files. The key store needs it for destroyed shares.
+ * Forces LevelDB compaction to purge deleted rows from the database files. The keystore uses this
+ * to erase destroyed shares.
  *
- * LevelDB deletes a row by writing a marker. The value stays in its table file until a compaction
- * processes both, and the compaction of a range rewrites only tables that overlap with newer ones.
- * So a sweep takes three steps: compact, which writes everything in memory to tables; write a
- * marker at each end of the namespace, which makes a newer table that overlaps with all of its
- * tables; and compact again, which rewrites them all.
+ * LevelDB deletes a row by writing a tombstone. The value stays in its table file until a
+ * compaction processes both, and a range compaction rewrites only tables that overlap newer ones. A
+ * *sweep* therefore has three steps:
  *
- * A row that an open iterator can still see is kept, which is why pages.ts keeps none open for
- * long. Copies elsewhere, and blocks that the disk has not overwritten yet, are out of reach.
+ * 1. Compact, which flushes the memtable to tables.
+ * 2. Write a tombstone at each end of the namespace, so that a newer table overlaps all its tables.
+ * 3. Compact again, which rewrites all of those tables.
+ *
+ * Rows visible to an open iterator survive, which is why pages.ts keeps iterators short-lived. A
+ * sweep cannot erase external copies, or disk blocks that have not been overwritten yet.
  * @module
  */
 import { toBzzzError } from '../base/errors.ts';
 import type { Database } from './reopen-after-failure.ts';
 
-/** A method that the database's type does not declare. */
+/** The database has this method, but its type does not declare it. */
 interface Compactable {
   compactRange(first: string, last: string): Promise<void>;
 }

@@ -1,17 +1,19 @@
 /**
- * Scales connection limits to the process's limit of open files, so that clients cannot take the
+ * Scales connection limits to the process's open-file limit, so that clients cannot exhaust the
  * descriptors that the database and the peers need.
  * @module
  */
 import { readFileSync } from 'node:fs';
 
-/** Connections that the kernel queues for a listening socket. Node's 511 is too few for a burst. */
+/**
+ * The kernel's accept queue for a listening socket. Node's default of 511 is too small for a burst.
+ */
 export const LISTEN_BACKLOG = 4_096;
 
 const FEWEST = 128;
 const MOST = 1_024;
 
-/** The size of one pool of short-lived connections: an eighth of the limit, from 128 to 1,024. */
+/** The size of one pool of short-lived connections: 1/8 of the limit, clamped to 128 to 1,024. */
 export function connectionPoolSize(limits = processLimits()): number {
   const soft = Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Number.POSITIVE_INFINITY);
   return Math.max(FEWEST, Math.min(MOST, Math.floor(soft / 8)));
@@ -21,7 +23,7 @@ function processLimits(): string {
   try {
     return readFileSync('/proc/self/limits', 'utf8');
   } catch {
-    // Without /proc, assume the usual limit. Node raises it to the hard limit when it starts.
+    // Without /proc, assume a high limit. Node raises the soft limit to the hard limit at startup.
     return '';
   }
 }

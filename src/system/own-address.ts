@@ -1,19 +1,19 @@
 /**
- * Whether this host has an address that it is to listen on.
+ * Checks whether a listen address is currently assigned to this host.
  * @module
  */
 import { createSocket } from 'node:dgram';
 
-/** The error of a system that does not have the address (yet). */
+/** The errors from binding an address that the host does not have, or does not have yet. */
 const MISSING: readonly unknown[] = ['EADDRNOTAVAIL', 'EAFNOSUPPORT'];
 
 /**
- * Binds a UDP socket, which nobody can connect to, on a port that the system chooses.
- * @param address multiaddr.
+ * Probes by binding a UDP socket to an ephemeral port, which accepts no connections.
+ * @param address a multiaddr.
  */
 export function hasAddress(address: string): Promise<boolean> {
   const [, protocol, host = ''] = address.split('/');
-  // Any address will do, and a host without IPv6 starts without it.
+  // The wildcard always counts as present. A host without IPv6 just starts without it.
   if (host === '::') return Promise.resolve(true);
   const socket = createSocket(protocol === 'ip6' ? 'udp6' : 'udp4');
   return new Promise((done) => {

@@ -1,18 +1,19 @@
 /**
- * Says who lacks which permission where, after the system refused a path.
+ * Explains a "permission denied" error by finding which Unix permission the user lacks, and on
+ * which directory.
  * @module
  */
 import { type Stats, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 
-/** Who runs bzzz. */
+/** The user that runs bzzz. */
 export interface Caller {
   readonly uid: number;
   readonly groups: readonly number[];
 }
 
 export interface Lack {
-  /** The directory or file that refuses. */
+  /** The directory or file that denies access. */
   readonly path: string;
   readonly why: string;
   readonly hint: string;
@@ -28,7 +29,7 @@ const NAMES = [
   [ENTER, 'enter'],
 ] as const;
 
-/** @returns undefined if the modes allow it. Pure; access control lists are not known here. */
+/** @returns undefined if the mode bits allow the access. ACLs are not considered. */
 export function lackOf(path: string, place: Place, needed: number, who: Caller): Lack | undefined {
   const { uid, gid, mode } = place;
   if (who.uid === 0) return undefined;
@@ -48,7 +49,7 @@ export function lackOf(path: string, place: Place, needed: number, who: Caller):
   };
 }
 
-/** The first directory on the way to `path` that this user may not enter. */
+/** Finds the first ancestor directory of `path` that this user cannot enter. */
 export function closedOnWay(path: string): Lack | undefined {
   const dir = dirname(path);
   const above = dir === path ? undefined : closedOnWay(dir);
@@ -56,7 +57,7 @@ export function closedOnWay(path: string): Lack | undefined {
   return lackAt(dir, ENTER);
 }
 
-/** What this user lacks to read, write and enter a directory that is there. */
+/** Finds what keeps this user from reading, writing and entering an existing directory. */
 export const lackInDir = (dir: string): Lack | undefined => closedOnWay(dir) ?? lackAt(dir, ALL);
 
 function lackAt(path: string, needed: number): Lack | undefined {
@@ -66,7 +67,7 @@ function lackAt(path: string, needed: number): Lack | undefined {
   try {
     return lackOf(path, statSync(path), needed, { uid, groups });
   } catch {
-    // Whoever tried to use the path has the system's own error.
+    // The caller can still report the original system error.
     return undefined;
   }
 }

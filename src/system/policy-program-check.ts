@@ -1,7 +1,8 @@
 /**
- * Checks the policy program at the node's start. It must be able to run, because one that cannot
- * refuses every signature. No other user may be able to change or replace it: its file, and every
- * folder and link on the way to it. Only this user and root may.
+ * Startup checks for the policy program, the operator's executable that approves signing requests.
+ * It must be runnable, because otherwise every request is refused. As with OpenSSH's StrictModes,
+ * only this user and root may be able to modify the file, or any directory or symbolic link on its
+ * path.
  * @module
  */
 import { constants, type Stats } from 'node:fs';
@@ -11,8 +12,8 @@ import { BzzzError, systemCode } from '../base/errors.ts';
 import { shellQuote } from '../base/shell-quote.ts';
 
 /**
- * @throws BAD_CONFIG: not an executable file, or a script without its interpreter;
- * LOOSE_PERMISSIONS: others could change or replace it.
+ * @throws BAD_CONFIG if it is not an executable file, or its interpreter is missing;
+ * LOOSE_PERMISSIONS if other users could modify or replace it.
  */
 export async function checkPolicyProgram(path: string): Promise<void> {
   const info = await stat(path).catch((cause: unknown) => {
@@ -33,7 +34,7 @@ export async function checkPolicyProgram(path: string): Promise<void> {
   await checkInterpreter(path);
 }
 
-/** Whether this user may run it; also false for folders, and on a disk mounted `noexec`. */
+/** Whether this user can execute the file. False for directories and on a `noexec` mount. */
 async function isExecutable(path: string): Promise<boolean> {
   try {
     await access(path, constants.X_OK);
@@ -43,14 +44,14 @@ async function isExecutable(path: string): Promise<boolean> {
   }
 }
 
-/** Linux reads no more of the first line. */
+/** Linux reads at most this much of a shebang line. */
 const FIRST_LINE_BYTES = 256;
-/** Where `env` looks for a program when the environment has no PATH, as that of this program. */
+/** Where `env` searches when PATH is unset, as it is for the policy program. */
 const PATH_OF_ENV = ['/bin', '/usr/bin'];
 
 /**
- * Checks the line `#!INTERPRETER` of a script. For a missing interpreter the system reports that
- * the script itself is missing, which helps nobody.
+ * Checks a script's `#!` line. If the interpreter is missing, the kernel misleadingly reports that
+ * the script itself is missing.
  * @throws BAD_CONFIG.
  */
 async function checkInterpreter(path: string): Promise<void> {
@@ -79,7 +80,9 @@ async function checkInterpreter(path: string): Promise<void> {
   }
 }
 
-/** Without its line feed. Empty for a program that may be run and not read. */
+/**
+ * Returns the first line without its line feed, or `''` if the file is executable but unreadable.
+ */
 async function firstLineOf(path: string): Promise<string> {
   try {
     await using file = await open(path, 'r');
@@ -108,18 +111,21 @@ function isForeign({ uid }: Stats): boolean {
   return own !== undefined && uid !== own && uid !== 0;
 }
 
-/** Groups with a lower id belong to the system: on Debian, `staff` (50) may write to /usr/local. */
+/** Lower group ids are system groups. On Debian, `staff` (50) may write to /usr/local. */
 const FIRST_USER_GID = 100;
 
 function othersMayReplaceIn({ mode, gid }: Stats): boolean {
-  // In a sticky folder, such as /tmp, users can move only their own files.
+  // In a sticky directory such as /tmp, users can rename only their own files.
   if ((mode & 0o1000) !== 0) return false;
-  // Many systems give each user a group of their own, with write access.
+  // Many systems give each user a private group with write access.
   const isTrusted = gid < FIRST_USER_GID || gid === process.getgid?.();
   return (mode & 0o002) !== 0 || ((mode & 0o020) !== 0 && !isTrusted);
 }
 
-/** Every folder and link on the way to `path`: changing any of them selects another program. */
+/**
+ * Returns every directory and symbolic link traversed to reach `path`. Changing any of them could
+ * substitute another program.
+ */
 async function placesOnTheWay(path: string): Promise<ReadonlySet<string>> {
   const places = new Set(['/']);
   const names = path.split('/');
@@ -127,7 +133,7 @@ async function placesOnTheWay(path: string): Promise<ReadonlySet<string>> {
   for (let name = names.shift(); name !== undefined; name = names.shift()) {
     const next = join(at, name);
     const target = await readlink(next).catch((thrown: unknown) => {
-      // EINVAL: not a link.
+      // EINVAL means that it is not a symbolic link.
       if (systemCode(thrown) === 'EINVAL') return undefined;
       throw thrown;
     });

@@ -1,10 +1,11 @@
 /**
- * Runs the operator's policy program, which decides on requests for signatures (docs/policy.md).
- * The policy gate in `mpc/policy` calls it.
+ * Runs the policy program, the operator's executable that approves or refuses signing requests
+ * (docs/policy.md).
  *
- * Each request starts one process. It reads the request from its standard input and answers with
- * its exit code. It runs without a shell, with an empty environment, in the root directory. After 2
- * s it is killed with its children. Whatever goes wrong counts as a refusal, never as consent.
+ * Each request starts one process, which reads the request from standard input and responds with
+ * its exit code. It runs in the root directory, without a shell and with an empty environment.
+ * After 2 s it is killed along with its children. The check fails closed: any error counts as a
+ * refusal.
  * @module
  */
 
@@ -14,9 +15,8 @@ import type { Clock, Logger } from '../base/ports.ts';
 import type { PolicyJudge, PolicyVerdict } from '../mpc/policy/policy-program.ts';
 import { failureOf, Program } from './program.ts';
 
-/** Time that the program may take. */
 const PROGRAM_MS = 2_000;
-/** Bytes of its standard error that are kept. */
+/** How much of the program's standard error is kept. */
 const STDERR_BYTES = 4_096;
 
 interface ProgramDeps {
@@ -24,7 +24,7 @@ interface ProgramDeps {
   readonly logger: Logger;
 }
 
-/** @returns a judge that runs the program at `path`; its promise never rejects. */
+/** @returns a policy check that runs the program at `path`. Its promise never rejects. */
 export function policyProgram(path: string, { clock, logger }: ProgramDeps): PolicyJudge {
   let isLogged = false;
   return async (question) => {
@@ -49,12 +49,12 @@ export function policyProgram(path: string, { clock, logger }: ProgramDeps): Pol
     const cancel = clock.after(PROGRAM_MS, () => timeout.resolve(undefined));
     const exit = await Promise.race([program.exited, timeout.promise]);
     const failure = exit && failureOf(exit);
-    // The rest of its standard error may still be in the pipe.
+    // The rest of the standard error may still be in the pipe.
     if (failure !== undefined) await Promise.race([program.drained, timeout.promise]);
     cancel();
     program.kill();
     program.closePipes();
-    // The verdict counts even if a process cannot be killed.
+    // The decision stands even if a process cannot be killed.
     if (program.killError !== undefined && !isLogged) {
       isLogged = true;
       logger.warn(
@@ -69,7 +69,7 @@ export function policyProgram(path: string, { clock, logger }: ProgramDeps): Pol
 
 const no = (reason: string): PolicyVerdict => ({ ok: false, reason });
 
-/** @returns the first line, printable and of at most 200 bytes; undefined if it is empty. */
+/** @returns the printable part of the first line, up to 200 bytes, or undefined if it is empty. */
 function firstLine(bytes: Buffer): string | undefined {
   const [line = ''] = bytes.subarray(0, STDERR_BYTES).toString('utf8').split('\n');
   let text = line.replaceAll(/\p{C}/gu, '').trim();

@@ -1,12 +1,12 @@
 /**
- * Starts other programs. No other module may do so, because this one guarantees two things:
+ * Spawns child processes. All other modules must use this one, because it gives two guarantees:
  *
- * - A program can reopen its standard streams as `/dev/stdin`, `/dev/stdout` and `/dev/stderr`.
- * - A running program and its descendants end when this process ends, for whatever reason. They
- *   get SIGTERM, and SIGKILL two seconds later.
+ * - The child can reopen its standard streams as `/dev/stdin`, `/dev/stdout` and `/dev/stderr`.
+ * - The child and its descendants are terminated when this process ends, for any reason. They get
+ *   SIGTERM, followed by SIGKILL after two seconds.
  *
- * watchdog.ts provides both. The program itself is a direct child, without a shell in between, so
- * its arguments and exit status are exact.
+ * A separate watchdog process provides both. The program itself is a direct child with no shell in
+ * between, so its arguments and exit status are exact.
  * @module
  */
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -18,37 +18,37 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError, systemCode } from '../base/errors.ts';
 import { Watchdog } from './watchdog.ts';
 
-/** The same stream of this process, `/dev/null`, a file descriptor, or a callback. */
+/** Where output goes: this process's own stream, `/dev/null`, a file descriptor or a callback. */
 type Output = 'inherit' | 'ignore' | number | ((chunk: Buffer) => void);
 
 interface ProgramOptions {
-  /** The whole standard input. By default, that of this process is inherited. */
+  /** The complete standard input. By default, this process's standard input is inherited. */
   readonly input?: Uint8Array | string;
   /** @default 'inherit' */
   readonly stdout?: Output;
   /** @default 'inherit' */
   readonly stderr?: Output;
-  /** By default that of this process. `empty` is for `isolated` programs only. */
+  /** Defaults to this process's environment. `empty` is allowed only with `isolated`. */
   readonly env?: NodeJS.ProcessEnv | 'empty';
   readonly cwd?: string;
-  /** Whether it gets its own session, without the terminal and its signals. */
+  /** Run the program in its own session, detached from the terminal and its signals. */
   readonly isolated?: boolean;
-  /** What happens to descendants that still run when the program exits. */
+  /** What to do with descendants that are still running when the program exits. */
   readonly leftovers: 'kill' | 'keep';
 }
 
 interface Exit {
-  /** Null if a signal ended the program. */
+  /** Null if a signal terminated the program. */
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
 }
 
-/** The environment variable by which the watchdog recognises orphaned descendants. */
+/** The environment variable by which the watchdog recognizes orphaned descendants. */
 const MARKER = 'STARTED_BY_BZZZ';
-/** How long to wait for the rest of the output while a descendant keeps the pipe open. */
+/** How long to wait for remaining output if a descendant keeps the pipe open. */
 const DRAIN_MS = 100;
 
-/** A program that was started. */
+/** A handle to a spawned program. */
 export class Program {
   /** Resolves when the program has exited. */
   readonly exited: Promise<Exit>;
@@ -80,7 +80,7 @@ export class Program {
     });
   }
 
-  /** @throws the error of `spawn` if the program cannot be run; as `Watchdog.start`. */
+  /** @throws the error of `spawn` if the program cannot be run; the errors of `Watchdog.start`. */
   static async start(
     file: string,
     args: readonly string[],
@@ -113,12 +113,15 @@ export class Program {
     }
   }
 
-  /** Runs a program to its end. @throws as `start`. */
+  /**
+   * Runs a program until it exits.
+   * @throws the errors of `start`.
+   */
   static async run(file: string, args: readonly string[], options: ProgramOptions): Promise<Exit> {
     const program = await Program.start(file, args, options);
     const exit = await program.exited;
     await Promise.race([program.drained, sleep(DRAIN_MS, undefined, { ref: false })]);
-    // Descendants may go on writing, but must not keep this process running.
+    // Descendants may keep writing, but must not keep this process alive.
     program.#pipes.unref();
     return exit;
   }
@@ -127,12 +130,14 @@ export class Program {
     return this.#child.exitCode === null && this.#child.signalCode === null;
   }
 
-  /** Sends a signal to the program alone. */
+  /** Sends a signal to the program, but not to its descendants. */
   signal(signal: NodeJS.Signals): void {
     this.#child.kill(signal);
   }
 
-  /** Why `kill` failed for an isolated program: it may have changed its user. */
+  /**
+   * The error if `kill` failed for an isolated program, for example because it changed its user.
+   */
   get killError(): unknown {
     return this.#killError;
   }
@@ -147,12 +152,12 @@ export class Program {
     try {
       process.kill(-pid, 'SIGKILL');
     } catch (thrown) {
-      // ESRCH: no process of the group is left.
+      // ESRCH means that no process is left in the group.
       if (systemCode(thrown) !== 'ESRCH') this.#killError = thrown;
     }
   }
 
-  /** Stops reading the output, which a process that cannot be killed may keep open. */
+  /** Stops reading the output, which an unkillable process may keep open. */
   closePipes(): void {
     this.#pipes.close();
   }
@@ -244,18 +249,18 @@ class Pipes {
   }
 }
 
-/** Under systemd, for example, the output is a socket. It is relayed through a pipe then. */
+/** Sockets, such as the output under systemd, cannot be reopened and are relayed through a pipe. */
 const isSocket = (fd: number): boolean => fstatSync(fd).isSocket();
 
-/** Describes an exit status; undefined for success. */
+/** Describes a failed exit status. Returns undefined for success. */
 export function failureOf({ code, signal }: Exit): string | undefined {
   if (code === 0) return undefined;
   return code === null ? `it was ended by ${signal}` : `exit code ${code}`;
 }
 
 /**
- * Runs a program without input, and returns its output. After `timeoutMs` it is killed.
- * @throws TOO_LARGE if the output exceeds `maxBytes`; as `Program.start`.
+ * Runs a program with empty input and returns its output. Kills it after `timeoutMs`.
+ * @throws TOO_LARGE if the output exceeds `maxBytes`; the errors of `Program.start`.
  */
 export async function captureProgram(
   file: string,
@@ -286,9 +291,9 @@ export async function captureProgram(
 }
 
 /**
- * Launches a desktop application, such as the user's browser. This is the exception to the rule
- * above: the application belongs to the user and must outlive this process.
- * @param failed called if it cannot be started.
+ * Launches a desktop application, such as the user's browser. It gets no watchdog, because it
+ * belongs to the user and must outlive this process.
+ * @param failed called if the application cannot be started.
  */
 export function launchApplication(
   file: string,

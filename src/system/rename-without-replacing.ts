@@ -1,12 +1,12 @@
 /**
- * Renames a finished temporary file, without replacing an existing one. Data directories and
- * backups use it, so that a file under its final name is always complete.
+ * An atomic rename that fails if the destination exists, like `RENAME_NOREPLACE`. Data directories
+ * and backups use it to publish a finished temporary file.
  * @module
  */
 import { type FileHandle, link, open, rename, unlink } from 'node:fs/promises';
 import { systemCode } from '../base/errors.ts';
 
-/** Calls that some file systems refuse; tests replace them. */
+/** System calls that some file systems do not support. Tests replace them. */
 export interface FileCalls {
   readonly link: (from: string, to: string) => Promise<void>;
   readonly chmod: (file: FileHandle, mode: number) => Promise<void>;
@@ -19,10 +19,7 @@ export const fileCalls: FileCalls = {
   write: (file, bytes) => file.writeFile(bytes),
 };
 
-/**
- * Renames `temporary` to `path`.
- * @throws EEXIST when `path` exists; other errors of the file system. Then `temporary` remains.
- */
+/** @throws EEXIST if `path` exists, or another file system error. `temporary` then remains. */
 export async function renameWithoutReplacing(
   temporary: string,
   path: string,
@@ -33,7 +30,7 @@ export async function renameWithoutReplacing(
     await calls.link(temporary, path);
   } catch (thrown) {
     if (systemCode(thrown) === 'EEXIST') throw thrown;
-    // FAT, exFAT and some network shares have no links: reserve the name with an empty file.
+    // FAT, exFAT and some network shares lack hard links, so reserve the name with an empty file.
     await (await open(path, 'wx', 0o600)).close();
     try {
       await rename(temporary, path);

@@ -1,6 +1,6 @@
 /**
- * The real clock and the real source of random numbers. The node passes them to all components;
- * pure code must never import this file.
+ * The real clock and random number generator. The node injects them into all components.
+ * Deterministic code must never import this file.
  * @module
  */
 import { randomBytes } from 'node:crypto';
@@ -26,8 +26,8 @@ export const systemRandom: Random = {
   bytes: (length) => new Uint8Array(randomBytes(length)),
 };
 
-/** Gives numbers from 0 up to 1, for delays that should differ between hosts. */
+/** Returns a generator of random numbers in [0, 1), for jitter. */
 export const chanceOf = (random: Random) => (): number => (random.bytes(1)[0] ?? 0) / 256;
 
-/** Resolves in the next turn of the event loop, when pending writes have reached the kernel. */
+/** Yields to the event loop. By the time it resolves, pending writes have reached the kernel. */
 export const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));

@@ -1,5 +1,5 @@
 /**
- * Finds the folder and the version of the running installation, for `bzzz version` and the daemon.
+ * Finds the root directory and the version of the running installation, and compares versions.
  * @module
  */
 import { existsSync, readFileSync } from 'node:fs';
@@ -12,7 +12,10 @@ const incomplete = (why: string): BzzzError =>
     hint: 'install it again',
   });
 
-/** The nearest folder with a package.json above this file; sources and bundle differ in depth. */
+/**
+ * Returns the nearest ancestor directory with a package.json. Its depth differs between the sources
+ * and the bundle.
+ */
 export function installationRoot(): string {
   for (let folder = import.meta.dirname; folder !== dirname(folder); folder = dirname(folder)) {
     if (existsSync(join(folder, 'package.json'))) return folder;
@@ -29,7 +32,7 @@ export function programVersion(): string {
   throw incomplete('package.json names no version');
 }
 
-/** Whether version `a` came out before `b`, by the numbers in both. */
+/** Whether version `a` is lower than `b`, comparing their numeric components. */
 export function isEarlier(a: string, b: string): boolean {
   const numbers = (version: string): readonly number[] => version.split(/[.+-]/).map(Number);
   const [left, right] = [numbers(a), numbers(b)];

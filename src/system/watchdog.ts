@@ -1,8 +1,9 @@
 /**
- * The watchdog of a child process: a small shell process that does two things which Node cannot.
+ * A watchdog for a child process. It is a small shell process that does two things that Node
+ * cannot:
  *
- * - It outlives this process, even after SIGKILL. When its standard input closes without a
- *   `release`, it ends the program and the program's descendants.
+ * - It outlives this process, even after SIGKILL. If its standard input closes without a `release`
+ *   command, it terminates the program and the program's descendants.
  * - It creates real pipes. Node's "pipes" are sockets, which a program cannot reopen as
  *   `/dev/stdin` or `/dev/stderr`. This process opens the watchdog's pipes through `/proc`.
  *
@@ -16,12 +17,13 @@ import type { Readable, Writable } from 'node:stream';
 import { BzzzError } from '../base/errors.ts';
 
 /**
- * `$1` is a string in the environment of the program, or empty. A process belongs to the program if
- * it inherited that string, or if its parent or session leader belongs to the program. Process
- * groups would not do: a program that uses the terminal has to stay in the group of its caller.
+ * `$1` is a marker string in the program's environment, or empty. A process belongs to the program
+ * if it inherited the marker, or if its parent or session leader belongs to the program. Process
+ * groups cannot be used, because a program that uses the terminal must stay in its caller's group.
  *
- * Descriptors 4, 5 and 6 are the pipes. Descriptor 7 keeps the first one open until all input is
- * written, so that a program never mistakes the death of this process for the end of its input.
+ * Descriptors 4, 5 and 6 are the pipes. Descriptor 7 keeps the first pipe open until all input has
+ * been written, so that a program never mistakes the death of this process for the end of its
+ * input.
  */
 const SCRIPT = `
 trap '' HUP INT PIPE QUIT TERM
@@ -83,12 +85,12 @@ exec 3<&0
 : | { exec 4<&0; : | { exec 5<&0; : | { exec 6<&0 <&3 7>/proc/self/fd/4; serve; }; }; }
 `;
 
-/** The watchdog's descriptor of the pipe for a program's standard input. The others follow. */
+/** The watchdog's descriptor for the stdin pipe. Those for stdout and stderr follow it. */
 const FIRST_PIPE = 4;
 
 type Shell = ChildProcessByStdio<Writable, Readable, null>;
 
-/** Guards one program. It never keeps this process running. */
+/** Supervises one program, without keeping this process alive. */
 export class Watchdog {
   readonly #commands: Writable;
   readonly #pid: number;
@@ -96,7 +98,7 @@ export class Watchdog {
   private constructor(shell: Shell, pid: number) {
     this.#commands = shell.stdin;
     this.#pid = pid;
-    // If somebody killed the watchdog, the program still runs to its end.
+    // If the watchdog is killed, the program still runs to completion.
     shell.stdin.on('error', () => undefined);
     shell.stdout.destroy();
     (shell.stdin as Socket).unref();
@@ -104,21 +106,21 @@ export class Watchdog {
   }
 
   /**
-   * @param marker a string that occurs only in the environment of the program, or `''`.
+   * @param marker a string that occurs only in the program's environment, or `''`.
    * @throws NOT_SUPPORTED without a shell or `/proc`; the error of `spawn`.
    */
   static start(marker: string): Promise<Watchdog> {
     return new Promise((resolve, reject) => {
-      // The script is in the environment to keep the output of `ps` short.
+      // Pass the script in the environment to keep the output of `ps` short.
       const shell = spawn('/bin/sh', ['-c', 'eval "$SCRIPT"', 'bzzz-watchdog', marker], {
         cwd: '/',
         env: { SCRIPT, PATH: ['/usr/bin:/bin', process.env.PATH].filter(Boolean).join(':') },
         stdio: ['pipe', 'pipe', 'ignore'],
-        // Signals to the process group of this process must not reach it.
+        // Signals to this process's group must not reach the watchdog.
         detached: true,
       });
       shell.once('error', reject);
-      // Without free descriptors, `spawn` creates no streams and reports an error.
+      // If descriptors are exhausted, `spawn` creates no streams and emits an error.
       shell.stdout?.once('data', (line) => resolve(new Watchdog(shell, Number(`${line}`))));
       shell.once('close', () =>
         reject(
@@ -131,23 +133,23 @@ export class Watchdog {
     });
   }
 
-  /** Opens one end of the pipe for a standard stream. The caller closes the descriptor. */
+  /** Opens one end of the pipe for a standard stream. The caller must close the descriptor. */
   openPipe(stream: number, end: 'read' | 'write'): number {
     const flags = end === 'read' ? constants.O_RDONLY : constants.O_WRONLY;
     return openSync(`/proc/${this.#pid}/fd/${FIRST_PIPE + stream}`, flags);
   }
 
-  /** Sets the process id of the program; undefined if it could not be started. */
+  /** Reports the program's process id, or undefined if it failed to start. */
   watch(pid: number | undefined): void {
     this.#send(`watch ${pid ?? ''}`);
   }
 
-  /** Reports that the input is complete, so that the program may see its end. */
+  /** Reports that all input has been written, so that the program may see end-of-file. */
   fed(): void {
     this.#send('fed');
   }
 
-  /** Ends the watchdog. With `kill`, it first kills the program and its descendants. */
+  /** Stops the watchdog. With `kill`, it first kills the program and its descendants. */
   end(how: 'kill' | 'release'): void {
     this.#send(how);
     this.#commands.end();

@@ -1,5 +1,6 @@
 /**
- * Writes files so that a crash leaves the old content or the new one, and never a part.
+ * Atomic file writes (write a temporary file, fsync, rename). A crash leaves either the old content
+ * or the new one.
  * @module
  */
 import { open, rename, unlink } from 'node:fs/promises';
@@ -8,14 +9,14 @@ import { systemCode } from '../base/errors.ts';
 /** The mode of a new public key, signature or certificate. */
 export const PUBLIC_MODE = 0o644;
 
-/** Makes names of temporary files unique, for two simultaneous writes of one file. */
+/** Keeps temporary names unique across concurrent writes to the same file. */
 let serial = 0;
 
 /**
- * Writes and syncs a temporary file beside `path`, and gives it that name.
- * @param mode exact, or `public` for {@link PUBLIC_MODE} under the umask.
- * @param give renames the temporary file; by default it replaces what has the name.
- * @throws errors of the file system. Then no temporary file remains.
+ * Writes and fsyncs a temporary file next to `path`, and then renames it to `path`.
+ * @param mode the exact mode, or `public` for {@link PUBLIC_MODE} masked by the umask.
+ * @param commit renames the temporary file. The default replaces an existing file.
+ * @throws file system errors, after removing the temporary file.
  */
 export async function writeWhole(
   path: string,
@@ -25,7 +26,7 @@ export async function writeWhole(
 ): Promise<void> {
   const temporary = `${path}.${process.pid}-${++serial}.tmp`;
   try {
-    // An earlier run with the same process id may have left one behind.
+    // An earlier process with the same id may have left this file behind.
     await unlink(temporary).catch(ignoreMissing);
     {
       await using file = await open(temporary, 'wx', mode === 'public' ? PUBLIC_MODE : mode);
@@ -40,7 +41,9 @@ export async function writeWhole(
   }
 }
 
-/** Makes new names in a directory last. Some file systems cannot do that, and throw. */
+/**
+ * Fsyncs a directory to make new entries durable. Throws on file systems that do not support this.
+ */
 export async function syncDir(dir: string): Promise<void> {
   await using handle = await open(dir, 'r');
   await handle.sync();

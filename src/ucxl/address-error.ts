@@ -20,7 +20,7 @@ export type AddressPart =
 /**
  * Errors quote at most this much of the input, escaped, because it may come from an untrusted peer.
  */
-const SHOWN_CHARACTERS = 64;
+const MAX_QUOTED_CHARACTERS = 64;
 
 /**
  * Returns INVALID_ADDRESS with `details: {part, position, found, allowed}`. `position` is a
@@ -32,14 +32,15 @@ export function invalidAddress(
   found: string,
   allowed: string,
 ): BzzzError {
-  const shown = found.length > SHOWN_CHARACTERS ? `${found.slice(0, SHOWN_CHARACTERS)}...` : found;
-  const what = found === '' ? 'nothing' : JSON.stringify(shown);
+  const excerpt =
+    found.length > MAX_QUOTED_CHARACTERS ? `${found.slice(0, MAX_QUOTED_CHARACTERS)}...` : found;
+  const quoted = found === '' ? 'nothing' : JSON.stringify(excerpt);
   const message =
     part === 'address'
-      ? `${what} is no address`
-      : `the address has ${what} where its ${part} belongs`;
+      ? `${quoted} is no address`
+      : `the address has ${quoted} where its ${part} belongs`;
   return new BzzzError('INVALID_ADDRESS', message, {
     why: `expected after ${position} characters: ${allowed}`,
-    details: { part, position, found: shown, allowed },
+    details: { part, position, found: excerpt, allowed },
   });
 }

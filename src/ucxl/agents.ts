@@ -11,7 +11,7 @@ import { BzzzError } from '../base/errors.ts';
 import { type Address, series } from './address.ts';
 import { parse } from './parse.ts';
 
-const LIST_IDS = '`bzzz roster --full` lists the ids of all members';
+const LIST_IDS_HINT = '`bzzz roster --full` lists the ids of all members';
 /** An alias for this node's own agent, accepted in addresses that an operator types. */
 const SELF = 'self';
 /** The agent under which every member may write. */
@@ -83,12 +83,12 @@ export function ed25519KeyOf(peer: PeerId): Uint8Array {
   } catch (cause) {
     throw new BzzzError('BAD_MESSAGE', `${JSON.stringify(peer)} is no peer id`, {
       why: 'a peer id begins with 12D3KooW',
-      hint: LIST_IDS,
+      hint: LIST_IDS_HINT,
       cause,
     });
   }
   throw new BzzzError('BAD_MESSAGE', `${peer} is no peer id of bzzz`, {
     why: 'its key is not Ed25519',
-    hint: LIST_IDS,
+    hint: LIST_IDS_HINT,
   });
 }

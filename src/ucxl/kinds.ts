@@ -10,7 +10,7 @@ import type { Tag } from '../base/tags.ts';
 import type { Address } from './address.ts';
 
 /** Metadata of a verified record. */
-export interface RecordFacts {
+export interface RecordMetadata {
   /** The member that signed it. */
   readonly writer: PeerId;
   /** The media type, such as `application/vnd.bzzz.certificate+cbor`. */
@@ -36,7 +36,7 @@ interface AnyKind {
    * this on every record that it stores or reads, so it may depend only on the roster.
    * @throws BAD_MESSAGE.
    */
-  verify(address: Address, bytes: Uint8Array): RecordFacts;
+  verify(address: Address, bytes: Uint8Array): RecordMetadata;
   /**
    * The feature tag that a host needs to read this record. Hosts without it get no replica.
    * Undefined if every release can read the record.

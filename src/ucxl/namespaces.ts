@@ -24,7 +24,6 @@ import type { RecordKind } from './kinds.ts';
 import { parseSeries } from './parse.ts';
 import {
   type Candidate,
-  type Copy,
   decodeCandidates,
   decodeOne,
   encodeCandidates,
@@ -38,6 +37,7 @@ import {
   orderOfTrace,
   type RecordRules,
   STORED_BYTES,
+  type VerifiedRecord,
 } from './records.ts';
 import { authorIn, authorsIn, seriesIn } from './unverified-fields.ts';
 
@@ -54,7 +54,7 @@ export const NAMESPACES = {
 export function recordNamespaces(rules: RecordRules): readonly Namespace[] {
   // Cache the writers that validation finds, so that `writers` need not verify signatures again.
   const writersOf = new WeakMap<Uint8Array, readonly PeerId[]>();
-  const remember = (value: Uint8Array, copies: readonly Copy[]): void => {
+  const remember = (value: Uint8Array, copies: readonly VerifiedRecord[]): void => {
     // Identities that were never members get no quota of their own, because anyone can create more.
     const signers = copies.flatMap(({ writer }) => writer ?? []);
     writersOf.set(

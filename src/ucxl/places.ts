@@ -8,8 +8,7 @@ import { type Address, type ConcreteAddress, format, series, seriesId } from './
 import type { RecordKind } from './kinds.ts';
 import { NAMESPACES } from './namespaces.ts';
 import {
-  type Copy,
-  encodeCopy,
+  encodeRecord,
   openCandidates,
   openContent,
   openHead,
@@ -17,10 +16,11 @@ import {
   openTrace,
   type RecordRules,
   requireKind,
+  type VerifiedRecord,
   verifyBody,
 } from './records.ts';
 
-export interface Place {
+export interface RecordLocation {
   readonly namespace: string;
   readonly suffix: string;
   /**
@@ -33,14 +33,19 @@ export interface Place {
    * @returns the records in it, sorted by CID.
    * @throws BAD_MESSAGE.
    */
-  open(value: Uint8Array): readonly Copy[];
+  open(value: Uint8Array): readonly VerifiedRecord[];
 }
 
 /** A string that identifies a location, for use as a map key. */
-export const placeKey = (place: Place): string => `${place.namespace}/${place.suffix}`;
+export const locationKey = (location: RecordLocation): string =>
+  `${location.namespace}/${location.suffix}`;
 
 /** @param kind the kind that `address` belongs to. */
-export function recordPlace(rules: RecordRules, kind: RecordKind, address: Address): Place {
+export function recordLocation(
+  rules: RecordRules,
+  kind: RecordKind,
+  address: Address,
+): RecordLocation {
   const suffix = seriesId(series(address));
   const at = { namespace: NAMESPACES[kind.copies], suffix };
   switch (kind.copies) {
@@ -56,10 +61,10 @@ export function recordPlace(rules: RecordRules, kind: RecordKind, address: Addre
 }
 
 /** A verified record that is ready to be stored as `value` at `location`. */
-export interface Placed {
+export interface PreparedRecord {
   readonly kind: RecordKind;
-  readonly copy: Copy;
-  readonly place: Place;
+  readonly copy: VerifiedRecord;
+  readonly location: RecordLocation;
   readonly value: Uint8Array;
 }
 
@@ -67,15 +72,19 @@ export interface Placed {
  * Verifies and encodes a record for storage.
  * @throws NOT_FOUND if no kind matches `address`; BAD_MESSAGE if the kind rejects the record.
  */
-export function placeRecord(rules: RecordRules, address: Address, body: Uint8Array): Placed {
+export function prepareRecord(
+  rules: RecordRules,
+  address: Address,
+  body: Uint8Array,
+): PreparedRecord {
   const kind = requireKind(rules, address);
   const copy = verifyBody(kind, address, body);
-  const value = encodeCopy(rules, kind, address, copy);
-  return { kind, copy, value, place: recordPlace(rules, kind, address) };
+  const value = encodeRecord(rules, kind, address, copy);
+  return { kind, copy, value, location: recordLocation(rules, kind, address) };
 }
 
 /** @param cid the content's CID as text. */
-export const contentPlace = (cid: string): Place => ({
+export const contentLocation = (cid: string): RecordLocation => ({
   namespace: NAMESPACES.content,
   suffix: cid,
   changes: 'never',
@@ -86,8 +95,8 @@ export const contentPlace = (cid: string): Place => ({
  * Returns the location of the content that an address pins with `*=CID`.
  * @throws NOT_FOUND if the address has no pin.
  */
-export function pinnedPlace(address: ConcreteAddress): Place {
-  if (address.temporal.form === 'pin') return contentPlace(address.temporal.cid);
+export function pinnedLocation(address: ConcreteAddress): RecordLocation {
+  if (address.temporal.form === 'pin') return contentLocation(address.temporal.cid);
   throw new BzzzError('NOT_FOUND', `no record stands at ${format(address)}`, {
     why: 'this node keeps no versions, so only a pin leads to content',
     hint: 'ask for the pinned address (*=CID) that came with the answer when it was put',

@@ -10,8 +10,8 @@ import { type BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Clock, Logger } from '../base/ports.ts';
 import type { Found, GetOptions, PutOptions, PutOutcome, RecordStore } from '../dht/store.ts';
 import { ByteCache } from './cache.ts';
-import { type Place, placeKey } from './places.ts';
-import type { Copy } from './records.ts';
+import { locationKey, type RecordLocation } from './places.ts';
+import type { VerifiedRecord } from './records.ts';
 
 export interface ReaderOptions {
   /** 0 disables the cache. */
@@ -23,7 +23,7 @@ export interface ReaderOptions {
 export interface ReaderDependencies {
   readonly store: RecordStore;
   readonly clock: Clock;
-  readonly logger: Logger;
+  readonly log: Logger;
 }
 
 export interface ReadOptions {
@@ -42,8 +42,8 @@ export interface ReadOptions {
 }
 
 /** `copies` lists the valid records found, sorted by CID. It may be empty. */
-export interface Reading {
-  readonly copies: readonly Copy[];
+export interface ReadResult {
+  readonly copies: readonly VerifiedRecord[];
   readonly source: 'cache' | Found['source'];
   readonly holders: Found['holders'];
   /** Whether a majority of the replicas responded. Present only for reads with `merge`. */
@@ -69,10 +69,10 @@ const NEGATIVE_TTL_MS = 5_000;
 
 export class VerifiedReader {
   readonly #deps: ReaderDependencies;
-  readonly #cache: ByteCache<Reading>;
+  readonly #cache: ByteCache<ReadResult>;
   #ttlMs: number;
   /** Reads in flight, by location and then by their options. */
-  readonly #flights = new Map<string, Map<string, Promise<Reading>>>();
+  readonly #flights = new Map<string, Map<string, Promise<ReadResult>>>();
   readonly #counters = { hits: 0, misses: 0, refused: 0 };
 
   constructor(options: ReaderOptions, dependencies: ReaderDependencies) {
@@ -97,51 +97,56 @@ export class VerifiedReader {
   }
 
   /** Writes through to the store, whose errors propagate. */
-  async write(place: Place, value: Uint8Array, options: PutOptions): Promise<PutOutcome> {
+  async write(
+    location: RecordLocation,
+    value: Uint8Array,
+    options: PutOptions,
+  ): Promise<PutOutcome> {
     try {
-      return await this.#deps.store.put(place.namespace, place.suffix, value, options);
+      return await this.#deps.store.put(location.namespace, location.suffix, value, options);
     } finally {
       // Invalidate after a failure too, because the value may already be in the journal.
-      this.#cache.delete(placeKey(place));
-      this.#flights.delete(placeKey(place));
+      this.#cache.delete(locationKey(location));
+      this.#flights.delete(locationKey(location));
     }
   }
 
   /** Reads from the cache or the store, whose errors propagate. */
-  async read(place: Place, options: ReadOptions): Promise<Reading> {
-    if (options.localOnly === true) return this.#fetch(place, { localOnly: true });
-    const cached = options.fresh === true ? undefined : this.#cache.get(placeKey(place));
+  async read(location: RecordLocation, options: ReadOptions): Promise<ReadResult> {
+    if (options.localOnly === true) return this.#fetch(location, { localOnly: true });
+    const cached = options.fresh === true ? undefined : this.#cache.get(locationKey(location));
     if (cached !== undefined) {
       this.#counters.hits++;
       return { ...cached, source: 'cache' };
     }
     this.#counters.misses++;
-    const merge = options.merge ?? place.changes !== 'never';
+    const merge = options.merge ?? location.changes !== 'never';
     const variant = `${merge}/${options.timeoutMs}`;
-    const flights = this.#flights.get(placeKey(place)) ?? new Map<string, Promise<Reading>>();
-    this.#flights.set(placeKey(place), flights);
+    const flights =
+      this.#flights.get(locationKey(location)) ?? new Map<string, Promise<ReadResult>>();
+    this.#flights.set(locationKey(location), flights);
     const running = flights.get(variant);
     if (running !== undefined) return running;
-    const flight = this.#fetch(place, {
+    const flight = this.#fetch(location, {
       ...(merge ? { merge } : {}),
       ...(options.timeoutMs === undefined ? {} : { timeoutMs: options.timeoutMs }),
     });
     flights.set(variant, flight);
     try {
-      const reading = await flight;
-      const overtakenByWrite = this.#flights.get(placeKey(place)) !== flights;
-      if (!overtakenByWrite) this.#keep(place, merge, reading);
-      return reading;
+      const result = await flight;
+      const overtakenByWrite = this.#flights.get(locationKey(location)) !== flights;
+      if (!overtakenByWrite) this.#maybeCache(location, merge, result);
+      return result;
     } finally {
       flights.delete(variant);
-      if (flights.size === 0 && this.#flights.get(placeKey(place)) === flights) {
-        this.#flights.delete(placeKey(place));
+      if (flights.size === 0 && this.#flights.get(locationKey(location)) === flights) {
+        this.#flights.delete(locationKey(location));
       }
     }
   }
 
-  async #fetch(place: Place, options: GetOptions): Promise<Reading> {
-    const { namespace, suffix } = place;
+  async #fetch(location: RecordLocation, options: GetOptions): Promise<ReadResult> {
+    const { namespace, suffix } = location;
     const found = await this.#deps.store.get(namespace, suffix, options);
     if (found?.value === undefined) {
       const nothing = { copies: [], source: 'local', holders: [] } as const;
@@ -152,11 +157,11 @@ export class VerifiedReader {
     const majority = options.merge === true ? { majority: found.majority === true } : {};
     try {
       // Copy the bytes, because the store may return a view of a buffer that it reuses.
-      return { copies: place.open(new Uint8Array(found.value)), source, holders, ...majority };
+      return { copies: location.open(new Uint8Array(found.value)), source, holders, ...majority };
     } catch (thrown) {
       const refusal = toBzzzError(thrown);
       this.#counters.refused++;
-      this.#deps.logger.warn(
+      this.#deps.log.warn(
         { namespace, suffix, source, holders, err: refusal },
         'another host gave a copy of a record that is not valid; it is not used',
       );
@@ -164,16 +169,16 @@ export class VerifiedReader {
     }
   }
 
-  #keep(place: Place, merge: boolean, reading: Reading): void {
+  #maybeCache(location: RecordLocation, merge: boolean, result: ReadResult): void {
     // Do not cache: the next read may find a valid value on another replica.
-    if (reading.refusal !== undefined || reading.certain === false) return;
+    if (result.refusal !== undefined || result.certain === false) return;
     // Do not cache a mutable record: this node would not notice when it is replaced.
-    if (place.changes === 'replaced') return;
+    if (location.changes === 'replaced') return;
     // Do not cache an unmerged set: it may be incomplete, and later readers may need all of it.
-    if (place.changes === 'grows' && !merge) return;
-    const bytes = reading.copies.reduce((sum, copy) => sum + copy.bytes.length, 0);
-    const positiveTtlMs = place.changes === 'grows' ? this.#ttlMs : undefined;
-    const ttlMs = reading.copies.length === 0 ? NEGATIVE_TTL_MS : positiveTtlMs;
-    this.#cache.set(placeKey(place), reading, bytes, ttlMs);
+    if (location.changes === 'grows' && !merge) return;
+    const bytes = result.copies.reduce((sum, copy) => sum + copy.bytes.length, 0);
+    const positiveTtlMs = location.changes === 'grows' ? this.#ttlMs : undefined;
+    const ttlMs = result.copies.length === 0 ? NEGATIVE_TTL_MS : positiveTtlMs;
+    this.#cache.set(locationKey(location), result, bytes, ttlMs);
   }
 }

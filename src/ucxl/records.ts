@@ -25,7 +25,7 @@ import { BzzzError, isBadMessage } from '../base/errors.ts';
 import { REPORT_IT } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
 import { type Address, series, seriesId } from './address.ts';
-import type { HeadKind, HeadOrder, RecordFacts, RecordKind, TraceKind } from './kinds.ts';
+import type { HeadKind, HeadOrder, RecordKind, RecordMetadata, TraceKind } from './kinds.ts';
 import { parseSeries } from './parse.ts';
 
 /** The inputs that a node needs to verify records. */
@@ -39,7 +39,7 @@ export interface RecordRules {
 }
 
 /** A verified record body with its metadata. */
-export interface Copy {
+export interface VerifiedRecord {
   /** The peer that signed the record. Null for content, which is unsigned. */
   readonly writer: PeerId | null;
   readonly type: string;
@@ -97,15 +97,15 @@ const perAuthorSchema = z.strictObject({
  * Encodes a verified record for the store.
  * @throws BAD_MESSAGE if its author was never a member, since other nodes would reject it too.
  */
-export function encodeCopy(
+export function encodeRecord(
   rules: RecordRules,
   kind: RecordKind,
   address: Address,
-  { writer, bytes }: Copy,
+  { writer, bytes }: VerifiedRecord,
 ): Uint8Array {
-  const isAuthors = kind.copies === 'perAuthor' || kind.copies === 'trace';
-  if (!isAuthors || writer === null) return encodeOne(series(address), bytes);
-  if (!rules.isKnown(writer)) throw stranger(writer);
+  const hasAuthor = kind.copies === 'perAuthor' || kind.copies === 'trace';
+  if (!hasAuthor || writer === null) return encodeOne(series(address), bytes);
+  if (!rules.isKnown(writer)) throw nonMemberError(writer);
   if (kind.copies === 'trace') {
     return encode({ v: 1, series: series(address), author: writer, body: bytes });
   }
@@ -142,7 +142,7 @@ export const decodeCandidates = (value: Uint8Array) =>
  * @param suffix the store key, which must be the hash of the record's series.
  * @throws BAD_MESSAGE.
  */
-export function openOne(rules: RecordRules, suffix: string, value: Uint8Array): Copy {
+export function openOne(rules: RecordRules, suffix: string, value: Uint8Array): VerifiedRecord {
   const stored = decodeOne(value);
   const address = boundAddress(stored.series, suffix);
   return verifyBody(kindAt(rules.kinds, address, 'one'), address, stored.body);
@@ -152,7 +152,7 @@ export function openOne(rules: RecordRules, suffix: string, value: Uint8Array): 
  * Like {@link openOne}, for a head record.
  * @throws BAD_MESSAGE.
  */
-export function openHead(rules: RecordRules, suffix: string, value: Uint8Array): Copy {
+export function openHead(rules: RecordRules, suffix: string, value: Uint8Array): VerifiedRecord {
   const stored = decodeOne(value);
   const address = boundAddress(stored.series, suffix);
   return verifyBody(kindAt(rules.kinds, address, 'newest'), address, stored.body);
@@ -162,7 +162,7 @@ export function openHead(rules: RecordRules, suffix: string, value: Uint8Array):
  * Like {@link openOne}, for a trace. Its author must be a current or former member.
  * @throws BAD_MESSAGE.
  */
-export function openTrace(rules: RecordRules, suffix: string, value: Uint8Array): Copy {
+export function openTrace(rules: RecordRules, suffix: string, value: Uint8Array): VerifiedRecord {
   const stored = decodeTrace(value);
   const address = boundAddress(stored.series, suffix);
   return openSigned(rules, kindAt(rules.kinds, address, 'trace'), address, stored);
@@ -177,10 +177,10 @@ function openSigned(
   kind: RecordKind,
   address: Address,
   { author, body }: Candidate,
-): Copy {
+): VerifiedRecord {
   const copy = verifyBody(kind, address, body);
   if (copy.writer !== author) throw refused(`a record of ${author} was signed by another host`);
-  if (!rules.isKnown(author)) throw stranger(author);
+  if (!rules.isKnown(author)) throw nonMemberError(author);
   return copy;
 }
 
@@ -219,7 +219,11 @@ export function orderOfTrace(
  * @returns the candidates sorted by CID. Readers use the first by default, so all choose the same.
  * @throws BAD_MESSAGE.
  */
-export function openCandidates(rules: RecordRules, suffix: string, value: Uint8Array): Copy[] {
+export function openCandidates(
+  rules: RecordRules,
+  suffix: string,
+  value: Uint8Array,
+): VerifiedRecord[] {
   const stored = decodeCandidates(value);
   const address = boundAddress(stored.series, suffix);
   const kind = kindAt(rules.kinds, address, 'perAuthor');
@@ -231,7 +235,7 @@ export function openCandidates(rules: RecordRules, suffix: string, value: Uint8A
  * Verifies content against its store key, which is its CID.
  * @throws BAD_MESSAGE.
  */
-export function openContent(suffix: string, value: Uint8Array): Copy {
+export function openContent(suffix: string, value: Uint8Array): VerifiedRecord {
   if (value.length > LIMITS.contentBytes) {
     throw refused(`content is too large: ${value.length} bytes, at most ${LIMITS.contentBytes}`);
   }
@@ -270,10 +274,10 @@ export function findKind(kinds: readonly RecordKind[], address: Address): Record
  * Checks the size of a body, then has its kind verify it.
  * @throws BAD_MESSAGE.
  */
-export function verifyBody(kind: RecordKind, address: Address, body: Uint8Array): Copy {
-  const atMost = Math.min(kind.maxBytes, BODY_BYTES[kind.copies]);
-  if (body.length > atMost) {
-    throw refused(`the ${kind.name} is too large: ${body.length} bytes, at most ${atMost}`);
+export function verifyBody(kind: RecordKind, address: Address, body: Uint8Array): VerifiedRecord {
+  const maxBytes = Math.min(kind.maxBytes, BODY_BYTES[kind.copies]);
+  if (body.length > maxBytes) {
+    throw refused(`the ${kind.name} is too large: ${body.length} bytes, at most ${maxBytes}`);
   }
   const { writer, type, time = null, expires = null } = verified(kind, address, body);
   const pin = contentPin(body);
@@ -294,11 +298,11 @@ const BODY_BYTES = {
 const refused = (message: string, cause?: unknown): BzzzError =>
   new BzzzError('BAD_MESSAGE', message, cause === undefined ? {} : { cause });
 
-const stranger = (author: PeerId): BzzzError =>
+const nonMemberError = (author: PeerId): BzzzError =>
   refused(`a record was signed by ${author}, who was never a member`);
 
 /** Calls `kind.verify`, and converts any exception into BAD_MESSAGE. */
-function verified(kind: RecordKind, address: Address, body: Uint8Array): RecordFacts {
+function verified(kind: RecordKind, address: Address, body: Uint8Array): RecordMetadata {
   try {
     return kind.verify(address, body);
   } catch (thrown) {

@@ -33,22 +33,28 @@ import {
 } from './content.ts';
 import type { RecordKind } from './kinds.ts';
 import { parseConcrete } from './parse.ts';
-import { contentPlace, type Place, pinnedPlace, placeRecord, recordPlace } from './places.ts';
+import {
+  contentLocation,
+  pinnedLocation,
+  prepareRecord,
+  type RecordLocation,
+  recordLocation,
+} from './places.ts';
 import {
   type ReadCounters,
   type ReaderDependencies,
-  type Reading,
   type ReadOptions,
+  type ReadResult,
   VerifiedReader,
 } from './reader.ts';
-import { type Copy, findKind, type RecordRules, requireKind } from './records.ts';
+import { findKind, type RecordRules, requireKind, type VerifiedRecord } from './records.ts';
 import {
   contentGone,
   expired,
   gone,
   hasPin,
   notFound,
-  notHeard,
+  notFoundUncertain,
   requireBare,
   requireSamePin,
   requireUsedBase,
@@ -56,7 +62,7 @@ import {
   tooLargeForRecord,
   versionOf,
 } from './select.ts';
-import type { VersionFacts, VersionReader } from './version-reader.ts';
+import type { VersionMetadata, VersionReader } from './version-reader.ts';
 
 export interface ResolverOptions {
   /** @default true (`BZZZ_CACHE_ENABLED`) */
@@ -104,7 +110,7 @@ interface ResolvedMeta {
   /** The members that returned the value when it was read from the store. */
   readonly holders: readonly PeerId[];
   /** The other versions in a conflict, for an address with `?siblings`. */
-  readonly siblings?: readonly VersionFacts[];
+  readonly siblings?: readonly VersionMetadata[];
 }
 
 export interface Resolved extends ResolvedMeta {
@@ -161,7 +167,7 @@ interface FoundContent {
   /** The decoded block list, for large content. */
   readonly list: BlockList | undefined;
   /** The version that references the content. */
-  readonly version?: VersionFacts;
+  readonly version?: VersionMetadata;
 }
 
 const CACHE_BYTES = 64 * 1_048_576;
@@ -217,8 +223,12 @@ export class Resolver {
     options: PutOptions = {},
   ): Promise<Published> {
     const target = this.#target(address, []);
-    const { kind, copy, place, value } = placeRecord(this.#rules, target, new Uint8Array(body));
-    const outcome = await this.#reader.write(place, value, options);
+    const { kind, copy, location, value } = prepareRecord(
+      this.#rules,
+      target,
+      new Uint8Array(body),
+    );
+    const outcome = await this.#reader.write(location, value, options);
     return { address: series(target), version: versionOf(kind), pin: copy.pin, ...outcome };
   }
 
@@ -246,12 +256,12 @@ export class Resolver {
   async storeContent(
     address: Address | string,
     source: Source,
-    { withoutSmall = false, accept: agree, ...options }: StoreOptions = {},
+    { withoutSmall = false, accept: callerAccept, ...options }: StoreOptions = {},
   ): Promise<StoredContent> {
     const target = this.writable(address);
     const accept = async (pin: string): Promise<void> => {
       requireSamePin(target, pin);
-      await agree?.(pin);
+      await callerAccept?.(pin);
     };
     const content = await splitBySize(source);
     if (content.form === 'large') return this.#putLarge(target, content.parts, accept, options);
@@ -260,7 +270,7 @@ export class Resolver {
     await accept(pin);
     const outcome = withoutSmall
       ? ({ ack: 'local', holders: [this.#self], pending: 0 } as const)
-      : await this.#reader.write(contentPlace(pin), small, options);
+      : await this.#reader.write(contentLocation(pin), small, options);
     return { target, small, pin, size: small.length, isNewHere: false, outcome };
   }
 
@@ -310,10 +320,11 @@ export class Resolver {
     const target = this.#concrete(address);
     const { kind, meta, bytes, list } = await this.#find(target, {});
     if (kind !== undefined) return this.publish(target, bytes);
-    const isKept = list === undefined && (await this.#versions?.content(meta.pin)) !== undefined;
-    if (isKept) return { ack: 'local', holders: meta.holders, pending: 0 };
+    const isVersionContent =
+      list === undefined && (await this.#versions?.content(meta.pin)) !== undefined;
+    if (isVersionContent) return { ack: 'local', holders: meta.holders, pending: 0 };
     // The pin authenticates the content, so the address's agent needs no permission check.
-    const written = await this.#reader.write(contentPlace(meta.pin), bytes, {});
+    const written = await this.#reader.write(contentLocation(meta.pin), bytes, {});
     if (list === undefined) return written;
     return weakerOutcome(written, await this.#requireBlocks(target).ensure(meta.pin, bytes));
   }
@@ -324,19 +335,19 @@ export class Resolver {
     if (this.#versions !== undefined && this.hasVersions(target)) {
       return this.#findVersion(this.#versions, target, options);
     }
-    const reading = await this.#readFor(target, kind, options);
-    const isHeard = (reading.certain ?? reading.majority) !== false;
-    if (options.strict === true && !isHeard) {
+    const result = await this.#readFor(target, kind, options);
+    const hasQuorum = (result.certain ?? result.majority) !== false;
+    if (options.strict === true && !hasQuorum) {
       throw new BzzzError('NO_QUORUM', `too few holders of ${format(target)} answered`);
     }
-    if (reading.copies.length === 0 && kind === undefined) await this.#requireKept(target);
-    if (reading.certain === false) throw notHeard(target);
-    if (reading.copies.length === 0) throw notFound(target, refusalText(reading));
-    const { copy, version } = selectCopy(target, reading.copies, kind);
-    const isOver = copy.expires !== null && Date.parse(copy.expires) <= this.#clock.wallMs();
-    if (isOver && target.query.stale !== true) throw expired(target, copy);
-    const mayBeOld = reading.majority === false || options.localOnly === true;
-    const stale = isOver || (kind?.copies === 'newest' && mayBeOld);
+    if (result.copies.length === 0 && kind === undefined) await this.#requireNotPruned(target);
+    if (result.certain === false) throw notFoundUncertain(target);
+    if (result.copies.length === 0) throw notFound(target, refusalText(result));
+    const { copy, version } = selectCopy(target, result.copies, kind);
+    const isExpired = copy.expires !== null && Date.parse(copy.expires) <= this.#clock.wallMs();
+    if (isExpired && target.query.stale !== true) throw expired(target, copy);
+    const mayBeStale = result.majority === false || options.localOnly === true;
+    const stale = isExpired || (kind?.copies === 'newest' && mayBeStale);
     const meta: ResolvedMeta = {
       address: format({ ...target, fragment: '' }),
       version,
@@ -345,9 +356,9 @@ export class Resolver {
       size: copy.bytes.length,
       writer: copy.writer,
       time: copy.time,
-      source: reading.source,
+      source: result.source,
       stale,
-      holders: reading.holders,
+      holders: result.holders,
     };
     const list = kind === undefined ? asBlockList(copy.bytes) : undefined;
     return { kind, meta, bytes: copy.bytes, list };
@@ -371,8 +382,8 @@ export class Resolver {
       const { code, details } = toBzzzError(thrown);
       // If every member was asked and none has the content, it must have been pruned.
       const isNowhere = code === 'NOT_FOUND' && details.certain !== false;
-      const isAsked = options.localOnly !== true && versions.away.length === 0;
-      throw code === 'GONE' || (isNowhere && isAsked) ? contentGone(target, version) : thrown;
+      const askedAll = options.localOnly !== true && versions.unreachable.length === 0;
+      throw code === 'GONE' || (isNowhere && askedAll) ? contentGone(target, version) : thrown;
     });
     const meta: ResolvedMeta = {
       ...found.meta,
@@ -388,8 +399,8 @@ export class Resolver {
   }
 
   /** @throws GONE if this host has pruned the pinned content. */
-  async #requireKept(target: ConcreteAddress): Promise<void> {
-    const version = await this.#versions?.dropped(pinnedPlace(target).suffix);
+  async #requireNotPruned(target: ConcreteAddress): Promise<void> {
+    const version = await this.#versions?.prunedVersion(pinnedLocation(target).suffix);
     if (version !== undefined) throw contentGone(target, version);
   }
 
@@ -397,11 +408,14 @@ export class Resolver {
    * Returns all valid candidates for a record, sorted by CID. The list may be empty.
    * @throws INVALID_ADDRESS; NOT_FOUND if no kind matches the address; the errors of the store.
    */
-  async candidates(address: Address | string, options: ReadOptions = {}): Promise<readonly Copy[]> {
+  async candidates(
+    address: Address | string,
+    options: ReadOptions = {},
+  ): Promise<readonly VerifiedRecord[]> {
     const target = this.#concrete(address);
     requireBare(target, []);
-    const place = recordPlace(this.#rules, requireKind(this.#rules, target), target);
-    const { copies } = await this.#reader.read(place, options);
+    const location = recordLocation(this.#rules, requireKind(this.#rules, target), target);
+    const { copies } = await this.#reader.read(location, options);
     return copies.map((copy) => ({ ...copy, bytes: new Uint8Array(copy.bytes) }));
   }
 
@@ -421,7 +435,7 @@ export class Resolver {
     });
     const placed = await blocks.ensure(root);
     const { require: required, ...unconditional } = options;
-    const written = await this.#reader.write(contentPlace(root), list, unconditional);
+    const written = await this.#reader.write(contentLocation(root), list, unconditional);
     const reached = weakerOutcome(written, placed);
     const why = `all of it is on ${counted(reached.holders.length, 'member')}`;
     const outcome = requireAck(`content ${root}`, reached, required, why);
@@ -441,16 +455,16 @@ export class Resolver {
     options: ReadOptions,
   ): Opened {
     const blocks = this.#requireBlocks(target);
-    const isHere = blocks.has(meta.pin);
-    if (options.localOnly === true && !isHere) throw notFound(target, 'its pieces are not here');
-    const source = isHere ? 'local' : 'dht';
+    const isLocal = blocks.has(meta.pin);
+    if (options.localOnly === true && !isLocal) throw notFound(target, 'its pieces are not here');
+    const source = isLocal ? 'local' : 'dht';
     const versions = this.#versions;
     async function* read(signal?: AbortSignal): AsyncGenerator<Uint8Array> {
       try {
         yield* blocks.read(bytes, signal);
       } catch (thrown) {
         if (toBzzzError(thrown).details.isGivenUp !== true) throw thrown;
-        const old = version ?? (await versions?.dropped(meta.pin));
+        const old = version ?? (await versions?.prunedVersion(meta.pin));
         throw old === undefined ? thrown : contentGone(target, old);
       }
     }
@@ -484,37 +498,37 @@ export class Resolver {
     target: ConcreteAddress,
     kind: RecordKind | undefined,
     options: ReadOptions,
-  ): Promise<Reading> {
+  ): Promise<ReadResult> {
     if (kind === undefined) return this.#readContent(target, options);
-    const place = recordPlace(this.#rules, kind, target);
-    const reading = await this.#reader.read(place, options);
+    const location = recordLocation(this.#rules, kind, target);
+    const result = await this.#reader.read(location, options);
     // The set may have grown since it was cached, so look for a missing pin again without the
     // cache.
-    const mayBeOld = place.changes === 'grows' && reading.source === 'cache';
-    if (!mayBeOld || hasPin(target, reading.copies)) return reading;
-    return this.#reader.read(place, { ...options, fresh: true });
+    const mayBeStale = location.changes === 'grows' && result.source === 'cache';
+    if (!mayBeStale || hasPin(target, result.copies)) return result;
+    return this.#reader.read(location, { ...options, fresh: true });
   }
 
   /**
    * Tries the version store first, because small contents of versions are replicated to every host.
    */
-  async #readContent(target: ConcreteAddress, options: ReadOptions): Promise<Reading> {
-    const place = pinnedPlace(target);
-    const bytes = await this.#versions?.content(place.suffix);
-    if (bytes === undefined) return this.#readElsewhere(place, options);
-    const own = { copies: place.open(bytes), source: 'local', holders: [this.#self] } as const;
+  async #readContent(target: ConcreteAddress, options: ReadOptions): Promise<ReadResult> {
+    const location = pinnedLocation(target);
+    const bytes = await this.#versions?.content(location.suffix);
+    if (bytes === undefined) return this.#readElsewhere(location, options);
+    const own = { copies: location.open(bytes), source: 'local', holders: [this.#self] } as const;
     if (options.strict !== true) return own;
-    const reading = await this.#reader.read(place, options);
-    return reading.copies.length > 0 || reading.certain === false ? reading : own;
+    const result = await this.#reader.read(location, options);
+    return result.copies.length > 0 || result.certain === false ? result : own;
   }
 
-  async #readElsewhere(place: Place, options: ReadOptions): Promise<Reading> {
-    const reading = await this.#reader.read(place, options);
-    if (reading.copies.length > 0 || options.localOnly === true) return reading;
-    const found = await this.#versions?.contentOfOthers(place.suffix);
-    if (found === undefined) return reading;
+  async #readElsewhere(location: RecordLocation, options: ReadOptions): Promise<ReadResult> {
+    const result = await this.#reader.read(location, options);
+    if (result.copies.length > 0 || options.localOnly === true) return result;
+    const found = await this.#versions?.fetchContent(location.suffix);
+    if (found === undefined) return result;
     const [holder, bytes] = found;
-    return { copies: place.open(bytes), source: 'dht', holders: [holder] };
+    return { copies: location.open(bytes), source: 'dht', holders: [holder] };
   }
 
   #requireUnclaimed(address: Address): void {
@@ -526,5 +540,5 @@ export class Resolver {
   }
 }
 
-const refusalText = ({ refusal }: Reading): string | undefined =>
+const refusalText = ({ refusal }: ReadResult): string | undefined =>
   refusal === undefined ? undefined : `a copy was found and refused: ${refusal.message}`;

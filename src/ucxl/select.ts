@@ -20,15 +20,15 @@ import { shellQuote } from '../base/shell-quote.ts';
 import { type ConcreteAddress, format, series } from './address.ts';
 import { invalidAddress } from './address-error.ts';
 import type { RecordKind } from './kinds.ts';
-import type { Copy } from './records.ts';
+import type { VerifiedRecord } from './records.ts';
 import { formatTemporal } from './temporal.ts';
-import type { VersionFacts } from './version-reader.ts';
+import type { VersionMetadata } from './version-reader.ts';
 
 /** The version number of every immutable record. */
 const ONLY_VERSION = 1;
 
 export interface Selected {
-  readonly copy: Copy;
+  readonly copy: VerifiedRecord;
   /** 1 for an immutable record. Null for candidates and heads, which differ only by CID. */
   readonly version: number | null;
 }
@@ -45,7 +45,7 @@ export const versionOf = (kind: RecordKind | undefined): number | null =>
  */
 export function selectCopy(
   address: ConcreteAddress,
-  copies: readonly Copy[],
+  copies: readonly VerifiedRecord[],
   kind: RecordKind | undefined,
 ): Selected {
   requireUsedBase(address);
@@ -64,7 +64,7 @@ export function selectCopy(
 }
 
 /** False if the address pins a CID that none of the records has. */
-export const hasPin = ({ temporal }: ConcreteAddress, copies: readonly Copy[]): boolean =>
+export const hasPin = ({ temporal }: ConcreteAddress, copies: readonly VerifiedRecord[]): boolean =>
   temporal.form !== 'pin' || copies.some((copy) => copy.pin === temporal.cid);
 
 /**
@@ -76,8 +76,9 @@ export function requireBare(address: ConcreteAddress, allowed: readonly 'pin'[])
   const text = format(address);
   if (temporal.form !== 'latest' && !allowed.some((form) => form === temporal.form)) {
     const at = series({ ...address, path: '' }).length + 1;
-    const what = allowed.length === 0 ? 'no temporal' : 'no temporal, or the pin of the content';
-    throw invalidAddress('temporal', at, formatTemporal(temporal), what);
+    const expected =
+      allowed.length === 0 ? 'no temporal' : 'no temporal, or the pin of the content';
+    throw invalidAddress('temporal', at, formatTemporal(temporal), expected);
   }
   if (Object.keys(query).length > 0) {
     const at = text.indexOf('?');
@@ -90,8 +91,8 @@ export function requireBare(address: ConcreteAddress, allowed: readonly 'pin'[])
  */
 export function requireUsedBase(address: ConcreteAddress): void {
   const { temporal, query } = address;
-  const counts = temporal.form === 'back' || temporal.form === 'forward';
-  if (query.base === undefined || counts) return;
+  const isRelative = temporal.form === 'back' || temporal.form === 'forward';
+  if (query.base === undefined || isRelative) return;
   const text = format(address);
   throw invalidAddress('query', text.indexOf('?') + 1, 'base', 'base only beside ~~N or ^^N');
 }
@@ -104,7 +105,7 @@ export function notFound(address: ConcreteAddress, why?: string): BzzzError {
 }
 
 /** NOT_FOUND for the case that too few replicas responded to be certain. */
-export function notHeard(address: ConcreteAddress): BzzzError {
+export function notFoundUncertain(address: ConcreteAddress): BzzzError {
   return new BzzzError('NOT_FOUND', `nothing found at ${format(address)} so far`, {
     why: 'too few of the members that may hold it answered',
     hint: 'try again, or ask another host; `bzzz peers` shows who is connected',
@@ -118,11 +119,11 @@ export function notHeard(address: ConcreteAddress): BzzzError {
  */
 export function gone(
   address: ConcreteAddress,
-  { seq, author, timeMs }: VersionFacts,
-  beside: readonly VersionFacts[] = [],
+  { seq, author, timeMs }: VersionMetadata,
+  conflicting: readonly VersionMetadata[] = [],
 ): BzzzError {
   const back = series(address);
-  const siblings = beside.map((one) => {
+  const siblings = conflicting.map((one) => {
     return { version: one.seq, pin: one.pin, type: one.type, author: one.author };
   });
   return new BzzzError('GONE', `${format(address)} was removed`, {
@@ -135,7 +136,7 @@ export function gone(
 /** GONE for an old version whose content retention has pruned. */
 export function contentGone(
   address: ConcreteAddress,
-  { seq, author, timeMs }: VersionFacts,
+  { seq, author, timeMs }: VersionMetadata,
 ): BzzzError {
   const time = new Date(timeMs).toISOString();
   return new BzzzError('GONE', `the content at ${format(address)} was dropped`, {
@@ -146,7 +147,7 @@ export function contentGone(
 }
 
 /** NOT_FOUND for a head record that its writer did not renew in time. */
-export function expired(address: ConcreteAddress, { expires, writer }: Copy): BzzzError {
+export function expired(address: ConcreteAddress, { expires, writer }: VerifiedRecord): BzzzError {
   const query = { ...address.query, stale: true } as const;
   return new BzzzError('NOT_FOUND', `what stands at ${format(address)} is past its time`, {
     why: `${writer} let it expire at ${expires}`,
@@ -155,7 +156,7 @@ export function expired(address: ConcreteAddress, { expires, writer }: Copy): Bz
   });
 }
 
-function isOnlyVersion(address: ConcreteAddress, record: Copy): boolean {
+function isOnlyVersion(address: ConcreteAddress, record: VerifiedRecord): boolean {
   const { temporal } = address;
   switch (temporal.form) {
     case 'latest':
@@ -176,15 +177,15 @@ function isOnlyVersion(address: ConcreteAddress, record: Copy): boolean {
 /**
  * Whether the base of a relative temporal is this record. The default base is the latest version.
  */
-function isAtBase({ query: { base } }: ConcreteAddress, record: Copy): boolean {
+function isAtBase({ query: { base } }: ConcreteAddress, record: VerifiedRecord): boolean {
   if (base === undefined) return true;
   return base.form === 'version' ? base.n === ONLY_VERSION : base.cid === record.pin;
 }
 
 function isLatest({ temporal, query }: ConcreteAddress): boolean {
   if (temporal.form === 'latest') return true;
-  const counts = temporal.form === 'back' || temporal.form === 'forward';
-  return counts && temporal.n === 0 && query.base === undefined;
+  const isRelative = temporal.form === 'back' || temporal.form === 'forward';
+  return isRelative && temporal.n === 0 && query.base === undefined;
 }
 
 /** The `why` and `hint` of an out-of-range error, for each form of record. */

@@ -7,7 +7,7 @@ import type { PeerId } from '../base/brands.ts';
 import type { ConcreteAddress } from './address.ts';
 
 /** The metadata of one version. */
-export interface VersionFacts {
+export interface VersionMetadata {
   readonly seq: number;
   readonly author: PeerId;
   readonly timeMs: number;
@@ -18,9 +18,9 @@ export interface VersionFacts {
 }
 
 export interface FoundVersion {
-  readonly version: VersionFacts;
+  readonly version: VersionMetadata;
   /** The versions that conflict with the latest one, for an address with `?siblings`. */
-  readonly siblings: readonly VersionFacts[];
+  readonly siblings: readonly VersionMetadata[];
 }
 
 export interface VersionReader {
@@ -29,11 +29,11 @@ export interface VersionReader {
   /** Reads a small content from this host's store. */
   content(pin: string): Promise<Uint8Array | undefined>;
   /** Fetches a small content from a peer. Returns the peer and the bytes. */
-  contentOfOthers(pin: string): Promise<readonly [PeerId, Uint8Array] | undefined>;
+  fetchContent(pin: string): Promise<readonly [PeerId, Uint8Array] | undefined>;
   /** If retention has pruned this content, returns a version that references it. */
-  dropped(pin: string): Promise<VersionFacts | undefined>;
+  prunedVersion(pin: string): Promise<VersionMetadata | undefined>;
   /** The members that are not connected. */
-  readonly away: readonly PeerId[];
+  readonly unreachable: readonly PeerId[];
   /** Whether other members may have newer versions. */
   readonly isStale: boolean;
 }

@@ -27,7 +27,7 @@ import { encodeQuery, encodeReply } from '../../src/roster/invitation-wire.ts';
 import { encodeLeave } from '../../src/roster/join-wire.ts';
 import { encodeAsk, encodeSignatures } from '../../src/roster/recovery-wire.ts';
 import { systemRandom as random } from '../../src/system/system.ts';
-import { sealVersion } from '../../src/ucxl/versions/version.ts';
+import { signVersion } from '../../src/ucxl/versions/version.ts';
 import * as versions from '../../src/ucxl/versions/wire.ts';
 import { type Costs, hash, hex, many, page } from './row.ts';
 import type { World } from './world.ts';
@@ -107,9 +107,9 @@ function fork(n: number, world: World): Uint8Array {
   const content = hash(n);
   const body = { at: page(n), seq: 1, parents: [], pin: contentPin(content), size: 32, type: '' };
   const sealed = [1, 2].map(
-    (timeMs) => sealVersion(world.mallory.signer, clusterOf(world), { ...body, timeMs }).envelope,
+    (timeMs) => signVersion(world.mallory.signer, clusterOf(world), { ...body, timeMs }).envelope,
   );
-  return versions.encodeNews({ versions: sealed, contents: [content] });
+  return versions.encodePush({ versions: sealed, contents: [content] });
 }
 
 const termed = (world: World) => ({ v: 1, term: termOf(world) }) as const;
@@ -347,13 +347,13 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
     },
     storedBytes: 4_096,
   },
-  'versions/new': ask(fork, () => versions.encodeTaken(many(1_024, () => 'early')), {
+  'versions/new': ask(fork, () => versions.encodePushResponse(many(1_024, () => 'early')), {
     storedBytes: 4_096,
   }),
   'versions/follow': ask(
-    (n) => versions.encodeFollow({ life: null, from: n, hash: hash(n) }),
+    (n) => versions.encodeFeedRequest({ life: null, from: n, hash: hash(n) }),
     (n) =>
-      versions.encodeFeed({
+      versions.encodeFeedPage({
         life: hex(n).slice(0, 32),
         from: 0,
         end: 64,
@@ -362,16 +362,17 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
       }),
   ),
   'versions/ids': ask(
-    (n) => versions.encodeListWish({ bytes: [hex(n).slice(0, 2)], after: hash(n) }),
-    (n) => versions.encodeListed({ sums: new Map(), ids: versionIds(n) }),
+    (n) => versions.encodeListRequest({ bytes: [hex(n).slice(0, 2)], after: hash(n) }),
+    (n) => versions.encodeListResponse({ sums: new Map(), ids: versionIds(n) }),
   ),
   'versions/get': ask(
-    (n) => versions.encodeWants({ ids: versionIds(n).slice(0, 8), pins: [contentPin(hash(n))] }),
-    () => versions.encodeGiven({ done: 1, versions: junk(1, 4_000), contents: [] }),
+    (n) =>
+      versions.encodeGetRequest({ ids: versionIds(n).slice(0, 8), pins: [contentPin(hash(n))] }),
+    () => versions.encodeGetResponse({ done: 1, versions: junk(1, 4_000), contents: [] }),
   ),
   'versions/claim': ask(
     (n) =>
-      versions.encodeClaim({
+      versions.encodeReserveRequest({
         at: page(n),
         seq: 1,
         id: hex(n),
@@ -380,6 +381,10 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
         ends: false,
       }),
     (_, { honest }) =>
-      versions.encodeClaimed({ answer: 'claimed', by: honest.peerId, versions: junk(16, 4_000) }),
+      versions.encodeReserveResponse({
+        answer: 'claimed',
+        by: honest.peerId,
+        versions: junk(16, 4_000),
+      }),
   ),
 };

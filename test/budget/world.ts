@@ -26,7 +26,7 @@ import { EventLog } from '../../src/system/log/events.ts';
 import { createLogger } from '../../src/system/log/log.ts';
 import { rateLimitedLog } from '../../src/system/log/rate-limited-log.ts';
 import { systemRandom } from '../../src/system/system.ts';
-import { openerOf } from '../../src/ucxl/sealed/keys.ts';
+import { keyUnwrapper } from '../../src/ucxl/sealed/keys.ts';
 import { until } from '../net/support.ts';
 import { type TestClock, testClock } from '../support/world.ts';
 
@@ -114,7 +114,13 @@ async function startHost(dir: string, name: string, clock: TestClock): Promise<H
   const refuseToStop = (): void => {
     throw new Error('a client stopped the daemon');
   };
-  const all = nodeServices(node, reloader, refuseToStop, () => ({ lines: 0 }), openerOf(files.key));
+  const all = nodeServices(
+    node,
+    reloader,
+    refuseToStop,
+    () => ({ lines: 0 }),
+    keyUnwrapper(files.key),
+  );
   const serving = { services: async () => all, clock, log, record: recorder.record.bind(recorder) };
   const socketPath = config.controlSocket;
   const control = createControlServer({ socketPath, version }, { ...serving, network: access });

@@ -6,9 +6,9 @@ import { toHex, utf8Bytes } from '../../src/base/bytes.ts';
 import { contentPin } from '../../src/base/codec.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { type Source, streamOf } from '../../src/ucxl/content.ts';
-import type { Opener } from '../../src/ucxl/sealed/keys.ts';
+import type { KeyUnwrapper } from '../../src/ucxl/sealed/keys.ts';
 import { readPreamble } from '../../src/ucxl/sealed/preamble.ts';
-import { SEALED_TYPE } from '../../src/ucxl/sealed/type.ts';
+import { ENCRYPTED_TYPE } from '../../src/ucxl/sealed/type.ts';
 import { Harness } from '../api/harness.ts';
 import { CLUSTER, gathered, member, opened, PAGE, sealedFor } from '../ucxl/sealed/support.ts';
 import { inProcess, type Ran } from './harness.ts';
@@ -19,7 +19,7 @@ interface Stored {
 }
 
 let h: Harness;
-let [ann, ben, eve]: readonly Opener[] = [];
+let [ann, ben, eve]: readonly KeyUnwrapper[] = [];
 /** What stands at the page, the newest first. */
 let open: Stored[] = [];
 const all = new Map<string, Stored>();
@@ -29,7 +29,7 @@ let beforePut = (): void => {};
 /** The addresses for which the daemon was asked for a key. */
 let unsealed: string[] = [];
 
-const on = (opener: Opener | undefined): Opener => {
+const on = (opener: KeyUnwrapper | undefined): KeyUnwrapper => {
   if (opener === undefined) throw new Error('no such member');
   return opener;
 };
@@ -38,9 +38,9 @@ const keep = (type: string, bytes: Uint8Array): Stored => {
   all.set(contentPin(bytes), stored);
   return stored;
 };
-const forSome = async (text: string, ...readers: (Opener | undefined)[]): Promise<Stored> =>
+const forSome = async (text: string, ...readers: (KeyUnwrapper | undefined)[]): Promise<Stored> =>
   keep(
-    SEALED_TYPE,
+    ENCRYPTED_TYPE,
     await sealedFor(
       [ann, ...readers].map((one) => on(one).self),
       utf8Bytes(text),
@@ -106,7 +106,7 @@ beforeAll(async () => {
   });
   h.node.set('unseal', async (address, preamble) => {
     unsealed.push(address);
-    const key = on(ann).open(CLUSTER, readPreamble(preamble));
+    const key = on(ann).unwrap(CLUSTER, readPreamble(preamble));
     if (key === undefined) throw new BzzzError('NOT_A_READER', 'not for this host');
     return key;
   });
@@ -256,7 +256,7 @@ describe('a request that is typed again with --for', () => {
       readers.map((one) => on(one).self),
       utf8Bytes('text'),
     );
-    refuse(keep(SEALED_TYPE, bytes));
+    refuse(keep(ENCRYPTED_TYPE, bytes));
     const ran = await request('text', on(ben).self);
     expect(ran.code, ran.stderr).toBe(0);
     expect(puts.map((put) => contentPin(put.bytes))).toEqual([contentPin(bytes)]);

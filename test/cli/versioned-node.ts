@@ -32,7 +32,7 @@ export async function serveVersions({ node }: Harness): Promise<VersionedNode> {
       rules,
       self: own.signer.peerId,
       clock,
-      logger: quietLogger,
+      log: quietLogger,
     },
   );
   const reads = {

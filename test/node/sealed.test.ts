@@ -5,23 +5,23 @@ import { contentPin } from '../../src/base/codec.ts';
 import { addressOf } from '../../src/node/records/content.ts';
 import { Sealed } from '../../src/node/records/sealed.ts';
 import { parseConcrete } from '../../src/ucxl/parse.ts';
-import type { Opener } from '../../src/ucxl/sealed/keys.ts';
-import { sealingFor } from '../../src/ucxl/sealed/keys.ts';
-import { SEALED_TYPE } from '../../src/ucxl/sealed/type.ts';
+import type { KeyUnwrapper } from '../../src/ucxl/sealed/keys.ts';
+import { newEncryptionKey } from '../../src/ucxl/sealed/keys.ts';
+import { ENCRYPTED_TYPE } from '../../src/ucxl/sealed/type.ts';
 import type { Version } from '../../src/ucxl/versions/version.ts';
 import { CLUSTER, inParts, member, PAGE } from '../ucxl/sealed/support.ts';
 
 const PUBLIC = 'ucxl://shared:web@lab:public/page.md';
 
-let ann: Opener;
-let ben: Opener;
-let eve: Opener;
+let ann: KeyUnwrapper;
+let ben: KeyUnwrapper;
+let eve: KeyUnwrapper;
 beforeAll(async () => {
   [ann, ben, eve] = await Promise.all([member(1), member(2), member(3)]);
 });
 
 /** @param stored versions as they stand at addresses: series, pin, type. */
-const daemonOf = (opener: Opener, stored: readonly (readonly [string, string, string])[]) => {
+const daemonOf = (opener: KeyUnwrapper, stored: readonly (readonly [string, string, string])[]) => {
   const versions = stored.map(([at, pin, type]) => ({ at, pin, type, author: eve.self }));
   const withContent = async (at: string, pin: string) =>
     versions.find((one) => one.at === at && one.pin === pin) as Version | undefined;
@@ -40,17 +40,17 @@ const pinned = (address: string, pin: string): string =>
 
 describe('A4: the key of a content', () => {
   it('is given out on the hosts of readers', async () => {
-    const { preamble, key } = sealingFor(CLUSTER, PAGE, [ann.self]);
+    const { preamble, key } = newEncryptionKey(CLUSTER, PAGE, [ann.self]);
     const pin = contentPin(preamble);
-    const daemon = daemonOf(ann, [[PAGE, pin, SEALED_TYPE]]);
+    const daemon = daemonOf(ann, [[PAGE, pin, ENCRYPTED_TYPE]]);
     for (const address of [PAGE, pinned(PAGE, pin), addressOf(pin, 'lab')]) {
       expect(await daemon.unseal(address, preamble)).toEqual(key);
     }
   });
 
   it('stays on others, who learn the readers and the author', async () => {
-    const { preamble } = sealingFor(CLUSTER, PAGE, [ann.self]);
-    const daemon = daemonOf(ben, [[PAGE, contentPin(preamble), SEALED_TYPE]]);
+    const { preamble } = newEncryptionKey(CLUSTER, PAGE, [ann.self]);
+    const daemon = daemonOf(ben, [[PAGE, contentPin(preamble), ENCRYPTED_TYPE]]);
     await expect(daemon.unseal(PAGE, preamble)).rejects.toMatchObject({
       code: 'NOT_A_READER',
       why: `it is for ${ann.self} only; ${eve.self} wrote it`,
@@ -59,19 +59,19 @@ describe('A4: the key of a content', () => {
   });
 
   it('is not given out where somebody copied it to', async () => {
-    const { preamble } = sealingFor(CLUSTER, PAGE, [ann.self]);
+    const { preamble } = newEncryptionKey(CLUSTER, PAGE, [ann.self]);
     const pin = contentPin(preamble);
-    const copied = [PUBLIC, pin, SEALED_TYPE] as const;
-    const daemon = daemonOf(ann, [copied, [PAGE, pin, SEALED_TYPE]]);
+    const copied = [PUBLIC, pin, ENCRYPTED_TYPE] as const;
+    const daemon = daemonOf(ann, [copied, [PAGE, pin, ENCRYPTED_TYPE]]);
     for (const address of [PUBLIC, pinned(PUBLIC, pin)]) {
       await expect(daemon.unseal(address, preamble)).rejects.toThrow(/was not written for it/);
     }
   });
 
   it('is not given out for its pin inside another address that has no such version', async () => {
-    const { preamble } = sealingFor(CLUSTER, PAGE, [ann.self]);
+    const { preamble } = newEncryptionKey(CLUSTER, PAGE, [ann.self]);
     const pin = contentPin(preamble);
-    const daemon = daemonOf(ann, [[PAGE, pin, SEALED_TYPE]]);
+    const daemon = daemonOf(ann, [[PAGE, pin, ENCRYPTED_TYPE]]);
     await expect(daemon.unseal(pinned(PUBLIC, pin), preamble)).rejects.toThrow(
       /not written for it/,
     );
@@ -79,24 +79,24 @@ describe('A4: the key of a content', () => {
 });
 
 it('takes bytes that look encrypted for what their version says', async () => {
-  const { preamble } = sealingFor(CLUSTER, PAGE, [ann.self]);
+  const { preamble } = newEncryptionKey(CLUSTER, PAGE, [ann.self]);
   const pin = contentPin(preamble);
   const typeOf = (stored: Parameters<typeof daemonOf>[1], at = PAGE, bytes = preamble) =>
     daemonOf(ann, stored).typeOf(pinned(at, pin), new ChunkReader(inParts(bytes)));
   const plain = 'application/octet-stream';
-  expect(await typeOf([[PAGE, pin, SEALED_TYPE]])).toBe(SEALED_TYPE);
-  expect(await typeOf([[PAGE, pin, SEALED_TYPE]], PUBLIC)).toBe(SEALED_TYPE);
+  expect(await typeOf([[PAGE, pin, ENCRYPTED_TYPE]])).toBe(ENCRYPTED_TYPE);
+  expect(await typeOf([[PAGE, pin, ENCRYPTED_TYPE]], PUBLIC)).toBe(ENCRYPTED_TYPE);
   expect(await typeOf([[PAGE, pin, plain]])).toBe(plain);
   expect(
     await typeOf(
       [
-        [PAGE, pin, SEALED_TYPE],
+        [PAGE, pin, ENCRYPTED_TYPE],
         [PUBLIC, pin, plain],
       ],
       PUBLIC,
     ),
   ).toBe(plain);
   expect(await typeOf([])).toBeUndefined();
-  expect(await typeOf([[PAGE, pin, SEALED_TYPE]], PAGE, Buffer.from('a page'))).toBeUndefined();
+  expect(await typeOf([[PAGE, pin, ENCRYPTED_TYPE]], PAGE, Buffer.from('a page'))).toBeUndefined();
   expect(parseConcrete(pinned(PAGE, pin)).temporal).toEqual({ form: 'pin', cid: pin });
 });

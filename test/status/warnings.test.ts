@@ -10,7 +10,7 @@ import {
   recordStoreWarnings,
   versionWarnings,
 } from '../../src/status/warnings.ts';
-import { roomUse } from '../../src/ucxl/versions/room.ts';
+import { quotaUsage } from '../../src/ucxl/versions/room.ts';
 import { openDisk } from '../dht/support.ts';
 import { guardOver, recordRules, resultOf } from '../support/results.ts';
 import { testClock, testSigner } from '../support/world.ts';
@@ -61,8 +61,8 @@ const [ada, bob] = ['ada', 'bob'] as PeerId[] as [PeerId, PeerId];
 it('warns when the space for versions is 80 % full, and names the largest author', () => {
   const nameOf = (peer: PeerId): string => `host ${peer}`;
   const warningsAt = (...used: (readonly [PeerId, number])[]): readonly string[] => {
-    const contents = roomUse(new Map(used), 100 * 1_048_576);
-    return versionWarnings({ records: roomUse(new Map(), 1), contents }, nameOf);
+    const contents = quotaUsage(new Map(used), 100 * 1_048_576);
+    return versionWarnings({ records: quotaUsage(new Map(), 1), contents }, nameOf);
   };
   const MIB = 1_048_576;
   expect(warningsAt([ada, 39 * MIB], [bob, 39 * MIB])).toEqual([]);

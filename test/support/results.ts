@@ -15,7 +15,7 @@ import { requestIdOf } from '../../src/mpc/request-id.ts';
 import type { Store } from '../../src/storage/store.ts';
 import { recordNamespaces } from '../../src/ucxl/namespaces.ts';
 import { parseConcrete } from '../../src/ucxl/parse.ts';
-import { placeRecord } from '../../src/ucxl/places.ts';
+import { prepareRecord } from '../../src/ucxl/places.ts';
 import type { RecordRules } from '../../src/ucxl/records.ts';
 import { rosterKind } from '../../src/ucxl/roster-kind.ts';
 import { clusterId } from '../mpc/service/cluster.ts';
@@ -40,7 +40,7 @@ export interface Storable {
 
 /** Where a record stands, and the bytes that stand there. */
 export function storable(kinds: RecordRules, address: string, body: Uint8Array): Storable {
-  const { place, value } = placeRecord(kinds, parseConcrete(address), body);
+  const { location: place, value } = prepareRecord(kinds, parseConcrete(address), body);
   const key = createRules(recordNamespaces(kinds)).key(place.namespace, place.suffix);
   return { address, key, value };
 }

@@ -68,7 +68,7 @@ function world(blocks?: MemoryBlocks) {
       store,
       rules,
       clock: testClock(),
-      logger: quietLogger,
+      log: quietLogger,
       self,
       ...(blocks === undefined ? {} : { blocks }),
     },

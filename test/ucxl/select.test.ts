@@ -2,11 +2,11 @@ import { describe, expect, test } from 'vitest';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { contentCid } from '../../src/base/codec.ts';
 import { parseConcrete } from '../../src/ucxl/parse.ts';
-import type { Copy } from '../../src/ucxl/records.ts';
+import type { VerifiedRecord } from '../../src/ucxl/records.ts';
 import { selectCopy } from '../../src/ucxl/select.ts';
 import { certificateKind, errorOf, PROPOSAL_TIME, resultKind } from './support.ts';
 
-const copyOf = (text: string, time: string | null = PROPOSAL_TIME): Copy => ({
+const copyOf = (text: string, time: string | null = PROPOSAL_TIME): VerifiedRecord => ({
   writer: null,
   type: 'text/plain',
   time,

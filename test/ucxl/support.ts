@@ -180,7 +180,7 @@ export function world(
   const warnings: object[] = [];
   const logger = { ...quietLogger, warn: (fields: object) => void warnings.push(fields) };
   const self = signers[0]!.peerId;
-  const resolver = new Resolver(options, { store, rules: ofRules, clock, logger, self });
+  const resolver = new Resolver(options, { store, rules: ofRules, clock, log: logger, self });
   return { store, clock, resolver, warnings };
 }
 

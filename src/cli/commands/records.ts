@@ -10,7 +10,7 @@ import type {
   RemovedDocument,
   ResolveDocument,
 } from '../../node/schemas/schemas.ts';
-import { SEALED_TYPE } from '../../ucxl/sealed/type.ts';
+import { ENCRYPTED_TYPE } from '../../ucxl/sealed/type.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
@@ -167,7 +167,8 @@ export function addRecords(program: Command, act: Act): void {
         const client = await context.client({ waitForStart: true });
         const path = '/v1/records/resolve';
         const found = await client.call<ResolveDocument>('GET', path, { query: { address } });
-        const readers = found.type === SEALED_TYPE ? await readersOf(client, found.pin) : undefined;
+        const readers =
+          found.type === ENCRYPTED_TYPE ? await readersOf(client, found.pin) : undefined;
         const nameOf = await namesOrIds(context, client);
         context.result<Resolved>(
           readers === undefined ? found : { ...found, readers },

@@ -15,9 +15,9 @@ import { DECISION_TYPE } from '../../ucxl/decisions/names.ts';
 import { parseConcrete } from '../../ucxl/parse.ts';
 import type { ReadOptions } from '../../ucxl/reader.ts';
 import type { Opened } from '../../ucxl/resolver.ts';
-import { SEALED_TYPE } from '../../ucxl/sealed/type.ts';
-import type { VersionFacts } from '../../ucxl/version-reader.ts';
-import { parseWanted } from '../../ucxl/versions/finding.ts';
+import { ENCRYPTED_TYPE } from '../../ucxl/sealed/type.ts';
+import type { VersionMetadata } from '../../ucxl/version-reader.ts';
+import { parseSearchPattern } from '../../ucxl/versions/finding.ts';
 import type { Version } from '../../ucxl/versions/version.ts';
 import type { VersionPutOptions } from '../../ucxl/versions/versions.ts';
 import type { ResolveDocument, VersionDocument } from '../schemas/schemas.ts';
@@ -64,7 +64,7 @@ export function addressServices(
     unseal: (address, preamble) => sealed.unseal(addressOf(address, cluster()), preamble),
     async put(address, bytes, options) {
       const at = seriesOf(address);
-      const isSealed = options.readers === 'some' || options.type === SEALED_TYPE;
+      const isSealed = options.readers === 'some' || options.type === ENCRYPTED_TYPE;
       const asked = isSealed ? ({ ...options, readers: 'some' } as const) : options;
       const isDecision = !isSealed && options.type === DECISION_TYPE;
       const source = isDecision ? await checkDecision(bytes) : bytes;
@@ -80,7 +80,7 @@ export function addressServices(
     async history(address, { limit, before }) {
       const entries = await reads.history(address, limit, before);
       const shown = async (one: Version) => {
-        const isDropped = one.pin !== null && (await versions.dropped(one.pin)) !== undefined;
+        const isDropped = one.pin !== null && (await versions.prunedVersion(one.pin)) !== undefined;
         const dropped = isDropped ? ({ dropped: true } as const) : {};
         return { ...versionOf(one), id: one.id, parents: one.parents, ...dropped };
       };
@@ -92,8 +92,8 @@ export function addressServices(
       );
     },
     async discover(pattern, page) {
-      const wanted = resolver.expand(parseWanted(pattern));
-      const { heads, next } = await versions.discover(wanted, page);
+      const wanted = resolver.expand(parseSearchPattern(pattern));
+      const { entries: heads, next } = await versions.discover(wanted, page);
       const announced = page.after === undefined ? announcements.find(wanted) : [];
       const written = heads.map(({ at, seq, pin, timeMs, author }) => ({
         address: at,
@@ -105,12 +105,12 @@ export function addressServices(
       return {
         found: [...announced.map((one) => ({ ...one, version: null })), ...written],
         partial: versions.isStale,
-        unasked: versions.away,
+        unasked: versions.unreachable,
         next: next ?? null,
       };
     },
     watch: (pattern, signal, from) =>
-      versions.watch(resolver.expand(parseWanted(pattern)), signal, from),
+      versions.watch(resolver.expand(parseSearchPattern(pattern)), signal, from),
     async navigate(from, steps) {
       const { path, last } = await reads.navigate(from, steps);
       const { at, seq, pin } = path.at(-1) ?? path[0];
@@ -128,7 +128,7 @@ export function addressServices(
       requireExactAddress(address);
       const found = await open(address);
       const own = addressOf(found.pin, cluster());
-      await versions.keepForGood(found.pin);
+      await versions.keepForever(found.pin);
       const { version: _, ...stored } = await resolver.putContent(own, found.read());
       await backends.store.provide(found.pin);
       return stored;
@@ -151,7 +151,7 @@ const typed = (type: string, size: number, parts: AsyncIterable<Uint8Array>): Co
   [Symbol.asyncIterator]: () => parts[Symbol.asyncIterator](),
 });
 
-const versionOf = ({ seq, pin, timeMs, author, size, type }: VersionFacts): VersionDocument => ({
+const versionOf = ({ seq, pin, timeMs, author, size, type }: VersionMetadata): VersionDocument => ({
   version: seq,
   pin,
   author,

@@ -10,7 +10,7 @@ import { type LinkQuery, LinkWalks } from '../../ucxl/decisions/follow-links.ts'
 import { LinkIndex } from '../../ucxl/decisions/link-index.ts';
 import { parseConcrete } from '../../ucxl/parse.ts';
 import type { Resolver } from '../../ucxl/resolver.ts';
-import { parseWanted } from '../../ucxl/versions/finding.ts';
+import { parseSearchPattern } from '../../ucxl/versions/finding.ts';
 import type { VersionStore } from '../../ucxl/versions/store.ts';
 import type { Versions } from '../../ucxl/versions/versions.ts';
 import type { LinkedDocument } from '../schemas/operation-schemas.ts';
@@ -56,7 +56,7 @@ export class DecisionLinks {
    */
   async find(address: string, query: LinkQuery): Promise<LinkedDocument> {
     const { versions, resolver } = this.#deps;
-    const start = resolver.expand(parseConcrete(series(parseWanted(address))));
+    const start = resolver.expand(parseConcrete(series(parseSearchPattern(address))));
     const isIncomplete = await this.#index.update();
     const { found, next } = await this.#walks.find(series(start), query);
     if (found.length === 0 && query.after === undefined) await versions.find(start);

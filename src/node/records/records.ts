@@ -35,13 +35,13 @@ import type { RosterService } from '../../roster/service.ts';
 import type { Store } from '../../storage/store.ts';
 import { NAMESPACES, recordNamespaces } from '../../ucxl/namespaces.ts';
 import { parseConcrete } from '../../ucxl/parse.ts';
-import { contentPlace, placeRecord, recordPlace } from '../../ucxl/places.ts';
+import { contentLocation, prepareRecord, recordLocation } from '../../ucxl/places.ts';
 import { membershipAddress } from '../../ucxl/protocol-addresses.ts';
 import { decodeCandidates, type RecordRules, requireKind } from '../../ucxl/records.ts';
 import { Resolver, type ResolverOptions } from '../../ucxl/resolver.ts';
 import { rosterKind } from '../../ucxl/roster-kind.ts';
 import type { Exchange } from '../../ucxl/versions/exchange.ts';
-import type { KeepRule } from '../../ucxl/versions/retention.ts';
+import type { RetentionRule } from '../../ucxl/versions/retention.ts';
 import type { Versions } from '../../ucxl/versions/versions.ts';
 import { Announcements, announcementKind } from './announcements.ts';
 import { Content, type ContentDeps } from './content.ts';
@@ -77,7 +77,7 @@ export interface RecordsDeps {
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
   readonly versions: VersionRows;
   /** Which contents of old versions stay; read each time. */
-  readonly keepVersions: () => KeepRule;
+  readonly keepVersions: () => RetentionRule;
   /** Called for an invalid record that a peer sent. */
   readonly refused: (by: PeerId, why: string) => void;
   readonly openSpoolFile: ContentDeps['openSpoolFile'];
@@ -143,7 +143,11 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
   const unpublished = ({ namespace, suffix }: Rule): Uint8Array | undefined => {
     const found = deps.unpublished(suffix);
     if (found === undefined) return undefined;
-    const { place, value } = placeRecord(recordRules, parseConcrete(found.address), found.record);
+    const { location: place, value } = prepareRecord(
+      recordRules,
+      parseConcrete(found.address),
+      found.record,
+    );
     return place.namespace === namespace.name ? value : undefined;
   };
   const elsewhere = async ({ namespace, suffix }: Rule): Promise<Uint8Array | undefined> =>
@@ -197,7 +201,7 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
           openSpoolFile: deps.openSpoolFile,
           supports: network.tags.supports,
           wasStoredHere: async (pin) => {
-            const { namespace, suffix } = contentPlace(pin);
+            const { namespace, suffix } = contentLocation(pin);
             return (await ownWrites.read(rules.key(namespace, suffix))) !== undefined;
           },
           protocol: protocolNames(roster.view.tag).blocks,
@@ -238,7 +242,7 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
         rules: { ...recordRules, kinds: [...recordRules.kinds, announced] },
         self: roster.self,
         clock,
-        logger: log,
+        log,
       });
       const links = new DecisionLinks({
         kv: store.root.sub('links'),
@@ -260,12 +264,12 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
       });
       const keep: Records['keep'] = async (address, record) => {
         const target = parseConcrete(address);
-        const place = recordPlace(recordRules, requireKind(recordRules, target), target);
+        const place = recordLocation(recordRules, requireKind(recordRules, target), target);
         const key = rules.key(place.namespace, place.suffix);
         const stored = await guard.stored(key);
         if (stored !== undefined)
           return decodeCandidates(stored).candidates.map(({ body }) => body);
-        await guard.store(key, placeRecord(recordRules, target, record).value);
+        await guard.store(key, prepareRecord(recordRules, target, record).value);
         return [];
       };
       const switched = [reads.backends, sync];

@@ -17,8 +17,8 @@ import { parseConcrete } from '../../ucxl/parse.ts';
 import type { ReadOptions } from '../../ucxl/reader.ts';
 import type { Opened, Resolver } from '../../ucxl/resolver.ts';
 import type { Exchange } from '../../ucxl/versions/exchange.ts';
-import type { Navigated } from '../../ucxl/versions/navigating.ts';
-import type { Entry, Versions } from '../../ucxl/versions/versions.ts';
+import type { Navigation } from '../../ucxl/versions/navigating.ts';
+import type { HistoryEntry, Versions } from '../../ucxl/versions/versions.ts';
 import type { Announcements } from './announcements.ts';
 import { MemberBackends, type MemberBackendsDeps } from './member-backends.ts';
 
@@ -73,14 +73,14 @@ export class ResolverBackends {
   }
 
   /** @throws as `Versions.history`, and as `open`. */
-  history(address: string, limit: number, before?: number): Promise<readonly Entry[]> {
+  history(address: string, limit: number, before?: number): Promise<readonly HistoryEntry[]> {
     return this.#readVersions(address, (target) =>
       this.#deps.versions.history(target, limit, before),
     );
   }
 
   /** @throws as `Versions.navigate`, and as `open`. */
-  navigate(from: string, steps: number): Promise<Navigated> {
+  navigate(from: string, steps: number): Promise<Navigation> {
     return this.#readVersions(from, (target) => this.#deps.versions.navigate(target, steps));
   }
 

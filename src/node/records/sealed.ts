@@ -11,15 +11,15 @@ import { type ConcreteAddress, format, series } from '../../ucxl/address.ts';
 import { type Source, streamOf } from '../../ucxl/content.ts';
 import { parseConcrete, parseSeries } from '../../ucxl/parse.ts';
 import type { Resolver } from '../../ucxl/resolver.ts';
-import type { Opener } from '../../ucxl/sealed/keys.ts';
+import type { KeyUnwrapper } from '../../ucxl/sealed/keys.ts';
 import { type Preamble, peekPreamble, readPreamble } from '../../ucxl/sealed/preamble.ts';
-import type { VersionFacts } from '../../ucxl/version-reader.ts';
+import type { VersionMetadata } from '../../ucxl/version-reader.ts';
 import type { Versions } from '../../ucxl/versions/versions.ts';
 import { standsForBarePin } from './content.ts';
 
 export interface SealedDeps {
   readonly clusterId: ClusterId;
-  readonly opener: Opener;
+  readonly opener: KeyUnwrapper;
   readonly resolver: Pick<Resolver, 'expand'>;
   readonly versions: Pick<Versions, 'find' | 'withContent'>;
 }
@@ -27,7 +27,7 @@ export interface SealedDeps {
 /** A version, with the series of its address. */
 interface Placed {
   readonly at: string;
-  readonly version: VersionFacts | undefined;
+  readonly version: VersionMetadata | undefined;
 }
 
 /** Opens content for the users of this host. */
@@ -74,7 +74,7 @@ export class Sealed {
         },
       );
     }
-    const key = opener.open(clusterId, preamble);
+    const key = opener.unwrap(clusterId, preamble);
     if (key !== undefined) return key;
     const readers = preamble.readers.map(({ peer }) => peer);
     const by = version === undefined ? '' : `; ${version.author} wrote it`;

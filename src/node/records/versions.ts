@@ -10,22 +10,22 @@ import type { Blocks } from '../../dht/blocks/blocks.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { nextTurn } from '../../system/system.ts';
 import { mayWriteAs } from '../../ucxl/agents.ts';
-import { Contents } from '../../ucxl/versions/contents.ts';
+import { ContentStore } from '../../ucxl/versions/contents.ts';
 import { Exchange } from '../../ucxl/versions/exchange.ts';
-import { Owed } from '../../ucxl/versions/owed.ts';
-import { type KeepRule, Retention } from '../../ucxl/versions/retention.ts';
+import { WantList } from '../../ucxl/versions/owed.ts';
+import { Retention, type RetentionRule } from '../../ucxl/versions/retention.ts';
 import { VersionStore } from '../../ucxl/versions/store.ts';
 import { verifyVersions } from '../../ucxl/versions/version.ts';
 import { Versions } from '../../ucxl/versions/versions.ts';
-import { Writing } from '../../ucxl/versions/writing.ts';
+import { VersionWriter } from '../../ucxl/versions/writing.ts';
 import { MemberBackends } from './member-backends.ts';
 import { OlderDisks } from './older-disks.ts';
 
 /** What this host has on its disk. */
 export interface VersionRows {
   readonly store: VersionStore;
-  readonly contents: Contents;
-  readonly owed: Owed;
+  readonly contents: ContentStore;
+  readonly wantList: WantList;
   /** Where all of it stands. */
   readonly kv: KeyValue;
 }
@@ -45,8 +45,8 @@ export async function openVersionRows(
     mayWrite: (author, { agent }) =>
       roster.view.statusOf(author) === 'stranger' ? undefined : mayWriteAs(author, agent),
   });
-  const contents = await Contents.open(kv);
-  return { kv, store, contents, owed: await Owed.open({ kv, store, contents }) };
+  const contents = await ContentStore.open(kv);
+  return { kv, store, contents, wantList: await WantList.open({ kv, store, contents }) };
 }
 
 export interface VersionNetworkDeps {
@@ -65,7 +65,7 @@ export interface VersionNetworkDeps {
   /** Whether this host was restored, and must say nothing as a voter. */
   readonly isSilent: boolean;
   /** Which contents of old versions stay. */
-  readonly keep: () => KeepRule;
+  readonly keep: () => RetentionRule;
   readonly blocks: Pick<Blocks, 'own' | 'giveUp'>;
 }
 
@@ -77,7 +77,7 @@ export function joinVersions(deps: VersionNetworkDeps) {
     hybrid: 'the others get later what is written here',
     real: 'writes at addresses fail',
   };
-  const trouble = (): string | undefined => versions.full?.message;
+  const trouble = (): string | undefined => versions.quotaError?.message;
   const sync = new MemberBackends(
     { component: 'sync', backend: deps.backend, without, trouble },
     { roster, direct, clock, emit },
@@ -100,9 +100,9 @@ export function joinVersions(deps: VersionNetworkDeps) {
     voters,
     members,
     verifyAhead: verifyVersions,
-    isSilent: () => deps.isSilent,
-    wentBack: (peer) => olderDisks.noticed(peer),
-    isOpen: (at) => {
+    mustAbstain: () => deps.isSilent,
+    onRollback: (peer) => olderDisks.noticed(peer),
+    isEnabled: (at) => {
       return (at === undefined ? mainBackend(choice.state) : choice.backendFor(at)) !== 'mock';
     },
     forked: ({ at, author, seq }, other) => {
@@ -110,12 +110,12 @@ export function joinVersions(deps: VersionNetworkDeps) {
     },
   });
   choice.onChange(() => exchange.resume());
-  const writing = new Writing({ ...rows, exchange, signer, clusterId, clock, members });
+  const writer = new VersionWriter({ ...rows, exchange, signer, clusterId, clock, members });
   const connected = () => direct.connected();
   const versions = new Versions({
     ...rows,
     exchange,
-    writing,
+    writer,
     members,
     connected,
     self: signer.peerId,
@@ -129,7 +129,7 @@ export function joinVersions(deps: VersionNetworkDeps) {
     rule: deps.keep,
     large: {
       own: () => new Set(own.list().map(({ root }) => root)),
-      giveUp: (pin) => deps.blocks.giveUp(pin),
+      unpin: (pin) => deps.blocks.giveUp(pin),
       isStoring: () => versions.isStoring,
     },
   });

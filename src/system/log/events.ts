@@ -1,7 +1,8 @@
 /**
- * The node's events, as `bzzz events` shows them. Every component emits here, and the control
- * socket subscribes. Events are numbered and the last ones are kept, so that a subscriber can
- * resume. A slow subscriber must never delay the node or another subscriber.
+ * The node's publish-subscribe event stream, shown by `bzzz events`. Components emit events, and
+ * API clients subscribe. Events are numbered and recent ones are kept, so that a subscriber can
+ * resume. Each subscriber has a bounded queue, so a slow one never delays the node or other
+ * subscribers.
  * @module
  */
 import { LIMITS } from '../../base/limits.ts';
@@ -9,18 +10,18 @@ import type { Clock } from '../../base/ports.ts';
 import { BoundedQueue } from '../../base/queue.ts';
 
 export interface NodeEvent {
-  /** Begins at 1 in each run of the daemon. */
+  /** Starts at 1 in each run of the daemon. */
   readonly id: number;
   /** ISO 8601 UTC. */
   readonly time: string;
-  /** `peer.connected`, `roster.changed`, `session.completed`, ... */
+  /** For example `peer.connected`, `roster.changed` or `session.completed`. */
   readonly kind: string;
   readonly data: Readonly<Record<string, unknown>>;
 }
 
 type BeforeEach = (kind: string, data: NodeEvent['data']) => void;
 
-/** Keeps the last events in memory; a restart loses them. */
+/** The history is in memory only, so a restart loses it. */
 export class EventLog {
   readonly #clock: Clock;
   readonly #queues = new Set<BoundedQueue<NodeEvent>>();
@@ -32,7 +33,9 @@ export class EventLog {
     this.#clock = clock;
   }
 
-  /** Sets what sees each event before anybody else: the audit log. */
+  /**
+   * Sets the one listener that sees each event before the subscribers do. The audit log uses it.
+   */
   beforeEach(listener: BeforeEach): void {
     this.#before = listener;
   }
@@ -47,13 +50,12 @@ export class EventLog {
   }
 
   /**
-   * @param afterId the queue begins with the kept events after this one; without it, with new
-   * events.
-   * @returns a queue for one subscriber, who returns it with `release`.
+   * @param afterId replay the retained events after this one. If omitted, only new events are sent.
+   * @returns the subscriber's queue, which must be passed to `release` afterwards.
    */
   subscribe(afterId?: number): BoundedQueue<NodeEvent> {
     const owed = afterId === undefined ? [] : this.#history.filter(({ id }) => id > afterId);
-    // Room for all events of the history: none of them may be dropped.
+    // Enlarge the queue so that no replayed event is dropped.
     const queue = new BoundedQueue<NodeEvent>(LIMITS.subscriberQueue + owed.length);
     for (const event of owed) queue.push(event);
     this.#queues.add(queue);

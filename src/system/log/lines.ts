@@ -1,39 +1,39 @@
 /**
- * The queue between the logger and its output, which may be full, gone or stuck. The logger must
- * never wait or fail because of it: lost lines are counted, and a line in the log says how many
- * were lost as soon as the output accepts lines again.
+ * A bounded, non-blocking buffer between the logger and its output. The logger must never block or
+ * fail because its output is full, closed or stalled. Dropped lines are counted, and a notice
+ * reports their number once the output accepts lines again.
  *
- * | output | lines |
+ * | state of the output | effect on new lines |
  * | --- | --- |
- * | accepts them | are written before `write` returns |
- * | is not ready (its reader is stuck) | are kept up to a limit, and retried |
- * | is not ready, and the limit is reached | are lost until all kept lines are written |
- * | fails (disk full, reader gone) | are lost; each new line is one more attempt |
+ * | ready | written before `write` returns |
+ * | stalled | buffered and retried |
+ * | stalled, and the buffer is full | dropped until the buffer has drained |
+ * | failing (disk full, reader gone) | dropped; each new line tries the output again |
  * @module
  */
 
-/** The output of a log. */
+/** A non-blocking output for log lines. */
 export interface LinePort {
   /**
-   * Writes as much as possible without waiting.
-   * @returns the number of bytes written; 0 when the reader is not ready.
-   * @throws when the output failed.
+   * Writes as much as possible without blocking.
+   * @returns the number of bytes written, which is 0 if the reader is not ready.
+   * @throws if the output has failed.
    */
   write(bytes: Uint8Array): number;
-  /** Calls `next` once, a little later. */
+  /** Calls `next` once, after a short delay. */
   later(next: () => void): void;
 }
 
-/** Lines lost since the start. */
+/** The lines dropped since the process started. */
 export interface LogLosses {
   readonly lines: number;
-  /** Why the last line was lost. */
+  /** Why the last line was dropped. */
   readonly reason?: string;
 }
 
 interface Waiting {
   readonly bytes: Uint8Array;
-  /** For a notice: how many lost lines it reports. 0 for any other line. */
+  /** For a loss notice, the number of dropped lines that it reports. Otherwise 0. */
   readonly reports: number;
 }
 
@@ -42,25 +42,25 @@ const SLOW = 'its reader is too slow';
 const reasonOf = (thrown: unknown): string =>
   thrown instanceof Error ? thrown.message : String(thrown);
 
-/** Pure but for its port, which also provides the retries. */
+/** All I/O and timers go through the port. */
 export class LogLines {
   readonly #port: LinePort;
   readonly #notice: (losses: Required<LogLosses>) => string;
   readonly #limitBytes: number;
   #waiting: Waiting[] = [];
   #waitingBytes = 0;
-  /** Bytes of the first waiting line that are written already. */
+  /** How many bytes of the first buffered line have been written. */
   #written = 0;
   /** Whether the output ends in the middle of a line. */
   #torn = false;
   /** Whether a retry is scheduled. */
   #isTimed = false;
   #lost = 0;
-  /** Lost lines that no notice reports yet. */
+  /** Dropped lines that no notice has reported yet. */
   #unreported = 0;
   #reason: string | undefined;
 
-  /** @param notice formats the line that reports losses. */
+  /** @param notice formats the line that reports dropped lines. */
   constructor(port: LinePort, notice: (losses: Required<LogLosses>) => string, limitBytes: number) {
     this.#port = port;
     this.#notice = notice;
@@ -72,11 +72,11 @@ export class LogLines {
     return reason === undefined ? { lines: this.#lost } : { lines: this.#lost, reason };
   }
 
-  /** Takes a line that ends with a newline. */
+  /** @param line must end with a newline. */
   write(line: string): void {
     const bytes = Buffer.from(line);
     const isEmpty = this.#waiting.length === 0;
-    // After a loss, drop new lines until all kept ones are written: the notice has to come first.
+    // After a loss, drop new lines until the buffer has drained, so that the notice comes first.
     const isGap = this.#unreported > 0 && !isEmpty;
     if (isGap || this.#waitingBytes + bytes.length > this.#limitBytes) {
       this.#lose(1, SLOW);
@@ -87,7 +87,10 @@ export class LogLines {
     if (!this.#isTimed) this.#drain();
   }
 
-  /** Writes as many waiting lines as possible. @returns whether none is left. */
+  /**
+   * Writes as many buffered lines as possible.
+   * @returns whether the buffer is empty.
+   */
   flush(): boolean {
     this.#drain();
     return this.#waiting.length === 0;

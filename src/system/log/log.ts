@@ -1,9 +1,10 @@
 /**
- * The node's logger. It writes one JSON object for each line to stderr, or readable text. Every
- * component gets a child of the root logger. All fields pass `redact.ts`, so no secret may reach
- * the output.
+ * The node's structured logger, built on pino. It writes to stderr, as one JSON object per line or
+ * as readable text. Each component gets a child of the root logger. All fields are redacted first,
+ * so that secrets never reach the output.
  *
- * Levels: error = an operator must act; warn = degraded; info = life cycle; debug = detail.
+ * Levels: `error` means that an operator must act, `warn` is degraded operation, `info` is life
+ * cycle, and `debug` is detail.
  * @module
  */
 import { type Logger as PinoLogger, pino } from 'pino';
@@ -15,7 +16,7 @@ import { formatPretty } from './pretty.ts';
 import { rateLimitedLog } from './rate-limited-log.ts';
 import { redact, redactText } from './redact.ts';
 
-/** Takes lines, each with its newline. */
+/** Receives newline-terminated lines. */
 interface LogSink {
   write(line: string): void;
 }
@@ -23,19 +24,19 @@ interface LogSink {
 export interface LogOptions {
   readonly level: 'error' | 'warn' | 'info' | 'debug' | 'silent';
   readonly format: 'json' | 'pretty';
-  /** @default colour when `format` is pretty, stderr is a terminal and NO_COLOR is not set. */
+  /** @default true if `format` is `pretty`, stderr is a terminal and NO_COLOR is unset. */
   readonly colour?: boolean;
   readonly sink: LogSink;
 }
 
 export interface ProcessLog {
   readonly log: Logger;
-  /** Changes the least level that is logged, for all parts. */
+  /** Changes the minimum level for all components. */
   readonly setLevel: (level: LogOptions['level']) => void;
   readonly losses: () => LogLosses;
 }
 
-/** A rate-limited logger to stderr that keeps working when stderr is full, gone or stuck. */
+/** Creates a rate-limited logger that keeps working if stderr is full, closed or stalled. */
 export function openLog(options: Omit<LogOptions, 'sink'>, clock: Clock): ProcessLog {
   const format = formatter(options);
   const notice = ({ lines, reason }: Required<LogLosses>): string => {
@@ -60,8 +61,8 @@ export function openLog(options: Omit<LogOptions, 'sink'>, clock: Clock): Proces
 }
 
 /**
- * The root logger. Give each component its own with `child({component})`.
- * @param threshold is looked at for each line, because a child of pino keeps its first level.
+ * Creates the root logger. Give each component its own with `child({component})`.
+ * @param threshold is read for every line, because pino's children keep their initial level.
  */
 export function createLogger(
   options: LogOptions,
@@ -74,7 +75,7 @@ export function createLogger(
       base: null,
       timestamp: () => `,"time":"${now()}"`,
       formatters: { level: (label) => ({ level: label }) },
-      // `redact` has made plain objects of errors.
+      // `redact` has already converted errors to plain objects.
       serializers: { err: (error) => error },
     },
     { write: (line: string) => options.sink.write(format(line)) },
@@ -91,7 +92,7 @@ function formatter(options: Omit<LogOptions, 'sink'>): (line: string) => string 
   return (line) => formatPretty(line, colour);
 }
 
-/** From the fewest lines to the most. */
+/** Ordered from least to most verbose. */
 const LEVELS = ['silent', 'error', 'warn', 'info', 'debug'] as const;
 type Level = Exclude<(typeof LEVELS)[number], 'silent'>;
 
@@ -105,7 +106,7 @@ function wrap(
   const at =
     (level: Level) =>
     (fields: object, message: string): void => {
-      // Redaction costs time, so lines below the log level skip it.
+      // Redaction is expensive, so skip it for disabled levels.
       if (!isEnabled(level, threshold)) return;
       inner[level](redact(fields), redactText(message));
     };

@@ -1,5 +1,5 @@
 /**
- * Writes the log to standard error without ever blocking the process.
+ * Non-blocking writes to standard error, so that a stalled log reader cannot stall the process.
  * @module
  */
 import { closeSync, constants, fstatSync, openSync, readFileSync, writeSync } from 'node:fs';
@@ -9,11 +9,11 @@ import type { LinePort } from './lines.ts';
 
 const STDERR = 2;
 const RETRY_MS = 50;
-/** Longest delay of the process's end for its last lines. */
+/** How long the process may delay its exit to flush the last lines. */
 const LAST_MS = 200;
 const LAST_STEP_MS = 10;
 
-/** An output whose writes return 0 where they would block. */
+/** Returns an output whose writes return 0 instead of blocking. */
 export function standardError(): LinePort {
   const fd = nonBlocking();
   return {
@@ -29,7 +29,7 @@ export function standardError(): LinePort {
   };
 }
 
-/** Calls `flush` at the end of the process until nothing is left, for at most {@link LAST_MS}. */
+/** At process exit, calls `flush` until it returns true, for at most {@link EXIT_FLUSH_MS}. */
 export function flushAtExit(flush: () => boolean): void {
   process.once('exit', () => {
     const still = new Int32Array(new SharedArrayBuffer(4));
@@ -39,18 +39,18 @@ export function flushAtExit(flush: () => boolean): void {
   });
 }
 
-/** @returns a descriptor of standard error whose writes fail with EAGAIN instead of blocking. */
+/** @returns a descriptor for standard error whose writes fail with EAGAIN instead of blocking. */
 function nonBlocking(): number {
   if (isatty(STDERR)) return ownTerminal() ?? STDERR;
-  // Creating this stream makes a pipe or socket non-blocking; a file never blocks.
+  // Creating this stream makes a pipe or socket non-blocking. Regular files never block.
   void process.stderr;
   return STDERR;
 }
 
 /**
- * Opens the terminal again, because the descriptor from the shell is shared: making it non-blocking
- * would make the shell's non-blocking too.
- * @returns undefined if the terminal belongs to another user and does not control this process.
+ * Reopens the terminal. The inherited descriptor is shared with the shell, so making it
+ * non-blocking would affect the shell too.
+ * @returns undefined if the terminal belongs to another user and is not the controlling terminal.
  */
 function ownTerminal(): number | undefined {
   const flags = constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY;
@@ -61,17 +61,17 @@ function ownTerminal(): number | undefined {
       if (isatty(fd)) return fd;
       closeSync(fd);
     } catch {
-      // No permission: try the next path, or use the shared descriptor.
+      // Permission denied: try the next path, or fall back to the shared descriptor.
     }
   }
   return undefined;
 }
 
-/** Whether /dev/tty is the terminal of standard error; see proc(5), `tty_nr`. */
+/** Whether standard error is the controlling terminal, /dev/tty. See `tty_nr` in proc(5). */
 function isControlling(): boolean {
   try {
     const stat = readFileSync('/proc/self/stat', 'utf8');
-    // The second field, the program's name in parentheses, may contain blanks.
+    // The second field is the program name in parentheses, which may contain spaces.
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
     return Number(fields[4]) === fstatSync(STDERR).rdev;
   } catch {

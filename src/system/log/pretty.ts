@@ -1,21 +1,20 @@
 /**
- * Formats log lines for terminals: `12:00:01 info  roster: admitted peerId=12D3... epoch=3`. Pure.
+ * Formats JSON log lines for a terminal: `12:00:01 info  roster: admitted peerId=12D3... epoch=3`.
  * @module
  */
 
 const COLOURS: Readonly<Record<string, number>> = { error: 31, warn: 33, info: 32, debug: 90 };
 
-/** Escapes control characters: a peer's name must not control the reader's terminal. */
+/** Escapes control characters, so that text from a peer cannot inject terminal escape sequences. */
 const visible = (text: string): string =>
   text.replaceAll(/[\p{Cc}\p{Cf}]/gu, (c) => JSON.stringify(c).slice(1, -1).padEnd(1, '?'));
 
-/** Formats one JSON log line; any other line passes unchanged. */
+/** Formats one JSON log line. Any other line is returned unchanged. */
 export function formatPretty(line: string, colour: boolean): string {
   let fields: Record<string, unknown>;
   try {
     fields = JSON.parse(line);
   } catch {
-    // Not JSON: show it as it is.
     return line;
   }
   const { level, time, msg, component, ...rest } = fields;
@@ -33,7 +32,7 @@ function short(v: unknown): string {
   return visible(text);
 }
 
-/** Errors as on the terminal: what, why and the code. */
+/** Formats an error as the CLI does: message, reason and code. */
 function errorText(v: unknown): string | undefined {
   if (typeof v !== 'object' || v === null || !('message' in v) || !('code' in v)) return undefined;
   const why = 'why' in v ? `: ${v.why}` : '';

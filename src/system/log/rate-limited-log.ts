@@ -1,8 +1,8 @@
 /**
- * Rate limiting for the root logger, so that no peer or client can fill the log. A line is charged
- * to the sender of the request that caused it, else to the peer that it names, else to the daemon.
- * Suppressed lines are counted: at the end of the minute, the last one is written with their number
- * in the field `leftOut`.
+ * Fixed-window rate limiting for the root logger, so that no peer or client can flood the log. A
+ * line is charged to the sender of the request that caused it, otherwise to the peer that it names,
+ * otherwise to the daemon. At the end of each minute, the last suppressed line is written with the
+ * number of suppressed lines in `leftOut`.
  * @module
  */
 import type { Clock, Logger } from '../../base/ports.ts';
@@ -12,9 +12,9 @@ import { currentSender, OWNER } from '../limits/sender.ts';
 type Level = Exclude<keyof Logger, 'child'>;
 
 const WINDOW_MS = 60_000;
-/** Lines per minute and level that one sender can cause. */
+/** The lines that one sender can cause per minute and level. */
 export const LOG_LINES = { error: 60, warn: 60, info: 60, debug: 6_000 } as const;
-/** The daemon's own work gets this many times as much. */
+/** The daemon's own limit is this many times higher. */
 const OWN_FACTOR = 10;
 const SENDERS = 256;
 
@@ -24,7 +24,7 @@ export interface RateLimitedLog {
   readonly flush: () => void;
 }
 
-/** @param isEnabled whether lines of a level are written at all. Others are not counted. */
+/** @param isEnabled whether a level is logged at all. Lines of disabled levels are not counted. */
 export function rateLimitedLog(
   root: Logger,
   clock: Clock,
@@ -43,7 +43,7 @@ export function rateLimitedLog(
     info: allowance(factor * LOG_LINES.info),
     debug: allowance(factor * LOG_LINES.debug),
   });
-  /** Equal warnings about one peer are written once a minute. */
+  /** Identical warnings about one peer are written once a minute. */
   const repeats = allowance(1);
   const ofSenders = levels(1);
   const ofDaemon = levels(OWN_FACTOR);

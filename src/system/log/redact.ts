@@ -1,6 +1,6 @@
 /**
- * Removes secrets from log lines, which all pass through it, and from documents that people pass
- * on. Neither contains secrets, message contents or byte arrays. Pure.
+ * Redacts secrets, message contents and byte arrays from log lines and from documents that users
+ * share, such as support bundles. Every log line passes through it.
  * @module
  */
 import { BzzzError, ERRORS } from '../../base/errors.ts';
@@ -8,7 +8,7 @@ import { BzzzError, ERRORS } from '../../base/errors.ts';
 const HIDDEN = '[hidden]';
 const MAX_TEXT = 2_048;
 
-/** Names of fields that are never logged; case, `_` and `-` are ignored. */
+/** Fields with these names are never logged. Case, `_` and `-` are ignored. */
 const SECRET_NAMES = new Set([
   'share',
   'shares',
@@ -22,29 +22,28 @@ const SECRET_NAMES = new Set([
   'dek',
 ]);
 
-/** Fields are not logged either if their name contains one of these. */
+/** Fields whose name contains one of these words are never logged. */
 const SECRET_PARTS =
   /secret|passphrase|password|seed|nonce|hiding|binding|privatekey|signingshare|subshare/;
 
-/** Whether a field of this name may hold a secret. */
 const isSecretName = (name: string): boolean => {
   const plain = name.toLowerCase().replaceAll(/[_-]/g, '');
   return SECRET_NAMES.has(plain) || SECRET_PARTS.test(plain);
 };
 
-/** The bearer in a token, or alone. */
+/** Matches a bearer credential, whether it is part of a token or stands alone. */
 const BEARER = /[0-9a-f]{16}\.[\w-]{43}/g;
 
-/** Shortens a text and hides invitations and tokens, which contain a secret, in it. */
+/** Truncates a text, and masks any invitations and tokens in it, since both contain secrets. */
 export const redactText = (text: string): string => {
   const short = text.length > MAX_TEXT ? `${text.slice(0, MAX_TEXT)}...` : text;
   return short.replaceAll(/bzzz1[A-Za-z0-9_-]{16,}/g, '[invitation]').replaceAll(BEARER, '[token]');
 };
 
-/** How much of nested values is kept. */
+/** Limits on how much of a nested value is kept. */
 interface Room {
   readonly depth: number;
-  /** Of each list and each record. */
+  /** Maximum entries per array or object. */
   readonly items: number;
 }
 
@@ -53,11 +52,14 @@ const DOCUMENT: Room = { depth: Number.POSITIVE_INFINITY, items: Number.POSITIVE
 
 const inside = ({ depth, items }: Room): Room => ({ depth: depth - 1, items });
 
-/** @returns a copy of `fields` as plain JSON of bounded size, without secrets and bytes. */
+/** @returns a size-bounded, JSON-safe copy of `fields` without secrets or bytes. */
 export const redact = (fields: object): Record<string, unknown> =>
   record(fields, LINE) as Record<string, unknown>;
 
-/** @returns a copy of a JSON document with all its parts, but without secrets. */
+/**
+ * @returns a copy of a JSON document without secrets. Its depth and number of entries are not
+ * limited.
+ */
 export const redactDocument = (document: unknown): unknown => value(document, DOCUMENT);
 
 function value(v: unknown, room: Room): unknown {
@@ -65,7 +67,7 @@ function value(v: unknown, room: Room): unknown {
   if (typeof v === 'bigint' || typeof v === 'symbol') return String(v);
   if (typeof v === 'function') return '[function]';
   if (typeof v !== 'object' || v === null) return v;
-  // Bytes may be key material. To log a hash, pass its hex form.
+  // Bytes may be key material. To log a hash, pass it as hex.
   if (ArrayBuffer.isView(v)) return `[${v.byteLength} bytes]`;
   if (v instanceof ArrayBuffer) return `[${v.byteLength} bytes]`;
   if (v instanceof Error) return error(v, room);
@@ -86,7 +88,7 @@ function list(items: readonly unknown[], room: Room): unknown[] {
 function record(fields: object, room: Room): unknown {
   if (room.depth <= 0) return '[deep]';
   const entries = Object.entries(fields).slice(0, room.items);
-  // Numbers hold no secret: under such a name they count.
+  // A number under a secret name is just a count, such as `shares: 3`.
   const isShown = (name: string, v: unknown): boolean =>
     typeof v === 'number' || !isSecretName(name) || (name === 'message' && isErrorShape(fields));
   return Object.fromEntries(
@@ -94,7 +96,7 @@ function record(fields: object, room: Room): unknown {
   );
 }
 
-/** Whether these are the fields of an error from another host: their `message` may be logged. */
+/** Whether the fields are a serialized error from another host, whose `message` may be logged. */
 const isErrorShape = (fields: object): boolean =>
   'code' in fields &&
   typeof fields.code === 'string' &&

@@ -16,7 +16,7 @@ import { parseConcrete } from '../parse.ts';
 import { LINK_TYPES } from './names.ts';
 
 /** The maximum length of the fields that listings show. */
-const WORD = 128;
+const MAX_LABEL_BYTES = 128;
 
 /** A link target. The agent `self` refers to the document's author. */
 const address = z.string().check(({ value, issues }) => {
@@ -28,9 +28,9 @@ const address = z.string().check(({ value, issues }) => {
 });
 
 const schema = z.looseObject({
-  id: text(WORD),
-  kind: text(WORD),
-  status: text(WORD),
+  id: text(MAX_LABEL_BYTES),
+  kind: text(MAX_LABEL_BYTES),
+  status: text(MAX_LABEL_BYTES),
   reasons: z.array(z.string()),
   links: z.array(z.looseObject({ to: address, type: z.enum(LINK_TYPES) })),
   refs: z.array(z.string()),
@@ -49,8 +49,8 @@ export function parseDecision(bytes: Uint8Array): Decision {
   const issue = result.error.issues[0];
   const part = issue?.path.join('.') ?? '';
   const wants = issue === undefined ? '' : expectedValueText(issue);
-  const what = part === '' ? 'the decision is no object' : `${part} of the decision is wrong`;
-  throw new BzzzError('BAD_REQUEST', what, {
+  const message = part === '' ? 'the decision is no object' : `${part} of the decision is wrong`;
+  throw new BzzzError('BAD_REQUEST', message, {
     // Use `part`, not `field`, which means a request field: `links.0.type` would be mistaken for
     // `put --type`.
     why: `expected ${wants}`,

@@ -8,7 +8,7 @@
  */
 import { BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
-import type { DecisionWords, Link, LinkIndex } from './link-index.ts';
+import type { DecisionSummary, Link, LinkIndex } from './link-index.ts';
 import type { LinkType } from './names.ts';
 
 export interface LinkQuery {
@@ -30,7 +30,7 @@ interface Reached extends Link {
 /** An address, with the link by which it was first reached. */
 interface Linked extends Reached {
   /** Undefined if the address holds no decision. */
-  readonly words: DecisionWords | undefined;
+  readonly words: DecisionSummary | undefined;
 }
 
 export interface LinkedPage {
@@ -39,14 +39,14 @@ export interface LinkedPage {
   readonly next: string | undefined;
 }
 
-export type Links = Pick<LinkIndex, 'words' | 'linksFrom' | 'linksTo'>;
+export type Links = Pick<LinkIndex, 'summary' | 'linksFrom' | 'linksTo'>;
 
 /** Maximum addresses per page. */
-const PAGE = 1_000;
+const PAGE_SIZE = 1_000;
 /** Maximum addresses per search, which bounds the set of visited addresses. */
-const MOST = 100_000;
+const MAX_VISITED = 100_000;
 /** How many paused searches are kept, and for how long. */
-const PAUSED = 4;
+const MAX_PAUSED = 4;
 const PAUSED_MS = 60_000;
 
 /** Runs link queries one page at a time. */
@@ -69,10 +69,10 @@ export class LinkWalks {
   async find(start: string, query: LinkQuery = {}): Promise<LinkedPage> {
     const walk = this.#resume(start, query) ?? (await this.#begin(start, query));
     const found: Linked[] = [];
-    while (found.length < PAGE) {
+    while (found.length < PAGE_SIZE) {
       const { value, done } = await walk.next();
       if (done === true) return { found, next: undefined };
-      found.push({ ...value, words: await this.#links.words(value.address) });
+      found.push({ ...value, words: await this.#links.summary(value.address) });
     }
     const next = found.at(-1)?.address;
     this.#pause(keyOf(start, { ...query, ...(next === undefined ? {} : { after: next }) }), walk);
@@ -103,7 +103,7 @@ export class LinkWalks {
 
   #pause(key: string, walk: AsyncGenerator<Reached, void>): void {
     const [oldest] = this.#paused.keys();
-    if (this.#paused.size >= PAUSED && oldest !== undefined) this.#paused.delete(oldest);
+    if (this.#paused.size >= MAX_PAUSED && oldest !== undefined) this.#paused.delete(oldest);
     this.#paused.set(key, walk);
     this.#clock.after(PAUSED_MS, () => {
       if (this.#paused.get(key) === walk) this.#paused.delete(key);
@@ -117,17 +117,17 @@ const keyOf = (start: string, { back, type, depth, after }: LinkQuery): string =
 async function* follow(
   links: Links,
   start: string,
-  { back = false, type: wanted, depth: most = 1 }: LinkQuery,
+  { back = false, type: wanted, depth: maxDepth = 1 }: LinkQuery,
 ): AsyncGenerator<Reached, void> {
   const seen = new Set([start]);
   // This array is the queue: the loop also visits the entries that it appends.
   const reached = [{ at: start, depth: 0 }];
   for (const { at, depth } of reached) {
-    if (depth === most) return;
+    if (depth === maxDepth) return;
     for await (const link of back ? links.linksTo(at) : links.linksFrom(at)) {
       const { address, type } = link;
       if (seen.has(address) || (wanted !== undefined && type !== wanted)) continue;
-      if (seen.size > MOST) throw tooMany(start);
+      if (seen.size > MAX_VISITED) throw tooMany(start);
       seen.add(address);
       reached.push({ at: address, depth: depth + 1 });
       yield { ...link, depth: depth + 1 };
@@ -136,6 +136,6 @@ async function* follow(
 }
 
 const tooMany = (start: string): BzzzError =>
-  new BzzzError('TOO_LARGE', `more than ${MOST} addresses are linked with ${start}`, {
+  new BzzzError('TOO_LARGE', `more than ${MAX_VISITED} addresses are linked with ${start}`, {
     hint: 'ask for fewer links in a row, or for one type of them',
   });

@@ -23,15 +23,15 @@ import { WriteBatch } from '../../base/write-batch.ts';
 import { type ConcreteAddress, format, series, seriesId } from '../address.ts';
 import { expandSelf, selfAgent } from '../agents.ts';
 import { parseConcrete, parseSeries } from '../parse.ts';
-import type { Head } from '../versions/admission.ts';
-import { readSome, type VersionStore } from '../versions/store.ts';
+import type { LatestEntry } from '../versions/admission.ts';
+import { readBatch, type VersionStore } from '../versions/store.ts';
 import { readDecision } from './decision.ts';
 import { DECISION_TYPE, LINK_TYPES, type LinkType } from './names.ts';
 
 export interface LinkIndexDeps {
   /** A dedicated database namespace. */
   readonly kv: KeyValue;
-  readonly store: Pick<VersionStore, 'life' | 'placeOf' | 'end' | 'feed' | 'head'>;
+  readonly store: Pick<VersionStore, 'incarnation' | 'offsetOf' | 'end' | 'feed' | 'latest'>;
   /** Reads the content of a pinned address. Returns undefined if it is unavailable. */
   readonly content: (
     address: ConcreteAddress,
@@ -51,7 +51,7 @@ export interface Link {
 }
 
 /** The fields of a decision that listings show. */
-export interface DecisionWords {
+export interface DecisionSummary {
   readonly id: string;
   readonly kind: string;
   readonly status: string;
@@ -74,7 +74,7 @@ type Row = Readonly<z.output<typeof rowSchema>>;
 const ROW_BYTES = 4 * LIMITS.contentBytes;
 const cursorRow = z.tuple([z.string(), field.uint]);
 const CURSOR_KEY = 'at';
-const NOTHING = new Uint8Array();
+const EMPTY = new Uint8Array();
 const keys = {
   decision: (at: string) => `d/${at}`,
   linksTo: (at: string) => `b/${seriesId(at)}/`,
@@ -82,18 +82,18 @@ const keys = {
 } as const;
 
 /** Versions read, or rows deleted, per batch. */
-const BLOCK = 256;
+const BATCH_SIZE = 256;
 /** Missing contents fetched in parallel, and the number of such batches per query. */
-const FETCHED = 64;
-const ROUNDS = 16;
+const FETCH_BATCH_SIZE = 64;
+const MAX_FETCH_BATCHES = 16;
 
 export class LinkIndex {
   readonly #deps: LinkIndexDeps;
-  readonly #turns = new KeyQueue();
+  readonly #queue = new KeyQueue();
   /**
    * The last address whose content was requested. Missing contents are tried in round-robin order.
    */
-  #looked = '';
+  #lastRequested = '';
 
   constructor(deps: LinkIndexDeps) {
     this.#deps = deps;
@@ -105,14 +105,14 @@ export class LinkIndex {
    * @throws DISK_FAILED.
    */
   update(): Promise<boolean> {
-    return this.#turns.run('', async () => {
+    return this.#queue.run('', async () => {
       await this.#readFeed();
       return this.#fetchMissing();
     });
   }
 
   /** Returns undefined if the address holds no decision. */
-  async words(at: string): Promise<DecisionWords | undefined> {
+  async summary(at: string): Promise<DecisionSummary | undefined> {
     return this.#row(this.#deps.kv, at);
   }
 
@@ -128,12 +128,12 @@ export class LinkIndex {
   async *linksTo(at: string): AsyncGenerator<Link> {
     const prefix = keys.linksTo(at);
     let last = prefix;
-    let isMore = true;
-    while (isMore) {
+    let hasMore = true;
+    while (hasMore) {
       // Read in batches, so that a slow consumer never holds a database iterator open.
       const block: (readonly [string, Uint8Array])[] = [];
       for await (const entry of this.#deps.kv.entries(prefix, last)) {
-        if (entry[0] !== last && block.push(entry) === BLOCK) break;
+        if (entry[0] !== last && block.push(entry) === BATCH_SIZE) break;
       }
       for (const [key, row] of block) {
         const from = key.slice(prefix.length);
@@ -141,7 +141,7 @@ export class LinkIndex {
         for (const [to, type, text] of links) yield { address: from, from, to: text ?? to, type };
         last = key;
       }
-      isMore = block.length === BLOCK;
+      hasMore = block.length === BATCH_SIZE;
     }
   }
 
@@ -152,18 +152,18 @@ export class LinkIndex {
 
   async #readFeed(): Promise<void> {
     const { kv, store, nextTurn } = this.#deps;
-    for (let n = await this.#begin(); n < store.end; ) {
-      const block = await readSome(store, n, BLOCK);
+    for (let n = await this.#resumeOffset(); n < store.end; ) {
+      const block = await readBatch(store, n, BATCH_SIZE);
       n += Math.max(1, block.length);
-      const draft = new WriteBatch(kv);
+      const batch = new WriteBatch(kv);
       for (const at of new Set(block.map((version) => version.at))) {
-        const isOne = block.some((one) => one.at === at && one.type === DECISION_TYPE);
-        if (isOne || (await draft.get(keys.decision(at))) !== undefined) {
-          await this.#refresh(draft, at, 'here');
+        const hasDecision = block.some((one) => one.at === at && one.type === DECISION_TYPE);
+        if (hasDecision || (await batch.get(keys.decision(at))) !== undefined) {
+          await this.#refresh(batch, at, 'here');
         }
       }
-      draft.put(CURSOR_KEY, encode([store.life, n]));
-      await kv.batch(draft.ops);
+      batch.put(CURSOR_KEY, encode([store.incarnation, n]));
+      await kv.batch(batch.ops);
       await nextTurn();
     }
   }
@@ -171,16 +171,16 @@ export class LinkIndex {
   /**
    * Returns the feed offset to resume from. Clears the index if the feed was reset or rolled back.
    */
-  async #begin(): Promise<number> {
+  async #resumeOffset(): Promise<number> {
     const { kv, store } = this.#deps;
     const row = await kv.get(CURSOR_KEY);
     if (row === undefined) return 0;
-    const [life, n] = decode('how far links were read', cursorRow, row, 128);
-    if (store.placeOf({ life, n }) === n) return n;
+    const [incarnation, n] = decode('how far links were read', cursorRow, row, 128);
+    if (store.offsetOf({ life: incarnation, n }) === n) return n;
     const old: KeyValueOp[] = [];
     for await (const [key] of kv.entries()) {
       old.push({ type: 'del', key });
-      if (old.length === BLOCK) await kv.batch(old.splice(0));
+      if (old.length === BATCH_SIZE) await kv.batch(old.splice(0));
     }
     await kv.batch(old);
     return 0;
@@ -190,27 +190,30 @@ export class LinkIndex {
    * Re-indexes one address.
    * @returns false if the content of its latest version is missing.
    */
-  async #refresh(draft: WriteBatch, at: string, where: 'here' | 'anywhere'): Promise<boolean> {
-    const head = await this.#deps.store.head(parseSeries(at));
-    const before = await this.#row(draft, at);
-    if (head === undefined || head.id === before?.version) return true;
-    const bytes = isDecision(head) ? await this.#contentOf(head, where) : undefined;
-    if (bytes === undefined && isDecision(head)) {
-      draft.put(keys.missing(at), NOTHING);
+  async #refresh(batch: WriteBatch, at: string, where: 'here' | 'anywhere'): Promise<boolean> {
+    const latest = await this.#deps.store.latest(parseSeries(at));
+    const before = await this.#row(batch, at);
+    if (latest === undefined || latest.id === before?.version) return true;
+    const bytes = isDecision(latest) ? await this.#contentOf(latest, where) : undefined;
+    if (bytes === undefined && isDecision(latest)) {
+      batch.put(keys.missing(at), EMPTY);
       return false;
     }
-    draft.del(keys.missing(at));
-    for (const [to] of before?.links ?? []) draft.del(keys.linksTo(to) + at);
-    const row = bytes === undefined ? undefined : rowOf(head, bytes);
-    if (row === undefined) draft.del(keys.decision(at));
-    else draft.put(keys.decision(at), encode(row));
+    batch.del(keys.missing(at));
+    for (const [to] of before?.links ?? []) batch.del(keys.linksTo(to) + at);
+    const row = bytes === undefined ? undefined : rowOf(latest, bytes);
+    if (row === undefined) batch.del(keys.decision(at));
+    else batch.put(keys.decision(at), encode(row));
     for (const [to, links] of Map.groupBy(row?.links ?? [], ([address]) => address)) {
-      draft.put(keys.linksTo(to) + at, encode(links));
+      batch.put(keys.linksTo(to) + at, encode(links));
     }
     return true;
   }
 
-  #contentOf({ at, pin }: Head, where: 'here' | 'anywhere'): Promise<Uint8Array | undefined> {
+  #contentOf(
+    { at, pin }: LatestEntry,
+    where: 'here' | 'anywhere',
+  ): Promise<Uint8Array | undefined> {
     const temporal = { form: 'pin', cid: pin ?? '' } as const;
     const address = { ...parseSeries(at), form: 'concrete', temporal, query: {}, fragment: '' };
     return this.#deps.content(address as ConcreteAddress, where);
@@ -222,12 +225,12 @@ export class LinkIndex {
     for (let round = 0; ; round++) {
       const missing = await this.#nextMissing();
       if (missing.length === 0) return false;
-      if (round === ROUNDS) return true;
+      if (round === MAX_FETCH_BATCHES) return true;
       const found = await Promise.all(
         missing.map(async (at) => {
-          const draft = new WriteBatch(kv);
-          const isFound = await this.#refresh(draft, at, 'anywhere');
-          if (isFound) await kv.batch(draft.ops);
+          const batch = new WriteBatch(kv);
+          const isFound = await this.#refresh(batch, at, 'anywhere');
+          if (isFound) await kv.batch(batch.ops);
           return isFound;
         }),
       );
@@ -238,24 +241,24 @@ export class LinkIndex {
   async #nextMissing(): Promise<readonly string[]> {
     const prefix = keys.missing('');
     const next: string[] = [];
-    for (const from of new Set([this.#looked, ''])) {
+    for (const from of new Set([this.#lastRequested, ''])) {
       for await (const [key] of this.#deps.kv.entries(prefix, prefix + from)) {
         const at = key.slice(prefix.length);
-        if (at === this.#looked && from !== '') continue;
-        if (next.push(at) === FETCHED) break;
+        if (at === this.#lastRequested && from !== '') continue;
+        if (next.push(at) === FETCH_BATCH_SIZE) break;
       }
       if (next.length > 0) break;
     }
-    this.#looked = next.at(-1) ?? '';
+    this.#lastRequested = next.at(-1) ?? '';
     return next;
   }
 }
 
-const isDecision = ({ pin, type, size }: Head): boolean =>
+const isDecision = ({ pin, type, size }: LatestEntry): boolean =>
   pin !== null && type === DECISION_TYPE && size <= LIMITS.contentBytes;
 
 /** Returns undefined if the content is not a valid decision. */
-function rowOf({ id: version, author }: Head, bytes: Uint8Array): Row | undefined {
+function rowOf({ id: version, author }: LatestEntry, bytes: Uint8Array): Row | undefined {
   const decision = readDecision(bytes);
   if (decision === undefined) return undefined;
   const { id, kind, status, links } = decision;

@@ -29,7 +29,7 @@ await sodium.ready;
 const KEY_BYTES = 32;
 
 /** The key for one content, and the preamble from which readers recover it. */
-export interface Sealing {
+export interface EncryptionKey {
   readonly preamble: Uint8Array;
   readonly key: Uint8Array;
 }
@@ -39,12 +39,16 @@ export interface Sealing {
  * @param at the canonical address that the content is for.
  * @throws BAD_MESSAGE if a reader's identity is not a valid key.
  */
-export function sealingFor(clusterId: ClusterId, at: string, readers: readonly PeerId[]): Sealing {
+export function newEncryptionKey(
+  clusterId: ClusterId,
+  at: string,
+  readers: readonly PeerId[],
+): EncryptionKey {
   const secret = sodium.randombytes_buf(KEY_BYTES);
   try {
     const boxes = readers.map((peer) => ({
       peer,
-      box: sodium.crypto_box_seal(secret, keyOf(peer)),
+      box: sodium.crypto_box_seal(secret, x25519KeyOf(peer)),
     }));
     const covered = encodeCovered(at, boxes);
     const { key, check } = derive(clusterId, secret, covered);
@@ -54,7 +58,7 @@ export function sealingFor(clusterId: ClusterId, at: string, readers: readonly P
   }
 }
 
-function keyOf(peer: PeerId): Uint8Array {
+function x25519KeyOf(peer: PeerId): Uint8Array {
   try {
     return sodium.crypto_sign_ed25519_pk_to_curve25519(ed25519KeyOf(peer));
   } catch (cause) {
@@ -67,22 +71,22 @@ function keyOf(peer: PeerId): Uint8Array {
 }
 
 /** Recovers content keys with one host's identity key. */
-export interface Opener {
+export interface KeyUnwrapper {
   readonly self: PeerId;
   /**
    * @returns the content key, or undefined if this host is not a reader.
    * @throws BAD_MESSAGE if the preamble is corrupt.
    */
-  open(clusterId: ClusterId, preamble: Preamble): Uint8Array | undefined;
+  unwrap(clusterId: ClusterId, preamble: Preamble): Uint8Array | undefined;
 }
 
 /** @param identity this host's identity key. */
-export function openerOf(identity: Ed25519PrivateKey): Opener {
+export function keyUnwrapper(identity: Ed25519PrivateKey): KeyUnwrapper {
   const self = identity.publicKey.toString() as PeerId;
-  const publicKey = keyOf(self);
+  const publicKey = x25519KeyOf(self);
   return {
     self,
-    open(clusterId, { readers, covered, check }) {
+    unwrap(clusterId, { readers, covered, check }) {
       const own = readers.find(({ peer }) => peer === self);
       if (own === undefined) return undefined;
       const privateKey = sodium.crypto_sign_ed25519_sk_to_curve25519(identity.raw);

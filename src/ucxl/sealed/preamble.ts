@@ -27,7 +27,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 
 const MAGIC = utf8Bytes('bzzz/sealed/1\n');
-const BEGIN_BYTES = MAGIC.length + 4;
+const PREFIX_BYTES = MAGIC.length + 4;
 const CHECK_BYTES = 32;
 /** The 32-byte secret plus the 48-byte overhead of `crypto_box_seal`. */
 const BOX_BYTES = 80;
@@ -66,12 +66,12 @@ export function encodeCovered(at: string, readers: readonly Box[]): Uint8Array {
 
 /** @throws BAD_MESSAGE, also for trailing bytes. */
 export function readPreamble(bytes: Uint8Array): Preamble {
-  const length = lengthOf(bytes.subarray(0, BEGIN_BYTES));
+  const length = lengthOf(bytes.subarray(0, PREFIX_BYTES));
   if (length === undefined || length !== bytes.length) {
     throw new BzzzError('BAD_MESSAGE', 'this is not the beginning of encrypted content');
   }
   const end = length - CHECK_BYTES;
-  const list = bytes.subarray(BEGIN_BYTES, end);
+  const list = bytes.subarray(PREFIX_BYTES, end);
   return {
     ...decode('the list of readers', listSchema, list, LIST_BYTES),
     covered: bytes.subarray(0, end),
@@ -81,17 +81,17 @@ export function readPreamble(bytes: Uint8Array): Preamble {
 
 /** Returns a stream's preamble without consuming it, or undefined if there is none. */
 export async function peekPreamble(content: ChunkReader): Promise<Uint8Array | undefined> {
-  const length = lengthOf(await content.peek(BEGIN_BYTES));
+  const length = lengthOf(await content.peek(PREFIX_BYTES));
   if (length === undefined) return undefined;
   const bytes = await content.peek(length);
   return bytes.length === length ? bytes : undefined;
 }
 
 /** Returns the length of the preamble that starts with these bytes, or undefined if none does. */
-function lengthOf(begin: Uint8Array): number | undefined {
-  if (begin.length < BEGIN_BYTES || !equalBytes(begin.subarray(0, MAGIC.length), MAGIC)) {
+function lengthOf(prefix: Uint8Array): number | undefined {
+  if (prefix.length < PREFIX_BYTES || !equalBytes(prefix.subarray(0, MAGIC.length), MAGIC)) {
     return undefined;
   }
-  const list = new DataView(begin.buffer, begin.byteOffset).getUint32(MAGIC.length);
-  return list > LIST_BYTES ? undefined : BEGIN_BYTES + list + CHECK_BYTES;
+  const list = new DataView(prefix.buffer, prefix.byteOffset).getUint32(MAGIC.length);
+  return list > LIST_BYTES ? undefined : PREFIX_BYTES + list + CHECK_BYTES;
 }

@@ -8,13 +8,13 @@ import sodium from 'libsodium-wrappers-sumo';
 import { ChunkReader } from '../../base/chunk-reader.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Sealing } from './keys.ts';
+import type { EncryptionKey } from './keys.ts';
 
 await sodium.ready;
 
 const {
   crypto_secretstream_xchacha20poly1305_HEADERBYTES: HEADER_BYTES,
-  crypto_secretstream_xchacha20poly1305_ABYTES: ADDED_BYTES,
+  crypto_secretstream_xchacha20poly1305_ABYTES: OVERHEAD_BYTES,
   crypto_secretstream_xchacha20poly1305_TAG_MESSAGE: MORE,
   crypto_secretstream_xchacha20poly1305_TAG_FINAL: LAST,
 } = sodium;
@@ -22,14 +22,14 @@ const {
 const CHUNK_BYTES = 65_536;
 
 /** The largest plaintext whose ciphertext still fits the size limit for content. */
-export function mostSealedBytes({ preamble }: Sealing): number {
-  const room = LIMITS.chunkedBytes - preamble.length - HEADER_BYTES;
-  return room - ADDED_BYTES * Math.ceil(room / (CHUNK_BYTES + ADDED_BYTES));
+export function maxPlaintextBytes({ preamble }: EncryptionKey): number {
+  const capacity = LIMITS.chunkedBytes - preamble.length - HEADER_BYTES;
+  return capacity - OVERHEAD_BYTES * Math.ceil(capacity / (CHUNK_BYTES + OVERHEAD_BYTES));
 }
 
 /** Yields the preamble followed by the ciphertext. Errors from `plain` propagate. */
-export async function* seal(
-  { preamble, key }: Sealing,
+export async function* encrypt(
+  { preamble, key }: EncryptionKey,
   plain: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array> {
   yield preamble;
@@ -49,25 +49,28 @@ export async function* seal(
  * @param ciphertext the bytes after the preamble.
  * @throws BAD_MESSAGE at the first chunk that was modified, reordered, removed or added.
  */
-export async function* unseal(key: Uint8Array, sealed: ChunkReader): AsyncGenerator<Uint8Array> {
+export async function* decrypt(
+  key: Uint8Array,
+  ciphertext: ChunkReader,
+): AsyncGenerator<Uint8Array> {
   try {
-    const header = await sealed.take(HEADER_BYTES);
-    if (header.length < HEADER_BYTES) throw damaged();
+    const header = await ciphertext.take(HEADER_BYTES);
+    if (header.length < HEADER_BYTES) throw corrupt();
     const state = sodium.crypto_secretstream_xchacha20poly1305_init_pull(header, key);
     for (let isEnd = false; !isEnd; ) {
-      const chunk = await sealed.take(CHUNK_BYTES + ADDED_BYTES);
-      isEnd = await sealed.isAtEnd();
-      if (chunk.length < ADDED_BYTES) throw damaged();
+      const chunk = await ciphertext.take(CHUNK_BYTES + OVERHEAD_BYTES);
+      isEnd = await ciphertext.isAtEnd();
+      if (chunk.length < OVERHEAD_BYTES) throw corrupt();
       const opened = sodium.crypto_secretstream_xchacha20poly1305_pull(state, chunk, null);
-      if (opened === false || opened.tag !== (isEnd ? LAST : MORE)) throw damaged();
+      if (opened === false || opened.tag !== (isEnd ? LAST : MORE)) throw corrupt();
       yield opened.message;
     }
   } finally {
-    await sealed.close();
+    await ciphertext.close();
   }
 }
 
-const damaged = (): BzzzError =>
+const corrupt = (): BzzzError =>
   new BzzzError('BAD_MESSAGE', 'the encrypted content is damaged', {
     why: 'a part of it was altered, moved or cut off before it was stored',
     hint: 'ask its author to put it again, or read the version before',

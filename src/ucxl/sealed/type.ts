@@ -2,4 +2,4 @@
  * The media type of a version whose content is encrypted to a list of members.
  * @module
  */
-export const SEALED_TYPE = 'application/vnd.bzzz.sealed';
+export const ENCRYPTED_TYPE = 'application/vnd.bzzz.sealed';

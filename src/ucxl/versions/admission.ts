@@ -20,8 +20,8 @@ import { BzzzError } from '../../base/errors.ts';
 import type { WriteBatch } from '../../base/write-batch.ts';
 import { type Address, seriesId } from '../address.ts';
 import { parseSeries } from '../parse.ts';
-import type { VersionFacts } from '../version-reader.ts';
-import { encodeArrived, rowKeys, TOTAL_KEY } from './rows.ts';
+import type { VersionMetadata } from '../version-reader.ts';
+import { encodeFeedRow, rowKeys, TOTALS_KEY } from './rows.ts';
 import { byRank, type Rank, type Version } from './version.ts';
 
 /** The result of trying to add a version. `known` means that it was already stored. */
@@ -34,7 +34,7 @@ export type Admission =
   | { readonly state: 'refused'; readonly reason: BzzzError };
 
 /** The index entry for the latest version of an address. */
-export interface Head extends VersionFacts {
+export interface LatestEntry extends VersionMetadata {
   readonly at: string;
   readonly id: VersionId;
   /**
@@ -45,15 +45,15 @@ export interface Head extends VersionFacts {
 }
 
 /** `marked` counts the address's head rows. A superseded latest version has no such row. */
-interface HeadRow extends Head {
+interface LatestRow extends LatestEntry {
   readonly marked: number;
 }
 
-export interface Rows {
+export interface AdmissionContext {
   /** Returns undefined if this host does not have the version. */
   version(id: VersionId): Promise<Version | undefined>;
   /** Loads the version at the feed offset that `row` encodes. */
-  arrived(row: Uint8Array): Promise<Version>;
+  versionAt(row: Uint8Array): Promise<Version>;
   /**
    * Whether `author` may write at `address`. Undefined if this host does not know the author yet.
    */
@@ -61,7 +61,7 @@ export interface Rows {
 }
 
 const ROW_BYTES = 8_192;
-const headRow = z.strictObject({
+const latestRow = z.strictObject({
   at: z.string(),
   id: field.hash<VersionId>(),
   seq: field.uint,
@@ -73,52 +73,53 @@ const headRow = z.strictObject({
   open: field.uint,
   marked: field.uint,
 });
-const answerRow = z.strictObject({ id: field.hash<VersionId>(), seq: field.uint });
-const twinsRow = z.strictObject({
+const requestRow = z.strictObject({ id: field.hash<VersionId>(), seq: field.uint });
+const duplicatesRow = z.strictObject({
   id: field.hash<VersionId>(),
   seq: field.uint,
   named: z.boolean(),
 });
 
-const totalRow = z.strictObject({ addresses: field.uint, conflicts: field.uint });
-export type Total = z.output<typeof totalRow>;
+const totalsRow = z.strictObject({ addresses: field.uint, conflicts: field.uint });
+export type Totals = z.output<typeof totalsRow>;
 
-export const readHead = (row: Uint8Array): HeadRow =>
-  decode('row of an address', headRow, row, ROW_BYTES);
+export const readLatestRow = (row: Uint8Array): LatestRow =>
+  decode('row of an address', latestRow, row, ROW_BYTES);
 /** Decodes a row of the request index, which maps a request id to the version that it created. */
-export const readAnswer = (row: Uint8Array): Rank =>
-  decode('row of a request', answerRow, row, ROW_BYTES);
+export const readRequestRow = (row: Uint8Array): Rank =>
+  decode('row of a request', requestRow, row, ROW_BYTES);
 /** Decodes the number of addresses and the number of addresses in conflict. */
-export const readTotal = (row: Uint8Array | undefined): Total =>
-  row === undefined ? { addresses: 0, conflicts: 0 } : decode('totals', totalRow, row, 64);
-const readTwins = (row: Uint8Array) => decode('row of twins', twinsRow, row, ROW_BYTES);
+export const readTotals = (row: Uint8Array | undefined): Totals =>
+  row === undefined ? { addresses: 0, conflicts: 0 } : decode('totals', totalsRow, row, 64);
+const readDuplicatesRow = (row: Uint8Array) =>
+  decode('row of twins', duplicatesRow, row, ROW_BYTES);
 
 /**
  * Validates a version and, if it is new, adds its rows to `batch`.
  * @param n the feed offset that the version gets if it is added.
  */
 export async function admit(
-  draft: WriteBatch,
+  batch: WriteBatch,
   version: Version,
   n: number,
-  rows: Rows,
+  context: AdmissionContext,
 ): Promise<Admission> {
-  if ((await draft.get(rowKeys.id(version.id))) !== undefined) return { state: 'known' };
-  const address = readAddress(version.at);
+  if ((await batch.get(rowKeys.id(version.id))) !== undefined) return { state: 'known' };
+  const address = tryParseAddress(version.at);
   if (address === undefined)
     return refused(`a file version of ${version.author} names no valid address`);
   const parents: Version[] = [];
   for (const id of version.parents) {
-    const parent = await rows.version(id);
+    const parent = await context.version(id);
     if (parent === undefined) return { state: 'early' };
     parents.push(parent);
   }
-  const fault = faultOf(version, parents);
-  if (fault !== undefined) return refused(`a version of ${version.author} ${fault}`);
-  const allowed = rows.mayWrite(version.author, address);
+  const problem = checkParents(version, parents);
+  if (problem !== undefined) return refused(`a version of ${version.author} ${problem}`);
+  const allowed = context.mayWrite(version.author, address);
   if (allowed === undefined) return { state: 'early' };
   if (!allowed) return refused(`${version.author} may not write at ${version.at}`);
-  return new Adding(draft, version, address, rows).run(n, parents);
+  return new Insertion(batch, version, address, context).run(n, parents);
 }
 
 const refused = (message: string): Admission => ({
@@ -127,7 +128,7 @@ const refused = (message: string): Admission => ({
 });
 
 /** Parses a canonical address. Returns undefined if it is invalid. */
-export function readAddress(at: string): Address | undefined {
+export function tryParseAddress(at: string): Address | undefined {
   try {
     return parseSeries(at);
   } catch {
@@ -137,7 +138,7 @@ export function readAddress(at: string): Address | undefined {
 }
 
 /** Checks a version against its parents. Returns a description of the problem, if any. */
-function faultOf({ at, seq }: Version, parents: readonly Version[]): string | undefined {
+function checkParents({ at, seq }: Version, parents: readonly Version[]): string | undefined {
   if (parents.some((parent) => parent.at !== at)) return 'was built on another address';
   const [highest] = parents;
   if (seq !== 1 + (highest?.seq ?? 0)) return `has number ${seq}, which does not follow`;
@@ -148,38 +149,38 @@ function faultOf({ at, seq }: Version, parents: readonly Version[]): string | un
   return inOrder ? undefined : 'names its parents in another order';
 }
 
-class Adding {
-  readonly #draft: WriteBatch;
+class Insertion {
+  readonly #batch: WriteBatch;
   readonly #version: Version;
   readonly #address: Address;
-  readonly #rows: Rows;
+  readonly #context: AdmissionContext;
   readonly #sid: string;
   /** The net change in the number of head rows. */
-  #opened = 0;
+  #headDelta = 0;
 
-  constructor(draft: WriteBatch, version: Version, address: Address, rows: Rows) {
-    this.#draft = draft;
+  constructor(batch: WriteBatch, version: Version, address: Address, context: AdmissionContext) {
+    this.#batch = batch;
     this.#version = version;
     this.#address = address;
-    this.#rows = rows;
+    this.#context = context;
     this.#sid = seriesId(version.at);
   }
 
   async run(n: number, parents: readonly Version[]): Promise<Admission> {
-    const draft = this.#draft;
+    const batch = this.#batch;
     const version = this.#version;
-    const row = await draft.get(rowKeys.place(this.#address));
-    const head = row === undefined ? undefined : readHead(row);
-    const forked = await this.#sameOfAuthor(head);
-    draft.put(rowKeys.feed(n), encodeArrived(version));
-    draft.put(rowKeys.id(version.id), encode(n));
-    draft.put(rowKeys.ranked(this.#sid, version), encode(n));
-    for (const parent of parents) await this.#name(parent);
-    if (await this.#joinTwins()) {
-      draft.put(rowKeys.open(this.#sid, version), encode(n));
-      this.#opened++;
+    const row = await batch.get(rowKeys.address(this.#address));
+    const latest = row === undefined ? undefined : readLatestRow(row);
+    const forked = await this.#findFork(latest);
+    batch.put(rowKeys.feed(n), encodeFeedRow(version));
+    batch.put(rowKeys.id(version.id), encode(n));
+    batch.put(rowKeys.ranked(this.#sid, version), encode(n));
+    for (const parent of parents) await this.#supersede(parent);
+    if (await this.#addToDuplicates()) {
+      batch.put(rowKeys.head(this.#sid, version), encode(n));
+      this.#headDelta++;
     }
-    await this.#keepHead(head);
+    await this.#updateLatest(latest);
     return { state: 'added', ...(forked === undefined ? {} : { forked }) };
   }
 
@@ -187,18 +188,18 @@ class Adding {
    * Adds the new version to its set of duplicates.
    * @returns whether it is a head: no duplicate outranks it, and none has a child.
    */
-  async #joinTwins(): Promise<boolean> {
+  async #addToDuplicates(): Promise<boolean> {
     const { id, seq, request } = this.#version;
     if (request === undefined) return true;
-    const draft = this.#draft;
-    await this.#keepAnswer(request);
-    const key = rowKeys.twins(this.#version);
-    const row = await draft.get(key);
-    const highest = row === undefined ? undefined : readTwins(row);
+    const batch = this.#batch;
+    await this.#indexByRequest(request);
+    const key = rowKeys.duplicates(this.#version);
+    const row = await batch.get(key);
+    const highest = row === undefined ? undefined : readDuplicatesRow(row);
     if (highest !== undefined && byRank(highest, this.#version) < 0) return false;
-    if (highest !== undefined) await this.#close(highest);
+    if (highest !== undefined) await this.#removeHead(highest);
     const named = highest?.named ?? false;
-    draft.put(key, encode({ id, seq, named }));
+    batch.put(key, encode({ id, seq, named }));
     return !named;
   }
 
@@ -206,10 +207,10 @@ class Adding {
    * Indexes the version by its request id. If another version has the same id, both are also
    * indexed by address and content, so that neither hides the other.
    */
-  async #keepAnswer(request: string): Promise<void> {
+  async #indexByRequest(request: string): Promise<void> {
     const other = await this.#keepHighest(rowKeys.request(request), this.#version);
     if (other === undefined) return;
-    for (const version of [await this.#rows.version(other.id), this.#version]) {
+    for (const version of [await this.#context.version(other.id), this.#version]) {
       if (version === undefined) continue;
       await this.#keepHighest(rowKeys.sharedRequest(request, version.at), version);
       await this.#keepHighest(rowKeys.sharedRequest(request, version.at, version), version);
@@ -222,60 +223,60 @@ class Adding {
    * @returns the row's previous value.
    */
   async #keepHighest(key: string, { id, seq }: Rank): Promise<Rank | undefined> {
-    const row = await this.#draft.get(key);
-    const before = row === undefined ? undefined : readAnswer(row);
+    const row = await this.#batch.get(key);
+    const before = row === undefined ? undefined : readRequestRow(row);
     if (before === undefined || byRank({ id, seq }, before) < 0) {
-      this.#draft.put(key, encode({ id, seq }));
+      this.#batch.put(key, encode({ id, seq }));
     }
     return before;
   }
 
   /** Marks a parent and its duplicates as superseded, so that none of them is a head. */
-  async #name(parent: Version): Promise<void> {
-    const key = rowKeys.twins(parent);
-    const row = parent.request === undefined ? undefined : await this.#draft.get(key);
-    if (row === undefined) return this.#close(parent);
-    const highest = readTwins(row);
-    this.#draft.put(key, encode({ ...highest, named: true }));
-    await this.#close(highest);
+  async #supersede(parent: Version): Promise<void> {
+    const key = rowKeys.duplicates(parent);
+    const row = parent.request === undefined ? undefined : await this.#batch.get(key);
+    if (row === undefined) return this.#removeHead(parent);
+    const highest = readDuplicatesRow(row);
+    this.#batch.put(key, encode({ ...highest, named: true }));
+    await this.#removeHead(highest);
   }
 
-  async #close(version: Rank): Promise<void> {
-    const key = rowKeys.open(this.#sid, version);
-    if ((await this.#draft.get(key)) === undefined) return;
-    this.#draft.del(key);
-    this.#opened--;
+  async #removeHead(version: Rank): Promise<void> {
+    const key = rowKeys.head(this.#sid, version);
+    if ((await this.#batch.get(key)) === undefined) return;
+    this.#batch.del(key);
+    this.#headDelta--;
   }
 
   /**
    * Detects equivocation: another version with the same author and sequence number. An honest host
    * never creates one, because each of its versions outranks all that it had before.
    */
-  async #sameOfAuthor(head: Head | undefined): Promise<Version | undefined> {
+  async #findFork(latest: LatestEntry | undefined): Promise<Version | undefined> {
     const { author, seq } = this.#version;
     // Range scans are slow, and most versions have a new highest sequence number.
-    if (head === undefined || seq > head.seq) return undefined;
-    for await (const [, row] of this.#draft.entries(rowKeys.ofSeq(this.#sid, seq))) {
-      const other = await this.#rows.arrived(row);
+    if (latest === undefined || seq > latest.seq) return undefined;
+    for await (const [, row] of this.#batch.entries(rowKeys.ofSeq(this.#sid, seq))) {
+      const other = await this.#context.versionAt(row);
       if (other.author === author) return other;
     }
     return undefined;
   }
 
-  async #keepHead(before: HeadRow | undefined): Promise<void> {
+  async #updateLatest(before: LatestRow | undefined): Promise<void> {
     const version = this.#version;
-    const key = rowKeys.place(this.#address);
-    const marked = (before?.marked ?? 0) + this.#opened;
+    const key = rowKeys.address(this.#address);
+    const marked = (before?.marked ?? 0) + this.#headDelta;
     const isHigher = before === undefined || byRank(version, before) < 0;
     const { at, id, seq, author, timeMs, pin, size, type } = isHigher ? version : before;
-    const isMarked = (await this.#draft.get(rowKeys.open(this.#sid, { seq, id }))) !== undefined;
-    const head = { at, id, seq, author, timeMs, pin, size, type };
+    const isMarked = (await this.#batch.get(rowKeys.head(this.#sid, { seq, id }))) !== undefined;
+    const latest = { at, id, seq, author, timeMs, pin, size, type };
     const open = marked + (isMarked ? 0 : 1);
-    this.#draft.put(key, encode({ ...head, marked, open }));
+    this.#batch.put(key, encode({ ...latest, marked, open }));
     const conflicts = Number(open > 1) - Number((before?.open ?? 1) > 1);
     if (before !== undefined && conflicts === 0) return;
-    const total = readTotal(await this.#draft.get(TOTAL_KEY));
+    const total = readTotals(await this.#batch.get(TOTALS_KEY));
     const addresses = total.addresses + Number(before === undefined);
-    this.#draft.put(TOTAL_KEY, encode({ addresses, conflicts: total.conflicts + conflicts }));
+    this.#batch.put(TOTALS_KEY, encode({ addresses, conflicts: total.conflicts + conflicts }));
   }
 }

@@ -21,82 +21,82 @@ import { BzzzError, errorText } from '../../base/errors.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import { majority } from '../../roster/entry.ts';
 import { parseSeries } from '../parse.ts';
-import { type BringingDeps, bring } from './bringing.ts';
-import { closed, Partner, type PartnerDeps } from './partner.ts';
+import { type BackfillDeps, backfill } from './bringing.ts';
+import { SyncClient, type SyncClientDeps, syncDisabled } from './partner.ts';
 import type { ReceiveBuffers } from './receive-buffers.ts';
-import type { Rounds } from './rounds.ts';
+import type { AntiEntropy } from './rounds.ts';
 import type { VersionStore } from './store.ts';
 import type { Version } from './version.ts';
 
-export interface CatchingUpDeps extends PartnerDeps {
+export interface CatchUpDeps extends SyncClientDeps {
   readonly self: PeerId;
   readonly members: () => readonly PeerId[];
   /** The members that arbitrate conditional writes. */
   readonly voters: () => readonly PeerId[];
   /** Connected members that support version sync. */
-  readonly partners: () => readonly PeerId[];
-  readonly rounds: Pick<Rounds, 'heard' | 'isOld' | 'knows' | 'untried'>;
-  readonly store: Pick<VersionStore, 'has' | 'head'>;
+  readonly syncPeers: () => readonly PeerId[];
+  readonly antiEntropy: Pick<AntiEntropy, 'syncedCount' | 'isLegacy' | 'hasSynced' | 'untried'>;
+  readonly store: Pick<VersionStore, 'has' | 'latest'>;
   readonly buffers: ReceiveBuffers;
-  readonly open: BringingDeps['open'];
+  readonly verify: BackfillDeps['verify'];
   readonly add: (versions: readonly Version[], from: PeerId) => Promise<unknown>;
   readonly clock: Clock;
   readonly log: Logger;
 }
 
 /** Time allowed after a start for the other members to connect. */
-const SETTLED_MS = 5_000;
+const SETTLE_MS = 5_000;
 /** Timeout for querying peers while a client waits. */
-const CLIENT_MS = 5_000;
+const CLIENT_TIMEOUT_MS = 5_000;
 /** Timeout for querying peers before a vote, which is itself due within 5 s. */
-const VOTER_MS = 2_000;
+const VOTER_TIMEOUT_MS = 2_000;
 /** Timeout for one member to deliver the versions of one address. */
-const BRING_MS = 2_000;
-const LOOK_AGAIN_MS = 100;
+const BACKFILL_TIMEOUT_MS = 2_000;
+const POLL_MS = 100;
 /** How long after a start to wait for a single member that claims to have more versions. */
 const GRACE_MS = 300_000;
 
 /** The heads that a peer reports for an address. */
-interface Listed {
+interface PeerHeads {
   readonly peer: PeerId;
   readonly ids: readonly VersionId[];
 }
 
 /** The result of querying members for the versions of an address. */
-interface Fetched {
+interface FetchResult {
   /**
    * The number of members whose heads are all stored here. Legacy members count, since they have no
    * versions.
    */
-  readonly heard: number;
+  readonly syncedCount: number;
   /** A member that listed versions but did not deliver them. */
   readonly failed?: PeerId;
 }
 
 /** Tracks whether this host has caught up, and backfills single addresses on demand. */
-export class CatchingUp {
-  readonly #deps: CatchingUpDeps;
+export class CatchUp {
+  readonly #deps: CatchUpDeps;
   #settledMs: number;
   #isDone = false;
 
-  constructor(deps: CatchingUpDeps) {
+  constructor(deps: CatchUpDeps) {
     this.#deps = deps;
-    this.#settledMs = deps.clock.now() + SETTLED_MS;
+    this.#settledMs = deps.clock.now() + SETTLE_MS;
   }
 
   start(): void {
-    this.#settledMs = this.#deps.clock.now() + SETTLED_MS;
+    this.#settledMs = this.#deps.clock.now() + SETTLE_MS;
   }
 
   /** Whether this host has every version that a majority had at the time of its syncs. */
   get isDone(): boolean {
-    const { members, rounds } = this.#deps;
+    const { members, antiEntropy } = this.#deps;
     const all = members();
     if (all.length < 2) return true;
-    this.#isDone ||= this.followed(all);
+    this.#isDone ||= this.hasSyncedQuorum(all);
     if (this.#isDone) return true;
-    const hasTried = rounds.untried <= (this.#isInGrace ? 0 : 1);
-    return this.#isSettled && hasTried && rounds.heard + 1 >= majority(all.length);
+    const hasTried = antiEntropy.untried <= (this.#isInGrace ? 0 : 1);
+    return this.#isSettled && hasTried && antiEntropy.syncedCount + 1 >= majority(all.length);
   }
 
   get #isInGrace(): boolean {
@@ -108,9 +108,12 @@ export class CatchingUp {
   }
 
   /** Whether this host has synced with enough of `hosts` to intersect every majority of them. */
-  followed(hosts: readonly PeerId[]): boolean {
+  hasSyncedQuorum(hosts: readonly PeerId[]): boolean {
     const others = this.#othersOf(hosts);
-    return others.filter((peer) => this.#deps.rounds.knows(peer)).length >= overlap(others.length);
+    return (
+      others.filter((peer) => this.#deps.antiEntropy.hasSynced(peer)).length >=
+      intersectionSize(others.length)
+    );
   }
 
   #othersOf(hosts: readonly PeerId[]): readonly PeerId[] {
@@ -122,17 +125,17 @@ export class CatchingUp {
    * @throws BUSY if other members have versions of it that could not be fetched.
    */
   async forWrite(at: string): Promise<void> {
-    if (!this.#deps.isOpen() || this.isDone) return;
+    if (!this.#deps.isEnabled() || this.isDone) return;
     const others = this.#othersOf(this.#deps.members());
-    const { heard, failed } = await this.#bringNewest(
+    const { syncedCount, failed } = await this.#fetchHeads(
       at,
       others,
-      overlap(others.length),
-      CLIENT_MS,
+      intersectionSize(others.length),
+      CLIENT_TIMEOUT_MS,
     );
     // Without a majority, the member that failed may be the only source of a long history.
-    const isOutvoted = heard + 1 >= majority(others.length + 1);
-    if (failed !== undefined && !isOutvoted && this.#isInGrace) throw lacks(at);
+    const hasMajority = syncedCount + 1 >= majority(others.length + 1);
+    if (failed !== undefined && !hasMajority && this.#isInGrace) throw stillSyncing(at);
   }
 
   /**
@@ -142,19 +145,25 @@ export class CatchingUp {
   async forRead(at: string): Promise<void> {
     const others = this.#othersOf(this.#deps.members());
     const need = majority(others.length + 1) - 1;
-    if ((await this.#bringNewest(at, others, need, CLIENT_MS)).heard >= need) return;
+    if ((await this.#fetchHeads(at, others, need, CLIENT_TIMEOUT_MS)).syncedCount >= need) return;
     throw new BzzzError('NO_QUORUM', 'too few members answered');
   }
 
   /** Whether this host has the versions that a majority of the voters has at an address. */
   async forVote(at: string): Promise<boolean> {
-    const { voters, partners, log } = this.#deps;
+    const { voters, syncPeers, log } = this.#deps;
     const others = this.#othersOf(voters());
     // With no sync peers, only this host sees the vote, and one vote is not a majority.
-    if (others.length === 0 || partners().length === 0 || this.followed(voters())) return true;
+    if (others.length === 0 || syncPeers().length === 0 || this.hasSyncedQuorum(voters()))
+      return true;
     try {
-      const { heard } = await this.#bringNewest(at, others, overlap(others.length), VOTER_MS);
-      return heard + 1 >= majority(others.length + 1);
+      const { syncedCount } = await this.#fetchHeads(
+        at,
+        others,
+        intersectionSize(others.length),
+        VOTER_TIMEOUT_MS,
+      );
+      return syncedCount + 1 >= majority(others.length + 1);
     } catch (thrown) {
       log.debug({ at, error: errorText(thrown) }, 'a voter lacks versions of an address');
       return false;
@@ -167,12 +176,12 @@ export class CatchingUp {
    * reached in time.
    * @throws BUSY if versions are missing and more than one member attests that they exist.
    */
-  async #bringNewest(
+  async #fetchHeads(
     at: string,
     others: readonly PeerId[],
     need: number,
     ms: number,
-  ): Promise<Fetched> {
+  ): Promise<FetchResult> {
     const members = new Set(this.#deps.members());
     let proof: Version | undefined;
     const first = await this.#fetchFrom(at, others, need, ms, (version, from) => {
@@ -185,9 +194,9 @@ export class CatchingUp {
     const rest = others.filter((peer) => peer !== failed);
     const second = await this.#fetchFrom(at, rest, need, ms);
     if (second.failed !== undefined || !(await this.#hasAll(proof ? [proof.id] : []))) {
-      throw lacks(at);
+      throw stillSyncing(at);
     }
-    return { heard: second.heard, failed };
+    return { syncedCount: second.syncedCount, failed };
   }
 
   async #hasAll(ids: readonly VersionId[]): Promise<boolean> {
@@ -202,42 +211,42 @@ export class CatchingUp {
     need: number,
     ms: number,
     received?: (version: Version, from: PeerId) => void,
-  ): Promise<Fetched> {
-    const { partners, rounds } = this.#deps;
-    const lists: Listed[] = [];
-    const old = (): number => others.filter((peer) => rounds.isOld(peer)).length;
-    const there = (): readonly PeerId[] => partners().filter((peer) => others.includes(peer));
+  ): Promise<FetchResult> {
+    const { syncPeers, antiEntropy } = this.#deps;
+    const lists: PeerHeads[] = [];
+    const legacyCount = (): number => others.filter((peer) => antiEntropy.isLegacy(peer)).length;
+    const connected = (): readonly PeerId[] => syncPeers().filter((peer) => others.includes(peer));
     await this.#askEach(
-      there,
+      connected,
       ms,
-      async (partner) => {
-        lists.push({ peer: partner.peer, ids: await partner.newest(at) });
+      async (client) => {
+        lists.push({ peer: client.peer, ids: await client.heads(at) });
       },
-      (ended) => {
-        const possible = this.#isSettled ? there().length : others.length - old();
-        return lists.length + old() >= need || ended >= possible;
+      (finished) => {
+        const possible = this.#isSettled ? connected().length : others.length - legacyCount();
+        return lists.length + legacyCount() >= need || finished >= possible;
       },
     );
     // Backfill sequentially, because peers usually have the same versions.
     for (const [i, { peer, ids }] of lists.entries()) {
-      await this.bring(peer, ids, BRING_MS, received);
-      if (!(await this.#hasAll(ids))) return { heard: i + old(), failed: peer };
+      await this.backfillFrom(peer, ids, BACKFILL_TIMEOUT_MS, received);
+      if (!(await this.#hasAll(ids))) return { syncedCount: i + legacyCount(), failed: peer };
     }
-    return { heard: lists.length + old() };
+    return { syncedCount: lists.length + legacyCount() };
   }
 
   /**
    * Backfills an address from peers until version `seq` is here, for at most 5 s.
    * @throws DISK_FAILED.
    */
-  async reach(at: string, seq: number): Promise<void> {
-    const { clock, partners, store } = this.#deps;
-    const endMs = clock.now() + CLIENT_MS;
+  async backfillUpTo(at: string, seq: number): Promise<void> {
+    const { clock, syncPeers, store } = this.#deps;
+    const endMs = clock.now() + CLIENT_TIMEOUT_MS;
     await this.#askEach(
-      partners,
-      CLIENT_MS,
-      async (partner) => this.bring(partner.peer, await partner.newest(at), endMs - clock.now()),
-      async () => ((await store.head(parseSeries(at)))?.seq ?? 0) >= seq,
+      syncPeers,
+      CLIENT_TIMEOUT_MS,
+      async (client) => this.backfillFrom(client.peer, await client.heads(at), endMs - clock.now()),
+      async () => ((await store.latest(parseSeries(at)))?.seq ?? 0) >= seq,
     );
   }
 
@@ -248,47 +257,47 @@ export class CatchingUp {
    * propagate.
    */
   async #askEach(
-    whom: () => readonly PeerId[],
+    peers: () => readonly PeerId[],
     ms: number,
-    ask: (partner: Partner) => Promise<void>,
-    isEnough: (ended: number) => boolean | Promise<boolean>,
+    ask: (client: SyncClient) => Promise<void>,
+    isEnough: (finished: number) => boolean | Promise<boolean>,
   ): Promise<void> {
     const { clock, log } = this.#deps;
     const asked = new Map<PeerId, AbortController>();
     let wake = (): void => {};
-    let isLate = false;
-    const late = clock.after(ms, () => {
-      isLate = true;
+    let timedOut = false;
+    const cancelTimeout = clock.after(ms, () => {
+      timedOut = true;
       wake();
     });
-    let ended = 0;
+    let finished = 0;
     const askOne = async (peer: PeerId, { signal }: AbortController): Promise<void> => {
       try {
-        await ask(new Partner(this.#deps, peer, signal));
+        await ask(new SyncClient(this.#deps, peer, signal));
       } catch (thrown) {
         log.debug({ peer, error: errorText(thrown) }, 'a member did not say what it has');
       }
-      ended++;
+      finished++;
       wake();
     };
     try {
       for (;;) {
         const next = Promise.withResolvers<void>();
         wake = next.resolve;
-        if (isLate || (await isEnough(ended))) return;
-        for (const peer of whom()) {
+        if (timedOut || (await isEnough(finished))) return;
+        for (const peer of peers()) {
           if (asked.has(peer)) continue;
-          const end = new AbortController();
-          asked.set(peer, end);
-          void askOne(peer, end);
+          const controller = new AbortController();
+          asked.set(peer, controller);
+          void askOne(peer, controller);
         }
-        const again = clock.after(LOOK_AGAIN_MS, wake);
+        const cancelPoll = clock.after(POLL_MS, wake);
         await next.promise;
-        again();
+        cancelPoll();
       }
     } finally {
-      late();
-      for (const end of asked.values()) end.abort(closed());
+      cancelTimeout();
+      for (const controller of asked.values()) controller.abort(syncDisabled());
     }
   }
 
@@ -296,24 +305,24 @@ export class CatchingUp {
    * Fetches versions and their ancestors from one peer. Gives up without an error after `ms`.
    * @param received is called for each version with a valid signature, even if it is not stored.
    */
-  async bring(
+  async backfillFrom(
     peer: PeerId,
     ids: readonly VersionId[],
-    ms = BRING_MS,
+    ms = BACKFILL_TIMEOUT_MS,
     received?: (version: Version, from: PeerId) => void,
   ): Promise<void> {
     const { clock, store, buffers, log } = this.#deps;
-    const end = new AbortController();
-    const cancel = clock.after(Math.max(0, ms), () => end.abort(closed()));
+    const controller = new AbortController();
+    const cancel = clock.after(Math.max(0, ms), () => controller.abort(syncDisabled()));
     try {
-      const partner = new Partner(this.#deps, peer, end.signal);
-      const open: BringingDeps['open'] = async (envelopes) => {
-        const versions = await this.#deps.open(envelopes);
+      const client = new SyncClient(this.#deps, peer, controller.signal);
+      const verify: BackfillDeps['verify'] = async (envelopes) => {
+        const versions = await this.#deps.verify(envelopes);
         for (const version of versions) received?.(version, peer);
         return versions;
       };
-      const add: BringingDeps['add'] = (versions) => this.#deps.add(versions, peer);
-      await buffers.use(peer, (buffer) => bring(partner, ids, { store, buffer, open, add }));
+      const add: BackfillDeps['add'] = (versions) => this.#deps.add(versions, peer);
+      await buffers.use(peer, (buffer) => backfill(client, ids, { store, buffer, verify, add }));
     } catch (thrown) {
       // Regular replication delivers the versions later.
       log.debug({ peer, error: errorText(thrown) }, 'versions of an address were not fetched');
@@ -327,9 +336,10 @@ export class CatchingUp {
  * The number of other hosts needed to intersect every majority. This host does not count, because
  * it may have lost data.
  */
-const overlap = (others: number): number => Math.min(others, others + 2 - majority(others + 1));
+const intersectionSize = (others: number): number =>
+  Math.min(others, others + 2 - majority(others + 1));
 
-const lacks = (at: string): BzzzError =>
+const stillSyncing = (at: string): BzzzError =>
   new BzzzError('BUSY', `this host still gets the versions at ${at}`, {
     why: 'it has just started, or is new, and the others have more there',
     hint: 'try again in a moment, or write on another host',

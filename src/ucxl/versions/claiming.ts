@@ -13,37 +13,43 @@ import { pause } from '../../base/pause.ts';
 import type { Clock, Direct, Logger } from '../../base/ports.ts';
 import { majority } from '../../roster/entry.ts';
 import type { Version } from './version.ts';
-import { hashOfVoters, type Voting } from './voting.ts';
-import { type Claimed, type ClaimWish, decodeClaimed, encodeClaim, TOPICS } from './wire.ts';
+import { hashOfVoters, type ReservationVoter } from './voting.ts';
+import {
+  decodeReserveResponse,
+  encodeReserveRequest,
+  type ReserveRequest,
+  type ReserveResponse,
+  TOPICS,
+} from './wire.ts';
 
-export interface ClaimingDeps {
+export interface ReservationClientDeps {
   readonly self: PeerId;
   /** This host's own voter. */
-  readonly voting: Pick<Voting, 'answer' | 'holds'>;
+  readonly voter: Pick<ReservationVoter, 'vote' | 'confirms'>;
   readonly direct: Pick<Direct, 'request'>;
   readonly clock: Clock;
   readonly log: Logger;
   readonly voters: () => readonly PeerId[];
   /** Connected members that support reservations. */
-  readonly partners: () => readonly PeerId[];
+  readonly syncPeers: () => readonly PeerId[];
   /** Whether writes at this address are replicated. */
-  readonly isOpen: (at: string) => boolean;
+  readonly isEnabled: (at: string) => boolean;
   /** The request timeout for a peer. */
-  readonly patienceMs: (peer: PeerId) => number;
+  readonly timeoutMs: (peer: PeerId) => number;
   /** Ingests versions that a voter returned. */
-  readonly learn: (from: PeerId, versions: readonly Uint8Array[]) => Promise<unknown>;
+  readonly ingest: (from: PeerId, versions: readonly Uint8Array[]) => Promise<unknown>;
 }
 
 /** Attempts of the writer that won the tie-break. They take about 3 s in total. */
-const ROUNDS = 16;
+const MAX_ATTEMPTS = 16;
 /** Linear back-off step between attempts, which gives the other writers time to give up. */
-const PAUSE_MS = 25;
+const RETRY_STEP_MS = 25;
 
 /** Obtains reservations for this host's conditional writes. */
-export class Claiming {
-  readonly #deps: ClaimingDeps;
+export class ReservationClient {
+  readonly #deps: ReservationClientDeps;
 
-  constructor(deps: ClaimingDeps) {
+  constructor(deps: ReservationClientDeps) {
     this.#deps = deps;
   }
 
@@ -53,22 +59,22 @@ export class Claiming {
    * version. Undefined if a voter has different heads; they have then been ingested.
    * @throws NO_QUORUM; CONFLICT if another host holds the reservation.
    */
-  async claim(version: Version): Promise<readonly PeerId[] | undefined> {
+  async reserve(version: Version): Promise<readonly PeerId[] | undefined> {
     const voters = this.#deps.voters();
-    const wish = wishFor(version, voters);
-    let answers = await this.#askAll(voters, wish);
-    for (let round = 1; round < ROUNDS && isPreferred(voters, answers); round++) {
-      await pause(this.#deps.clock, round * PAUSE_MS);
-      answers = await this.#askAll(voters, wish);
+    const request = requestFor(version, voters);
+    let responses = await this.#askAll(voters, request);
+    for (let attempt = 1; attempt < MAX_ATTEMPTS && wonTieBreak(voters, responses); attempt++) {
+      await pause(this.#deps.clock, attempt * RETRY_STEP_MS);
+      responses = await this.#askAll(voters, request);
     }
-    if (agreed(answers) >= majority(voters.length)) return voters;
-    this.end(version);
-    for (const [peer, { answer, versions }] of answers) {
+    if (countYes(responses) >= majority(voters.length)) return voters;
+    this.release(version);
+    for (const [peer, { answer, versions }] of responses) {
       if (answer !== 'other') continue;
-      await this.#deps.learn(peer, versions);
+      await this.#deps.ingest(peer, versions);
       return undefined;
     }
-    if (this.#deps.isOpen(version.at)) throw refusal(version, voters, answers);
+    if (this.#deps.isEnabled(version.at)) throw reservationError(version, voters, responses);
     throw new BzzzError('NO_QUORUM', `nothing was written at ${version.at}`, {
       why: 'this host asks no voters: the backend of sync is local (BZZZ_SYNC_BACKEND)',
       hint: 'write without --if-version, or `bzzz backend set sync hybrid`',
@@ -76,80 +82,91 @@ export class Claiming {
   }
 
   /** Whether this host is a voter and confirms the version, which must be on its disk. */
-  async holds(version: Version, voters: readonly PeerId[]): Promise<boolean> {
-    return voters.includes(this.#deps.self) && this.#deps.voting.holds(version);
+  async confirms(version: Version, voters: readonly PeerId[]): Promise<boolean> {
+    return voters.includes(this.#deps.self) && this.#deps.voter.confirms(version);
   }
 
   /** Releases the reservation of a version that will not be published. */
-  end(version: Version): void {
+  release(version: Version): void {
     const voters = this.#deps.voters();
-    const wish = { ...wishFor(version, voters), ends: true };
-    for (const voter of this.#reachable(voters, wish.at)) void this.#ask(voter, wish);
+    const request = { ...requestFor(version, voters), ends: true };
+    for (const voter of this.#reachable(voters, request.at)) void this.#ask(voter, request);
   }
 
   #reachable(voters: readonly PeerId[], at: string): readonly PeerId[] {
-    const { self, partners, isOpen } = this.#deps;
-    const there = new Set(isOpen(at) ? [self, ...partners()] : [self]);
-    return voters.filter((voter) => there.has(voter));
+    const { self, syncPeers, isEnabled } = this.#deps;
+    const reachable = new Set(isEnabled(at) ? [self, ...syncPeers()] : [self]);
+    return voters.filter((voter) => reachable.has(voter));
   }
 
   /**
    * Asks all reachable voters, and returns as soon as a majority agrees. If a majority has become
    * impossible, it still waits for the first voter's response, which breaks the tie.
    */
-  async #askAll(voters: readonly PeerId[], wish: ClaimWish): Promise<ReadonlyMap<PeerId, Claimed>> {
-    const answers = new Map<PeerId, Claimed>();
+  async #askAll(
+    voters: readonly PeerId[],
+    request: ReserveRequest,
+  ): Promise<ReadonlyMap<PeerId, ReserveResponse>> {
+    const responses = new Map<PeerId, ReserveResponse>();
     const { promise, resolve } = Promise.withResolvers<void>();
-    const asked = this.#reachable(voters, wish.at);
+    const asked = this.#reachable(voters, request.at);
     const need = majority(voters.length);
-    const open = new Set(asked);
+    const pending = new Set(asked);
     const check = (): void => {
-      const yes = agreed(answers);
-      const [next] = open;
-      const isFirstKnown = next !== asked[0] || [...answers.values()].some(isOther);
-      const isRefused = answers.size > yes && yes + open.size < need && isFirstKnown;
-      if (yes >= need || isRefused || open.size === 0) resolve();
+      const yes = countYes(responses);
+      const [next] = pending;
+      const isFirstKnown = next !== asked[0] || [...responses.values()].some(isOther);
+      const isRefused = responses.size > yes && yes + pending.size < need && isFirstKnown;
+      if (yes >= need || isRefused || pending.size === 0) resolve();
     };
     check();
     for (const voter of asked) {
-      void this.#ask(voter, wish).then((answer) => {
-        open.delete(voter);
-        if (answer !== undefined) answers.set(voter, answer);
+      void this.#ask(voter, request).then((response) => {
+        pending.delete(voter);
+        if (response !== undefined) responses.set(voter, response);
         check();
       });
     }
     await promise;
-    return answers;
+    return responses;
   }
 
   /** Returns undefined if the voter does not respond. */
-  async #ask(voter: PeerId, wish: ClaimWish): Promise<Claimed | undefined> {
-    const { self, voting, direct, log, patienceMs } = this.#deps;
+  async #ask(peer: PeerId, request: ReserveRequest): Promise<ReserveResponse | undefined> {
+    const { self, voter, direct, log, timeoutMs } = this.#deps;
     try {
-      if (voter === self) return await voting.answer(self, wish);
-      const body = encodeClaim(wish);
-      return decodeClaimed(await direct.request(voter, TOPICS.claim, body, patienceMs(voter)));
+      if (peer === self) return await voter.vote(self, request);
+      const body = encodeReserveRequest(request);
+      return decodeReserveResponse(
+        await direct.request(peer, TOPICS.reserve, body, timeoutMs(peer)),
+      );
     } catch (thrown) {
       // This counts as a refusal. The caller reports a missing quorum.
-      log.debug({ peer: voter, error: errorText(thrown) }, 'a voter did not answer a claim');
+      log.debug({ peer, error: errorText(thrown) }, 'a voter did not answer a claim');
       return undefined;
     }
   }
 }
 
-const isOther = ({ answer }: Claimed): boolean => answer === 'other';
+const isOther = ({ answer }: ReserveResponse): boolean => answer === 'other';
 
-const agreed = (answers: ReadonlyMap<PeerId, Claimed>): number =>
-  [...answers.values()].filter(({ answer }) => answer === 'yes').length;
+const countYes = (responses: ReadonlyMap<PeerId, ReserveResponse>): number =>
+  [...responses.values()].filter(({ answer }) => answer === 'yes').length;
 
 /** Whether the vote is split and this host won the tie-break, so that it should retry. */
-function isPreferred(voters: readonly PeerId[], answers: ReadonlyMap<PeerId, Claimed>): boolean {
-  const said = voters.flatMap((voter) => answers.get(voter)?.answer ?? []);
-  const isContested = said.includes('claimed') && !said.includes('other');
-  return isContested && said[0] === 'yes' && agreed(answers) < majority(voters.length);
+function wonTieBreak(
+  voters: readonly PeerId[],
+  responses: ReadonlyMap<PeerId, ReserveResponse>,
+): boolean {
+  const votes = voters.flatMap((voter) => responses.get(voter)?.answer ?? []);
+  const isContested = votes.includes('claimed') && !votes.includes('other');
+  return isContested && votes[0] === 'yes' && countYes(responses) < majority(voters.length);
 }
 
-const wishFor = ({ at, seq, id, parents }: Version, voters: readonly PeerId[]): ClaimWish => ({
+const requestFor = (
+  { at, seq, id, parents }: Version,
+  voters: readonly PeerId[],
+): ReserveRequest => ({
   at,
   seq,
   id,
@@ -158,13 +175,13 @@ const wishFor = ({ at, seq, id, parents }: Version, voters: readonly PeerId[]): 
   ends: false,
 });
 
-function refusal(
+function reservationError(
   { at, seq }: Version,
   voters: readonly PeerId[],
-  answers: ReadonlyMap<PeerId, Claimed>,
+  responses: ReadonlyMap<PeerId, ReserveResponse>,
 ): BzzzError {
-  const said = [...answers.values()];
-  const writer = said.find(({ answer }) => answer === 'claimed')?.by ?? undefined;
+  const votes = [...responses.values()];
+  const writer = votes.find(({ answer }) => answer === 'claimed')?.by ?? undefined;
   if (writer !== undefined) {
     return new BzzzError('CONFLICT', `another host is writing at ${at}`, {
       why: `${writer} asked the voters first`,
@@ -172,9 +189,9 @@ function refusal(
       details: { newest: seq - 1, writer },
     });
   }
-  const [yes, need] = [agreed(answers), majority(voters.length)];
+  const [yes, need] = [countYes(responses), majority(voters.length)];
   const details = { agreed: yes, need, voters };
-  if (said.some(({ answer }) => answer === 'voters')) {
+  if (votes.some(({ answer }) => answer === 'voters')) {
     return new BzzzError('NO_QUORUM', `nothing was written at ${at}`, {
       why: 'the voters are changing, and not all hosts know the new ones yet',
       hint: 'try again in a moment',
@@ -182,8 +199,8 @@ function refusal(
     });
   }
   const agreement = `${yes} of ${voters.length} voters agreed, and --if-version needs ${need}`;
-  const count = (what: Claimed['answer']): number =>
-    said.filter(({ answer }) => answer === what).length;
+  const count = (vote: ReserveResponse['answer']): number =>
+    votes.filter(({ answer }) => answer === vote).length;
   const [behind, silent] = [count('behind'), count('silent')];
   if (behind > 0) {
     return new BzzzError('NO_QUORUM', `nothing was written at ${at}`, {

@@ -38,71 +38,74 @@
 import type { PeerId, VersionId } from '../../base/brands.ts';
 
 /** The last reservation that a voter granted for an old version. */
-export interface Claim {
+export interface Reservation {
   readonly by: PeerId;
   /** The new version. */
   readonly id: VersionId;
   /** Other hosts are refused until this time, in ms on the voter's monotonic clock. */
-  readonly bindsUntil: number;
+  readonly expiresAt: number;
 }
 
 /**
  * What the voter has stored. `new`: the new version is here and arrived first. `old`: there is no
  * head other than the old version. `other`: there is a different head.
  */
-export type Standing = 'new' | 'old' | 'other';
+export type LocalStatus = 'new' | 'old' | 'other';
 
-export type ClaimInput =
-  | ({ readonly type: 'claim'; readonly here: Standing; readonly now: number } & Claimant)
+export type ReservationInput =
+  | ({ readonly type: 'claim'; readonly status: LocalStatus; readonly now: number } & Requester)
   | { readonly type: 'arrived'; readonly id: VersionId; readonly isFirst: boolean }
   /** Without an id, this releases whichever reservation the host holds. */
   | { readonly type: 'end'; readonly by: PeerId; readonly id?: VersionId };
 
-type Claimant = Pick<Claim, 'by' | 'id'>;
+type Requester = Pick<Reservation, 'by' | 'id'>;
 
 export type Reply = 'yes' | 'other' | 'claimed' | 'held' | 'no';
 
-export interface ClaimStep {
-  readonly state: Claim | undefined;
+export interface ReservationStep {
+  readonly state: Reservation | undefined;
   readonly reply: Reply;
 }
 
 /** How long an unresponsive writer can block other writers. */
-export const BINDS_MS = 10_000;
+export const RESERVATION_TTL_MS = 10_000;
 
 /** Returns the voter's reply to an input, and its next state. */
-export function stepClaim(state: Claim | undefined, input: ClaimInput): ClaimStep {
+export function stepReservation(
+  state: Reservation | undefined,
+  input: ReservationInput,
+): ReservationStep {
   switch (input.type) {
     case 'claim':
-      return onClaim(state, input);
+      return onReserve(state, input);
     case 'arrived':
       return { state, reply: input.isFirst && state?.id === input.id ? 'held' : 'no' };
     case 'end': {
-      const isMeant = state?.by === input.by && (input.id ?? state.id) === state.id;
-      return { state: isMeant ? { ...state, bindsUntil: 0 } : state, reply: 'no' };
+      const matches = state?.by === input.by && (input.id ?? state.id) === state.id;
+      return { state: matches ? { ...state, expiresAt: 0 } : state, reply: 'no' };
     }
   }
 }
 
-function onClaim(
-  state: Claim | undefined,
-  { by, id, here, now }: Extract<ClaimInput, { type: 'claim' }>,
-): ClaimStep {
-  if (here === 'other') return { state, reply: 'other' };
-  const isBound = state !== undefined && state.by !== by && now < state.bindsUntil;
-  if (here === 'old' && isBound) return { state, reply: 'claimed' };
-  return { state: { by, id, bindsUntil: now + BINDS_MS }, reply: 'yes' };
+function onReserve(
+  state: Reservation | undefined,
+  { by, id, status, now }: Extract<ReservationInput, { type: 'claim' }>,
+): ReservationStep {
+  if (status === 'other') return { state, reply: 'other' };
+  const isTaken = state !== undefined && state.by !== by && now < state.expiresAt;
+  if (status === 'old' && isTaken) return { state, reply: 'claimed' };
+  return { state: { by, id, expiresAt: now + RESERVATION_TTL_MS }, reply: 'yes' };
 }
 
 /**
  * Classifies a voter's local versions for a write that replaces `old` with `id`.
  * @param first the first version that arrived with the same sequence number as `id`.
  */
-export function standingOf(
+export function localStatusOf(
   { id, old }: { readonly id: VersionId; readonly old: VersionId | null },
   first: VersionId | undefined,
-  open: readonly VersionId[],
-): Standing {
+  heads: readonly VersionId[],
+): LocalStatus {
   if (first === id) return 'new';
-  return open.every((one) => one === old) ? 'old' : 'other';
+  return heads.every((head) => head === old) ? 'old' : 'other';
 }

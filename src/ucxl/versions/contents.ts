@@ -19,10 +19,10 @@ import { BzzzError } from '../../base/errors.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, KeyValueOp } from '../../base/ports.ts';
-import { authorsToEvict, fits, type RoomUse, roomUse } from './room.ts';
-import { readNumber, readUsed } from './rows.ts';
+import { authorsToEvict, fits, type QuotaUsage, quotaUsage } from './room.ts';
+import { readNumber, readUsage } from './rows.ts';
 
-export interface ContentsOptions {
+export interface ContentStoreOptions {
   /** @default LIMITS.versionContentBytes */
   readonly maxBytes?: number;
 }
@@ -31,48 +31,48 @@ export interface ContentsOptions {
  * Tracks a content while versions that reference it are being added. `count` is the number of such
  * operations in progress.
  */
-interface Use {
+interface PendingUse {
   count: number;
   isNew: boolean;
-  isNamed: boolean;
+  isReferenced: boolean;
 }
 
-interface Kept {
+interface PutResult {
   readonly added: readonly string[];
-  readonly left: readonly string[];
+  readonly overQuota: readonly string[];
 }
 
-const keptRow = z.strictObject({ size: field.uint, by: field.peerId });
+const metadataRow = z.strictObject({ size: field.uint, by: field.peerId });
 const ROW_BYTES = 256;
 /** Bytes charged per content for its bookkeeping rows. */
 const OVERHEAD = 256;
 /** Contents deleted per database batch. */
-const GROUP = 256;
+const BATCH_SIZE = 256;
 
 /** The key of a pruned content's tombstone. */
-export const goneKey = (pin: string): string => `g/${pin}`;
+export const tombstoneKey = (pin: string): string => `g/${pin}`;
 
 const keys = {
   content: (pin: string) => `c/${pin}`,
-  kept: (pin: string) => `k/${pin}`,
-  gone: goneKey,
+  metadata: (pin: string) => `k/${pin}`,
+  tombstone: tombstoneKey,
   author: (peer: PeerId) => `b/${peer}`,
   large: (pin: string) => `l/${pin}`,
 } as const;
 
 /** Stores small contents within a per-author quota. */
-export class Contents {
+export class ContentStore {
   readonly #kv: KeyValue;
   readonly #maxBytes: number;
-  readonly #turns = new KeyQueue();
+  readonly #queue = new KeyQueue();
   /** Bytes used per author. */
   #used: Map<PeerId, number>;
   /** Contents whose versions are being added, by pin. */
-  readonly #uses = new Map<string, Use>();
+  readonly #pending = new Map<string, PendingUse>();
   /**
    * Set after a failed write, which may still have reached the disk. Usage must then be reloaded.
    */
-  #isUncertain = false;
+  #needsReload = false;
 
   private constructor(kv: KeyValue, maxBytes: number, used: Map<PeerId, number>) {
     this.#kv = kv;
@@ -84,8 +84,8 @@ export class Contents {
    * @param kv shared with the version store, which uses other key prefixes.
    * @throws DISK_FAILED.
    */
-  static async open(kv: KeyValue, { maxBytes }: ContentsOptions = {}): Promise<Contents> {
-    return new Contents(kv, maxBytes ?? LIMITS.versionContentBytes, await readUsed(kv, 'b/'));
+  static async open(kv: KeyValue, { maxBytes }: ContentStoreOptions = {}): Promise<ContentStore> {
+    return new ContentStore(kv, maxBytes ?? LIMITS.versionContentBytes, await readUsage(kv, 'b/'));
   }
 
   /** @throws DISK_FAILED. */
@@ -98,21 +98,21 @@ export class Contents {
    * the version is refused.
    */
   async has(pin: string): Promise<boolean> {
-    return (await this.#isStored(pin)) && !this.#mayGo(pin);
+    return (await this.#isStored(pin)) && !this.#isUnreferenced(pin);
   }
 
   async #isStored(pin: string): Promise<boolean> {
-    return (await this.#kv.get(keys.kept(pin))) !== undefined;
+    return (await this.#kv.get(keys.metadata(pin))) !== undefined;
   }
 
-  #mayGo(pin: string): boolean {
-    const use = this.#uses.get(pin);
-    return use?.isNew === true && !use.isNamed;
+  #isUnreferenced(pin: string): boolean {
+    const use = this.#pending.get(pin);
+    return use?.isNew === true && !use.isReferenced;
   }
 
   /** If the content was pruned, returns the feed offset of a version that references it. */
-  async goneWith(pin: string): Promise<number | undefined> {
-    const row = await this.#kv.get(keys.gone(pin));
+  async tombstone(pin: string): Promise<number | undefined> {
+    const row = await this.#kv.get(keys.tombstone(pin));
     return row === undefined ? undefined : readNumber(row);
   }
 
@@ -128,14 +128,14 @@ export class Contents {
    * Sets the flag that `isForVersions` reads.
    * @throws DISK_FAILED.
    */
-  async setForVersions(pin: string, is: boolean): Promise<void> {
+  async setForVersions(pin: string, value: boolean): Promise<void> {
     const key = keys.large(pin);
     // Only the deletion needs an fsync: losing it could cause the content to be pruned.
-    await (is ? this.#kv.put(key, new Uint8Array()) : this.#kv.del(key, { sync: true }));
+    await (value ? this.#kv.put(key, new Uint8Array()) : this.#kv.del(key, { sync: true }));
   }
 
-  get room(): RoomUse {
-    return roomUse(this.#used, this.#maxBytes);
+  get usage(): QuotaUsage {
+    return quotaUsage(this.#used, this.#maxBytes);
   }
 
   /** The authors above their fair share, whose contents may be pruned regardless of age. */
@@ -152,33 +152,34 @@ export class Contents {
    * the pins that are now referenced.
    * @throws DISK_FAILED, and the errors of `add`.
    */
-  async keepFor<T>(
+  async putWithVersions<T>(
     contents: readonly Uint8Array[],
     authors: ReadonlyMap<string, PeerId>,
-    add: (left: readonly string[]) => Promise<readonly [T, isNamed: (pin: string) => boolean]>,
+    add: (overQuota: readonly string[]) => Promise<readonly [T, isNamed: (pin: string) => boolean]>,
   ): Promise<T> {
     const uses = [...authors.keys()].map((pin) => [pin, this.#use(pin)] as const);
     try {
-      const { left } = await this.#keep(contents, authors);
-      const [result, isNamed] = await add(left);
-      for (const [pin, use] of uses) use.isNamed ||= isNamed(pin);
+      const { overQuota } = await this.#put(contents, authors);
+      const [result, isReferenced] = await add(overQuota);
+      for (const [pin, use] of uses) use.isReferenced ||= isReferenced(pin);
       return result;
     } finally {
       for (const [, use] of uses) use.count--;
-      const over = uses.flatMap(([pin, { count }]) => (count === 0 ? [pin] : []));
-      const unnamed = over.filter((pin) => this.#mayGo(pin));
+      const finished = uses.flatMap(([pin, { count }]) => (count === 0 ? [pin] : []));
+      const unreferenced = finished.filter((pin) => this.#isUnreferenced(pin));
       try {
-        if (unnamed.length > 0) await this.drop(unnamed);
+        if (unreferenced.length > 0) await this.drop(unreferenced);
       } finally {
-        for (const pin of over) if (this.#uses.get(pin)?.count === 0) this.#uses.delete(pin);
+        for (const pin of finished)
+          if (this.#pending.get(pin)?.count === 0) this.#pending.delete(pin);
       }
     }
   }
 
-  #use(pin: string): Use {
-    const use = this.#uses.get(pin) ?? { count: 0, isNew: false, isNamed: false };
+  #use(pin: string): PendingUse {
+    const use = this.#pending.get(pin) ?? { count: 0, isNew: false, isReferenced: false };
     use.count++;
-    this.#uses.set(pin, use);
+    this.#pending.set(pin, use);
     return use;
   }
 
@@ -188,48 +189,52 @@ export class Contents {
    * @returns the pins that were added, and those that exceeded the quota.
    * @throws DISK_FAILED.
    */
-  keep(contents: readonly Uint8Array[], authors: ReadonlyMap<string, PeerId>): Promise<Kept> {
+  put(contents: readonly Uint8Array[], authors: ReadonlyMap<string, PeerId>): Promise<PutResult> {
     for (const pin of authors.keys()) {
-      const use = this.#uses.get(pin);
-      if (use !== undefined) use.isNamed = true;
+      const use = this.#pending.get(pin);
+      if (use !== undefined) use.isReferenced = true;
     }
-    return this.#keep(contents, authors);
+    return this.#put(contents, authors);
   }
 
-  async #keep(
+  async #put(
     contents: readonly Uint8Array[],
     authors: ReadonlyMap<string, PeerId>,
-  ): Promise<Kept> {
-    if (contents.length === 0) return { added: [], left: [] };
-    return this.#turns.run('', async () => {
-      await this.#recount();
+  ): Promise<PutResult> {
+    if (contents.length === 0) return { added: [], overQuota: [] };
+    return this.#queue.run('', async () => {
+      await this.#reloadUsage();
       const ops: KeyValueOp[] = [];
       const used = new Map(this.#used);
       const added = new Set<string>();
-      const left: string[] = [];
+      const overQuota: string[] = [];
       for (const bytes of contents) {
         const pin = contentPin(bytes);
         const by = authors.get(pin);
         if (by === undefined || bytes.length > LIMITS.contentBytes || added.has(pin)) continue;
         if (await this.#isStored(pin)) continue;
-        if (!this.#take(used, by, bytes.length + OVERHEAD)) {
-          left.push(pin);
+        if (!this.#charge(used, by, bytes.length + OVERHEAD)) {
+          overQuota.push(pin);
           continue;
         }
         added.add(pin);
-        const use = this.#uses.get(pin);
+        const use = this.#pending.get(pin);
         if (use !== undefined) use.isNew = true;
         ops.push({ type: 'put', key: keys.content(pin), value: bytes });
-        ops.push({ type: 'put', key: keys.kept(pin), value: encode({ size: bytes.length, by }) });
-        ops.push({ type: 'del', key: keys.gone(pin) });
+        ops.push({
+          type: 'put',
+          key: keys.metadata(pin),
+          value: encode({ size: bytes.length, by }),
+        });
+        ops.push({ type: 'del', key: keys.tombstone(pin) });
       }
       await this.#write(ops, used);
-      return { added: [...added], left };
+      return { added: [...added], overQuota };
     });
   }
 
   /** @returns false if the bytes exceed the capacity or the author's share. */
-  #take(used: Map<PeerId, number>, author: PeerId, bytes: number): boolean {
+  #charge(used: Map<PeerId, number>, author: PeerId, bytes: number): boolean {
     if (!fits(author, bytes, used, this.#maxBytes)) return false;
     used.set(author, (used.get(author) ?? 0) + bytes);
     return true;
@@ -243,15 +248,15 @@ export class Contents {
    */
   async drop(
     pins: readonly string[],
-    gone: ReadonlyMap<string, number> = new Map(),
-    isNamed: (pin: string) => boolean = () => false,
+    tombstones: ReadonlyMap<string, number> = new Map(),
+    isReferenced: (pin: string) => boolean = () => false,
   ): Promise<void> {
-    for (let at = 0; at < pins.length; at += GROUP) {
-      const group = pins.slice(at, at + GROUP);
-      await this.#turns.run('', async () => {
-        await this.#recount();
-        const rows = await Promise.all(group.map((pin) => this.#kv.get(keys.kept(pin))));
-        await this.#drop(group, rows, gone, isNamed);
+    for (let at = 0; at < pins.length; at += BATCH_SIZE) {
+      const group = pins.slice(at, at + BATCH_SIZE);
+      await this.#queue.run('', async () => {
+        await this.#reloadUsage();
+        const rows = await Promise.all(group.map((pin) => this.#kv.get(keys.metadata(pin))));
+        await this.#drop(group, rows, tombstones, isReferenced);
       });
     }
   }
@@ -262,20 +267,20 @@ export class Contents {
   #drop(
     pins: readonly string[],
     rows: readonly (Uint8Array | undefined)[],
-    gone: ReadonlyMap<string, number>,
-    isNamed: (pin: string) => boolean,
+    tombstones: ReadonlyMap<string, number>,
+    isReferenced: (pin: string) => boolean,
   ): Promise<void> {
     const ops: KeyValueOp[] = [];
     const used = new Map(this.#used);
     for (const [i, pin] of pins.entries()) {
-      const use = this.#uses.get(pin);
-      if ((use !== undefined && (use.count > 0 || use.isNamed)) || isNamed(pin)) continue;
-      const [row, n] = [rows[i], gone.get(pin)];
-      if (n !== undefined) ops.push({ type: 'put', key: keys.gone(pin), value: encode(n) });
+      const use = this.#pending.get(pin);
+      if ((use !== undefined && (use.count > 0 || use.isReferenced)) || isReferenced(pin)) continue;
+      const [row, n] = [rows[i], tombstones.get(pin)];
+      if (n !== undefined) ops.push({ type: 'put', key: keys.tombstone(pin), value: encode(n) });
       if (row === undefined) continue;
-      const { size, by } = decode('row of a content', keptRow, row, ROW_BYTES);
+      const { size, by } = decode('row of a content', metadataRow, row, ROW_BYTES);
       used.set(by, Math.max(0, (used.get(by) ?? 0) - size - OVERHEAD));
-      ops.push({ type: 'del', key: keys.content(pin) }, { type: 'del', key: keys.kept(pin) });
+      ops.push({ type: 'del', key: keys.content(pin) }, { type: 'del', key: keys.metadata(pin) });
     }
     return this.#write(ops, used);
   }
@@ -286,31 +291,31 @@ export class Contents {
       if (bytes === this.#used.get(author)) continue;
       ops.push({ type: 'put', key: keys.author(author), value: encode(bytes) });
     }
-    this.#isUncertain = true;
+    this.#needsReload = true;
     await this.#kv.batch(ops);
     this.#used = used;
-    this.#isUncertain = false;
+    this.#needsReload = false;
   }
 
-  async #recount(): Promise<void> {
-    if (this.#isUncertain) this.#used = await readUsed(this.#kv, 'b/');
-    this.#isUncertain = false;
+  async #reloadUsage(): Promise<void> {
+    if (this.#needsReload) this.#used = await readUsage(this.#kv, 'b/');
+    this.#needsReload = false;
   }
 
   /** Whether the quota allows `author` one more content of the maximum size. */
-  hasRoom(author: PeerId): boolean {
+  hasCapacity(author: PeerId): boolean {
     return fits(author, LIMITS.contentBytes + OVERHEAD, this.#used, this.#maxBytes);
   }
 
   /** The error for a content of `author` that exceeds the quota. */
-  full(author: PeerId): BzzzError {
+  quotaError(author: PeerId): BzzzError {
     const own = (this.#used.get(author) ?? 0) + LIMITS.contentBytes + OVERHEAD;
-    const what =
+    const message =
       2 * own > this.#maxBytes
         ? 'small contents of this host take their share of the room, half of it'
         : 'this host has no room for more small contents';
-    return new BzzzError('BUSY', what, {
-      why: `${this.room.largest?.author ?? author} has most of them`,
+    return new BzzzError('BUSY', message, {
+      why: `${this.usage.largest?.author ?? author} has most of them`,
       hint: '`bzzz config set versions.keep 100` drops those of old versions on this host',
     });
   }

@@ -10,28 +10,28 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Direct, Signer } from '../../base/ports.ts';
 import type { TagSupport } from '../../base/tags.ts';
 import { TokenBuckets } from '../../base/token-buckets.ts';
-import { CatchingUp } from './catching-up.ts';
-import { Claiming } from './claiming.ts';
-import type { Contents } from './contents.ts';
+import { CatchUp } from './catching-up.ts';
+import { ReservationClient } from './claiming.ts';
+import type { ContentStore } from './contents.ts';
 import { FeedCheckpoints } from './feed-checkpoints.ts';
-import { Fetching } from './fetching.ts';
-import type { Owed } from './owed.ts';
-import { NEWS_RATE, tooFast } from './rates.ts';
+import { ContentFetcher } from './fetching.ts';
+import type { WantList } from './owed.ts';
+import { PUSH_RATE, rateLimitError } from './rates.ts';
 import { ReceiveBuffers } from './receive-buffers.ts';
-import { Rounds } from './rounds.ts';
+import { AntiEntropy } from './rounds.ts';
 import { serveVersions } from './serving.ts';
 import type { VersionStore } from './store.ts';
-import { Taking, type TakingDeps } from './taking.ts';
+import { Ingester, type IngesterDeps } from './taking.ts';
 import type { Version } from './version.ts';
-import { Voting } from './voting.ts';
-import { decodeTaken, encodeNews, TOPICS } from './wire.ts';
+import { ReservationVoter } from './voting.ts';
+import { decodePushResponse, encodePush, TOPICS } from './wire.ts';
 
-export interface ExchangeDeps extends Omit<TakingDeps, 'holds' | 'isBehind'> {
+export interface ExchangeDeps extends Omit<IngesterDeps, 'confirms' | 'requestSync'> {
   /** Signs as this host. */
   readonly signer: Signer;
   readonly store: VersionStore;
-  readonly contents: Contents;
-  readonly owed: Owed;
+  readonly contents: ContentStore;
+  readonly wantList: WantList;
   readonly direct: Pick<Direct, 'handle' | 'request' | 'connected' | 'onPeer'>;
   readonly tags: Pick<TagSupport, 'supports'>;
   readonly clock: Clock;
@@ -44,93 +44,93 @@ export interface ExchangeDeps extends Omit<TakingDeps, 'holds' | 'isBehind'> {
    * False while the operator has turned replication off.
    * @param at if given, asks whether writes at this address are pushed to peers.
    */
-  readonly isOpen: (at?: string) => boolean;
+  readonly isEnabled: (at?: string) => boolean;
   /** Called when the disk of a member, or of this host, turns out to be an older copy or empty. */
-  readonly wentBack: (peer: PeerId) => void;
+  readonly onRollback: (peer: PeerId) => void;
   /** Whether this host was restored from a backup and must not vote. */
-  readonly isSilent: () => boolean;
+  readonly mustAbstain: () => boolean;
   /** The memory budget per peer for versions whose ancestors have not arrived. */
   readonly bufferBytes?: number | undefined;
 }
 
 /** A peer's acknowledgement of a pushed version. */
-interface Kept {
+interface PushAck {
   /** The peer stored the version, but its content exceeded the peer's quota. */
-  readonly isBare: boolean;
+  readonly lacksContent: boolean;
   /** The peer confirmed the version for a conditional write. */
-  readonly isHeld: boolean;
+  readonly isConfirmed: boolean;
 }
 
 /** Serves peers' requests from construction on. Background work begins with `start`. */
 export class Exchange {
   /** Obtains reservations for this host's conditional writes. */
-  readonly claiming: Claiming;
-  readonly #fetching: Fetching;
-  readonly #taking: Taking;
+  readonly reservations: ReservationClient;
+  readonly #fetcher: ContentFetcher;
+  readonly #ingester: Ingester;
   readonly #deps: ExchangeDeps;
-  readonly #voting: Voting;
-  readonly #rounds: Rounds;
-  readonly #catchingUp: CatchingUp;
+  readonly #voter: ReservationVoter;
+  readonly #antiEntropy: AntiEntropy;
+  readonly #catchUp: CatchUp;
   /** Rate limits for pushed versions, per sender. */
   readonly #rates = new TokenBuckets(LIMITS.rosterMembers);
-  #told = 0;
-  #hasGoneBack = false;
+  #pushed = 0;
+  #wasRolledBack = false;
 
   constructor(deps: ExchangeDeps) {
     this.#deps = deps;
-    const { clusterId, signer, store, contents, owed, clock, direct, tags, voters, log } = deps;
+    const { clusterId, signer, store, contents, wantList, clock, direct, tags, voters, log } = deps;
     const self = signer.peerId;
-    const reach = {
-      isOpen: () => deps.isOpen(),
-      partners: () => this.partners(),
-      wentBack: deps.wentBack,
+    const peering = {
+      isEnabled: () => deps.isEnabled(),
+      syncPeers: () => this.syncPeers(),
+      onRollback: deps.onRollback,
     };
-    const taking = new Taking({
+    const ingester = new Ingester({
       ...deps,
-      holds: (version) => this.#voting.holds(version),
-      isBehind: (member) => this.#rounds.followAgain(member),
+      confirms: (version) => this.#voter.confirms(version),
+      requestSync: (member) => this.#antiEntropy.requestSync(member),
     });
-    this.#taking = taking;
-    this.#fetching = new Fetching({ ...reach, contents, owed, direct, clock, log });
+    this.#ingester = ingester;
+    this.#fetcher = new ContentFetcher({ ...peering, contents, wantList, direct, clock, log });
     const transfer = {
-      ...reach,
+      ...peering,
       store,
       direct,
       clock,
       log,
       buffers: new ReceiveBuffers(deps.bufferBytes),
-      open: (envelopes: readonly Uint8Array[]) => taking.open(envelopes),
-      add: (versions: readonly Version[], from: PeerId) => taking.add(versions, from),
+      verify: (envelopes: readonly Uint8Array[]) => ingester.verify(envelopes),
+      add: (versions: readonly Version[], from: PeerId) => ingester.add(versions, from),
     };
-    this.#rounds = new Rounds({ ...transfer, fetching: this.#fetching, tags });
-    const catchingUp = new CatchingUp({
+    this.#antiEntropy = new AntiEntropy({ ...transfer, fetcher: this.#fetcher, tags });
+    const catchUp = new CatchUp({
       ...transfer,
       self,
       voters,
       members: deps.members,
-      rounds: this.#rounds,
+      antiEntropy: this.#antiEntropy,
     });
-    this.#catchingUp = catchingUp;
-    this.#voting = new Voting({
+    this.#catchUp = catchUp;
+    this.#voter = new ReservationVoter({
       store,
       clock,
       voters,
-      isThere: (peer) => peer === self || direct.connected().includes(peer),
-      bring: (peer, id) => catchingUp.bring(peer, [id]),
-      knows: (at) => catchingUp.forVote(at),
-      isSilent: () => this.#isSilent(),
+      isConnected: (peer) => peer === self || direct.connected().includes(peer),
+      backfill: (peer, id) => catchUp.backfillFrom(peer, [id]),
+      isUpToDate: (at) => catchUp.forVote(at),
+      mustAbstain: () => this.#mustAbstain(),
     });
-    this.claiming = new Claiming({
+    this.reservations = new ReservationClient({
       self,
-      voting: this.#voting,
+      voter: this.#voter,
       direct,
       voters,
       clock,
       log,
-      partners: () => this.partners(),
-      isOpen: (at) => deps.isOpen(at),
-      patienceMs: (peer) => this.#patienceMs(peer),
-      learn: (from, versions) => taking.take(from, { versions, contents: [] }),
+      syncPeers: () => this.syncPeers(),
+      isEnabled: (at) => deps.isEnabled(at),
+      timeoutMs: (peer) => this.#timeoutMs(peer),
+      ingest: (from, versions) => ingester.ingest(from, { versions, contents: [] }),
     });
     serveVersions({
       store,
@@ -138,45 +138,45 @@ export class Exchange {
       direct,
       log,
       checkpoints: new FeedCheckpoints({ clusterId, signer, store }),
-      isOpen: () => deps.isOpen(),
-      claim: (from, wish) => this.#voting.answer(from, wish),
-      take: (from, news) => {
-        const count = Math.max(1, news.versions.length);
-        const waitMs = this.#rates.take(from, NEWS_RATE, clock.now(), count);
-        if (waitMs > 0) throw tooFast(from, NEWS_RATE, waitMs);
-        return taking.take(from, news);
+      isEnabled: () => deps.isEnabled(),
+      vote: (from, request) => this.#voter.vote(from, request),
+      ingest: (from, push) => {
+        const count = Math.max(1, push.versions.length);
+        const waitMs = this.#rates.take(from, PUSH_RATE, clock.now(), count);
+        if (waitMs > 0) throw rateLimitError(from, PUSH_RATE, waitMs);
+        return ingester.ingest(from, push);
       },
-      wentBack: () => {
-        if (!this.#hasGoneBack) deps.wentBack(self);
-        this.#hasGoneBack = true;
+      onRollback: () => {
+        if (!this.#wasRolledBack) deps.onRollback(self);
+        this.#wasRolledBack = true;
       },
     });
   }
 
   /** The number of new versions received, and of pushes that peers accepted (`told`). */
   get counts(): { readonly received: number; readonly told: number } {
-    return { received: this.#taking.received, told: this.#told };
+    return { received: this.#ingester.received, told: this.#pushed };
   }
 
   start(): void {
-    this.#fetching.start();
-    this.#rounds.start();
-    this.#catchingUp.start();
+    this.#fetcher.start();
+    this.#antiEntropy.start();
+    this.#catchUp.start();
   }
 
   /** Aborts background work and waits for it to end. */
   async stop(): Promise<void> {
-    await Promise.all([this.#rounds.stop(), this.#fetching.stop()]);
+    await Promise.all([this.#antiEntropy.stop(), this.#fetcher.stop()]);
   }
 
   /** Fetches a small content from any peer. Returns the peer and the bytes. */
-  find(pin: string): Promise<readonly [PeerId, Uint8Array] | undefined> {
-    return this.#fetching.find(pin);
+  fetchContent(pin: string): Promise<readonly [PeerId, Uint8Array] | undefined> {
+    return this.#fetcher.find(pin);
   }
 
   /** False while the operator has turned replication off. */
-  get isOpen(): boolean {
-    return this.#deps.isOpen();
+  get isEnabled(): boolean {
+    return this.#deps.isEnabled();
   }
 
   /**
@@ -185,45 +185,45 @@ export class Exchange {
    */
   resume(): void {
     const { direct, log } = this.#deps;
-    this.#rounds.resume();
-    const followMe = encodeNews({ versions: [], contents: [] });
-    for (const peer of this.partners()) {
-      direct.request(peer, TOPICS.news, followMe).catch((thrown: unknown) => {
+    this.#antiEntropy.resume();
+    const pullRequest = encodePush({ versions: [], contents: [] });
+    for (const peer of this.syncPeers()) {
+      direct.request(peer, TOPICS.push, pullRequest).catch((thrown: unknown) => {
         log.debug({ peer, error: errorText(thrown) }, 'a member was not asked to follow this host');
       });
     }
   }
 
   /** Connected members that support version sync. */
-  partners(): readonly PeerId[] {
-    const { direct, tags, isOpen } = this.#deps;
-    if (!isOpen()) return [];
+  syncPeers(): readonly PeerId[] {
+    const { direct, tags, isEnabled } = this.#deps;
+    if (!isEnabled()) return [];
     return direct.connected().filter((peer) => tags.supports(peer, 'versions/1'));
   }
 
   /** The number of connected members that this host is in sync with. */
-  get heard(): number {
-    return this.#rounds.heard;
+  get syncedCount(): number {
+    return this.#antiEntropy.syncedCount;
   }
 
   /** As `CatchingUp.isDone`. */
   get hasCaughtUp(): boolean {
-    return this.#catchingUp.isDone;
+    return this.#catchUp.isDone;
   }
 
   /** As `CatchingUp.forWrite`. */
   caughtUp(at: string): Promise<void> {
-    return this.#catchingUp.forWrite(at);
+    return this.#catchUp.forWrite(at);
   }
 
   /** As `CatchingUp.forRead`. */
   bringNewest(at: string): Promise<void> {
-    return this.#catchingUp.forRead(at);
+    return this.#catchUp.forRead(at);
   }
 
   /** As `CatchingUp.reach`. */
   reach(at: string, seq: number): Promise<void> {
-    return this.#catchingUp.reach(at, seq);
+    return this.#catchUp.backfillUpTo(at, seq);
   }
 
   /**
@@ -231,14 +231,14 @@ export class Exchange {
    * that version, so the voter abstains until it has synced with enough voters to intersect every
    * majority.
    */
-  #isSilent(): boolean {
-    const { voters, isSilent } = this.#deps;
-    return isSilent() || (this.#hasGoneBack && !this.#catchingUp.followed(voters()));
+  #mustAbstain(): boolean {
+    const { voters, mustAbstain } = this.#deps;
+    return mustAbstain() || (this.#wasRolledBack && !this.#catchUp.hasSyncedQuorum(voters()));
   }
 
   /** As `Rounds.follow`. */
-  follow(peer: PeerId): Promise<void> {
-    return this.#rounds.follow(peer);
+  sync(peer: PeerId): Promise<void> {
+    return this.#antiEntropy.sync(peer);
   }
 
   /**
@@ -246,24 +246,26 @@ export class Exchange {
    * @param content the version's content, if it is small.
    * @param onAck is called for each peer that has stored the version.
    */
-  async tell(
+  async push(
     version: Version,
     content: Uint8Array | undefined,
-    answered: (peer: PeerId, how: Kept) => void,
+    onAck: (peer: PeerId, how: PushAck) => void,
   ): Promise<void> {
-    if (!this.#deps.isOpen(version.at)) return;
+    if (!this.#deps.isEnabled(version.at)) return;
     const contents = content === undefined ? [] : [content];
-    const news = encodeNews({ versions: [version.envelope], contents });
+    const push = encodePush({ versions: [version.envelope], contents });
     await Promise.all(
-      this.partners().map(async (peer) => {
+      this.syncPeers().map(async (peer) => {
         const { direct, log } = this.#deps;
         try {
-          const waitMs = this.#patienceMs(peer);
-          const [taken] = decodeTaken(await direct.request(peer, TOPICS.news, news, waitMs));
-          if (taken === 'early' || taken === 'refused') return;
-          this.#told++;
-          const isBare = taken === 'bare' || taken === 'bare held';
-          answered(peer, { isBare, isHeld: taken === 'held' || taken === 'bare held' });
+          const waitMs = this.#timeoutMs(peer);
+          const [status] = decodePushResponse(
+            await direct.request(peer, TOPICS.push, push, waitMs),
+          );
+          if (status === 'early' || status === 'refused') return;
+          this.#pushed++;
+          const lacksContent = status === 'bare' || status === 'bare held';
+          onAck(peer, { lacksContent, isConfirmed: status === 'held' || status === 'bare held' });
         } catch (thrown) {
           // The peer pulls the version when it is reachable again.
           log.debug({ peer, error: errorText(thrown) }, 'a member was not told of a version');
@@ -273,7 +275,7 @@ export class Exchange {
   }
 
   /** Allows for slow links by adding two round-trip times. */
-  #patienceMs(peer: PeerId): number {
+  #timeoutMs(peer: PeerId): number {
     return LIMITS.directRequestMs + 2 * (this.#deps.roundTrip(peer) ?? 0);
   }
 }

@@ -23,7 +23,7 @@ import type { VersionStore } from './store.ts';
 export interface FeedCheckpointsDeps {
   readonly clusterId: ClusterId;
   readonly signer: Signer;
-  readonly store: Pick<VersionStore, 'placeOf' | 'noteRollback'>;
+  readonly store: Pick<VersionStore, 'offsetOf' | 'noteRollback'>;
 }
 
 const schema = wireObject({ life: field.text(32), n: field.uint });
@@ -60,6 +60,6 @@ export class FeedCheckpoints {
       throw new BzzzError('BAD_MESSAGE', 'the feed checkpoint was signed by another host');
     }
     const cursor = decode('feed checkpoint', schema, opened.payload, PAYLOAD_BYTES);
-    return (store.placeOf(cursor) ?? 0) < cursor.n && store.noteRollback(peer, cursor.life);
+    return (store.offsetOf(cursor) ?? 0) < cursor.n && store.noteRollback(peer, cursor.life);
   }
 }

@@ -20,29 +20,29 @@ export interface Cursor {
 }
 
 /** One run of the daemon. `from` is the length of the feed when it started. */
-export interface Run {
-  readonly life: string;
+export interface Incarnation {
+  readonly id: string;
   readonly from: number;
 }
 
 /** A peer whose cursor names an older incarnation starts again from offset 0. */
-const RUNS = 1_024;
-const rowSchema = z.array(z.tuple([field.bytes(16), field.uint])).max(RUNS);
+const MAX_INCARNATIONS = 1_024;
+const rowSchema = z.array(z.tuple([field.bytes(16), field.uint])).max(MAX_INCARNATIONS);
 
-export const encodeRuns = (runs: readonly Run[]): Uint8Array =>
-  encode(runs.map(({ life, from }) => [fromHex(life), from]));
+export const encodeIncarnations = (incarnations: readonly Incarnation[]): Uint8Array =>
+  encode(incarnations.map(({ id, from }) => [fromHex(id), from]));
 
-export const decodeRuns = (row: Uint8Array): readonly Run[] =>
-  decode('names of the feed', rowSchema, row, 32 * RUNS).map(([life, from]) => ({
-    life: toHex(life),
+export const decodeIncarnations = (row: Uint8Array): readonly Incarnation[] =>
+  decode('names of the feed', rowSchema, row, 32 * MAX_INCARNATIONS).map(([id, from]) => ({
+    id: toHex(id),
     from,
   }));
 
 /** Appends an incarnation, and drops the oldest ones beyond the limit. */
-export const withRun = (runs: readonly Run[], run: Run): readonly Run[] => [
-  ...runs.slice(1 - RUNS),
-  run,
-];
+export const withIncarnation = (
+  incarnations: readonly Incarnation[],
+  incarnation: Incarnation,
+): readonly Incarnation[] => [...incarnations.slice(1 - MAX_INCARNATIONS), incarnation];
 
 /**
  * Returns the offset at which a reader with this cursor resumes. After a rollback, it can be lower
@@ -50,14 +50,14 @@ export const withRun = (runs: readonly Run[], run: Run): readonly Run[] => [
  * @param end the length of the feed.
  * @returns undefined if the cursor does not belong to this feed.
  */
-export function placeIn(
-  runs: readonly Run[],
+export function resumeOffset(
+  incarnations: readonly Incarnation[],
   end: number,
   { life, n }: Cursor,
 ): number | undefined {
-  const at = runs.findLastIndex((run) => run.life === life);
+  const at = incarnations.findLastIndex((incarnation) => incarnation.id === life);
   if (at < 0) return undefined;
-  const next = runs[at + 1];
+  const next = incarnations[at + 1];
   if (next !== undefined) return Math.min(n, next.from);
   return n <= end ? n : undefined;
 }

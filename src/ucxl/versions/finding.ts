@@ -8,35 +8,35 @@ import { BzzzError } from '../../base/errors.ts';
 import { type Address, ANY, format, series } from '../address.ts';
 import { parse, parseSeries } from '../parse.ts';
 import { matchesPattern } from '../pattern.ts';
-import type { Head } from './admission.ts';
+import type { LatestEntry } from './admission.ts';
 import { rowKeys } from './rows.ts';
 import type { VersionStore } from './store.ts';
 
-export interface FindOptions {
+export interface SearchOptions {
   /** The `next` value of the previous page. */
   readonly after?: string;
   /** Whether to include deleted addresses. @default false */
   readonly removed?: boolean;
 }
 
-export interface FoundHeads {
-  readonly heads: readonly Head[];
+export interface SearchPage {
+  readonly entries: readonly LatestEntry[];
   /** The cursor for the next page, or undefined at the end. An empty page may still have one. */
   readonly next: string | undefined;
 }
 
 /** Maximum addresses per page. */
-const PAGE = 1_000;
+const PAGE_SIZE = 1_000;
 /** Maximum rows scanned per page, so that a page takes about a second at most. */
-const READ = 25_000;
+const MAX_SCANNED_ROWS = 25_000;
 /** Rows scanned before yielding to the event loop. */
-const ROWS_IN_TURN = 256;
+const YIELD_EVERY = 256;
 
 /**
  * Parses a pattern or a single address.
  * @throws INVALID_ADDRESS, also if it selects a version other than the latest.
  */
-export function parseWanted(text: string): Address {
+export function parseSearchPattern(text: string): Address {
   const address = parse(text);
   const { agent, role, project, task, path, temporal } = address;
   if (temporal.form === 'latest') return { agent, role, project, task, path };
@@ -50,39 +50,40 @@ export function parseWanted(text: string): Address {
  * Returns one page of the latest versions of matching addresses.
  * @throws DISK_FAILED.
  */
-export async function findHeads(
-  store: Pick<VersionStore, 'head' | 'places'>,
-  wanted: Address,
+export async function searchLatest(
+  store: Pick<VersionStore, 'latest' | 'scanAddresses'>,
+  pattern: Address,
   nextTurn: () => Promise<void>,
-  { after, removed = false }: FindOptions = {},
-): Promise<FoundHeads> {
-  const isAsked = (head: Head | undefined): head is Head =>
-    head !== undefined && (removed || head.pin !== null);
-  const prefix = prefixOf(wanted);
-  const last = after === undefined ? undefined : rowKeys.place(parseSeries(after));
-  if (prefix === rowKeys.place(wanted)) {
-    return { heads: [await store.head(wanted)].filter(isAsked), next: undefined };
+  { after, removed = false }: SearchOptions = {},
+): Promise<SearchPage> {
+  const isIncluded = (entry: LatestEntry | undefined): entry is LatestEntry =>
+    entry !== undefined && (removed || entry.pin !== null);
+  const prefix = prefixOf(pattern);
+  const last = after === undefined ? undefined : rowKeys.address(parseSeries(after));
+  if (prefix === rowKeys.address(pattern)) {
+    return { entries: [await store.latest(pattern)].filter(isIncluded), next: undefined };
   }
-  const heads: Head[] = [];
+  const entries: LatestEntry[] = [];
   let rows = 0;
-  for await (const [key, read] of store.places(prefix, last)) {
+  for await (const [key, read] of store.scanAddresses(prefix, last)) {
     if (key === last) continue;
     const address = addressAt(key);
-    const head = matchesPattern(wanted, address) ? read() : undefined;
-    if (isAsked(head)) heads.push(head);
+    const entry = matchesPattern(pattern, address) ? read() : undefined;
+    if (isIncluded(entry)) entries.push(entry);
     rows++;
-    if (heads.length === PAGE || rows === READ) return { heads, next: series(address) };
-    if (rows % ROWS_IN_TURN === 0) await nextTurn();
+    if (entries.length === PAGE_SIZE || rows === MAX_SCANNED_ROWS)
+      return { entries, next: series(address) };
+    if (rows % YIELD_EVERY === 0) await nextTurn();
   }
-  return { heads, next: undefined };
+  return { entries, next: undefined };
 }
 
 /** The key prefix that all matches share. */
-function prefixOf(wanted: Address): string {
+function prefixOf(pattern: Address): string {
   const star = (name: string): string => (name === ANY ? '*' : name);
-  const { agent, role, project, task, path } = wanted;
+  const { agent, role, project, task, path } = pattern;
   const names = { agent: star(agent), role: star(role), project: star(project), task: star(task) };
-  const key = rowKeys.place({ ...names, path });
+  const key = rowKeys.address({ ...names, path });
   const [fixed = ''] = key.split('*', 1);
   // `a/**` also matches `a`, so drop the trailing slash.
   return key.startsWith(`${fixed}**`) ? fixed.slice(0, -1) : fixed;

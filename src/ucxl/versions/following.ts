@@ -20,21 +20,21 @@ import { equalBytes, toHex } from '../../base/bytes.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { TagSupport } from '../../base/tags.ts';
 import type { Admission } from './admission.ts';
-import type { Fetching } from './fetching.ts';
-import { Partner, type PartnerDeps } from './partner.ts';
+import type { ContentFetcher } from './fetching.ts';
+import { SyncClient, type SyncClientDeps } from './partner.ts';
 import type { ReceiveBuffers } from './receive-buffers.ts';
 import type { VersionStore } from './store.ts';
-import { differing } from './sums.ts';
+import { differingRanges } from './sums.ts';
 import type { Version } from './version.ts';
-import { IDS, WANTS } from './wire.ts';
+import { MAX_IDS, MAX_WANTS } from './wire.ts';
 
-export interface FollowingDeps extends PartnerDeps {
+export interface PullReplicatorDeps extends SyncClientDeps {
   readonly store: VersionStore;
   readonly tags: Pick<TagSupport, 'supports'>;
-  readonly fetching: Pick<Fetching, 'follow'>;
+  readonly fetcher: Pick<ContentFetcher, 'afterSync'>;
   readonly buffers: ReceiveBuffers;
   /** Verifies envelopes, and skips invalid ones. */
-  readonly open: (envelopes: readonly Uint8Array[]) => Promise<readonly Version[]>;
+  readonly verify: (envelopes: readonly Uint8Array[]) => Promise<readonly Version[]>;
   /** Stores versions that a peer sent, parents first. */
   readonly add: (versions: readonly Version[], from: PeerId) => Promise<readonly Arrival[]>;
 }
@@ -52,28 +52,28 @@ interface Batch {
 }
 
 /** One comparison stops after this many unknown ids. The next one finds the rest. */
-const MOST_COMPARED = 4 * IDS;
+const MAX_COMPARED = 4 * MAX_IDS;
 /** Size of the cache of rejected versions. An evicted entry only costs another fetch. */
-const MOST_UNFIT = 16_384;
+const MAX_REJECTED = 16_384;
 
 /**
  * The cache key of a feed. It includes the peer, because any member can claim another's incarnation
  * id.
  */
-const feedOf = ({ peer, life }: Partner): string => `${peer}/${life}`;
+const feedOf = ({ peer, incarnation: life }: SyncClient): string => `${peer}/${life}`;
 
 /** Pulls versions from one peer at a time. */
-export class Following {
-  readonly #deps: FollowingDeps;
+export class PullReplicator {
+  readonly #deps: PullReplicatorDeps;
   /** Both sides' root hashes at the last comparison of each feed, to avoid repeating it. */
   readonly #compared = new BoundedMap<string, string>(LIMITS.rosterMembers);
   /**
    * Versions not to fetch from the same feed again, keyed by `feed/id`. Another peer, or a later
    * incarnation of the same peer, may still have a valid copy.
    */
-  readonly #unfit = new BoundedMap<string, true>(MOST_UNFIT);
+  readonly #rejected = new BoundedMap<string, true>(MAX_REJECTED);
 
-  constructor(deps: FollowingDeps) {
+  constructor(deps: PullReplicatorDeps) {
     this.#deps = deps;
   }
 
@@ -85,44 +85,44 @@ export class Following {
    * @throws PEER_UNREACHABLE, TIMEOUT, BAD_MESSAGE, DISK_FAILED; BUSY if replication is off.
    */
   async run(peer: PeerId, signal: AbortSignal): Promise<boolean> {
-    const partner = new Partner(this.#deps, peer, signal);
+    const client = new SyncClient(this.#deps, peer, signal);
     try {
-      return await this.#follow(partner);
+      return await this.#pull(client);
     } finally {
-      await this.#deps.fetching.follow(partner);
+      await this.#deps.fetcher.afterSync(client);
     }
   }
 
-  async #follow(partner: Partner): Promise<boolean> {
+  async #pull(client: SyncClient): Promise<boolean> {
     const { store, tags } = this.#deps;
-    const { peer } = partner;
+    const { peer } = client;
     for (;;) {
-      const cursor = await store.followed(peer);
+      const cursor = await store.cursorFor(peer);
       const checkpoint = tags.supports(peer, 'checkpoints/1')
         ? ((await store.checkpointOf(peer)) ?? new Uint8Array())
         : undefined;
-      const feed = await partner.feed(cursor, store.hash, checkpoint);
+      const feed = await client.feed(cursor, store.hash, checkpoint);
       const { life, end, ids } = feed;
       if (equalBytes(feed.hash, store.hash)) {
-        await store.follow(peer, { life, n: end }, feed.checkpoint);
+        await store.saveCursor(peer, { life, n: end }, feed.checkpoint);
         return true;
       }
-      const unknown = await this.#unknown(feedOf(partner), ids);
+      const unknown = await this.#unknown(feedOf(client), ids);
       const next = feed.from + ids.length;
       const isEnd = next >= end || ids.length === 0;
-      let isWhole = await this.#fetch(partner, unknown);
-      if (!isWhole) await this.#compare(partner, feed.hash);
-      else if (isEnd && unknown.length === 0) isWhole = await this.#compare(partner, feed.hash);
+      let isComplete = await this.#fetch(client, unknown);
+      if (!isComplete) await this.#reconcile(client, feed.hash);
+      else if (isEnd && unknown.length === 0) isComplete = await this.#reconcile(client, feed.hash);
       // If parents were missing, restart from offset 0: a feed lists parents before children.
-      await store.follow(peer, { life, n: isWhole ? next : 0 }, feed.checkpoint);
-      if (isEnd || !isWhole) return isWhole;
+      await store.saveCursor(peer, { life, n: isComplete ? next : 0 }, feed.checkpoint);
+      if (isEnd || !isComplete) return isComplete;
     }
   }
 
   async #unknown(feed: string, ids: readonly VersionId[]): Promise<VersionId[]> {
     const unknown: VersionId[] = [];
     for (const id of ids) {
-      if (!this.#isUnfit(feed, id) && !(await this.#deps.store.has(id))) unknown.push(id);
+      if (!this.#isRejected(feed, id) && !(await this.#deps.store.has(id))) unknown.push(id);
     }
     return unknown;
   }
@@ -131,22 +131,22 @@ export class Following {
    * Fetches and stores versions.
    * @returns false if a parent is missing.
    */
-  async #fetch(partner: Partner, ids: readonly VersionId[]): Promise<boolean> {
-    let isWhole = true;
-    for await (const batch of this.#get(partner, ids)) {
-      isWhole = (await this.#take(partner, batch)) && isWhole;
+  async #fetch(client: SyncClient, ids: readonly VersionId[]): Promise<boolean> {
+    let isComplete = true;
+    for await (const batch of this.#get(client, ids)) {
+      isComplete = (await this.#ingest(client, batch)) && isComplete;
     }
-    return isWhole;
+    return isComplete;
   }
 
   /** Yields the versions that the peer has, in the order of `ids`. */
-  async *#get(partner: Partner, ids: readonly VersionId[]): AsyncGenerator<Batch> {
+  async *#get(client: SyncClient, ids: readonly VersionId[]): AsyncGenerator<Batch> {
     for (let at = 0; at < ids.length; ) {
-      const asked = ids.slice(at, at + WANTS);
-      const { done, versions } = await partner.give({ ids: asked, pins: [] });
+      const asked = ids.slice(at, at + MAX_WANTS);
+      const { done, versions } = await client.get({ ids: asked, pins: [] });
       const covered = new Set(asked.slice(0, done));
-      const opened = await this.#deps.open(versions);
-      yield { ids: [...covered], versions: opened.filter(({ id }) => covered.has(id)) };
+      const verified = await this.#deps.verify(versions);
+      yield { ids: [...covered], versions: verified.filter(({ id }) => covered.has(id)) };
       at += done;
     }
   }
@@ -155,72 +155,77 @@ export class Following {
    * Stores a batch.
    * @returns false if a parent is missing.
    */
-  async #take(partner: Partner, { ids, versions }: Batch): Promise<boolean> {
-    const arrivals = await this.#deps.add(versions, partner.peer);
-    return this.#judge(feedOf(partner), ids, arrivals);
+  async #ingest(client: SyncClient, { ids, versions }: Batch): Promise<boolean> {
+    const arrivals = await this.#deps.add(versions, client.peer);
+    return this.#recordRejections(feedOf(client), ids, arrivals);
   }
 
   /**
    * Caches the versions that were unreadable or refused, and their descendants.
    * @returns false if any other version lacks a parent.
    */
-  #judge(feed: string, ids: readonly VersionId[], arrivals: readonly Arrival[]): boolean {
+  #recordRejections(
+    feed: string,
+    ids: readonly VersionId[],
+    arrivals: readonly Arrival[],
+  ): boolean {
     const read = new Set(arrivals.map(({ version }) => version.id));
-    for (const id of ids) if (!read.has(id)) this.#unfit.set(`${feed}/${id}`, true);
-    let isWhole = true;
+    for (const id of ids) if (!read.has(id)) this.#rejected.set(`${feed}/${id}`, true);
+    let isComplete = true;
     // Process parents first, because the children of a rejected version are rejected too.
     const sorted = [...arrivals].sort((a, b) => a.version.seq - b.version.seq);
     for (const { version, admission } of sorted) {
       const isEarly = admission.state === 'early';
-      const isLost = isEarly && version.parents.some((id) => this.#isUnfit(feed, id));
-      if (isLost || admission.state === 'refused') this.#unfit.set(`${feed}/${version.id}`, true);
-      else if (isEarly) isWhole = false;
+      const hasRejectedParent = isEarly && version.parents.some((id) => this.#isRejected(feed, id));
+      if (hasRejectedParent || admission.state === 'refused')
+        this.#rejected.set(`${feed}/${version.id}`, true);
+      else if (isEarly) isComplete = false;
     }
-    return isWhole;
+    return isComplete;
   }
 
-  #isUnfit(feed: string, id: VersionId): boolean {
-    return this.#unfit.get(`${feed}/${id}`) === true;
+  #isRejected(feed: string, id: VersionId): boolean {
+    return this.#rejected.get(`${feed}/${id}`) === true;
   }
 
   /**
    * Compares range digests, and fetches versions that the feed did not deliver.
    * @returns false if a parent is missing.
    */
-  async #compare(partner: Partner, hash: Uint8Array): Promise<boolean> {
+  async #reconcile(client: SyncClient, hash: Uint8Array): Promise<boolean> {
     const { store } = this.#deps;
-    const feed = feedOf(partner);
-    const both = `${toHex(hash)}/${toHex(store.hash)}`;
-    if (this.#compared.get(feed) === both) return true;
-    const bytes = differing(await partner.sums(), store.sums);
+    const feed = feedOf(client);
+    const hashes = `${toHex(hash)}/${toHex(store.hash)}`;
+    if (this.#compared.get(feed) === hashes) return true;
+    const bytes = differingRanges(await client.digests(), store.digests);
     if (bytes.length === 0) return true;
     const unknown: VersionId[] = [];
     let after: VersionId | undefined;
     do {
-      const ids = await partner.ids(bytes, after);
+      const ids = await client.ids(bytes, after);
       unknown.push(...(await this.#unknown(feed, ids)));
-      after = ids.length < IDS ? undefined : ids.at(-1);
-    } while (after !== undefined && unknown.length < MOST_COMPARED);
-    const isWhole = await this.#fetchInOrder(partner, unknown);
+      after = ids.length < MAX_IDS ? undefined : ids.at(-1);
+    } while (after !== undefined && unknown.length < MAX_COMPARED);
+    const isComplete = await this.#fetchInOrder(client, unknown);
     // Recorded last, so that a comparison that throws is repeated.
-    this.#compared.set(feed, both);
-    return isWhole;
+    this.#compared.set(feed, hashes);
+    return isComplete;
   }
 
   /**
    * Like `#fetch`, for ids that are not in feed order. Versions are buffered until all have
    * arrived. Returns false if the buffer fills up; the feed then delivers the rest in order.
    */
-  #fetchInOrder(partner: Partner, ids: readonly VersionId[]): Promise<boolean> {
-    return this.#deps.buffers.use(partner.peer, async (buffer) => {
+  #fetchInOrder(client: SyncClient, ids: readonly VersionId[]): Promise<boolean> {
+    return this.#deps.buffers.use(client.peer, async (buffer) => {
       const covered: VersionId[] = [];
       let hasFit = true;
-      for await (const batch of this.#get(partner, ids)) {
+      for await (const batch of this.#get(client, ids)) {
         hasFit = batch.versions.every((version) => buffer.add(version));
         if (!hasFit) break;
         covered.push(...batch.ids);
       }
-      return (await this.#take(partner, { ids: covered, versions: buffer.versions() })) && hasFit;
+      return (await this.#ingest(client, { ids: covered, versions: buffer.versions() })) && hasFit;
     });
   }
 }

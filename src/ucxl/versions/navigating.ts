@@ -4,10 +4,16 @@
  * @module
  */
 import type { ConcreteAddress } from '../address.ts';
-import { Line, lineFrom, newestAt, outOfRange, type ReadableVersions } from './reading.ts';
+import {
+  firstParents,
+  latestVersion,
+  Mainline,
+  outOfRange,
+  type ReadableVersions,
+} from './reading.ts';
 import type { Version } from './version.ts';
 
-export interface Navigated {
+export interface Navigation {
   /** The versions visited, from the start to the destination. */
   readonly path: readonly [Version, ...Version[]];
   /** The sequence number of the latest version. */
@@ -25,24 +31,24 @@ export async function navigate(
   from: ConcreteAddress,
   steps: number,
   nextTurn: () => Promise<void>,
-): Promise<Navigated | undefined> {
-  const newest = await newestAt(store, from);
-  if (newest === undefined) return undefined;
-  const line = new Line(store, newest, nextTurn);
-  const begin = await line.find(from.temporal, from.query.base);
-  if (begin === undefined) throw outOfRange(from, newest);
-  const highest = steps > 0 ? await line.withNumber(begin.seq + steps) : begin;
-  if (highest === undefined || begin.seq + steps < 1) {
+): Promise<Navigation | undefined> {
+  const latest = await latestVersion(store, from);
+  if (latest === undefined) return undefined;
+  const mainline = new Mainline(store, latest, nextTurn);
+  const start = await mainline.find(from.temporal, from.query.base);
+  if (start === undefined) throw outOfRange(from, latest);
+  const highest = steps > 0 ? await mainline.withNumber(start.seq + steps) : start;
+  if (highest === undefined || start.seq + steps < 1) {
     const temporal = { form: steps > 0 ? 'forward' : 'back', n: Math.abs(steps) } as const;
-    const query = { base: { form: 'version', n: begin.seq } } as const;
-    throw outOfRange({ ...from, temporal, query }, newest);
+    const query = { base: { form: 'version', n: start.seq } } as const;
+    throw outOfRange({ ...from, temporal, query }, latest);
   }
   const later: Version[] = [];
   const earlier: Version[] = [];
-  for await (const version of lineFrom(store, highest, nextTurn)) {
-    if (version.seq > begin.seq) later.unshift(version);
-    else if (version.seq < begin.seq) earlier.push(version);
-    if (version.seq === begin.seq + Math.min(0, steps)) break;
+  for await (const version of firstParents(store, highest, nextTurn)) {
+    if (version.seq > start.seq) later.unshift(version);
+    else if (version.seq < start.seq) earlier.push(version);
+    if (version.seq === start.seq + Math.min(0, steps)) break;
   }
-  return { path: [begin, ...later, ...earlier], last: newest.seq };
+  return { path: [start, ...later, ...earlier], last: latest.seq };
 }

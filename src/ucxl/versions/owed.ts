@@ -18,130 +18,130 @@ import { KeyQueue } from '../../base/key-queue.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, KeyValueOp } from '../../base/ports.ts';
 import { parseSeries } from '../parse.ts';
-import { type Contents, goneKey } from './contents.ts';
-import { falling } from './rows.ts';
-import { readSome, type VersionStore } from './store.ts';
+import { type ContentStore, tombstoneKey } from './contents.ts';
+import { descending } from './rows.ts';
+import { readBatch, type VersionStore } from './store.ts';
 import type { Version } from './version.ts';
 
-export interface OwedDeps {
+export interface WantListDeps {
   /** Shared with the version store. */
   readonly kv: KeyValue;
-  readonly store: Pick<VersionStore, 'end' | 'feed' | 'head' | 'onAdded'>;
-  readonly contents: Pick<Contents, 'has' | 'goneWith'>;
+  readonly store: Pick<VersionStore, 'end' | 'feed' | 'latest' | 'onAdded'>;
+  readonly contents: Pick<ContentStore, 'has' | 'tombstone'>;
 }
 
 /** A missing content. */
-export interface Debt {
+export interface Want {
   readonly key: string;
   readonly pin: string;
   /** The author of the version that references the content. */
   readonly by: PeerId;
 }
 
-const BEGUN_KEY = 'w';
+const CURSOR_KEY = 'w';
 /** Key prefixes of active wants, by priority, and of deferred wants. */
-const [OPEN, UNFOUND] = [['w/0/', 'w/1/'], 'w/2/'] as const;
+const [ACTIVE, DEFERRED] = [['w/0/', 'w/1/'], 'w/2/'] as const;
 const rowSchema = z.strictObject({ pin: z.string(), by: field.peerId });
 const ROW_BYTES = 256;
 /** Rows per database batch. */
-const GROUP = 512;
+const BATCH_SIZE = 512;
 
 /** An index on the disk. */
-export class Owed {
-  readonly #deps: OwedDeps;
-  readonly #turns = new KeyQueue();
+export class WantList {
+  readonly #deps: WantListDeps;
+  readonly #queue = new KeyQueue();
   /** The offset of the first version not yet scanned, in memory and as last persisted. */
   #next: number;
   #stored: number;
   /** Versions that just arrived, starting at offset `from`. Saves reading them back from disk. */
   #fresh: { readonly from: number; readonly versions: Version[] } | undefined;
 
-  private constructor(deps: OwedDeps, next: number) {
+  private constructor(deps: WantListDeps, next: number) {
     this.#deps = deps;
     this.#next = next;
     this.#stored = next;
     deps.store.onAdded((version, n) => {
       this.#fresh ??= { from: n, versions: [] };
       const { from, versions } = this.#fresh;
-      if (versions.length < GROUP && from + versions.length === n) versions.push(version);
+      if (versions.length < BATCH_SIZE && from + versions.length === n) versions.push(version);
     });
   }
 
   /** @throws DISK_FAILED. */
-  static async open(deps: OwedDeps): Promise<Owed> {
-    const row = await deps.kv.get(BEGUN_KEY);
+  static async open(deps: WantListDeps): Promise<WantList> {
+    const row = await deps.kv.get(CURSOR_KEY);
     const next = row === undefined ? 0 : decode('place in a feed', field.uint, row, 16);
     // If the feed lost its tail, those offsets get reused, so scan from the start.
-    return new Owed(deps, next > deps.store.end ? 0 : next);
+    return new WantList(deps, next > deps.store.end ? 0 : next);
   }
 
   /**
    * Scans all new versions for missing contents.
    * @throws DISK_FAILED.
    */
-  async look(): Promise<void> {
+  async scan(): Promise<void> {
     const { store } = this.#deps;
-    await this.#turns.run('', async () => {
-      while (this.#next < store.end) await this.#lookAt(await this.#group());
+    await this.#queue.run('', async () => {
+      while (this.#next < store.end) await this.#addWants(await this.#nextBatch());
     });
   }
 
-  async #group(): Promise<readonly Version[]> {
+  async #nextBatch(): Promise<readonly Version[]> {
     const fresh = this.#fresh;
     this.#fresh = undefined;
     if (fresh?.from === this.#next) return fresh.versions;
-    return readSome(this.#deps.store, this.#next, GROUP);
+    return readBatch(this.#deps.store, this.#next, BATCH_SIZE);
   }
 
-  async #lookAt(versions: readonly Version[]): Promise<void> {
+  async #addWants(versions: readonly Version[]): Promise<void> {
     const ops: KeyValueOp[] = [];
     for (const [i, version] of versions.entries()) {
       const { pin, size, author } = version;
       if (pin === null || (await this.#deps.contents.has(pin))) continue;
       // A new version references a pruned content, so the content is wanted again.
-      if ((await this.#deps.contents.goneWith(pin)) !== undefined) {
-        ops.push({ type: 'del', key: goneKey(pin) });
+      if ((await this.#deps.contents.tombstone(pin)) !== undefined) {
+        ops.push({ type: 'del', key: tombstoneKey(pin) });
       }
       if (size > LIMITS.contentBytes) continue;
-      const rows = OPEN[(await this.#isNewest(version)) ? 0 : 1];
-      const key = `${rows}${falling(this.#next + i)}`;
+      const prefix = ACTIVE[(await this.#isLatest(version)) ? 0 : 1];
+      const key = `${prefix}${descending(this.#next + i)}`;
       ops.push({ type: 'put', key, value: encode({ pin, by: author }) });
     }
     const next = this.#next + Math.max(1, versions.length);
     // Persist the cursor lazily: after a restart, rescanning a few versions is harmless.
-    if (ops.length > 0 || next - this.#stored >= GROUP) {
-      await this.#deps.kv.batch([...ops, { type: 'put', key: BEGUN_KEY, value: encode(next) }]);
+    if (ops.length > 0 || next - this.#stored >= BATCH_SIZE) {
+      await this.#deps.kv.batch([...ops, { type: 'put', key: CURSOR_KEY, value: encode(next) }]);
       this.#stored = next;
     }
     this.#next = next;
   }
 
-  async #isNewest({ at, id }: Version): Promise<boolean> {
-    return (await this.#deps.store.head(parseSeries(at)))?.id === id;
+  async #isLatest({ at, id }: Version): Promise<boolean> {
+    return (await this.#deps.store.latest(parseSeries(at)))?.id === id;
   }
 
   /** Returns the most urgent wants: latest versions before others, and recent arrivals first. */
-  async first(limit: number): Promise<readonly Debt[]> {
-    const debts: Debt[] = [];
-    for (const rows of OPEN) {
-      for await (const [key, row] of this.#deps.kv.entries(rows)) {
-        if (debts.length === limit) return debts;
-        debts.push({ key, ...decode('row of a missing content', rowSchema, row, ROW_BYTES) });
+  async mostUrgent(limit: number): Promise<readonly Want[]> {
+    const wants: Want[] = [];
+    for (const prefix of ACTIVE) {
+      for await (const [key, row] of this.#deps.kv.entries(prefix)) {
+        if (wants.length === limit) return wants;
+        wants.push({ key, ...decode('row of a missing content', rowSchema, row, ROW_BYTES) });
       }
     }
-    return debts;
+    return wants;
   }
 
   /**
    * Removes wants.
    * @param notFound the subset that no peer had. These are deferred until `retryDeferred`.
    */
-  async settle(debts: readonly Debt[], unfound: ReadonlySet<Debt> = new Set()): Promise<void> {
-    const ops = debts.flatMap((debt): KeyValueOp[] => {
-      const { key, pin, by } = debt;
-      const moved = `${UNFOUND}${key.slice(UNFOUND.length)}`;
+  async remove(wants: readonly Want[], notFound: ReadonlySet<Want> = new Set()): Promise<void> {
+    const ops = wants.flatMap((want): KeyValueOp[] => {
+      const { key, pin, by } = want;
+      const moved = `${DEFERRED}${key.slice(DEFERRED.length)}`;
       const del: KeyValueOp = { type: 'del', key };
-      return unfound.has(debt)
+      return notFound.has(want)
         ? [del, { type: 'put', key: moved, value: encode({ pin, by }) }]
         : [del];
     });
@@ -149,16 +149,16 @@ export class Owed {
   }
 
   /** Makes all deferred wants active again. */
-  async again(): Promise<void> {
+  async retryDeferred(): Promise<void> {
     let ops: KeyValueOp[] = [];
     const write = async (): Promise<void> => {
       await this.#deps.kv.batch(ops);
       ops = [];
     };
-    for await (const [key, value] of this.#deps.kv.entries(UNFOUND)) {
+    for await (const [key, value] of this.#deps.kv.entries(DEFERRED)) {
       ops.push({ type: 'del', key });
-      ops.push({ type: 'put', key: `${OPEN[1]}${key.slice(UNFOUND.length)}`, value });
-      if (ops.length >= GROUP) await write();
+      ops.push({ type: 'put', key: `${ACTIVE[1]}${key.slice(DEFERRED.length)}`, value });
+      if (ops.length >= BATCH_SIZE) await write();
     }
     if (ops.length > 0) await write();
   }

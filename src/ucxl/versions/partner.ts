@@ -11,56 +11,56 @@ import { fromHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Direct } from '../../base/ports.ts';
 import type { Cursor } from './feed-names.ts';
-import type { Sums } from './sums.ts';
+import type { RangeDigests } from './sums.ts';
 import {
-  decodeFeed,
-  decodeGiven,
-  decodeListed,
-  encodeFollow,
-  encodeListWish,
-  encodeWants,
-  type Feed,
-  type Given,
-  type Listed,
-  SHOWN,
+  decodeFeedPage,
+  decodeGetResponse,
+  decodeListResponse,
+  encodeFeedRequest,
+  encodeGetRequest,
+  encodeListRequest,
+  type FeedPage,
+  type GetRequest,
+  type GetResponse,
+  type ListResponse,
+  MAX_HEADS,
   TOPICS,
-  type Wants,
 } from './wire.ts';
 
-export interface PartnerDeps {
+export interface SyncClientDeps {
   readonly direct: Pick<Direct, 'request'>;
   /** False while replication is turned off. */
-  readonly isOpen: () => boolean;
+  readonly isEnabled: () => boolean;
   /** Called when the peer's disk turns out to be an older copy or empty. */
-  readonly wentBack: (peer: PeerId) => void;
+  readonly onRollback: (peer: PeerId) => void;
 }
 
 /** Long enough for a 512 KiB response on a slow link. */
-const ANSWER_MS = 30_000;
+const RESPONSE_TIMEOUT_MS = 30_000;
 
 /** The error for requests while replication is turned off. */
-export const closed = (): BzzzError =>
+export const syncDisabled = (): BzzzError =>
   new BzzzError('BUSY', 'this host exchanges no versions at present');
 
 /**
  * All methods throw the signal's reason after an abort, and BAD_MESSAGE for an invalid response.
  */
-export class Partner {
+export class SyncClient {
   readonly peer: PeerId;
-  readonly #deps: PartnerDeps;
+  readonly #deps: SyncClientDeps;
   readonly #signal: AbortSignal;
-  #hasBegun = false;
-  #life = '';
+  #hasStarted = false;
+  #incarnation = '';
 
-  constructor(deps: PartnerDeps, peer: PeerId, signal: AbortSignal) {
+  constructor(deps: SyncClientDeps, peer: PeerId, signal: AbortSignal) {
     this.#deps = deps;
     this.peer = peer;
     this.#signal = signal;
   }
 
   /** The peer's incarnation id, from its last feed response. */
-  get life(): string {
-    return this.#life;
+  get incarnation(): string {
+    return this.#incarnation;
   }
 
   /**
@@ -68,72 +68,77 @@ export class Partner {
    * @param hash the root hash of this host's range digests.
    * @param checkpoint the last checkpoint that the peer signed.
    */
-  async feed(cursor: Cursor | undefined, hash: Uint8Array, checkpoint?: Uint8Array): Promise<Feed> {
-    const question = { life: cursor?.life ?? null, from: cursor?.n ?? 0, hash };
-    const body = encodeFollow({ ...question, ...(checkpoint && { checkpoint }) });
-    const feed = decodeFeed(await this.#ask(TOPICS.follow, body));
+  async feed(
+    cursor: Cursor | undefined,
+    hash: Uint8Array,
+    checkpoint?: Uint8Array,
+  ): Promise<FeedPage> {
+    const request = { life: cursor?.life ?? null, from: cursor?.n ?? 0, hash };
+    const body = encodeFeedRequest({ ...request, ...(checkpoint && { checkpoint }) });
+    const feed = decodeFeedPage(await this.#request(TOPICS.feed, body));
     // Only the first response may change the incarnation or move the cursor back.
-    const isFirst = !this.#hasBegun && feed.from <= question.from;
-    const isNext = feed.life === question.life && feed.from === question.from;
-    this.#hasBegun = true;
-    this.#life = feed.life;
-    if (!isFirst && !isNext) throw this.#fault('did not go on where it was asked to');
-    if (feed.from < question.from) this.#deps.wentBack(this.peer);
+    const isFirst = !this.#hasStarted && feed.from <= request.from;
+    const isNext = feed.life === request.life && feed.from === request.from;
+    this.#hasStarted = true;
+    this.#incarnation = feed.life;
+    if (!isFirst && !isNext) throw this.#badResponse('did not go on where it was asked to');
+    if (feed.from < request.from) this.#deps.onRollback(this.peer);
     return feed;
   }
 
   /** Returns the ids of the peer's highest-ranked heads at an address. */
-  async newest(at: string): Promise<readonly VersionId[]> {
-    return (await this.#list([], undefined, at)).ids.slice(0, SHOWN);
+  async heads(at: string): Promise<readonly VersionId[]> {
+    return (await this.#list([], undefined, at)).ids.slice(0, MAX_HEADS);
   }
 
-  async sums(): Promise<Sums> {
+  async digests(): Promise<RangeDigests> {
     return (await this.#list([])).sums;
   }
 
   /** Lists the peer's ids that start with one of these bytes, in ascending order. */
-  async ids(bytes: readonly string[], after: VersionId | undefined): Promise<Listed['ids']> {
+  async ids(bytes: readonly string[], after: VersionId | undefined): Promise<ListResponse['ids']> {
     const { ids } = await this.#list(bytes, after);
     if (ids.every((id, i) => id > (ids[i - 1] ?? after ?? ''))) return ids;
-    throw this.#fault('listed them in another order');
+    throw this.#badResponse('listed them in another order');
   }
 
   /** Fetches versions and contents. Rejects a response with more items than it claims to cover. */
-  async give(wants: Wants): Promise<Given> {
-    const given = decodeGiven(await this.#ask(TOPICS.get, encodeWants(wants)));
-    const { done, versions, contents } = given;
-    if (done === 0) throw this.#fault('covered none');
+  async get(wants: GetRequest): Promise<GetResponse> {
+    const response = decodeGetResponse(await this.#request(TOPICS.get, encodeGetRequest(wants)));
+    const { done, versions, contents } = response;
+    if (done === 0) throw this.#badResponse('covered none');
     const ids = Math.min(done, wants.ids.length);
     const pins = Math.min(done - ids, wants.pins.length);
     const hasExtraVersions = wants.past !== true && versions.length > ids;
-    if (hasExtraVersions || contents.length > pins) throw this.#fault('sent more than requested');
-    return given;
+    if (hasExtraVersions || contents.length > pins)
+      throw this.#badResponse('sent more than requested');
+    return response;
   }
 
-  async #list(bytes: readonly string[], after?: VersionId, at?: string): Promise<Listed> {
-    const wish = {
+  async #list(bytes: readonly string[], after?: VersionId, at?: string): Promise<ListResponse> {
+    const request = {
       bytes,
       after: after === undefined ? null : (fromHex(after) ?? null),
       ...(at === undefined ? {} : { at }),
     };
-    return decodeListed(await this.#ask(TOPICS.ids, encodeListWish(wish)));
+    return decodeListResponse(await this.#request(TOPICS.ids, encodeListRequest(request)));
   }
 
-  #fault(what: string): BzzzError {
-    return new BzzzError('BAD_MESSAGE', `${this.peer} was asked for versions, and ${what}`);
+  #badResponse(problem: string): BzzzError {
+    return new BzzzError('BAD_MESSAGE', `${this.peer} was asked for versions, and ${problem}`);
   }
 
-  async #ask(topic: Topic, body: Uint8Array): Promise<Uint8Array> {
+  async #request(topic: Topic, body: Uint8Array): Promise<Uint8Array> {
     this.#check();
-    const request = this.#deps.direct.request(this.peer, topic, body, ANSWER_MS);
-    const answer = await unlessAborted(this.#signal, request);
+    const request = this.#deps.direct.request(this.peer, topic, body, RESPONSE_TIMEOUT_MS);
+    const response = await unlessAborted(this.#signal, request);
     this.#check();
-    return answer;
+    return response;
   }
 
   #check(): void {
     this.#signal.throwIfAborted();
-    if (!this.#deps.isOpen()) throw closed();
+    if (!this.#deps.isEnabled()) throw syncDisabled();
   }
 }
 

@@ -14,12 +14,16 @@ export const OWN_RATE: Rate = { burst: LIMITS.versionBurst, everyMs: LIMITS.vers
  * The limit on versions pushed by one peer. It is twice `OWN_RATE`, so an honest peer never reaches
  * it. Versions refused by this limit arrive later through anti-entropy.
  */
-export const NEWS_RATE: Rate = {
+export const PUSH_RATE: Rate = {
   burst: 2 * OWN_RATE.burst,
   everyMs: OWN_RATE.everyMs / 2,
 };
 
-export const tooFast = (author: PeerId, { burst, everyMs }: Rate, waitMs: number): BzzzError =>
+export const rateLimitError = (
+  author: PeerId,
+  { burst, everyMs }: Rate,
+  waitMs: number,
+): BzzzError =>
   new BzzzError('BUSY', `${author} writes too many versions in a row`, {
     why: `${burst} at once are taken, and then one each ${everyMs} ms`,
     hint: `go on in ${Math.ceil(waitMs / 1_000)} s`,

@@ -10,10 +10,10 @@ import { BzzzError } from '../../base/errors.ts';
 import { type Address, type ConcreteAddress, format, series } from '../address.ts';
 import type { BaseVersion, Temporal } from '../temporal.ts';
 import { formatTemporal } from '../temporal.ts';
-import { missing, type VersionStore } from './store.ts';
+import { missingVersion, type VersionStore } from './store.ts';
 import type { Version } from './version.ts';
 
-export type ReadableVersions = Pick<VersionStore, 'head' | 'open' | 'version' | 'withNumber'>;
+export type ReadableVersions = Pick<VersionStore, 'latest' | 'heads' | 'version' | 'withNumber'>;
 
 /**
  * @returns undefined if the address has no versions.
@@ -24,37 +24,40 @@ export async function findVersion(
   address: ConcreteAddress,
   nextTurn: NextTurn,
 ): Promise<Version | undefined> {
-  const newest = await newestAt(store, address);
-  if (newest === undefined) return undefined;
-  const found = await new Line(store, newest, nextTurn).find(address.temporal, address.query.base);
-  if (found === undefined) throw outOfRange(address, newest);
+  const latest = await latestVersion(store, address);
+  if (latest === undefined) return undefined;
+  const found = await new Mainline(store, latest, nextTurn).find(
+    address.temporal,
+    address.query.base,
+  );
+  if (found === undefined) throw outOfRange(address, latest);
   return found;
 }
 
 /** Returns undefined if the address has no versions. */
-export async function newestAt(
+export async function latestVersion(
   store: ReadableVersions,
   address: Address,
 ): Promise<Version | undefined> {
-  const head = await store.head(address);
-  return head === undefined ? undefined : required(store, head.id);
+  const entry = await store.latest(address);
+  return entry === undefined ? undefined : required(store, entry.id);
 }
 
 /** Yields to the event loop. */
 type NextTurn = () => Promise<void>;
 /** Versions read before yielding to the event loop. */
-const PER_TURN = 256;
+const YIELD_EVERY = 256;
 
 /** Yields a version and its first-parent ancestors, in descending order. */
-export async function* lineFrom(
+export async function* firstParents(
   store: Pick<VersionStore, 'version'>,
-  newest: Version,
+  latest: Version,
   nextTurn: NextTurn,
 ): AsyncGenerator<Version> {
-  let at: Version | undefined = newest;
+  let at: Version | undefined = latest;
   for (let n = 1; at !== undefined; n++) {
     yield at;
-    if (n % PER_TURN === 0) await nextTurn();
+    if (n % YIELD_EVERY === 0) await nextTurn();
     const [parent]: readonly Version['id'][] = at.parents;
     at = parent === undefined ? undefined : await required(store, parent);
   }
@@ -63,18 +66,18 @@ export async function* lineFrom(
 async function required(store: Pick<VersionStore, 'version'>, id: Version['id']): Promise<Version> {
   const found = await store.version(id);
   if (found !== undefined) return found;
-  throw missing(id);
+  throw missingVersion(id);
 }
 
 /** The first-parent history of an address. */
-export class Line {
+export class Mainline {
   readonly #store: ReadableVersions;
-  readonly #newest: Version;
+  readonly #latest: Version;
   readonly #nextTurn: NextTurn;
 
-  constructor(store: ReadableVersions, newest: Version, nextTurn: NextTurn) {
+  constructor(store: ReadableVersions, latest: Version, nextTurn: NextTurn) {
     this.#store = store;
-    this.#newest = newest;
+    this.#latest = latest;
     this.#nextTurn = nextTurn;
   }
 
@@ -82,13 +85,13 @@ export class Line {
     switch (temporal.form) {
       case 'latest':
       case 'history':
-        return this.#newest;
+        return this.#latest;
       case 'version':
         return this.withNumber(temporal.n);
       case 'back':
-        return this.#beside(base, -temporal.n);
+        return this.#relative(base, -temporal.n);
       case 'forward':
-        return this.#beside(base, temporal.n);
+        return this.#relative(base, temporal.n);
       case 'asOf':
         return this.#first(({ timeMs }) => timeMs <= temporal.atMs);
       case 'pin':
@@ -96,8 +99,8 @@ export class Line {
     }
   }
 
-  async #beside(base: BaseVersion | undefined, distance: number): Promise<Version | undefined> {
-    const from = base === undefined ? this.#newest : await this.find(base, undefined);
+  async #relative(base: BaseVersion | undefined, distance: number): Promise<Version | undefined> {
+    const from = base === undefined ? this.#latest : await this.find(base, undefined);
     return from === undefined ? undefined : this.withNumber(from.seq + distance);
   }
 
@@ -106,9 +109,9 @@ export class Line {
    * on the mainline, so the walk starts at the nearest such version instead of at the latest.
    */
   async withNumber(n: number): Promise<Version | undefined> {
-    if (n < 1 || n > this.#newest.seq) return undefined;
-    let from = this.#newest;
-    for (let seq = n; seq < this.#newest.seq; seq++) {
+    if (n < 1 || n > this.#latest.seq) return undefined;
+    let from = this.#latest;
+    for (let seq = n; seq < this.#latest.seq; seq++) {
       const only = await this.#only(seq);
       if (only === undefined) continue;
       from = only;
@@ -119,21 +122,21 @@ export class Line {
   }
 
   #from(version: Version): AsyncGenerator<Version> {
-    return lineFrom(this.#store, version, this.#nextTurn);
+    return firstParents(this.#store, version, this.#nextTurn);
   }
 
   async #only(seq: number): Promise<Version | undefined> {
     let found: Version | undefined;
-    for await (const version of this.#store.withNumber(this.#newest.at, seq)) {
+    for await (const version of this.#store.withNumber(this.#latest.at, seq)) {
       if (found !== undefined) return undefined;
       found = version;
     }
     return found;
   }
 
-  async #first(is: (version: Version) => boolean): Promise<Version | undefined> {
-    for await (const version of this.#from(this.#newest)) {
-      if (is(version)) return version;
+  async #first(matches: (version: Version) => boolean): Promise<Version | undefined> {
+    for await (const version of this.#from(this.#latest)) {
+      if (matches(version)) return version;
     }
     return undefined;
   }
@@ -142,16 +145,16 @@ export class Line {
 /** The error for an address that selects a version that does not exist. */
 export function outOfRange(address: ConcreteAddress, { seq, timeMs }: Version): BzzzError {
   const { temporal } = address;
-  const what = formatTemporal(temporal);
+  const selector = formatTemporal(temporal);
   const at = series(address);
   if (temporal.form === 'asOf') {
     return new BzzzError('TEMPORAL_OUT_OF_RANGE', `${at} has no version of that time`, {
-      why: `its ${seq} versions are all younger than ${what}`,
+      why: `its ${seq} versions are all younger than ${selector}`,
       hint: `\`bzzz history '${at}'\` lists them with their times`,
       details: { first: 1, last: seq, newest: new Date(timeMs).toISOString() },
     });
   }
-  return new BzzzError('TEMPORAL_OUT_OF_RANGE', `no version ${what} at ${format(address)}`, {
+  return new BzzzError('TEMPORAL_OUT_OF_RANGE', `no version ${selector} at ${format(address)}`, {
     why: seq === 1 ? 'there is one version, number 1' : `there are versions 1 to ${seq}`,
     hint: `\`bzzz history '${at}'\` lists them`,
     details: { first: 1, last: seq },

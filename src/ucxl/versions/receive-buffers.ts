@@ -27,19 +27,19 @@ export class ReceiveBuffers {
 
   /** Runs a transfer from `peer` with a new buffer, and releases the buffer afterwards. */
   async use<T>(peer: PeerId, transfer: (buffer: ReceiveBuffer) => Promise<T>): Promise<T> {
-    const kept = new Map<VersionId, Version>();
+    const buffered = new Map<VersionId, Version>();
     let bytes = 0;
     const add = (version: Version): boolean => {
-      if (kept.has(version.id)) return true;
+      if (buffered.has(version.id)) return true;
       const used = (this.#used.get(peer) ?? 0) + version.envelope.length;
       if (used > this.#peerBytes) return false;
       this.#used.set(peer, used);
       bytes += version.envelope.length;
-      kept.set(version.id, version);
+      buffered.set(version.id, version);
       return true;
     };
     try {
-      return await transfer({ add, versions: () => [...kept.values()] });
+      return await transfer({ add, versions: () => [...buffered.values()] });
     } finally {
       const used = (this.#used.get(peer) ?? 0) - bytes;
       if (used > 0) this.#used.set(peer, used);

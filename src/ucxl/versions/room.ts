@@ -23,7 +23,7 @@ import { BzzzError } from '../../base/errors.ts';
 export type Origin = 'own' | 'author' | 'others';
 
 /** The limit on total usage for each origin, as a multiple of the capacity. */
-const PART = { own: 1, author: 9 / 8, others: 3 / 2 } as const;
+const TOTAL_LIMIT = { own: 1, author: 9 / 8, others: 3 / 2 } as const;
 /** One author's share, as a fraction of the capacity. */
 const SHARE = 1 / 2;
 /** Old contents are evicted early once this fraction of a share, or of the capacity, is used. */
@@ -40,7 +40,7 @@ function totalUpTo(used: Usage, cap: number): number {
 }
 
 /** A summary of how full a store is. */
-export interface RoomUse {
+export interface QuotaUsage {
   readonly bytes: number;
   /**
    * The fraction used, from 0 to 1: of the capacity or of the largest author's share, whichever is
@@ -52,15 +52,15 @@ export interface RoomUse {
 }
 
 /** @param used bytes used per author. */
-export function roomUse(used: ReadonlyMap<PeerId, number>, maxBytes: number): RoomUse {
-  let all = 0;
-  let largest: RoomUse['largest'];
+export function quotaUsage(used: ReadonlyMap<PeerId, number>, maxBytes: number): QuotaUsage {
+  let total = 0;
+  let largest: QuotaUsage['largest'];
   for (const [author, bytes] of used) {
-    all += bytes;
+    total += bytes;
     if (bytes > (largest?.bytes ?? 0)) largest = { author, bytes };
   }
-  const part = maxBytes === 0 ? 1 : Math.max(all, (largest?.bytes ?? 0) / SHARE) / maxBytes;
-  return { bytes: all, part, largest };
+  const part = maxBytes === 0 ? 1 : Math.max(total, (largest?.bytes ?? 0) / SHARE) / maxBytes;
+  return { bytes: total, part, largest };
 }
 
 /** Whether `bytes` more fit into both the author's share and the capacity. */
@@ -75,9 +75,9 @@ export function fits(author: PeerId, bytes: number, used: Usage, maxBytes: numbe
  * nearly full with every other author capped at that author's usage.
  */
 export function authorsToEvict(used: Usage, maxBytes: number): ReadonlySet<PeerId> {
-  const most = NEARLY_FULL * maxBytes;
+  const threshold = NEARLY_FULL * maxBytes;
   const over = [...used].filter(
-    ([, bytes]) => bytes >= SHARE * most || totalUpTo(used, bytes) >= most,
+    ([, bytes]) => bytes >= SHARE * threshold || totalUpTo(used, bytes) >= threshold,
   );
   return new Set(over.map(([author]) => author));
 }
@@ -90,7 +90,7 @@ export interface RecordLimits {
 }
 
 /** @returns the error for a version record that exceeds the quota, or undefined if it fits. */
-export function refusalFor(
+export function recordQuotaError(
   author: PeerId,
   origin: Origin,
   used: Usage,
@@ -98,10 +98,10 @@ export function refusalFor(
 ): BzzzError | undefined {
   const share = SHARE * maxBytes;
   const hint = 'what is there can be read, and keys sign as before';
-  if (totalUpTo(used, share) >= PART[origin] * maxBytes) {
+  if (totalUpTo(used, share) >= TOTAL_LIMIT[origin] * maxBytes) {
     return new BzzzError('BUSY', 'this host has no room for more versions', { hint });
   }
-  const shares = origin === 'others' ? members * PART.author : PART[origin];
+  const shares = origin === 'others' ? members * TOTAL_LIMIT.author : TOTAL_LIMIT[origin];
   if ((used.get(author) ?? 0) < shares * share) return undefined;
   return new BzzzError('BUSY', `${author} has its share of the room for versions`, {
     why: 'one member may fill half of it, so that the others can go on',

@@ -27,22 +27,22 @@ import { taggedHash, toHex, utf8Bytes } from '../../base/bytes.ts';
 import { decode, field } from '../../base/codec.ts';
 import type { KeyValue } from '../../base/ports.ts';
 import type { Address } from '../address.ts';
-import type { Arrived, Rank, Version } from './version.ts';
+import type { Rank, StoredEnvelope, Version } from './version.ts';
 
 /** Numbers are padded to the width of the largest safe integer, so that they sort as text. */
 const DIGITS = 16;
 export const padded = (n: number): string => `${n}`.padStart(DIGITS, '0');
 /** Encodes a number so that higher numbers sort first. */
-export const falling = (n: number): string => padded(Number.MAX_SAFE_INTEGER - n);
+export const descending = (n: number): string => padded(Number.MAX_SAFE_INTEGER - n);
 /** Inverts every bit of an id, so that higher ids sort first. */
-const mirrored = (id: string): string => {
+const inverted = (id: string): string => {
   const bytes = Buffer.from(id, 'hex');
   for (const [i, byte] of bytes.entries()) bytes[i] = 0xff ^ byte;
   return bytes.toString('hex');
 };
 
-export const RUNS_KEY = 'runs';
-export const TOTAL_KEY = 'total';
+export const INCARNATIONS_KEY = 'runs';
+export const TOTALS_KEY = 'total';
 
 /** The fields of a version that identify its content. */
 export type Content = Pick<Version, 'pin' | 'type'>;
@@ -52,22 +52,22 @@ export const rowKeys = {
   id: (id: VersionId | string) => `i/${id}`,
   ofSeq: (sid: string, seq: number) => `h/${sid}/${padded(seq)}/`,
   ranked: (sid: string, { seq, id }: Rank) => `h/${sid}/${padded(seq)}/${id}`,
-  openOf: (sid: string) => `o/${sid}/`,
-  open: (sid: string, { seq, id }: Rank) => `o/${sid}/${falling(seq)}/${mirrored(id)}`,
-  place: ({ agent, role, project, task, path }: Address) =>
+  headsOf: (sid: string) => `o/${sid}/`,
+  head: (sid: string, { seq, id }: Rank) => `o/${sid}/${descending(seq)}/${inverted(id)}`,
+  address: ({ agent, role, project, task, path }: Address) =>
     `a/${project}/${task}/${agent}:${role}/${path}`,
   request: (request: string) => `r/${request}`,
   sharedRequest: (request: string, at: string, content?: Content) => {
     const parts = [request, at, ...(content ? [content.pin ?? '', content.type] : [])];
     return `q/${toHex(taggedHash('ucxl/version/request', ...parts.map(utf8Bytes)))}`;
   },
-  twins: ({ at, pin, request = '' }: Pick<Version, 'at' | 'pin' | 'request'>) =>
+  duplicates: ({ at, pin, request = '' }: Pick<Version, 'at' | 'pin' | 'request'>) =>
     `t/${toHex(taggedHash('ucxl/version/twins', ...[at, pin ?? '', request].map(utf8Bytes)))}`,
-  sum: (byte: string) => `s/${byte}`,
+  digest: (byte: string) => `s/${byte}`,
   author: (peer: PeerId) => `u/${peer}`,
-  followed: (peer: PeerId) => `p/${peer}`,
+  cursor: (peer: PeerId) => `p/${peer}`,
   checkpoint: (peer: PeerId) => `pc/${peer}`,
-  rollback: (peer: PeerId, life: string) => `pr/${peer}/${life}`,
+  rollback: (peer: PeerId, incarnation: string) => `pr/${peer}/${incarnation}`,
 } as const;
 
 /**
@@ -77,7 +77,7 @@ export const rowKeys = {
 export const readNumber = (row: Uint8Array): number => decode('number', field.uint, row, 16);
 
 /** Loads the bytes used per author, for contents (`b/`) or version records (`u/`). */
-export async function readUsed(kv: KeyValue, prefix: 'b/' | 'u/'): Promise<Map<PeerId, number>> {
+export async function readUsage(kv: KeyValue, prefix: 'b/' | 'u/'): Promise<Map<PeerId, number>> {
   const used = new Map<PeerId, number>();
   for await (const [key, row] of kv.entries(prefix)) {
     used.set(key.slice(prefix.length) as PeerId, readNumber(row));
@@ -87,10 +87,10 @@ export async function readUsed(kv: KeyValue, prefix: 'b/' | 'u/'): Promise<Map<P
 
 const ID_BYTES = 32;
 
-export const encodeArrived = ({ id, envelope }: Arrived): Uint8Array =>
+export const encodeFeedRow = ({ id, envelope }: StoredEnvelope): Uint8Array =>
   new Uint8Array(Buffer.concat([Buffer.from(id, 'hex'), envelope]));
 
-export const decodeArrived = (row: Uint8Array): Arrived => ({
+export const decodeFeedRow = (row: Uint8Array): StoredEnvelope => ({
   id: toHex(row.subarray(0, ID_BYTES)) as VersionId,
   envelope: row.slice(ID_BYTES),
 });

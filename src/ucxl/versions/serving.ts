@@ -8,86 +8,101 @@ import type { Topic } from '../../base/budgets.ts';
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { errorText, isBadMessage } from '../../base/errors.ts';
 import type { Direct, Logger } from '../../base/ports.ts';
-import type { Contents } from './contents.ts';
+import type { ContentStore } from './contents.ts';
 import type { FeedCheckpoints } from './feed-checkpoints.ts';
-import { closed } from './partner.ts';
-import { isDamage, type VersionStore } from './store.ts';
+import { syncDisabled } from './partner.ts';
+import { isCorruption, type VersionStore } from './store.ts';
 import {
-  ANSWER_BYTES,
-  type Claimed,
-  type ClaimWish,
-  decodeClaim,
-  decodeFollow,
-  decodeListWish,
-  decodeNews,
-  decodeWants,
-  encodeClaimed,
-  encodeFeed,
-  encodeGiven,
-  encodeListed,
-  encodeTaken,
-  type Feed,
-  type Follow,
-  type Given,
-  IDS,
-  type Listed,
-  type ListWish,
-  type News,
-  SHOWN,
-  type Taken,
+  decodeFeedRequest,
+  decodeGetRequest,
+  decodeListRequest,
+  decodePush,
+  decodeReserveRequest,
+  encodeFeedPage,
+  encodeGetResponse,
+  encodeListResponse,
+  encodePushResponse,
+  encodeReserveResponse,
+  type FeedPage,
+  type FeedRequest,
+  type GetRequest,
+  type GetResponse,
+  type ListRequest,
+  type ListResponse,
+  MAX_HEADS,
+  MAX_IDS,
+  MAX_RESPONSE_BYTES,
+  MAX_WANTS,
+  type Push,
+  type PushStatus,
+  type ReserveRequest,
+  type ReserveResponse,
   TOPICS,
-  WANTS,
-  type Wants,
 } from './wire.ts';
 
-export interface ServingDeps {
+export interface SyncServerDeps {
   readonly store: VersionStore;
-  readonly contents: Contents;
+  readonly contents: ContentStore;
   readonly direct: Pick<Direct, 'handle'>;
   /** False while replication is turned off. Requests then fail immediately. */
-  readonly isOpen: () => boolean;
+  readonly isEnabled: () => boolean;
   /** Ingests versions that a peer pushed. */
-  readonly take: (from: PeerId, news: News) => Promise<readonly Taken[]>;
+  readonly ingest: (from: PeerId, push: Push) => Promise<readonly PushStatus[]>;
   /** Votes on a reservation for a conditional write. */
-  readonly claim: (from: PeerId, wish: ClaimWish) => Promise<Claimed>;
+  readonly vote: (from: PeerId, load: ReserveRequest) => Promise<ReserveResponse>;
   readonly log: Logger;
   readonly checkpoints: FeedCheckpoints;
   /** Called when a peer proves that this host's disk was rolled back. */
-  readonly wentBack: () => void;
+  readonly onRollback: () => void;
 }
 
 /** Registers the handlers. Call it once, before the first connection. */
-export function serveVersions({ direct, isOpen, take, claim, ...deps }: ServingDeps): void {
-  const answer = (topic: Topic, work: (from: PeerId, body: Uint8Array) => Promise<Uint8Array>) =>
+export function serveVersions({ direct, isEnabled, ingest, vote, ...deps }: SyncServerDeps): void {
+  const handle = (topic: Topic, work: (from: PeerId, body: Uint8Array) => Promise<Uint8Array>) =>
     direct.handle(topic, async (from, body) => {
-      if (!isOpen()) throw closed();
+      if (!isEnabled()) throw syncDisabled();
       return work(from, body);
     });
-  answer(TOPICS.news, async (from, body) => encodeTaken(await take(from, decodeNews(body))));
-  answer(TOPICS.follow, async (by, body) =>
-    encodeFeed(await feedFor(deps, by, decodeFollow(body))),
+  handle(TOPICS.push, async (from, body) =>
+    encodePushResponse(await ingest(from, decodePush(body))),
   );
-  answer(TOPICS.ids, async (_, body) => encodeListed(await listFor(deps, decodeListWish(body))));
-  answer(TOPICS.get, async (_, body) => encodeGiven(await giveTo(deps, decodeWants(body))));
-  answer(TOPICS.claim, async (by, body) => encodeClaimed(await claim(by, decodeClaim(body))));
+  handle(TOPICS.feed, async (by, body) =>
+    encodeFeedPage(await handleFeed(deps, by, decodeFeedRequest(body))),
+  );
+  handle(TOPICS.ids, async (_, body) =>
+    encodeListResponse(await handleList(deps, decodeListRequest(body))),
+  );
+  handle(TOPICS.get, async (_, body) =>
+    encodeGetResponse(await handleGet(deps, decodeGetRequest(body))),
+  );
+  handle(TOPICS.reserve, async (by, body) =>
+    encodeReserveResponse(await vote(by, decodeReserveRequest(body))),
+  );
 }
 
-type Held = Pick<ServingDeps, 'store' | 'contents' | 'log' | 'checkpoints' | 'wentBack'>;
+type HandlerDeps = Pick<
+  SyncServerDeps,
+  'store' | 'contents' | 'log' | 'checkpoints' | 'onRollback'
+>;
 
 /**
  * Returns a page of this host's feed, its log of version ids. If the requester's cursor is in a
  * part that was rolled back, the page starts where the two histories diverge.
  */
-async function feedFor(held: Held, peer: PeerId, follow: Follow): Promise<Feed> {
-  const { store, checkpoints } = held;
-  const { life, from, hash } = follow;
-  const begin = (life === null ? undefined : store.placeOf({ life, n: from })) ?? 0;
-  if (begin < from && (await provesRollback(held, peer, follow))) held.wentBack();
-  const end = { life: store.life, n: store.end };
-  const signed = follow.checkpoint === undefined ? {} : { checkpoint: checkpoints.sign(end) };
+async function handleFeed(
+  deps: HandlerDeps,
+  peer: PeerId,
+  request: FeedRequest,
+): Promise<FeedPage> {
+  const { store, checkpoints } = deps;
+  const { life, from, hash } = request;
+  const begin = (life === null ? undefined : store.offsetOf({ life, n: from })) ?? 0;
+  if (begin < from && (await provesRollback(deps, peer, request))) deps.onRollback();
+  const end = { life: store.incarnation, n: store.end };
+  const signed = request.checkpoint === undefined ? {} : { checkpoint: checkpoints.sign(end) };
   const own = { life: end.life, from: begin, end: end.n, hash: store.hash, ...signed };
   if (equalBytes(hash, own.hash)) return { ...own, ids: [] };
-  return { ...own, ids: await store.ids(begin, IDS) };
+  return { ...own, ids: await store.ids(begin, MAX_IDS) };
 }
 
 /**
@@ -95,9 +110,9 @@ async function feedFor(held: Held, peer: PeerId, follow: Follow): Promise<Feed> 
  * it.
  */
 async function provesRollback(
-  { checkpoints, log }: Held,
+  { checkpoints, log }: HandlerDeps,
   peer: PeerId,
-  { checkpoint }: Follow,
+  { checkpoint }: FeedRequest,
 ): Promise<boolean> {
   if (checkpoint === undefined || checkpoint.length === 0) return false;
   try {
@@ -109,70 +124,76 @@ async function provesRollback(
   }
 }
 
-async function listFor({ store }: Held, { bytes, after, at }: ListWish): Promise<Listed> {
+async function handleList(
+  { store }: HandlerDeps,
+  { bytes, after, at }: ListRequest,
+): Promise<ListResponse> {
   if (at !== undefined) {
-    const newest = await store.newest(at, SHOWN);
-    return { sums: new Map(), ids: newest.map(({ id }) => id) };
+    const heads = await store.topHeads(at, MAX_HEADS);
+    return { sums: new Map(), ids: heads.map(({ id }) => id) };
   }
-  if (bytes.length === 0) return { sums: store.sums, ids: [] };
+  if (bytes.length === 0) return { sums: store.digests, ids: [] };
   const last = after === null ? '' : toHex(after);
   const ids: VersionId[] = [];
   for (const byte of [...bytes].sort()) {
     if (byte < last.slice(0, 2)) continue;
-    for await (const id of store.idsBeginning(byte)) {
+    for await (const id of store.idsInRange(byte)) {
       if (id <= last) continue;
       ids.push(id);
-      if (ids.length === IDS) return { sums: new Map(), ids };
+      if (ids.length === MAX_IDS) return { sums: new Map(), ids };
     }
   }
   return { sums: new Map(), ids };
 }
 
-async function giveTo(held: Held, { ids, pins, past = false }: Wants): Promise<Given> {
-  const { contents } = held;
-  const given = { done: 0, versions: [] as Uint8Array[], contents: [] as Uint8Array[] };
-  const wishes = [
-    ...ids.map((id) => () => envelopeOf(held, id)),
+async function handleGet(
+  deps: HandlerDeps,
+  { ids, pins, past = false }: GetRequest,
+): Promise<GetResponse> {
+  const { contents } = deps;
+  const response = { done: 0, versions: [] as Uint8Array[], contents: [] as Uint8Array[] };
+  const loaders = [
+    ...ids.map((id) => () => envelopeOf(deps, id)),
     ...pins.map((pin) => () => contents.get(pin)),
   ];
   let size = 0;
-  for (const [i, wish] of wishes.entries()) {
-    if (size > ANSWER_BYTES) break;
-    const bytes = await wish();
-    given.done++;
+  for (const [i, load] of loaders.entries()) {
+    if (size > MAX_RESPONSE_BYTES) break;
+    const bytes = await load();
+    response.done++;
     if (bytes === undefined) continue;
     size += bytes.length;
-    (i < ids.length ? given.versions : given.contents).push(bytes);
+    (i < ids.length ? response.versions : response.contents).push(bytes);
   }
-  if (!past || given.done < ids.length) return given;
+  if (!past || response.done < ids.length) return response;
   // Add ancestors breadth-first, so that a long history takes few round trips.
-  const versionOf = (id: VersionId) => readable(held, id, () => held.store.version(id));
+  const versionOf = (id: VersionId) => unlessCorrupt(deps, id, () => deps.store.version(id));
   const seen = new Set(ids);
-  const line = await Promise.all(ids.map(versionOf));
-  for (const version of line) {
+  const queue = await Promise.all(ids.map(versionOf));
+  for (const version of queue) {
     for (const id of version?.parents ?? []) {
-      if (given.versions.length === WANTS || size > ANSWER_BYTES) return given;
+      if (response.versions.length === MAX_WANTS || size > MAX_RESPONSE_BYTES) return response;
       if (seen.has(id)) continue;
       seen.add(id);
       const parent = await versionOf(id);
       if (parent === undefined) continue;
-      line.push(parent);
+      queue.push(parent);
       size += parent.envelope.length;
-      given.versions.push(parent.envelope);
+      response.versions.push(parent.envelope);
     }
   }
-  return given;
+  return response;
 }
 
 /** Also returns undefined for a corrupt version, which the requester can get from another peer. */
-const envelopeOf = (held: Held, id: VersionId): Promise<Uint8Array | undefined> =>
-  readable(held, id, () => held.store.envelope(id));
+const envelopeOf = (deps: HandlerDeps, id: VersionId): Promise<Uint8Array | undefined> =>
+  unlessCorrupt(deps, id, () => deps.store.envelope(id));
 
-async function readable<T>({ log }: Held, id: VersionId, read: () => Promise<T>) {
+async function unlessCorrupt<T>({ log }: HandlerDeps, id: VersionId, read: () => Promise<T>) {
   try {
     return await read();
   } catch (thrown) {
-    if (!isDamage(thrown)) throw thrown;
+    if (!isCorruption(thrown)) throw thrown;
     log.debug({ id, error: errorText(thrown) }, 'a version on this host cannot be read');
     return undefined;
   }

@@ -20,36 +20,57 @@ import { type Address, seriesId } from '../address.ts';
 import { parseSeries } from '../parse.ts';
 import {
   type Admission,
+  type AdmissionContext,
   admit,
-  type Head,
-  type Rows,
-  readAddress,
-  readAnswer,
-  readHead,
-  readTotal,
-  type Total,
+  type LatestEntry,
+  readLatestRow,
+  readRequestRow,
+  readTotals,
+  type Totals,
+  tryParseAddress,
 } from './admission.ts';
-import { type Cursor, decodeRuns, encodeRuns, placeIn, type Run, withRun } from './feed-names.ts';
-import { type Origin, type RecordLimits, type RoomUse, refusalFor, roomUse } from './room.ts';
+import {
+  type Cursor,
+  decodeIncarnations,
+  encodeIncarnations,
+  type Incarnation,
+  resumeOffset,
+  withIncarnation,
+} from './feed-names.ts';
+import {
+  type Origin,
+  type QuotaUsage,
+  quotaUsage,
+  type RecordLimits,
+  recordQuotaError,
+} from './room.ts';
 import {
   type Content,
-  decodeArrived,
-  encodeArrived,
-  RUNS_KEY,
+  decodeFeedRow,
+  encodeFeedRow,
+  INCARNATIONS_KEY,
   readNumber,
-  readUsed,
+  readUsage,
   rowKeys,
-  TOTAL_KEY,
+  TOTALS_KEY,
 } from './rows.ts';
-import { decodeSum, encodeSum, hashOfSums, NO_SUM, plus, type Sum, type Sums } from './sums.ts';
-import { type Arrived, readStoredVersion, type Version } from './version.ts';
+import {
+  addToDigest,
+  decodeDigest,
+  EMPTY_DIGEST,
+  encodeDigest,
+  type RangeDigest,
+  type RangeDigests,
+  rootHash,
+} from './sums.ts';
+import { readStoredVersion, type StoredEnvelope, type Version } from './version.ts';
 
 export interface VersionStoreDeps {
   /** A dedicated database namespace. */
   readonly kv: KeyValue;
   readonly clusterId: ClusterId;
   readonly random: Random;
-  readonly mayWrite: Rows['mayWrite'];
+  readonly mayWrite: AdmissionContext['mayWrite'];
   /** The number of cluster members. */
   readonly memberCount: () => number;
   /** Yields to the event loop. */
@@ -58,7 +79,7 @@ export interface VersionStoreDeps {
   readonly maxBytes?: number;
 }
 
-interface Waiting {
+interface PendingWrite {
   readonly version: Version;
   readonly origin: Origin;
   readonly done: (admission: Admission) => void;
@@ -69,39 +90,43 @@ const cursorRow = z.strictObject({ life: z.string(), n: field.uint });
 /** Disk usage of a version's index rows in bytes, as measured. */
 const ROW_OVERHEAD = 400;
 /** Maximum versions per commit, which bounds write latency. */
-const GROUP = 1_024;
+const BATCH_SIZE = 1_024;
 /** Versions processed before yielding to the event loop. */
-const PER_TURN = 32;
+const YIELD_EVERY = 32;
 /** Size of the cache of recent versions, which are the likely parents of the next ones. */
-const RECENT = 1_024;
+const RECENT_CACHE_SIZE = 1_024;
 
 export class VersionStore {
   readonly #deps: VersionStoreDeps;
-  readonly #runs: readonly Run[];
+  readonly #incarnations: readonly Incarnation[];
   #end: number;
-  #sums: Map<string, Sum>;
+  #digests: Map<string, RangeDigest>;
   /** Bytes used per author. */
   #used: Map<PeerId, number>;
-  #total: Total;
-  #recent = new BoundedMap<VersionId, Version>(RECENT);
+  #total: Totals;
+  #recent = new BoundedMap<VersionId, Version>(RECENT_CACHE_SIZE);
   readonly #listeners = new Set<(version: Version, n: number) => void>();
-  #waiting: Waiting[] = [];
+  #pending: PendingWrite[] = [];
   #isWriting = false;
   /** Versions whose rows are corrupt. They count as missing until a peer sends them again. */
-  readonly #damaged = new Set<VersionId>();
+  readonly #corrupt = new Set<VersionId>();
   /**
    * Set after a failed write, which may still have reached the disk. Counters must then be
    * reloaded.
    */
-  #isUncertain = false;
+  #needsReload = false;
 
-  private constructor(deps: VersionStoreDeps, runs: readonly Run[], begun: Begun) {
+  private constructor(
+    deps: VersionStoreDeps,
+    incarnations: readonly Incarnation[],
+    counters: Counters,
+  ) {
     this.#deps = deps;
-    this.#runs = runs;
-    this.#end = begun.end;
-    this.#sums = begun.sums;
-    this.#used = begun.used;
-    this.#total = begun.total;
+    this.#incarnations = incarnations;
+    this.#end = counters.end;
+    this.#digests = counters.digests;
+    this.#used = counters.used;
+    this.#total = counters.total;
   }
 
   /**
@@ -110,25 +135,28 @@ export class VersionStore {
    */
   static async open(deps: VersionStoreDeps): Promise<VersionStore> {
     const { kv, random } = deps;
-    const begun = await begin(kv);
-    const row = await kv.get(RUNS_KEY);
-    const run = { life: toHex(random.bytes(16)), from: begun.end };
-    const runs = withRun(row === undefined ? [] : decodeRuns(row), run);
+    const counters = await loadCounters(kv);
+    const row = await kv.get(INCARNATIONS_KEY);
+    const incarnation = { id: toHex(random.bytes(16)), from: counters.end };
+    const incarnations = withIncarnation(
+      row === undefined ? [] : decodeIncarnations(row),
+      incarnation,
+    );
     // The incarnation must be durable before any peer learns its id.
-    await kv.put(RUNS_KEY, encodeRuns(runs), { sync: true });
-    return new VersionStore(deps, runs, begun);
+    await kv.put(INCARNATIONS_KEY, encodeIncarnations(incarnations), { sync: true });
+    return new VersionStore(deps, incarnations, counters);
   }
 
   /** The random id of the feed for this run of the daemon. */
-  get life(): string {
-    return this.#runs.at(-1)?.life ?? '';
+  get incarnation(): string {
+    return this.#incarnations.at(-1)?.id ?? '';
   }
 
   /**
    * Returns the offset at which a cursor resumes, or undefined if it does not belong to this feed.
    */
-  placeOf(cursor: Cursor): number | undefined {
-    return placeIn(this.#runs, this.#end, cursor);
+  offsetOf(cursor: Cursor): number | undefined {
+    return resumeOffset(this.#incarnations, this.#end, cursor);
   }
 
   /** The number of versions, which is also the feed offset of the next one. */
@@ -136,26 +164,26 @@ export class VersionStore {
     return this.#end;
   }
 
-  get sums(): Sums {
-    return this.#sums;
+  get digests(): RangeDigests {
+    return this.#digests;
   }
 
   get hash(): Uint8Array {
-    return hashOfSums(this.#sums);
+    return rootHash(this.#digests);
   }
 
   /** The number of addresses, and of addresses in conflict. */
-  get total(): Total {
+  get total(): Totals {
     return this.#total;
   }
 
-  get room(): RoomUse {
-    return roomUse(this.#used, this.#deps.maxBytes ?? LIMITS.versionStoreBytes);
+  get usage(): QuotaUsage {
+    return quotaUsage(this.#used, this.#deps.maxBytes ?? LIMITS.versionStoreBytes);
   }
 
   /** Returns the error that a local write by `author` would get if its quota is used up. */
-  full(author: PeerId): BzzzError | undefined {
-    return refusalFor(author, 'own', this.#used, this.#limits);
+  quotaError(author: PeerId): BzzzError | undefined {
+    return recordQuotaError(author, 'own', this.#used, this.#limits);
   }
 
   get #limits(): RecordLimits {
@@ -165,7 +193,7 @@ export class VersionStore {
 
   /** Whether this host knows the version's author, and that author may write at its address. */
   isAuthorized({ author, at }: Version): boolean {
-    const address = readAddress(at);
+    const address = tryParseAddress(at);
     return address !== undefined && this.#deps.mayWrite(author, address) === true;
   }
 
@@ -186,7 +214,7 @@ export class VersionStore {
     const added = versions.map((version) => {
       const { promise, resolve, reject } = Promise.withResolvers<Admission>();
       const origin = originOf(version);
-      this.#waiting.push({ version, origin, done: resolve, failed: reject });
+      this.#pending.push({ version, origin, done: resolve, failed: reject });
       return promise;
     });
     void this.#write();
@@ -196,13 +224,13 @@ export class VersionStore {
   async #write(): Promise<void> {
     if (this.#isWriting) return;
     this.#isWriting = true;
-    while (this.#waiting.length > 0) {
-      const group = this.#waiting.splice(0, GROUP);
+    while (this.#pending.length > 0) {
+      const group = this.#pending.splice(0, BATCH_SIZE);
       try {
         const admissions = await this.#addGroup(group);
         for (const [i, { done }] of group.entries()) done(admissions[i] ?? { state: 'early' });
       } catch (thrown) {
-        this.#isUncertain = true;
+        this.#needsReload = true;
         for (const { failed } of group) failed(thrown);
       }
     }
@@ -213,60 +241,62 @@ export class VersionStore {
    * Reloads the counters from disk.
    * @throws DISK_FAILED while the disk is not writable.
    */
-  async #beginAgain(): Promise<void> {
+  async #reload(): Promise<void> {
     // A failed database reopens on the next write, and only then shows its true contents.
-    await this.#deps.kv.put(RUNS_KEY, encodeRuns(this.#runs), { sync: true });
-    const { end, sums, used, total } = await begin(this.#deps.kv);
+    await this.#deps.kv.put(INCARNATIONS_KEY, encodeIncarnations(this.#incarnations), {
+      sync: true,
+    });
+    const { end, digests, used, total } = await loadCounters(this.#deps.kv);
     this.#end = end;
-    this.#sums = sums;
+    this.#digests = digests;
     this.#used = used;
     this.#total = total;
-    this.#recent = new BoundedMap(RECENT);
-    this.#isUncertain = false;
+    this.#recent = new BoundedMap(RECENT_CACHE_SIZE);
+    this.#needsReload = false;
   }
 
-  async #addGroup(group: readonly Waiting[]): Promise<readonly Admission[]> {
+  async #addGroup(group: readonly PendingWrite[]): Promise<readonly Admission[]> {
     const { kv, mayWrite, nextTurn } = this.#deps;
     const limits = this.#limits;
-    if (this.#isUncertain) await this.#beginAgain();
-    const draft = new WriteBatch(kv);
+    if (this.#needsReload) await this.#reload();
+    const batch = new WriteBatch(kv);
     const built = new Map<VersionId, Version>();
-    const rows: Rows = {
+    const rows: AdmissionContext = {
       mayWrite,
-      version: async (id) => built.get(id) ?? this.#recent.get(id) ?? this.#parent(id, draft),
-      arrived: (row) => this.#arrived(readNumber(row), draft),
+      version: async (id) => built.get(id) ?? this.#recent.get(id) ?? this.#parent(id, batch),
+      versionAt: (row) => this.#versionAt(readNumber(row), batch),
     };
-    const sums = new Map(this.#sums);
+    const digests = new Map(this.#digests);
     const used = new Map(this.#used);
     const added: Version[] = [];
     const admissions: Admission[] = [];
     for (const [i, { version, origin }] of group.entries()) {
-      if (i % PER_TURN === PER_TURN - 1) await nextTurn();
-      if (this.#damaged.delete(version.id)) await mend(version, draft);
-      const full = refusalFor(version.author, origin, used, limits);
+      if (i % YIELD_EVERY === YIELD_EVERY - 1) await nextTurn();
+      if (this.#corrupt.delete(version.id)) await repair(version, batch);
+      const quotaError = recordQuotaError(version.author, origin, used, limits);
       const admission: Admission =
-        full === undefined
-          ? await admit(draft, version, this.#end + added.length, rows)
-          : { state: 'refused', reason: full };
+        quotaError === undefined
+          ? await admit(batch, version, this.#end + added.length, rows)
+          : { state: 'refused', reason: quotaError };
       admissions.push(admission);
       if (admission.state !== 'added') continue;
       added.push(version);
       built.set(version.id, version);
       const byte = version.id.slice(0, 2);
-      const sum = plus(sums.get(byte) ?? NO_SUM, version.id);
-      sums.set(byte, sum);
-      draft.put(rowKeys.sum(byte), encodeSum(sum));
+      const digest = addToDigest(digests.get(byte) ?? EMPTY_DIGEST, version.id);
+      digests.set(byte, digest);
+      batch.put(rowKeys.digest(byte), encodeDigest(digest));
       const bytes = (used.get(version.author) ?? 0) + version.envelope.length + ROW_OVERHEAD;
       used.set(version.author, bytes);
-      draft.put(rowKeys.author(version.author), encode(bytes));
+      batch.put(rowKeys.author(version.author), encode(bytes));
     }
-    if (draft.isEmpty) return admissions;
-    await kv.batch(draft.ops, { sync: true });
+    if (batch.isEmpty) return admissions;
+    await kv.batch(batch.ops, { sync: true });
     const first = this.#end;
     this.#end += added.length;
-    this.#sums = sums;
+    this.#digests = digests;
     this.#used = used;
-    this.#total = readTotal(await draft.get(TOTAL_KEY));
+    this.#total = readTotals(await batch.get(TOTALS_KEY));
     for (const [i, version] of added.entries()) {
       this.#recent.set(version.id, version);
       for (const listener of this.#listeners) listener(version, first + i);
@@ -281,8 +311,8 @@ export class VersionStore {
     try {
       return await this.#version(id, rows);
     } catch (thrown) {
-      if (!isDamage(thrown)) throw thrown;
-      this.#damaged.add(id);
+      if (!isCorruption(thrown)) throw thrown;
+      this.#corrupt.add(id);
       return undefined;
     }
   }
@@ -307,17 +337,17 @@ export class VersionStore {
 
   async #version(id: VersionId, rows: Pick<KeyValue, 'get'>): Promise<Version | undefined> {
     const row = await rows.get(rowKeys.id(id));
-    return row === undefined ? undefined : this.#arrived(readNumber(row), rows);
+    return row === undefined ? undefined : this.#versionAt(readNumber(row), rows);
   }
 
-  async #arrived(n: number, rows: Pick<KeyValue, 'get'>): Promise<Version> {
+  async #versionAt(n: number, rows: Pick<KeyValue, 'get'>): Promise<Version> {
     return readStoredVersion(this.#deps.clusterId, await this.#row(n, rows));
   }
 
-  async #row(n: number, rows: Pick<KeyValue, 'get'>): Promise<Arrived> {
+  async #row(n: number, rows: Pick<KeyValue, 'get'>): Promise<StoredEnvelope> {
     const row = await rows.get(rowKeys.feed(n));
-    if (row !== undefined) return decodeArrived(row);
-    throw missing(n);
+    if (row !== undefined) return decodeFeedRow(row);
+    throw missingVersion(n);
   }
 
   /**
@@ -325,43 +355,43 @@ export class VersionStore {
    * @throws STORE_CORRUPT if it is missing.
    */
   at(n: number): Promise<Version> {
-    return this.#arrived(n, this.#deps.kv);
+    return this.#versionAt(n, this.#deps.kv);
   }
 
   /** Yields versions in arrival order, starting at offset `from`. */
   async *feed(from: number): AsyncGenerator<Version> {
-    for await (const arrived of this.#arrivals(from)) {
-      yield readStoredVersion(this.#deps.clusterId, arrived);
+    for await (const row of this.#feedRows(from)) {
+      yield readStoredVersion(this.#deps.clusterId, row);
     }
   }
 
   /** Like `feed`, but returns only the ids. */
   async ids(from: number, limit: number): Promise<VersionId[]> {
     const ids: VersionId[] = [];
-    for await (const { id } of this.#arrivals(from)) {
+    for await (const { id } of this.#feedRows(from)) {
       ids.push(id);
       if (ids.length === limit) break;
     }
     return ids;
   }
 
-  async *#arrivals(from: number): AsyncGenerator<Arrived> {
+  async *#feedRows(from: number): AsyncGenerator<StoredEnvelope> {
     const end = this.#end;
     let n = from;
     if (n >= end) return;
     for await (const [key, row] of this.#deps.kv.entries('f/', rowKeys.feed(n))) {
       if (key !== rowKeys.feed(n)) break;
       n++;
-      yield decodeArrived(row);
+      yield decodeFeedRow(row);
       if (n === end) return;
     }
-    throw missing(n);
+    throw missingVersion(n);
   }
 
   /** Returns the index entry for the latest version of an address. */
-  async head(address: Address): Promise<Head | undefined> {
-    const row = await this.#deps.kv.get(rowKeys.place(address));
-    return row === undefined ? undefined : readHead(row);
+  async latest(address: Address): Promise<LatestEntry | undefined> {
+    const row = await this.#deps.kv.get(rowKeys.address(address));
+    return row === undefined ? undefined : readLatestRow(row);
   }
 
   /**
@@ -370,30 +400,30 @@ export class VersionStore {
    * @param prefix a prefix of `rowKeys.address`.
    * @param from the key to start at.
    */
-  async *places(
+  async *scanAddresses(
     prefix: string,
     from = prefix,
-  ): AsyncGenerator<readonly [key: string, head: () => Head]> {
+  ): AsyncGenerator<readonly [key: string, head: () => LatestEntry]> {
     for await (const [key, row] of this.#deps.kv.entries(prefix, from)) {
-      yield [key, () => readHead(row)];
+      yield [key, () => readLatestRow(row)];
     }
   }
 
   /** Yields the heads of an address, highest first. The latest version is always included. */
-  async *open(at: string): AsyncGenerator<Version> {
-    const head = await this.head(parseSeries(at));
+  async *heads(at: string): AsyncGenerator<Version> {
+    const head = await this.latest(parseSeries(at));
     const newest = head === undefined ? undefined : await this.version(head.id);
     if (newest === undefined) return;
     yield newest;
-    for await (const version of this.#listed(rowKeys.openOf(seriesId(at)))) {
+    for await (const version of this.#listed(rowKeys.headsOf(seriesId(at)))) {
       if (version.id !== newest.id) yield version;
     }
   }
 
   /** Returns up to `limit` heads of an address, highest first. */
-  async newest(at: string, limit: number): Promise<readonly Version[]> {
+  async topHeads(at: string, limit: number): Promise<readonly Version[]> {
     const newest: Version[] = [];
-    for await (const version of this.open(at)) {
+    for await (const version of this.heads(at)) {
       newest.push(version);
       if (newest.length === limit) break;
     }
@@ -406,18 +436,19 @@ export class VersionStore {
   }
 
   /** Returns the version that arrived first among those with this address and sequence number. */
-  async first(at: string, seq: number): Promise<Version | undefined> {
+  async firstArrived(at: string, seq: number): Promise<Version | undefined> {
     const { kv } = this.#deps;
     let first: number | undefined;
     for await (const [, row] of kv.entries(rowKeys.ofSeq(seriesId(at), seq))) {
       first = Math.min(first ?? Number.MAX_SAFE_INTEGER, readNumber(row));
     }
-    return first === undefined ? undefined : this.#arrived(first, kv);
+    return first === undefined ? undefined : this.#versionAt(first, kv);
   }
 
   async *#listed(prefix: string): AsyncGenerator<Version> {
     const { kv } = this.#deps;
-    for await (const [, row] of kv.entries(prefix)) yield await this.#arrived(readNumber(row), kv);
+    for await (const [, row] of kv.entries(prefix))
+      yield await this.#versionAt(readNumber(row), kv);
   }
 
   /**
@@ -428,7 +459,7 @@ export class VersionStore {
   async ofRequest(request: string, at: string, content?: Content): Promise<Version | undefined> {
     const versionIn = async (key: string): Promise<Version | undefined> => {
       const row = await this.#deps.kv.get(key);
-      return row === undefined ? undefined : this.version(readAnswer(row).id);
+      return row === undefined ? undefined : this.version(readRequestRow(row).id);
     };
     const highest = await versionIn(rowKeys.request(request));
     if (highest === undefined) return undefined;
@@ -442,18 +473,18 @@ export class VersionStore {
   }
 
   async has(id: VersionId): Promise<boolean> {
-    return !this.#damaged.has(id) && (await this.#deps.kv.get(rowKeys.id(id))) !== undefined;
+    return !this.#corrupt.has(id) && (await this.#deps.kv.get(rowKeys.id(id))) !== undefined;
   }
 
   /** Yields the version ids that start with this byte, given in hex. */
-  async *idsBeginning(byte: string): AsyncGenerator<VersionId> {
+  async *idsInRange(byte: string): AsyncGenerator<VersionId> {
     const prefix = rowKeys.id(byte);
     for await (const [key] of this.#deps.kv.entries(prefix)) yield key.slice(2) as VersionId;
   }
 
   /** Returns this host's cursor in a peer's feed. */
-  async followed(peer: PeerId): Promise<Cursor | undefined> {
-    const row = await this.#deps.kv.get(rowKeys.followed(peer));
+  async cursorFor(peer: PeerId): Promise<Cursor | undefined> {
+    const row = await this.#deps.kv.get(rowKeys.cursor(peer));
     return row === undefined ? undefined : decode('cursor', cursorRow, row, 128);
   }
 
@@ -462,8 +493,8 @@ export class VersionStore {
     return this.#deps.kv.get(rowKeys.checkpoint(peer));
   }
 
-  async follow(peer: PeerId, cursor: Cursor, checkpoint?: Uint8Array): Promise<void> {
-    const ops: KeyValueOp[] = [{ type: 'put', key: rowKeys.followed(peer), value: encode(cursor) }];
+  async saveCursor(peer: PeerId, cursor: Cursor, checkpoint?: Uint8Array): Promise<void> {
+    const ops: KeyValueOp[] = [{ type: 'put', key: rowKeys.cursor(peer), value: encode(cursor) }];
     if (checkpoint !== undefined)
       ops.push({ type: 'put', key: rowKeys.checkpoint(peer), value: checkpoint });
     await this.#deps.kv.batch(ops);
@@ -473,9 +504,9 @@ export class VersionStore {
    * Records that a peer proved a rollback of an incarnation.
    * @returns false if it already had.
    */
-  async noteRollback(peer: PeerId, life: string): Promise<boolean> {
+  async noteRollback(peer: PeerId, incarnation: string): Promise<boolean> {
     const { kv } = this.#deps;
-    const key = rowKeys.rollback(peer, life);
+    const key = rowKeys.rollback(peer, incarnation);
     if ((await kv.get(key)) !== undefined) return false;
     await kv.put(key, new Uint8Array());
     return true;
@@ -483,9 +514,9 @@ export class VersionStore {
 }
 
 /** Rewrites a corrupt version at its existing feed offset. */
-async function mend(version: Version, draft: WriteBatch): Promise<void> {
-  const row = await draft.get(rowKeys.id(version.id));
-  if (row !== undefined) draft.put(rowKeys.feed(readNumber(row)), encodeArrived(version));
+async function repair(version: Version, batch: WriteBatch): Promise<void> {
+  const row = await batch.get(rowKeys.id(version.id));
+  if (row !== undefined) batch.put(rowKeys.feed(readNumber(row)), encodeFeedRow(version));
 }
 
 /**
@@ -493,7 +524,7 @@ async function mend(version: Version, draft: WriteBatch): Promise<void> {
  * that the first version is corrupt and the caller should skip it.
  * @throws DISK_FAILED.
  */
-export async function readSome(
+export async function readBatch(
   store: Pick<VersionStore, 'feed'>,
   from: number,
   limit: number,
@@ -511,27 +542,27 @@ export async function readSome(
 }
 
 /** Whether an error indicates corrupt rows, as opposed to a failed disk. */
-export const isDamage = (thrown: unknown): boolean =>
+export const isCorruption = (thrown: unknown): boolean =>
   thrown instanceof BzzzError && ['BAD_MESSAGE', 'STORE_CORRUPT'].includes(thrown.code);
 
-interface Begun {
+interface Counters {
   readonly end: number;
-  readonly sums: Map<string, Sum>;
+  readonly digests: Map<string, RangeDigest>;
   readonly used: Map<PeerId, number>;
-  readonly total: Total;
+  readonly total: Totals;
 }
 
-async function begin(kv: KeyValue): Promise<Begun> {
-  const sums = new Map<string, Sum>();
-  for await (const [key, row] of kv.entries('s/')) sums.set(key.slice(2), decodeSum(row));
-  const used = await readUsed(kv, 'u/');
-  const end = [...sums.values()].reduce((sum, { count }) => sum + count, 0);
-  return { end, sums, used, total: readTotal(await kv.get(TOTAL_KEY)) };
+async function loadCounters(kv: KeyValue): Promise<Counters> {
+  const digests = new Map<string, RangeDigest>();
+  for await (const [key, row] of kv.entries('s/')) digests.set(key.slice(2), decodeDigest(row));
+  const used = await readUsage(kv, 'u/');
+  const end = [...digests.values()].reduce((digest, { count }) => digest + count, 0);
+  return { end, digests, used, total: readTotals(await kv.get(TOTALS_KEY)) };
 }
 
 /**
  * The error for a version that is indexed but missing.
  * @param which its id or feed offset.
  */
-export const missing = (which: VersionId | number): BzzzError =>
+export const missingVersion = (which: VersionId | number): BzzzError =>
   new BzzzError('STORE_CORRUPT', `a stored file version is gone from the data directory: ${which}`);

@@ -12,48 +12,57 @@ const SUM_BYTES = 32;
 const MODULUS = 1n << 256n;
 const ROW_BYTES = 64;
 
-export interface Sum {
+export interface RangeDigest {
   readonly count: number;
   /** The sum of the ids, modulo 2^256. */
   readonly total: bigint;
 }
 
-export const sumSchema = wireObject({ n: field.uint, sum: field.bytes(SUM_BYTES) });
+export const digestSchema = wireObject({ n: field.uint, sum: field.bytes(SUM_BYTES) });
 
-export const NO_SUM: Sum = { count: 0, total: 0n };
+export const EMPTY_DIGEST: RangeDigest = { count: 0, total: 0n };
 
-export const plus = ({ count, total }: Sum, id: string): Sum => ({
+export const addToDigest = ({ count, total }: RangeDigest, id: string): RangeDigest => ({
   count: count + 1,
   total: (total + BigInt(`0x${id}`)) % MODULUS,
 });
 
 /** Converts a digest to its wire and stored form. */
-export const plainSum = ({ count, total }: Sum) => ({
+export const digestToWire = ({ count, total }: RangeDigest) => ({
   n: count,
   sum: fromHex(total.toString(16).padStart(2 * SUM_BYTES, '0')) ?? new Uint8Array(SUM_BYTES),
 });
 
-export const readSum = ({ n, sum }: { readonly n: number; readonly sum: Uint8Array }): Sum => ({
+export const digestFromWire = ({
+  n,
+  sum,
+}: {
+  readonly n: number;
+  readonly sum: Uint8Array;
+}): RangeDigest => ({
   count: n,
   total: BigInt(`0x${toHex(sum)}`),
 });
 
-export const encodeSum = (sum: Sum): Uint8Array => encode(plainSum(sum));
-export const decodeSum = (row: Uint8Array): Sum =>
-  readSum(decode('sum of versions', sumSchema, row, ROW_BYTES));
+export const encodeDigest = (sum: RangeDigest): Uint8Array => encode(digestToWire(sum));
+export const decodeDigest = (row: Uint8Array): RangeDigest =>
+  digestFromWire(decode('sum of versions', digestSchema, row, ROW_BYTES));
 
 /** Digests keyed by the first byte of the ids, as two hex digits. */
-export type Sums = ReadonlyMap<string, Sum>;
+export type RangeDigests = ReadonlyMap<string, RangeDigest>;
 
 /** Hashes all range digests into one value. */
-export function hashOfSums(sums: Sums): Uint8Array {
-  const rows = [...sums].sort(([a], [b]) => compareText(a, b));
-  return taggedHash('ucxl/version/sums', encode(rows.map(([byte, sum]) => [byte, plainSum(sum)])));
+export function rootHash(digests: RangeDigests): Uint8Array {
+  const rows = [...digests].sort(([a], [b]) => compareText(a, b));
+  return taggedHash(
+    'ucxl/version/sums',
+    encode(rows.map(([byte, sum]) => [byte, digestToWire(sum)])),
+  );
 }
 
 /** Returns the first bytes of the ranges whose digests differ. */
-export const differing = (one: Sums, other: Sums): readonly string[] =>
+export const differingRanges = (one: RangeDigests, other: RangeDigests): readonly string[] =>
   [...new Set([...one.keys(), ...other.keys()])].filter((byte) => {
-    const [a, b] = [one.get(byte) ?? NO_SUM, other.get(byte) ?? NO_SUM];
+    const [a, b] = [one.get(byte) ?? EMPTY_DIGEST, other.get(byte) ?? EMPTY_DIGEST];
     return a.count !== b.count || a.total !== b.total;
   });

@@ -7,24 +7,24 @@ import type { ClusterId, PeerId, VersionId } from '../../base/brands.ts';
 import { errorText, isBadMessage } from '../../base/errors.ts';
 import type { Logger } from '../../base/ports.ts';
 import type { Admission } from './admission.ts';
-import type { Contents } from './contents.ts';
+import type { ContentStore } from './contents.ts';
 import type { Arrival } from './following.ts';
 import type { VersionStore } from './store.ts';
 import { openVersion, readStoredVersion, type Version, type verifyVersions } from './version.ts';
-import { type News, type Taken, WANTS } from './wire.ts';
+import { MAX_WANTS, type Push, type PushStatus } from './wire.ts';
 
-export interface TakingDeps {
+export interface IngesterDeps {
   readonly clusterId: ClusterId;
   readonly store: Pick<VersionStore, 'add' | 'has' | 'isAuthorized'>;
-  readonly contents: Pick<Contents, 'keepFor' | 'goneWith'>;
+  readonly contents: Pick<ContentStore, 'putWithVersions' | 'tombstone'>;
   readonly log: Logger;
   /** Whether this host, as a voter, confirms the version for a conditional write. */
-  readonly holds: (version: Version) => Promise<boolean>;
+  readonly confirms: (version: Version) => Promise<boolean>;
   /**
    * Schedules a pull from a member that asked for one, or pushed a version whose parents are
    * missing.
    */
-  readonly isBehind: (member: PeerId) => void;
+  readonly requestSync: (member: PeerId) => void;
   /**
    * Reports equivocation: one author signed two versions with the same address and sequence number.
    */
@@ -38,44 +38,47 @@ export interface TakingDeps {
 }
 
 /** Versions verified before yielding to the event loop. */
-const PER_TURN = 32;
+const YIELD_EVERY = 32;
 /** Up to this many signatures are faster to verify inline than on other threads. */
-const FEW = 4;
+const MAX_INLINE_VERIFY = 4;
 
-export class Taking {
-  readonly #deps: TakingDeps;
+export class Ingester {
+  readonly #deps: IngesterDeps;
   /** The number of new versions stored. */
   received = 0;
 
-  constructor(deps: TakingDeps) {
+  constructor(deps: IngesterDeps) {
     this.#deps = deps;
   }
 
   /** Handles a push, and returns a status for each version. */
-  async take(from: PeerId, { versions: envelopes, contents }: News): Promise<readonly Taken[]> {
-    const { contents: kept, holds, isBehind } = this.#deps;
-    const versions = await this.#openEach(envelopes, from);
+  async ingest(
+    from: PeerId,
+    { versions: envelopes, contents }: Push,
+  ): Promise<readonly PushStatus[]> {
+    const { contents: contentStore, confirms, requestSync } = this.#deps;
+    const versions = await this.#verifyEach(envelopes, from);
     const readable = versions.filter(isReadable);
     const { authors, skipped } = await this.#chargesFor(readable);
-    let bare: readonly (string | null)[] = [];
-    const arrivals = await kept.keepFor(contents, authors, async (left) => {
-      bare = [...left, ...skipped.filter((pin) => !authors.has(pin))];
+    let withoutContent: readonly (string | null)[] = [];
+    const arrivals = await contentStore.putWithVersions(contents, authors, async (overQuota) => {
+      withoutContent = [...overQuota, ...skipped.filter((pin) => !authors.has(pin))];
       const added = await this.add(readable, from);
-      const named = new Set(added.filter(isKept).map(({ version }) => version.pin));
-      return [added, (pin) => named.has(pin)];
+      const referenced = new Set(added.filter(wasStored).map(({ version }) => version.pin));
+      return [added, (pin) => referenced.has(pin)];
     });
     if (envelopes.length === 0 || arrivals.some(({ admission }) => admission.state === 'early')) {
-      isBehind(from);
+      requestSync(from);
     }
     const states = new Map(arrivals.map(({ version, admission }) => [version, admission.state]));
     return Promise.all(
       versions.map(async (version) => {
         const state = version && states.get(version);
         if (version === undefined || state === undefined) return 'refused';
-        if (!isHere(state)) return state;
-        const isBare = bare.includes(version.pin);
-        if (await holds(version)) return isBare ? 'bare held' : 'held';
-        return isBare ? 'bare' : state;
+        if (!isStored(state)) return state;
+        const lacksContent = withoutContent.includes(version.pin);
+        if (await confirms(version)) return lacksContent ? 'bare held' : 'held';
+        return lacksContent ? 'bare' : state;
       }),
     );
   }
@@ -92,7 +95,7 @@ export class Taking {
     for (const version of versions) {
       const { id, pin, author } = version;
       if (pin === null) continue;
-      const isReplay = (await contents.goneWith(pin)) !== undefined && (await store.has(id));
+      const isReplay = (await contents.tombstone(pin)) !== undefined && (await store.has(id));
       if (isReplay || !store.isAuthorized(version)) skipped.push(pin);
       else authors.set(pin, author);
     }
@@ -100,26 +103,26 @@ export class Taking {
   }
 
   /** Verifies envelopes. Skips unreadable ones, which may be corrupt or from a later release. */
-  async open(envelopes: readonly Uint8Array[]): Promise<readonly Version[]> {
-    return (await this.#openEach(envelopes)).filter(isReadable);
+  async verify(envelopes: readonly Uint8Array[]): Promise<readonly Version[]> {
+    return (await this.#verifyEach(envelopes)).filter(isReadable);
   }
 
   /** @param from the sender. It is reported if an invalid envelope names it as the author. */
-  async #openEach(
+  async #verifyEach(
     envelopes: readonly Uint8Array[],
     from?: PeerId,
   ): Promise<readonly (Version | undefined)[]> {
     const { clusterId, verifyAhead } = this.#deps;
-    const opened: (Version | undefined)[] = [];
-    for (let at = 0; at < envelopes.length; at += PER_TURN) {
-      const some = envelopes.slice(at, at + PER_TURN);
-      if (some.length > FEW) await verifyAhead(clusterId, some);
-      for (const envelope of some) opened.push(this.#openOne(envelope, from));
+    const verified: (Version | undefined)[] = [];
+    for (let at = 0; at < envelopes.length; at += YIELD_EVERY) {
+      const chunk = envelopes.slice(at, at + YIELD_EVERY);
+      if (chunk.length > MAX_INLINE_VERIFY) await verifyAhead(clusterId, chunk);
+      for (const envelope of chunk) verified.push(this.#verifyOne(envelope, from));
     }
-    return opened;
+    return verified;
   }
 
-  #openOne(envelope: Uint8Array, from: PeerId | undefined): Version | undefined {
+  #verifyOne(envelope: Uint8Array, from: PeerId | undefined): Version | undefined {
     const { clusterId, log, refused } = this.#deps;
     try {
       return openVersion(clusterId, envelope);
@@ -140,10 +143,10 @@ export class Taking {
     const sorted = [...versions].sort((a, b) => a.seq - b.seq);
     const admissions: Admission[] = [];
     // Store in chunks, so that local writes can run in between.
-    for (let at = 0; at < sorted.length; at += WANTS) {
-      const part = sorted.slice(at, at + WANTS);
+    for (let at = 0; at < sorted.length; at += MAX_WANTS) {
+      const chunk = sorted.slice(at, at + MAX_WANTS);
       const originOf = ({ author }: Version) => (author === from ? 'author' : 'others');
-      admissions.push(...(await store.add(part, originOf)));
+      admissions.push(...(await store.add(chunk, originOf)));
     }
     const found = new Map(sorted.map((version, i) => [version.id, admissions[i]]));
     return versions.map((version) => {
@@ -174,5 +177,5 @@ function authorOf(clusterId: ClusterId, envelope: Uint8Array): PeerId | undefine
   }
 }
 
-const isKept = ({ admission: { state } }: Arrival): boolean => isHere(state);
-const isHere = (state: Admission['state']): boolean => state === 'added' || state === 'known';
+const wasStored = ({ admission: { state } }: Arrival): boolean => isStored(state);
+const isStored = (state: Admission['state']): boolean => state === 'added' || state === 'known';

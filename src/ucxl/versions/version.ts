@@ -48,7 +48,7 @@ export interface Version extends VersionBody {
 }
 
 /** A stored envelope with its id, which need not be computed again. */
-export type Arrived = Pick<Version, 'id' | 'envelope'>;
+export type StoredEnvelope = Pick<Version, 'id' | 'envelope'>;
 
 /** The fields that order the versions of one address. */
 export type Rank = Pick<Version, 'seq' | 'id'>;
@@ -75,11 +75,11 @@ const domainOf = (clusterId: ClusterId): string => `bzzz/${clusterId}/version/1`
 export const byRank = (a: Rank, b: Rank): number => b.seq - a.seq || compareText(b.id, a.id);
 
 /** Whether two versions are the same client write, accepted by two disconnected hosts. */
-export const areTwins = (a: Version, b: Version): boolean =>
+export const areDuplicates = (a: Version, b: Version): boolean =>
   a.request !== undefined && a.request === b.request && a.pin === b.pin && a.at === b.at;
 
 /** @throws BAD_MESSAGE if the record is too large. */
-export function sealVersion(signer: Signer, clusterId: ClusterId, body: VersionBody): Version {
+export function signVersion(signer: Signer, clusterId: ClusterId, body: VersionBody): Version {
   const { at, seq, parents, timeMs, pin, size, type, request } = body;
   const payload = encode({
     v: 1,
@@ -111,7 +111,7 @@ export const verifyVersions = (
 ): Promise<void> => preverifyEnvelopes(domainOf(clusterId), envelopes);
 
 /** Like {@link openVersion}, but skips verification. Only for versions from this host's store. */
-export function readStoredVersion(clusterId: ClusterId, { id, envelope }: Arrived): Version {
+export function readStoredVersion(clusterId: ClusterId, { id, envelope }: StoredEnvelope): Version {
   return read(envelope, readStoredEnvelope(domainOf(clusterId), envelope), id);
 }
 

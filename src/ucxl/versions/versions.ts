@@ -16,27 +16,32 @@ import { type Address, type ConcreteAddress, format, series } from '../address.t
 import { type Source, weakerOutcome } from '../content.ts';
 import { parseSeries } from '../parse.ts';
 import type { Resolver, StoredContent } from '../resolver.ts';
-import { SEALED_TYPE } from '../sealed/type.ts';
-import { notFound, notHeard } from '../select.ts';
+import { ENCRYPTED_TYPE } from '../sealed/type.ts';
+import { notFound, notFoundUncertain } from '../select.ts';
 import { LATEST } from '../temporal.ts';
-import type { FoundVersion, VersionFacts, VersionReader } from '../version-reader.ts';
-import type { Contents } from './contents.ts';
+import type { FoundVersion, VersionMetadata, VersionReader } from '../version-reader.ts';
+import type { ContentStore } from './contents.ts';
 import type { Exchange } from './exchange.ts';
-import { type FindOptions, type FoundHeads, findHeads } from './finding.ts';
-import { type Navigated, navigate } from './navigating.ts';
-import { findVersion, Line, lineFrom, newestAt } from './reading.ts';
-import type { RoomUse } from './room.ts';
+import { type SearchOptions, type SearchPage, searchLatest } from './finding.ts';
+import { type Navigation, navigate } from './navigating.ts';
+import { findVersion, firstParents, latestVersion, Mainline } from './reading.ts';
+import type { QuotaUsage } from './room.ts';
 import type { VersionStore } from './store.ts';
 import type { Version } from './version.ts';
 import { Watch } from './watching.ts';
-import { requireConditions, type WriteOptions, type Writing, type Written } from './writing.ts';
+import {
+  requireConditions,
+  type VersionWriter,
+  type WriteOptions,
+  type WriteResult,
+} from './writing.ts';
 
 export interface VersionsDeps {
   readonly self: PeerId;
   readonly store: VersionStore;
-  readonly contents: Contents;
+  readonly contents: ContentStore;
   readonly exchange: Exchange;
-  readonly writing: Writing;
+  readonly writer: VersionWriter;
   readonly members: () => readonly PeerId[];
   /** The other members that are connected. */
   readonly connected: () => readonly PeerId[];
@@ -65,26 +70,26 @@ export interface PutVersion extends PutOutcome {
 }
 
 /** One sequence number in the history of an address. */
-export interface Entry {
+export interface HistoryEntry {
   readonly version: Version;
   /** Concurrent versions with the same number, which a later version has merged or will merge. */
   readonly siblings: readonly Version[];
 }
 
-export interface VersionFigures {
+export interface VersionStats {
   readonly versions: number;
   readonly addresses: number;
   /** The number of addresses with several heads. */
   readonly conflicts: number;
   readonly exchanged: Exchange['counts'];
-  readonly room: Readonly<Record<'records' | 'contents', RoomUse>>;
+  readonly usage: Readonly<Record<'records' | 'contents', QuotaUsage>>;
   /** The number of connected members that this host is not yet in sync with. */
   readonly behind: number;
 }
 
-const TYPE = 'application/octet-stream';
+const DEFAULT_TYPE = 'application/octet-stream';
 /** Sequence numbers scanned before yielding to the event loop. */
-const NUMBERS_IN_TURN = 64;
+const YIELD_EVERY = 64;
 
 export class Versions implements VersionReader {
   readonly #deps: VersionsDeps;
@@ -98,22 +103,22 @@ export class Versions implements VersionReader {
     const { members, exchange } = this.#deps;
     const all = members().length;
     if (all < 2) return false;
-    return !exchange.isOpen || !exchange.hasCaughtUp || exchange.heard + 1 < majority(all);
+    return !exchange.isEnabled || !exchange.hasCaughtUp || exchange.syncedCount + 1 < majority(all);
   }
 
   /** The members that are not connected. */
-  get away(): readonly PeerId[] {
+  get unreachable(): readonly PeerId[] {
     const { self, members, connected } = this.#deps;
-    const near = new Set([self, ...connected()]);
-    return members().filter((peer) => !near.has(peer));
+    const reachable = new Set([self, ...connected()]);
+    return members().filter((peer) => !reachable.has(peer));
   }
 
   /**
    * Returns a page of the latest versions of matching addresses.
    * @throws INVALID_ADDRESS; DISK_FAILED.
    */
-  discover(wanted: Address, options?: FindOptions): Promise<FoundHeads> {
-    return findHeads(this.#deps.store, wanted, this.#deps.nextTurn, options);
+  discover(pattern: Address, options?: SearchOptions): Promise<SearchPage> {
+    return searchLatest(this.#deps.store, pattern, this.#deps.nextTurn, options);
   }
 
   /**
@@ -121,57 +126,59 @@ export class Versions implements VersionReader {
    * @param from the cursor at which the client resumes.
    * @throws BAD_REQUEST.
    */
-  watch(wanted: Address, signal: AbortSignal, from?: string): Watch {
+  watch(pattern: Address, signal: AbortSignal, from?: string): Watch {
     const { store, nextTurn } = this.#deps;
-    return new Watch({ store, nextTurn, signal }, wanted, from);
+    return new Watch({ store, nextTurn, signal }, pattern, from);
   }
 
   content(pin: string): Promise<Uint8Array | undefined> {
     return this.#deps.contents.get(pin);
   }
 
-  contentOfOthers(pin: string): Promise<readonly [PeerId, Uint8Array] | undefined> {
-    return this.#deps.exchange.find(pin);
+  fetchContent(pin: string): Promise<readonly [PeerId, Uint8Array] | undefined> {
+    return this.#deps.exchange.fetchContent(pin);
   }
 
   /** Returns the newest version of an address that has this content, including siblings. */
   async withContent(at: string, pin: string): Promise<Version | undefined> {
     const { store, nextTurn } = this.#deps;
-    const newest = await store.head(parseSeries(at));
-    for (let seq = newest?.seq ?? 0; seq > 0; seq--) {
+    const latest = await store.latest(parseSeries(at));
+    for (let seq = latest?.seq ?? 0; seq > 0; seq--) {
       for await (const version of store.withNumber(at, seq))
         if (version.pin === pin) return version;
-      if (seq % NUMBERS_IN_TURN === 0) await nextTurn();
+      if (seq % YIELD_EVERY === 0) await nextTurn();
     }
     return undefined;
   }
 
-  async dropped(pin: string): Promise<Version | undefined> {
-    const n = await this.#deps.contents.goneWith(pin);
+  async prunedVersion(pin: string): Promise<Version | undefined> {
+    const n = await this.#deps.contents.tombstone(pin);
     return n === undefined ? undefined : this.#deps.store.at(n);
   }
 
   /** Exempts a large content from retention. */
-  keepForGood(pin: string): Promise<void> {
+  keepForever(pin: string): Promise<void> {
     return this.#deps.contents.setForVersions(pin, false);
   }
 
   /** Counters and quota usage for metrics. */
-  get figures(): VersionFigures {
+  get stats(): VersionStats {
     const { store, contents, exchange, connected } = this.#deps;
     return {
       versions: store.end,
       ...store.total,
       exchanged: exchange.counts,
-      room: { records: store.room, contents: contents.room },
-      behind: connected().length - exchange.heard,
+      usage: { records: store.usage, contents: contents.usage },
+      behind: connected().length - exchange.syncedCount,
     };
   }
 
   /** The error that a write would get if this host's quota is used up. */
-  get full(): BzzzError | undefined {
+  get quotaError(): BzzzError | undefined {
     const { self, store, contents } = this.#deps;
-    return store.full(self) ?? (contents.hasRoom(self) ? undefined : contents.full(self));
+    return (
+      store.quotaError(self) ?? (contents.hasCapacity(self) ? undefined : contents.quotaError(self))
+    );
   }
 
   /** Whether an upload is in progress. */
@@ -183,14 +190,16 @@ export class Versions implements VersionReader {
     const { store, nextTurn } = this.#deps;
     const version = await findVersion(store, address, nextTurn);
     if (version === undefined) throw this.#missing(address);
-    const isAsked = address.query.siblings === true;
-    const open = isAsked ? await store.newest(series(address), LIMITS.versionParents + 1) : [];
-    return { version, siblings: open.slice(1) };
+    const wantsSiblings = address.query.siblings === true;
+    const heads = wantsSiblings
+      ? await store.topHeads(series(address), LIMITS.versionParents + 1)
+      : [];
+    return { version, siblings: heads.slice(1) };
   }
 
   #missing(address: ConcreteAddress): BzzzError {
     if (!this.isStale) return notFound(address);
-    if (this.#deps.exchange.isOpen) return notHeard(address);
+    if (this.#deps.exchange.isEnabled) return notFoundUncertain(address);
     const why = 'this host gets no versions of others: the backend of sync is local';
     return notFound(address, `${why} (BZZZ_SYNC_BACKEND)`);
   }
@@ -205,16 +214,16 @@ export class Versions implements VersionReader {
     source: Source,
     options: VersionPutOptions,
   ): Promise<PutVersion> {
-    const { request, type = TYPE, require: required, readers, ...write } = options;
+    const { request, type = DEFAULT_TYPE, require: required, readers, ...write } = options;
     // Legacy hosts store contents but not versions, so only content replicas can reach a quorum.
-    const countsContent = this.#isMostlyOld();
+    const countsContent = this.#isMostlyLegacy();
     const at = series(resolver.writable(address));
     await this.#catchUp(at, options);
-    const { writing } = this.#deps;
-    const before = await writing.earlierAttempt(request, at);
-    if (before === undefined) await this.#checkPlace(at, options);
-    const how = required === undefined ? {} : { require: required };
-    const shown = readers === 'some' ? SEALED_TYPE : type;
+    const { writer } = this.#deps;
+    const before = await writer.earlierAttempt(request, at);
+    if (before === undefined) await this.#checkPreconditions(at, options);
+    const ackOption = required === undefined ? {} : { require: required };
+    const mediaType = readers === 'some' ? ENCRYPTED_TYPE : type;
     this.#storing++;
     try {
       const stored = await resolver.storeContent(address, source, {
@@ -222,13 +231,13 @@ export class Versions implements VersionReader {
         // Large content is replicated immediately, so a reused request id must be refused first.
         accept: async (pin) => {
           if (before !== undefined)
-            await writing.requireSameWrite(request, at, { pin, type: shown });
+            await writer.requireSameWrite(request, at, { pin, type: mediaType });
         },
-        ...(countsContent ? how : {}),
+        ...(countsContent ? ackOption : {}),
       });
       if (stored.isNewHere) await this.#deps.contents.setForVersions(stored.pin, true);
-      const wanted = countsContent ? write : { ...write, ...how };
-      const written = await this.#name(stored, { type: shown, request }, wanted);
+      const pattern = countsContent ? write : { ...write, ...ackOption };
+      const written = await this.#writeRecord(stored, { type: mediaType, request }, pattern);
       const { target, pin, small, outcome } = stored;
       const version = written.version.seq;
       const reached = countsContent ? outcome : outcomeOf(written, outcome, small);
@@ -248,19 +257,19 @@ export class Versions implements VersionReader {
   }
 
   /** Writes the version record for a stored content. */
-  #name(
+  #writeRecord(
     { target, pin, size, small }: StoredContent,
     { type, request }: { readonly type: string; readonly request: string | undefined },
     options: WriteOptions,
-  ): Promise<Written> {
-    const wish = {
+  ): Promise<WriteResult> {
+    const input = {
       pin,
       size,
       type,
       ...(small === undefined ? {} : { content: small }),
       ...(request === undefined ? {} : { request }),
     };
-    return this.#deps.writing.write(target, wish, options);
+    return this.#deps.writer.write(target, input, options);
   }
 
   /**
@@ -276,21 +285,21 @@ export class Versions implements VersionReader {
    * Checks preconditions before the content is stored. Otherwise a refused write would leave
    * unreferenced content replicated on other hosts.
    */
-  async #checkPlace(at: string, options: VersionPutOptions): Promise<void> {
-    const open = await this.#deps.store.newest(at, LIMITS.versionParents);
-    requireConditions(at, open, options);
-    if (options.readers === undefined) requireNoReaders(at, open);
+  async #checkPreconditions(at: string, options: VersionPutOptions): Promise<void> {
+    const heads = await this.#deps.store.topHeads(at, LIMITS.versionParents);
+    requireConditions(at, heads, options);
+    if (options.readers === undefined) requireUnencrypted(at, heads);
   }
 
   /**
    * Whether so many members run a release without versions that the rest cannot form a majority.
    */
-  #isMostlyOld(): boolean {
+  #isMostlyLegacy(): boolean {
     const { members, connected, exchange } = this.#deps;
-    if (!exchange.isOpen) return false;
+    if (!exchange.isEnabled) return false;
     const all = members().length;
-    const old = connected().length - exchange.partners().length;
-    return old > 0 && all - old < majority(all);
+    const legacy = connected().length - exchange.syncPeers().length;
+    return legacy > 0 && all - legacy < majority(all);
   }
 
   /**
@@ -308,7 +317,7 @@ export class Versions implements VersionReader {
     await this.#catchUp(series(target), options);
     const { request, ...write } = options;
     const { version } = await this.find({ ...target, temporal: LATEST });
-    const before = await this.#deps.writing.earlierAttempt(request, series(target));
+    const before = await this.#deps.writer.earlierAttempt(request, series(target));
     if (version.pin === null && before === undefined) {
       throw new BzzzError('GONE', `${series(target)} was removed before`, {
         why: `version ${version.seq} has no content`,
@@ -316,15 +325,15 @@ export class Versions implements VersionReader {
         details: { version: version.seq },
       });
     }
-    if (before === undefined) requireNewestPin(target, version);
-    const asked = request === undefined ? {} : { request };
-    const wish = { pin: null, size: 0, type: TYPE, ...asked };
+    if (before === undefined) requireLatestPin(target, version);
+    const requestOption = request === undefined ? {} : { request };
+    const input = { pin: null, size: 0, type: DEFAULT_TYPE, ...requestOption };
     const {
-      version: made,
+      version: tombstone,
       merged: _,
       ...outcome
-    } = await this.#deps.writing.write(target, wish, write);
-    return { address: series(target), version: made.seq, ...outcome };
+    } = await this.#deps.writer.write(target, input, write);
+    return { address: series(target), version: tombstone.seq, ...outcome };
   }
 
   /**
@@ -333,15 +342,17 @@ export class Versions implements VersionReader {
    * @param before include only sequence numbers below this one.
    * @throws NOT_FOUND.
    */
-  async history(address: ConcreteAddress, limit: number, before?: number): Promise<Entry[]> {
+  async history(address: ConcreteAddress, limit: number, before?: number): Promise<HistoryEntry[]> {
     const { store, nextTurn } = this.#deps;
-    const newest = await newestAt(store, address);
-    if (newest === undefined) throw this.#missing(address);
-    const isAll = before === undefined || before > newest.seq;
-    const from = isAll ? newest : await new Line(store, newest, nextTurn).withNumber(before - 1);
+    const latest = await latestVersion(store, address);
+    if (latest === undefined) throw this.#missing(address);
+    const isAll = before === undefined || before > latest.seq;
+    const from = isAll
+      ? latest
+      : await new Mainline(store, latest, nextTurn).withNumber(before - 1);
     if (from === undefined) return [];
-    const entries: Entry[] = [];
-    for await (const version of lineFrom(store, from, nextTurn)) {
+    const entries: HistoryEntry[] = [];
+    for await (const version of firstParents(store, from, nextTurn)) {
       const siblings: Version[] = [];
       for await (const other of store.withNumber(version.at, version.seq)) {
         if (other.id !== version.id) siblings.push(other);
@@ -356,11 +367,11 @@ export class Versions implements VersionReader {
    * Moves `steps` versions through the history.
    * @throws NOT_FOUND; TEMPORAL_OUT_OF_RANGE.
    */
-  async navigate(from: ConcreteAddress, steps: number): Promise<Navigated> {
+  async navigate(from: ConcreteAddress, steps: number): Promise<Navigation> {
     const { store, nextTurn } = this.#deps;
-    const way = await navigate(store, from, steps, nextTurn);
-    if (way === undefined) throw this.#missing(from);
-    return way;
+    const navigation = await navigate(store, from, steps, nextTurn);
+    if (navigation === undefined) throw this.#missing(from);
+    return navigation;
   }
 }
 
@@ -368,13 +379,13 @@ export class Versions implements VersionReader {
  * A removal always applies to the latest version, so a pin in its address must match that version.
  * @throws CONFLICT.
  */
-function requireNewestPin(target: ConcreteAddress, newest: VersionFacts): void {
+function requireLatestPin(target: ConcreteAddress, latest: VersionMetadata): void {
   const { temporal } = target;
-  if (temporal.form !== 'pin' || temporal.cid === newest.pin) return;
+  if (temporal.form !== 'pin' || temporal.cid === latest.pin) return;
   throw new BzzzError('CONFLICT', `${format(target)} is not the newest version`, {
-    why: `the removal would apply to version ${newest.seq}, which has other content`,
+    why: `the removal would apply to version ${latest.seq}, which has other content`,
     hint: 'to remove the newest version, use the address without the pin',
-    details: { newest: newest.seq },
+    details: { newest: latest.seq },
   });
 }
 
@@ -382,19 +393,19 @@ function requireNewestPin(target: ConcreteAddress, newest: VersionFacts): void {
  * Keeps a script that is unaware of encryption from replacing encrypted content with plaintext.
  * @throws REFUSED_BY_POLICY.
  */
-function requireNoReaders(at: string, open: readonly Version[]): void {
-  const sealed = open.find(({ type }) => type === SEALED_TYPE);
-  if (sealed === undefined) return;
+function requireUnencrypted(at: string, heads: readonly Version[]): void {
+  const encrypted = heads.find(({ type }) => type === ENCRYPTED_TYPE);
+  if (encrypted === undefined) return;
   throw new BzzzError('REFUSED_BY_POLICY', `what stands at ${at} is for some readers only`, {
     why: 'the new content would be for all members, as no readers were named',
     hint: 'name its readers with --for; `--for all` gives it to everybody',
-    details: { version: sealed.seq, pin: sealed.pin },
+    details: { version: encrypted.seq, pin: encrypted.pin },
   });
 }
 
 /** For large content, returns the weaker of the record's and the blocks' replication outcomes. */
 const outcomeOf = (
-  { ack, holders, pending }: Written,
+  { ack, holders, pending }: WriteResult,
   content: PutOutcome,
   small: Uint8Array | undefined,
 ): PutOutcome =>

@@ -9,28 +9,34 @@ import type { PeerId, VersionId } from '../../base/brands.ts';
 import { taggedHash, toHex, utf8Bytes } from '../../base/bytes.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import type { Clock } from '../../base/ports.ts';
-import { type Claim, type ClaimInput, type Reply, standingOf, stepClaim } from './claims.ts';
+import {
+  localStatusOf,
+  type Reply,
+  type Reservation,
+  type ReservationInput,
+  stepReservation,
+} from './claims.ts';
 import type { VersionStore } from './store.ts';
-import { areTwins, type Version } from './version.ts';
-import { type Claimed, type ClaimWish, SHOWN } from './wire.ts';
+import { areDuplicates, type Version } from './version.ts';
+import { MAX_HEADS, type ReserveRequest, type ReserveResponse } from './wire.ts';
 
-export interface VotingDeps {
+export interface ReservationVoterDeps {
   readonly store: VersionStore;
   readonly clock: Clock;
   /** The voters, in roster order. */
   readonly voters: () => readonly PeerId[];
   /** Whether a peer is connected. True for this host. */
-  readonly isThere: (peer: PeerId) => boolean;
+  readonly isConnected: (peer: PeerId) => boolean;
   /** Fetches a version and its ancestors from a peer, with a short timeout. */
-  readonly bring: (peer: PeerId, id: VersionId) => Promise<void>;
+  readonly backfill: (peer: PeerId, id: VersionId) => Promise<void>;
   /** Whether this host has the versions that a majority of the voters has at an address. */
-  readonly knows: (at: string) => Promise<boolean>;
+  readonly isUpToDate: (at: string) => Promise<boolean>;
   /** Whether this host must not vote, because its disk may have lost earlier votes. */
-  readonly isSilent: () => boolean;
+  readonly mustAbstain: () => boolean;
 }
 
 /** Evicting a reservation only costs its writer this voter's confirmation. */
-const CLAIMS = 4_096;
+const MAX_RESERVATIONS = 4_096;
 
 /** The key includes the voter set, so reservations made under another roster do not count. */
 const keyOf = (voters: string, at: string, old: string | null | undefined): string =>
@@ -41,13 +47,13 @@ export const hashOfVoters = (voters: readonly PeerId[]): string =>
   toHex(taggedHash('ucxl/version/voters', ...voters.map(utf8Bytes)));
 
 /** Keeps reservations in memory only. */
-export class Voting {
-  readonly #deps: VotingDeps;
-  readonly #claims = new BoundedMap<string, Claim>(CLAIMS);
+export class ReservationVoter {
+  readonly #deps: ReservationVoterDeps;
+  readonly #reservations = new BoundedMap<string, Reservation>(MAX_RESERVATIONS);
   /** Serializes requests per key, so that a release cannot overtake its reservation. */
-  readonly #turns = new KeyQueue();
+  readonly #queue = new KeyQueue();
 
-  constructor(deps: VotingDeps) {
+  constructor(deps: ReservationVoterDeps) {
     this.#deps = deps;
   }
 
@@ -55,47 +61,53 @@ export class Voting {
    * Handles a request to reserve or release.
    * @throws INVALID_ADDRESS; DISK_FAILED.
    */
-  async answer(by: PeerId, wish: ClaimWish): Promise<Claimed> {
-    const { voters, isSilent } = this.#deps;
-    if (wish.voters !== hashOfVoters(voters())) return { answer: 'voters', by: null, versions: [] };
-    if (!wish.ends && isSilent()) return { answer: 'silent', by: null, versions: [] };
-    const key = keyOf(wish.voters, wish.at, wish.old);
-    return this.#turns.run(key, () => this.#answer(key, by, wish));
+  async vote(by: PeerId, request: ReserveRequest): Promise<ReserveResponse> {
+    const { voters, mustAbstain } = this.#deps;
+    if (request.voters !== hashOfVoters(voters()))
+      return { answer: 'voters', by: null, versions: [] };
+    if (!request.ends && mustAbstain()) return { answer: 'silent', by: null, versions: [] };
+    const key = keyOf(request.voters, request.at, request.old);
+    return this.#queue.run(key, () => this.#vote(key, by, request));
   }
 
-  async #answer(key: string, by: PeerId, { at, seq, id, old, ends }: ClaimWish): Promise<Claimed> {
+  async #vote(
+    key: string,
+    by: PeerId,
+    { at, seq, id, old, ends }: ReserveRequest,
+  ): Promise<ReserveResponse> {
     if (ends) {
       this.#step(key, { type: 'end', by, id });
       return { answer: 'yes', by: null, versions: [] };
     }
-    if (!(await this.#knows(by, at, old))) return { answer: 'behind', by: null, versions: [] };
-    const first = await this.#first(at, seq, id);
-    const open = await this.#deps.store.newest(at, SHOWN);
-    const here = standingOf(
+    if (!(await this.#ensureLocal(by, at, old)))
+      return { answer: 'behind', by: null, versions: [] };
+    const first = await this.#firstArrived(at, seq, id);
+    const heads = await this.#deps.store.topHeads(at, MAX_HEADS);
+    const status = localStatusOf(
       { id, old },
       first,
-      open.map((version) => version.id),
+      heads.map((version) => version.id),
     );
-    const before = this.#claims.get(key);
-    if (before !== undefined && !this.#deps.isThere(before.by)) {
+    const before = this.#reservations.get(key);
+    if (before !== undefined && !this.#deps.isConnected(before.by)) {
       this.#step(key, { type: 'end', by: before.by });
     }
-    const reply = this.#step(key, { type: 'claim', by, id, here, now: this.#deps.clock.now() });
+    const reply = this.#step(key, { type: 'claim', by, id, status, now: this.#deps.clock.now() });
     if (reply === 'claimed') return { answer: reply, by: before?.by ?? null, versions: [] };
     if (reply === 'yes') return { answer: reply, by: null, versions: [] };
-    return { answer: 'other', by: null, versions: open.map(({ envelope }) => envelope) };
+    return { answer: 'other', by: null, versions: heads.map(({ envelope }) => envelope) };
   }
 
   /**
    * Whether this voter confirms a version, which must be on its disk.
    * @throws DISK_FAILED.
    */
-  async holds({ id, at, seq, parents }: Version): Promise<boolean> {
-    if (this.#deps.isSilent()) return false;
+  async confirms({ id, at, seq, parents }: Version): Promise<boolean> {
+    if (this.#deps.mustAbstain()) return false;
     const key = keyOf(hashOfVoters(this.#deps.voters()), at, parents[0]);
     // Most versions have no reservation, and need no disk read.
-    if (this.#claims.get(key)?.id !== id) return false;
-    const isFirst = (await this.#first(at, seq, id)) === id;
+    if (this.#reservations.get(key)?.id !== id) return false;
+    const isFirst = (await this.#firstArrived(at, seq, id)) === id;
     return this.#step(key, { type: 'arrived', id, isFirst }) === 'held';
   }
 
@@ -103,11 +115,11 @@ export class Voting {
    * Ensures that the version to be replaced is here. If there is none, ensures that this host is up
    * to date on the address. Returns false if that fails.
    */
-  async #knows(by: PeerId, at: string, id: VersionId | null): Promise<boolean> {
-    const { store, bring, knows } = this.#deps;
-    if (id === null) return knows(at);
+  async #ensureLocal(by: PeerId, at: string, id: VersionId | null): Promise<boolean> {
+    const { store, backfill, isUpToDate } = this.#deps;
+    if (id === null) return isUpToDate(at);
     if (await store.has(id)) return true;
-    await bring(by, id);
+    await backfill(by, id);
     return store.has(id);
   }
 
@@ -115,17 +127,17 @@ export class Voting {
    * Returns the id of the first version that arrived with this number, or `id` if that version is a
    * duplicate of it.
    */
-  async #first(at: string, seq: number, id: VersionId): Promise<VersionId | undefined> {
+  async #firstArrived(at: string, seq: number, id: VersionId): Promise<VersionId | undefined> {
     const { store } = this.#deps;
-    const first = await store.first(at, seq);
+    const first = await store.firstArrived(at, seq);
     if (first === undefined || first.id === id) return first?.id;
     const version = await store.version(id);
-    return version !== undefined && areTwins(first, version) ? id : first.id;
+    return version !== undefined && areDuplicates(first, version) ? id : first.id;
   }
 
-  #step(key: string, input: ClaimInput): Reply {
-    const { state, reply } = stepClaim(this.#claims.get(key), input);
-    if (state !== undefined) this.#claims.set(key, state);
+  #step(key: string, input: ReservationInput): Reply {
+    const { state, reply } = stepReservation(this.#reservations.get(key), input);
+    if (state !== undefined) this.#reservations.set(key, state);
     return reply;
   }
 }

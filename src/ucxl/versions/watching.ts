@@ -16,8 +16,8 @@ import type { Address } from '../address.ts';
 import { parseSeries } from '../parse.ts';
 import { matchesPattern } from '../pattern.ts';
 import type { Cursor } from './feed-names.ts';
-import { findHeads } from './finding.ts';
-import { readSome, type VersionStore } from './store.ts';
+import { searchLatest } from './finding.ts';
+import { readBatch, type VersionStore } from './store.ts';
 import type { Version } from './version.ts';
 
 /** The event for one new version. */
@@ -35,7 +35,7 @@ export interface WatchedVersion {
 export interface WatchDeps {
   readonly store: Pick<
     VersionStore,
-    'life' | 'end' | 'placeOf' | 'feed' | 'onAdded' | 'head' | 'open' | 'places'
+    'incarnation' | 'end' | 'offsetOf' | 'feed' | 'onAdded' | 'latest' | 'heads' | 'scanAddresses'
   >;
   readonly nextTurn: () => Promise<void>;
   /** Ends the watch. */
@@ -43,7 +43,7 @@ export interface WatchDeps {
 }
 
 /** Versions read per batch, so that a slow client never holds a database iterator open. */
-const BLOCK = 256;
+const BATCH_SIZE = 256;
 
 /** @throws BAD_REQUEST. */
 function parseCursor(text: string): Cursor {
@@ -54,33 +54,33 @@ function parseCursor(text: string): Cursor {
   });
 }
 
-const kindOf = (pin: string | null, isBeside: boolean): WatchedVersion['kind'] =>
-  isBeside ? 'conflict' : pin === null ? 'rm' : 'put';
+const kindOf = (pin: string | null, isConflict: boolean): WatchedVersion['kind'] =>
+  isConflict ? 'conflict' : pin === null ? 'rm' : 'put';
 
 /** One client's stream. It can be iterated only once. */
 export class Watch implements AsyncIterable<WatchedVersion> {
   readonly #deps: WatchDeps;
-  readonly #wanted: Address;
+  readonly #pattern: Address;
   /** The feed offset of the next version. Undefined until the initial snapshot has been sent. */
   #next: number | undefined;
-  readonly #given: string;
+  readonly #initialCursor: string;
 
   /**
    * @param from a cursor. Without one, only future versions are streamed.
    * @throws BAD_REQUEST.
    */
-  constructor(deps: WatchDeps, wanted: Address, from?: string) {
-    const { life, end } = deps.store;
-    const given = from === undefined ? { life, n: end } : parseCursor(from);
+  constructor(deps: WatchDeps, pattern: Address, from?: string) {
+    const { incarnation: life, end } = deps.store;
+    const initial = from === undefined ? { life, n: end } : parseCursor(from);
     this.#deps = deps;
-    this.#wanted = wanted;
-    this.#given = `${given.life}.${given.n}`;
-    this.#next = deps.store.placeOf(given);
+    this.#pattern = pattern;
+    this.#initialCursor = `${initial.life}.${initial.n}`;
+    this.#next = deps.store.offsetOf(initial);
   }
 
   /** The cursor for resuming after everything delivered so far. */
   get cursor(): string {
-    return this.#next === undefined ? this.#given : this.#cursorAt(this.#next);
+    return this.#next === undefined ? this.#initialCursor : this.#cursorAt(this.#next);
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<WatchedVersion, void, undefined> {
@@ -97,8 +97,8 @@ export class Watch implements AsyncIterable<WatchedVersion> {
     };
     signal.addEventListener('abort', end, { once: true });
     if (signal.aborted) return end();
-    const from = this.#next ?? (yield* this.#newest());
-    yield* this.#upTo(from, store.end);
+    const from = this.#next ?? (yield* this.#snapshot());
+    yield* this.#replay(from, store.end);
     for await (const item of queue) {
       if (signal.aborted) return;
       if (item.kind === 'lagged') continue;
@@ -106,8 +106,8 @@ export class Watch implements AsyncIterable<WatchedVersion> {
       const next = this.#next ?? from;
       if (n < next) continue;
       // Read from disk any versions that the queue dropped because the client was slow.
-      yield* this.#upTo(next, n);
-      yield* this.#give(version, n);
+      yield* this.#replay(next, n);
+      yield* this.#emit(version, n);
     }
   }
 
@@ -115,18 +115,24 @@ export class Watch implements AsyncIterable<WatchedVersion> {
    * Yields the latest version of every match.
    * @returns the feed offset to continue from.
    */
-  async *#newest(): AsyncGenerator<WatchedVersion, number, undefined> {
+  async *#snapshot(): AsyncGenerator<WatchedVersion, number, undefined> {
     const { store, nextTurn, signal } = this.#deps;
     const { end } = store;
     let last: WatchedVersion | undefined;
     let after: string | undefined;
     do {
       const options = { removed: true, ...(after === undefined ? {} : { after }) };
-      const page = await findHeads(store, this.#wanted, nextTurn, options);
-      for (const { at, seq, pin, open } of page.heads) {
+      const page = await searchLatest(store, this.#pattern, nextTurn, options);
+      for (const { at, seq, pin, open } of page.entries) {
         if (last !== undefined) yield last;
         // Repeat the client's own cursor, so that an interrupted snapshot starts over.
-        last = { address: at, version: seq, pin, kind: kindOf(pin, open > 1), cursor: this.#given };
+        last = {
+          address: at,
+          version: seq,
+          pin,
+          kind: kindOf(pin, open > 1),
+          cursor: this.#initialCursor,
+        };
       }
       after = page.next;
     } while (after !== undefined && !signal.aborted);
@@ -135,36 +141,36 @@ export class Watch implements AsyncIterable<WatchedVersion> {
     return end;
   }
 
-  async *#upTo(from: number, end: number): AsyncGenerator<WatchedVersion, void, undefined> {
+  async *#replay(from: number, end: number): AsyncGenerator<WatchedVersion, void, undefined> {
     const { store, nextTurn, signal } = this.#deps;
     for (let n = from; n < end && !signal.aborted; ) {
-      const block = await readSome(store, n, Math.min(BLOCK, end - n));
+      const batch = await readBatch(store, n, Math.min(BATCH_SIZE, end - n));
       // Skip a corrupt version, or a resuming client would get stuck on it again.
-      if (block.length === 0) this.#next = ++n;
-      for (const version of block) yield* this.#give(version, n++);
+      if (batch.length === 0) this.#next = ++n;
+      for (const version of batch) yield* this.#emit(version, n++);
       await nextTurn();
     }
   }
 
-  async *#give(version: Version, n: number): AsyncGenerator<WatchedVersion, void, undefined> {
+  async *#emit(version: Version, n: number): AsyncGenerator<WatchedVersion, void, undefined> {
     const { at, seq, pin } = version;
-    if (matchesPattern(this.#wanted, parseSeries(at))) {
-      const kind = kindOf(pin, await this.#isBeside(version));
+    if (matchesPattern(this.#pattern, parseSeries(at))) {
+      const kind = kindOf(pin, await this.#isConflict(version));
       yield { address: at, version: seq, pin, kind, cursor: this.#cursorAt(n + 1) };
     }
     // Advance only after the `yield`, when the client has certainly received the event.
     this.#next = n + 1;
   }
 
-  async #isBeside({ at, id }: Version): Promise<boolean> {
+  async #isConflict({ at, id }: Version): Promise<boolean> {
     const { store } = this.#deps;
-    const head = await store.head(parseSeries(at));
-    if (head === undefined || head.open < 2) return false;
-    for await (const open of store.open(at)) if (open.id === id) return true;
+    const latest = await store.latest(parseSeries(at));
+    if (latest === undefined || latest.open < 2) return false;
+    for await (const open of store.heads(at)) if (open.id === id) return true;
     return false;
   }
 
   #cursorAt(n: number): string {
-    return `${this.#deps.store.life}.${n}`;
+    return `${this.#deps.store.incarnation}.${n}`;
   }
 }

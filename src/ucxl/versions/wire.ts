@@ -17,66 +17,66 @@ import type { PeerId, VersionId } from '../../base/brands.ts';
 import { fromHex, toHex } from '../../base/bytes.ts';
 import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { plainSum, readSum, type Sums, sumSchema } from './sums.ts';
+import { digestFromWire, digestSchema, digestToWire, type RangeDigests } from './sums.ts';
 
 export const TOPICS = {
-  news: 'versions/new',
-  follow: 'versions/follow',
+  push: 'versions/new',
+  feed: 'versions/follow',
   ids: 'versions/ids',
   get: 'versions/get',
-  claim: 'versions/claim',
+  reserve: 'versions/claim',
 } as const;
 
 /** A response is cut off at about this size, so that it arrives in time on a slow link. */
-export const ANSWER_BYTES = 524_288;
+export const MAX_RESPONSE_BYTES = 524_288;
 /** Maximum ids per response. */
-export const IDS = 8_192;
+export const MAX_IDS = 8_192;
 /** Maximum versions or contents per request. */
-export const WANTS = 1_024;
-const MOST_BYTES = LIMITS.directFrameBytes;
+export const MAX_WANTS = 1_024;
+const MAX_MESSAGE_BYTES = LIMITS.directFrameBytes;
 
 const idBytes = field.bytes(32);
 const versionId = idBytes.transform((id) => toHex(id) as VersionId);
 const fromId = (id: string): Uint8Array => fromHex(id) ?? new Uint8Array();
-const life = z.string().regex(/^[0-9a-f]{32}$/);
+const incarnationId = z.string().regex(/^[0-9a-f]{32}$/);
 const envelope = field.bytesUpTo(LIMITS.versionBytes + 512);
 const content = field.bytesUpTo(LIMITS.contentBytes);
 
-const newsSchema = wireObject({
-  versions: z.array(envelope).max(WANTS),
-  contents: z.array(content).max(WANTS),
+const pushSchema = wireObject({
+  versions: z.array(envelope).max(MAX_WANTS),
+  contents: z.array(content).max(MAX_WANTS),
 });
-export interface News {
+export interface Push {
   /** An empty list asks the receiver to pull from the sender. */
   readonly versions: readonly Uint8Array[];
   /** The small contents of those versions. */
   readonly contents: readonly Uint8Array[];
 }
-export const encodeNews = (news: News): Uint8Array => encode(news);
-export const decodeNews = (bytes: Uint8Array): News =>
-  decode('new versions', newsSchema, bytes, MOST_BYTES);
+export const encodePush = (push: Push): Uint8Array => encode(push);
+export const decodePush = (bytes: Uint8Array): Push =>
+  decode('new versions', pushSchema, bytes, MAX_MESSAGE_BYTES);
 
 /**
  * The status of a pushed version. `held`: stored, and this voter confirms it as the winner of a
  * conditional write. `bare`: stored, but its content exceeded the quota. `bare held`: both.
  * `early`: a parent or the author is not known yet.
  */
-const STATES = ['added', 'known', 'held', 'bare', 'bare held', 'early', 'refused'] as const;
-export type Taken = (typeof STATES)[number];
-const takenSchema = wireObject({ taken: z.array(z.enum(STATES)).max(WANTS) });
-export const encodeTaken = (taken: readonly Taken[]): Uint8Array => encode({ taken });
-export const decodeTaken = (bytes: Uint8Array): readonly Taken[] =>
-  decode('answer to new versions', takenSchema, bytes, MOST_BYTES).taken;
+const PUSH_STATUSES = ['added', 'known', 'held', 'bare', 'bare held', 'early', 'refused'] as const;
+export type PushStatus = (typeof PUSH_STATUSES)[number];
+const pushResponseSchema = wireObject({ taken: z.array(z.enum(PUSH_STATUSES)).max(MAX_WANTS) });
+export const encodePushResponse = (taken: readonly PushStatus[]): Uint8Array => encode({ taken });
+export const decodePushResponse = (bytes: Uint8Array): readonly PushStatus[] =>
+  decode('answer to new versions', pushResponseSchema, bytes, MAX_MESSAGE_BYTES).taken;
 
 const checkpoint = field.bytesUpTo(512).exactOptional();
 
-const followSchema = wireObject({
-  life: life.nullable(),
+const feedRequestSchema = wireObject({
+  life: incarnationId.nullable(),
   from: field.uint,
   hash: idBytes,
   checkpoint,
 });
-export interface Follow {
+export interface FeedRequest {
   /** The incarnation id from the requester's cursor, or null if it has no cursor. */
   readonly life: string | null;
   readonly from: number;
@@ -88,20 +88,20 @@ export interface Follow {
    */
   readonly checkpoint?: Uint8Array;
 }
-export const encodeFollow = (follow: Follow): Uint8Array => encode(follow);
-export const decodeFollow = (bytes: Uint8Array): Follow =>
-  decode('question for versions', followSchema, bytes, 1_024);
+export const encodeFeedRequest = (request: FeedRequest): Uint8Array => encode(request);
+export const decodeFeedRequest = (bytes: Uint8Array): FeedRequest =>
+  decode('question for versions', feedRequestSchema, bytes, 1_024);
 
-const feedSchema = wireObject({
-  life,
+const feedPageSchema = wireObject({
+  life: incarnationId,
   from: field.uint,
   end: field.uint,
   hash: idBytes,
   checkpoint,
-  ids: z.array(versionId).max(IDS),
+  ids: z.array(versionId).max(MAX_IDS),
 });
 /** A page of a feed. `life` is the wire name of the incarnation id, which changes at each start. */
-export interface Feed {
+export interface FeedPage {
   readonly life: string;
   /** The offset of the first id. */
   readonly from: number;
@@ -112,18 +112,18 @@ export interface Feed {
   /** Empty if both hosts have the same versions. */
   readonly ids: readonly VersionId[];
 }
-export const encodeFeed = ({ ids, ...feed }: Feed): Uint8Array =>
+export const encodeFeedPage = ({ ids, ...feed }: FeedPage): Uint8Array =>
   encode({ ...feed, ids: ids.map(fromId) });
-export const decodeFeed = (bytes: Uint8Array): Feed =>
-  decode('part of a feed', feedSchema, bytes, MOST_BYTES);
+export const decodeFeedPage = (bytes: Uint8Array): FeedPage =>
+  decode('part of a feed', feedPageSchema, bytes, MAX_MESSAGE_BYTES);
 
 const firstByte = z.string().regex(/^[0-9a-f]{2}$/);
-const listSchema = wireObject({
+const listRequestSchema = wireObject({
   bytes: z.array(firstByte).max(256),
   after: idBytes.nullable(),
   at: field.text(LIMITS.addressBytes).exactOptional(),
 });
-export interface ListWish {
+export interface ListRequest {
   /**
    * The ranges to list, by the first byte of their ids. An empty list requests the range digests.
    */
@@ -133,60 +133,60 @@ export interface ListWish {
   /** If set, list the heads of this address instead. */
   readonly at?: string;
 }
-export const encodeListWish = (wish: ListWish): Uint8Array => encode(wish);
-export const decodeListWish = (bytes: Uint8Array): ListWish =>
-  decode('question for ids', listSchema, bytes, 4_096);
+export const encodeListRequest = (request: ListRequest): Uint8Array => encode(request);
+export const decodeListRequest = (bytes: Uint8Array): ListRequest =>
+  decode('question for ids', listRequestSchema, bytes, 4_096);
 
-const listedSchema = wireObject({
-  sums: z.array(z.tuple([firstByte, sumSchema])).max(256),
-  ids: z.array(versionId).max(IDS),
+const listResponseSchema = wireObject({
+  sums: z.array(z.tuple([firstByte, digestSchema])).max(256),
+  ids: z.array(versionId).max(MAX_IDS),
 });
 /** Either range digests or ids. `sums` is the wire name of the digests. */
-export interface Listed {
-  readonly sums: Sums;
+export interface ListResponse {
+  readonly sums: RangeDigests;
   readonly ids: readonly VersionId[];
 }
-export const encodeListed = ({ sums, ids }: Listed): Uint8Array =>
-  encode({ sums: [...sums].map(([byte, sum]) => [byte, plainSum(sum)]), ids: ids.map(fromId) });
+export const encodeListResponse = ({ sums, ids }: ListResponse): Uint8Array =>
+  encode({ sums: [...sums].map(([byte, sum]) => [byte, digestToWire(sum)]), ids: ids.map(fromId) });
 /** @throws BAD_MESSAGE. */
-export function decodeListed(bytes: Uint8Array): Listed {
-  const { sums, ids } = decode('ids of versions', listedSchema, bytes, MOST_BYTES);
-  return { ids, sums: new Map(sums.map(([byte, sum]) => [byte, readSum(sum)])) };
+export function decodeListResponse(bytes: Uint8Array): ListResponse {
+  const { sums, ids } = decode('ids of versions', listResponseSchema, bytes, MAX_MESSAGE_BYTES);
+  return { ids, sums: new Map(sums.map(([byte, sum]) => [byte, digestFromWire(sum)])) };
 }
 
-const wantsSchema = wireObject({
-  ids: z.array(versionId).max(WANTS),
-  pins: z.array(z.string().max(64)).max(WANTS),
+const getRequestSchema = wireObject({
+  ids: z.array(versionId).max(MAX_WANTS),
+  pins: z.array(z.string().max(64)).max(MAX_WANTS),
   past: z.boolean().exactOptional(),
 });
-export interface Wants {
+export interface GetRequest {
   readonly ids: readonly VersionId[];
   readonly pins: readonly string[];
   /** Whether the response may also include ancestors of the requested versions. */
   readonly past?: boolean;
 }
-export const encodeWants = ({ ids, ...wants }: Wants): Uint8Array =>
-  encode({ ...wants, ids: ids.map(fromId) });
-export const decodeWants = (bytes: Uint8Array): Wants =>
-  decode('wanted versions', wantsSchema, bytes, 262_144);
+export const encodeGetRequest = ({ ids, ...request }: GetRequest): Uint8Array =>
+  encode({ ...request, ids: ids.map(fromId) });
+export const decodeGetRequest = (bytes: Uint8Array): GetRequest =>
+  decode('wanted versions', getRequestSchema, bytes, 262_144);
 
-const givenSchema = wireObject({
+const getResponseSchema = wireObject({
   done: field.uint,
-  versions: z.array(envelope).max(WANTS),
-  contents: z.array(content).max(WANTS),
+  versions: z.array(envelope).max(MAX_WANTS),
+  contents: z.array(content).max(MAX_WANTS),
 });
 /** The items in request order, without those that the host lacks, followed by any ancestors. */
-export interface Given {
+export interface GetResponse {
   /** How many of the requested ids and pins this response covers. */
   readonly done: number;
   readonly versions: readonly Uint8Array[];
   readonly contents: readonly Uint8Array[];
 }
-export const encodeGiven = (given: Given): Uint8Array => encode(given);
-export const decodeGiven = (bytes: Uint8Array): Given =>
-  decode('versions', givenSchema, bytes, MOST_BYTES);
+export const encodeGetResponse = (response: GetResponse): Uint8Array => encode(response);
+export const decodeGetResponse = (bytes: Uint8Array): GetResponse =>
+  decode('versions', getResponseSchema, bytes, MAX_MESSAGE_BYTES);
 
-const claimSchema = wireObject({
+const reserveRequestSchema = wireObject({
   at: field.text(LIMITS.addressBytes),
   seq: z.int().min(1),
   id: versionId,
@@ -195,7 +195,7 @@ const claimSchema = wireObject({
   ends: z.boolean(),
 });
 /** Asks a voter to reserve the replacement of one version by another. */
-export interface ClaimWish {
+export interface ReserveRequest {
   /** The canonical address. */
   readonly at: string;
   /** The sequence number of the new version, whose id is `id`. */
@@ -208,20 +208,20 @@ export interface ClaimWish {
   /** True to release the reservation after a failed write. */
   readonly ends: boolean;
 }
-export const encodeClaim = ({ id, old, voters, ...claim }: ClaimWish): Uint8Array =>
-  encode({ ...claim, id: fromId(id), old: old && fromId(old), voters: fromId(voters) });
-export const decodeClaim = (bytes: Uint8Array): ClaimWish =>
-  decode('claim of a version', claimSchema, bytes, 2_048);
+export const encodeReserveRequest = ({ id, old, voters, ...request }: ReserveRequest): Uint8Array =>
+  encode({ ...request, id: fromId(id), old: old && fromId(old), voters: fromId(voters) });
+export const decodeReserveRequest = (bytes: Uint8Array): ReserveRequest =>
+  decode('claim of a version', reserveRequestSchema, bytes, 2_048);
 
 /** Maximum heads per response. */
-export const SHOWN = 16;
-const claimedSchema = wireObject({
+export const MAX_HEADS = 16;
+const reserveResponseSchema = wireObject({
   answer: z.enum(['yes', 'other', 'claimed', 'voters', 'behind', 'silent']),
   by: field.peerId.nullable(),
-  versions: z.array(envelope).max(SHOWN),
+  versions: z.array(envelope).max(MAX_HEADS),
 });
 /** A voter's response to a reservation request. */
-export interface Claimed {
+export interface ReserveResponse {
   /**
    * `yes`: granted. `other`: the voter has different heads. `claimed`: another host holds the
    * reservation. `voters`: the voter sets differ. `behind`: the voter lacks the old version.
@@ -233,6 +233,6 @@ export interface Claimed {
   /** With `other`, the voter's heads. */
   readonly versions: readonly Uint8Array[];
 }
-export const encodeClaimed = (claimed: Claimed): Uint8Array => encode(claimed);
-export const decodeClaimed = (bytes: Uint8Array): Claimed =>
-  decode('answer to a claim', claimedSchema, bytes, 131_072);
+export const encodeReserveResponse = (response: ReserveResponse): Uint8Array => encode(response);
+export const decodeReserveResponse = (bytes: Uint8Array): ReserveResponse =>
+  decode('answer to a claim', reserveResponseSchema, bytes, 131_072);

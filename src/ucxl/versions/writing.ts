@@ -21,17 +21,17 @@ import type { Acknowledgement, PutOutcome } from '../../dht/store.ts';
 import { majority } from '../../roster/entry.ts';
 import { type Address, series } from '../address.ts';
 import { isShared } from '../agents.ts';
-import type { Contents } from './contents.ts';
+import type { ContentStore } from './contents.ts';
 import type { Exchange } from './exchange.ts';
-import { OWN_RATE, tooFast } from './rates.ts';
+import { OWN_RATE, rateLimitError } from './rates.ts';
 import type { Content } from './rows.ts';
 import type { VersionStore } from './store.ts';
-import { sealVersion, type Version, type VersionBody } from './version.ts';
+import { signVersion, type Version, type VersionBody } from './version.ts';
 
-export interface WritingDeps {
+export interface VersionWriterDeps {
   readonly store: VersionStore;
-  readonly contents: Pick<Contents, 'keep' | 'keepFor' | 'full'>;
-  readonly exchange: Pick<Exchange, 'tell' | 'claiming'>;
+  readonly contents: Pick<ContentStore, 'put' | 'putWithVersions' | 'quotaError'>;
+  readonly exchange: Pick<Exchange, 'push' | 'reservations'>;
   readonly signer: Signer;
   readonly clusterId: ClusterId;
   readonly clock: Clock;
@@ -41,7 +41,7 @@ export interface WritingDeps {
 }
 
 /** The fields of a new version that the caller chooses. */
-export type VersionWish = Pick<VersionBody, 'pin' | 'size' | 'type' | 'request'> & {
+export type VersionInput = Pick<VersionBody, 'pin' | 'size' | 'type' | 'request'> & {
   /** The content, if it is small enough to be pushed with the version. */
   readonly content?: Uint8Array;
 };
@@ -70,7 +70,7 @@ export interface WriteOptions {
 
 type Conditions = Pick<WriteOptions, 'ifVersion' | 'replaces'>;
 
-export interface Written extends PutOutcome {
+export interface WriteResult extends PutOutcome {
   readonly version: Version;
   /** The parents other than the previous latest version, highest first. */
   readonly merged: readonly Version[];
@@ -80,20 +80,20 @@ export interface Written extends PutOutcome {
  * How long to wait for slower members once a majority has acknowledged. Users who write on one host
  * and then on another expect the second host to have the first write.
  */
-const REST_MS = 200;
+const STRAGGLER_WAIT_MS = 200;
 
 /** A version that has been stored locally. */
-interface Made extends Pick<Written, 'version' | 'merged'> {
+interface Committed extends Pick<WriteResult, 'version' | 'merged'> {
   /** For a reserved write, the voters, a majority of which must confirm the version. */
   readonly voters?: readonly PeerId[];
 }
 
-export class Writing {
-  readonly #deps: WritingDeps;
-  readonly #turns = new KeyQueue();
+export class VersionWriter {
+  readonly #deps: VersionWriterDeps;
+  readonly #queue = new KeyQueue();
   readonly #rates = new TokenBuckets(1);
 
-  constructor(deps: WritingDeps) {
+  constructor(deps: VersionWriterDeps) {
     this.#deps = deps;
   }
 
@@ -104,60 +104,70 @@ export class Writing {
    * later.
    * @throws BUSY if the quota or the rate limit is exceeded; DISK_FAILED.
    */
-  async write(address: Address, wish: VersionWish, options: WriteOptions = {}): Promise<Written> {
+  async write(
+    address: Address,
+    input: VersionInput,
+    options: WriteOptions = {},
+  ): Promise<WriteResult> {
     const at = series(address);
-    const isClaimed = options.ifVersion !== undefined && isShared(address);
-    const made = await this.#turns.run(at, () =>
-      isClaimed ? this.#claim(at, wish, options) : this.#make(at, wish, options),
+    const needsReservation = options.ifVersion !== undefined && isShared(address);
+    const committed = await this.#queue.run(at, () =>
+      needsReservation
+        ? this.#reserveAndCommit(at, input, options)
+        : this.#commit(at, input, options),
     );
-    const outcome = await this.#spread(made, wish.content, options);
-    return { version: made.version, merged: made.merged, ...outcome };
+    const outcome = await this.#replicate(committed, input.content, options);
+    return { version: committed.version, merged: committed.merged, ...outcome };
   }
 
-  async #make(at: string, wish: VersionWish, conditions: Conditions): Promise<Made> {
-    const { version, merged, isNew } = await this.#next(at, wish, conditions);
-    await (isNew ? this.#add(version, wish) : this.#keepAgain(version, wish));
+  async #commit(at: string, input: VersionInput, conditions: Conditions): Promise<Committed> {
+    const { version, merged, isNew } = await this.#prepare(at, input, conditions);
+    await (isNew ? this.#add(version, input) : this.#restoreContent(version, input));
     return { version, merged };
   }
 
   /** Like `#commit`, but first obtains a reservation from a majority of the voters. */
-  async #claim(at: string, wish: VersionWish, conditions: Conditions): Promise<Made> {
-    const { claiming } = this.#deps.exchange;
+  async #reserveAndCommit(
+    at: string,
+    input: VersionInput,
+    conditions: Conditions,
+  ): Promise<Committed> {
+    const { reservations } = this.#deps.exchange;
     // The second attempt sees the voters' heads, which reveal a conflict or an earlier attempt.
     for (let attempt = 1; attempt <= 2; attempt++) {
-      const { version, merged, isNew } = await this.#next(at, wish, conditions);
-      const voters = await claiming.claim(version);
+      const { version, merged, isNew } = await this.#prepare(at, input, conditions);
+      const voters = await reservations.reserve(version);
       if (voters === undefined) continue;
       try {
-        await (isNew ? this.#add(version, wish) : this.#keepAgain(version, wish));
+        await (isNew ? this.#add(version, input) : this.#restoreContent(version, input));
       } catch (thrown) {
-        claiming.end(version);
+        reservations.release(version);
         throw thrown;
       }
       return { version, merged, voters };
     }
-    throw new BzzzError('CONFLICT', notNewest(at, conditions.ifVersion), {
+    throw new BzzzError('CONFLICT', notLatest(at, conditions.ifVersion), {
       why: 'the voters have others, which this host gets in a moment',
       hint: 'read what stands there then, and write again',
     });
   }
 
   /** Returns the version from an earlier attempt of the same request, or signs a new one. */
-  async #next(at: string, wish: VersionWish, conditions: Conditions) {
-    const before = await this.requireSameWrite(wish.request, at, wish);
+  async #prepare(at: string, input: VersionInput, conditions: Conditions) {
+    const before = await this.requireSameWrite(input.request, at, input);
     if (before !== undefined) {
       return { version: before, merged: await this.#mergedBy(before), isNew: false };
     }
-    const open = await this.#deps.store.newest(at, LIMITS.versionParents);
-    requireConditions(at, open, conditions);
+    const heads = await this.#deps.store.topHeads(at, LIMITS.versionParents);
+    requireConditions(at, heads, conditions);
     this.#countWrite();
-    return { version: this.#seal(at, wish, open), merged: open.slice(1), isNew: true };
+    return { version: this.#sign(at, input, heads), merged: heads.slice(1), isNew: true };
   }
 
   #countWrite(): void {
     const { signer, clock, rate = OWN_RATE } = this.#deps;
     const waitMs = this.#rates.take(signer.peerId, rate, clock.now());
-    if (waitMs > 0) throw tooFast(signer.peerId, rate, waitMs);
+    if (waitMs > 0) throw rateLimitError(signer.peerId, rate, waitMs);
   }
 
   /**
@@ -200,28 +210,28 @@ export class Writing {
     return merged.filter((one) => one !== undefined);
   }
 
-  #seal(at: string, wish: VersionWish, open: readonly Version[]): Version {
+  #sign(at: string, input: VersionInput, heads: readonly Version[]): Version {
     const { signer, clusterId, clock } = this.#deps;
-    const { pin, size, type, request } = wish;
-    return sealVersion(signer, clusterId, {
+    const { pin, size, type, request } = input;
+    return signVersion(signer, clusterId, {
       at,
       pin,
       size,
       type,
       timeMs: clock.wallMs(),
-      parents: open.map(({ id }) => id),
-      seq: 1 + (open[0]?.seq ?? 0),
+      parents: heads.map(({ id }) => id),
+      seq: 1 + (heads[0]?.seq ?? 0),
       ...(request === undefined ? {} : { request }),
     });
   }
 
-  async #add(version: Version, { content }: VersionWish): Promise<void> {
+  async #add(version: Version, { content }: VersionInput): Promise<void> {
     const { store, contents } = this.#deps;
     const { pin, author } = version;
     const isSmall = pin !== null && content !== undefined;
     const authors = new Map(isSmall ? [[pin, author]] : []);
-    await contents.keepFor(isSmall ? [content] : [], authors, async (left) => {
-      if (left.length > 0) throw contents.full(author);
+    await contents.putWithVersions(isSmall ? [content] : [], authors, async (overQuota) => {
+      if (overQuota.length > 0) throw contents.quotaError(author);
       const [admission] = await store.add([version], () => 'own');
       if (admission?.state === 'refused') throw admission.reason;
       if (admission?.state === 'added') return [undefined, () => true];
@@ -233,14 +243,14 @@ export class Writing {
    * Stores the content on a retry. The version may have arrived without it, from a host that has
    * since gone offline.
    */
-  async #keepAgain({ pin, author }: Version, { content }: VersionWish): Promise<void> {
+  async #restoreContent({ pin, author }: Version, { content }: VersionInput): Promise<void> {
     if (pin === null || content === undefined) return;
-    await this.#deps.contents.keep([content], new Map([[pin, author]]));
+    await this.#deps.contents.put([content], new Map([[pin, author]]));
   }
 
   /** Pushes the version, and returns soon after a majority has it. The other pushes continue. */
-  async #spread(
-    { version, voters }: Made,
+  async #replicate(
+    { version, voters }: Committed,
     content: Uint8Array | undefined,
     { require: required, optimistic }: WriteOptions,
   ): Promise<PutOutcome> {
@@ -249,22 +259,24 @@ export class Writing {
     const need = needOf(all.length, all.length);
     const holders = [signer.peerId];
     const votes: PeerId[] = [];
-    if (voters !== undefined && (await exchange.claiming.holds(version, voters))) {
+    if (voters !== undefined && (await exchange.reservations.confirms(version, voters))) {
       votes.push(signer.peerId);
     }
     const isWon = (): boolean => voters === undefined || votes.length >= majority(voters.length);
     const enough = Promise.withResolvers<void>();
     const timers: Cancel[] = [];
     const end = (ms: number): void => void timers.push(clock.after(ms, () => enough.resolve()));
-    const told = exchange.tell(version, content, (peer, { isBare, isHeld }) => {
-      if (!isBare) holders.push(peer);
-      if (isHeld && voters?.includes(peer)) votes.push(peer);
-      if (isWon() && meets(outcomeOf(need, signer.peerId, holders).ack, 'quorum')) end(REST_MS);
+    const pushed = exchange.push(version, content, (peer, { lacksContent, isConfirmed }) => {
+      if (!lacksContent) holders.push(peer);
+      if (isConfirmed && voters?.includes(peer)) votes.push(peer);
+      if (isWon() && meets(outcomeOf(need, signer.peerId, holders).ack, 'quorum'))
+        end(STRAGGLER_WAIT_MS);
     });
     if (optimistic === true && voters === undefined) end(0);
-    await Promise.race([told, enough.promise]);
+    await Promise.race([pushed, enough.promise]);
     for (const cancel of timers) cancel();
-    if (voters !== undefined && !isWon()) throw await this.#beaten(version, votes, voters);
+    if (voters !== undefined && !isWon())
+      throw await this.#unconfirmedError(version, votes, voters);
     const outcome = outcomeOf(need, signer.peerId, [...holders]);
     if (required === undefined || meets(outcome.ack, required)) return outcome;
     throw new BzzzError('NO_QUORUM', `version ${version.seq} is with ${outcome.ack} only`, {
@@ -275,7 +287,7 @@ export class Writing {
   }
 
   /** The error for a published version that no majority of the voters confirmed. */
-  async #beaten(
+  async #unconfirmedError(
     { at, seq, id, pin }: Version,
     votes: readonly PeerId[],
     voters: readonly PeerId[],
@@ -301,43 +313,43 @@ export class Writing {
 /** @throws CONFLICT unless the heads satisfy the write's preconditions. */
 export function requireConditions(
   at: string,
-  open: readonly Version[],
+  heads: readonly Version[],
   { ifVersion, replaces }: Conditions,
 ): void {
-  requireVersion(at, open, ifVersion);
+  requireVersion(at, heads, ifVersion);
   if (replaces === undefined) return;
-  const unlisted = open.find(({ seq, pin }) => {
+  const unlisted = heads.find(({ seq, pin }) => {
     return !replaces.some((listed) => listed.seq === seq && listed.pin === pin);
   });
   if (unlisted === undefined) return;
   throw new BzzzError('CONFLICT', `the write would replace version ${unlisted.seq} at ${at}`, {
     why: 'that version is not listed in `replaces`',
     hint: 'read the address again, merge the new version, and retry',
-    details: conflictDetails(open),
+    details: conflictDetails(heads),
   });
 }
 
-const conflictDetails = (open: readonly Version[]) => ({
-  newest: open[0]?.seq ?? 0,
-  open: open.map(({ pin, seq }) => ({ pin, version: seq })),
+const conflictDetails = (heads: readonly Version[]) => ({
+  newest: heads[0]?.seq ?? 0,
+  open: heads.map(({ pin, seq }) => ({ pin, version: seq })),
 });
 
 /** @throws CONFLICT unless version `wanted` is the only head. */
-function requireVersion(at: string, open: readonly Version[], wanted: number | undefined): void {
+function requireVersion(at: string, heads: readonly Version[], wanted: number | undefined): void {
   if (wanted === undefined) return;
-  const [newest, other] = open;
-  const now = newest?.seq ?? 0;
+  const [latest, other] = heads;
+  const now = latest?.seq ?? 0;
   if (now === wanted && other === undefined) return;
-  const conflict = `${open.length} versions stand beside each other`;
-  throw new BzzzError('CONFLICT', notNewest(at, wanted), {
+  const conflict = `${heads.length} versions stand beside each other`;
+  throw new BzzzError('CONFLICT', notLatest(at, wanted), {
     why: other === undefined ? `version ${now} is the newest` : conflict,
     hint: 'read what stands there now, then write again',
-    details: conflictDetails(open),
+    details: conflictDetails(heads),
   });
 }
 
 /** Version 0 means that the address was expected to be empty. */
-const notNewest = (at: string, wanted: number | undefined): string =>
+const notLatest = (at: string, wanted: number | undefined): string =>
   wanted === 0
     ? `there is a version at ${at} already`
     : `version ${wanted} is not the newest at ${at}`;

@@ -16,12 +16,12 @@ import {
   decodeCandidates,
   decodeOne,
   encodeCandidates,
-  encodeCopy,
   encodeOne,
+  encodeRecord,
   openTrace,
 } from '../../../src/ucxl/records.ts';
 import { encodeCovered, readPreamble } from '../../../src/ucxl/sealed/preamble.ts';
-import { openVersion, sealVersion } from '../../../src/ucxl/versions/version.ts';
+import { openVersion, signVersion } from '../../../src/ucxl/versions/version.ts';
 import * as wire from '../../../src/ucxl/versions/wire.ts';
 import { ada } from '../../roster/support.ts';
 import {
@@ -47,47 +47,59 @@ const contents = [bytes(8)];
 
 export const topics: Record<string, Samples> = {
   'versions/new': {
-    request: sample({ versions, contents }, wire.encodeNews, wire.decodeNews),
+    request: sample({ versions, contents }, wire.encodePush, wire.decodePush),
     response: sample(
       ['added', 'known', 'held', 'bare', 'bare held', 'early', 'refused'],
-      wire.encodeTaken,
-      wire.decodeTaken,
+      wire.encodePushResponse,
+      wire.decodePushResponse,
     ),
   },
   'versions/follow': {
-    request: sample({ life, from: 3, hash: bytes(32) }, wire.encodeFollow, wire.decodeFollow),
+    request: sample(
+      { life, from: 3, hash: bytes(32) },
+      wire.encodeFeedRequest,
+      wire.decodeFeedRequest,
+    ),
     response: sample(
       { life, from: 3, end: 4, hash: bytes(32), ids: [id] },
-      wire.encodeFeed,
-      wire.decodeFeed,
+      wire.encodeFeedPage,
+      wire.decodeFeedPage,
     ),
   },
   'versions/ids': {
     request: sample(
       { bytes: ['12'], after: bytes(32), at },
-      wire.encodeListWish,
-      wire.decodeListWish,
+      wire.encodeListRequest,
+      wire.decodeListRequest,
     ),
     response: sample(
       { sums: new Map([['12', { count: 2, total: 300n }]]), ids: [id] },
-      wire.encodeListed,
-      wire.decodeListed,
+      wire.encodeListResponse,
+      wire.decodeListResponse,
     ),
   },
   'versions/get': {
-    request: sample({ ids: [id], pins: [pin], past: true }, wire.encodeWants, wire.decodeWants),
-    response: sample({ done: 2, versions, contents }, wire.encodeGiven, wire.decodeGiven),
+    request: sample(
+      { ids: [id], pins: [pin], past: true },
+      wire.encodeGetRequest,
+      wire.decodeGetRequest,
+    ),
+    response: sample(
+      { done: 2, versions, contents },
+      wire.encodeGetResponse,
+      wire.decodeGetResponse,
+    ),
   },
   'versions/claim': {
     request: sample(
       { at, seq: 2, id, old: parent, voters: '78'.repeat(32), ends: false },
-      wire.encodeClaim,
-      wire.decodeClaim,
+      wire.encodeReserveRequest,
+      wire.decodeReserveRequest,
     ),
     response: sample(
       { answer: 'claimed', by: peer, versions },
-      wire.encodeClaimed,
-      wire.decodeClaimed,
+      wire.encodeReserveResponse,
+      wire.decodeReserveResponse,
     ),
   },
 };
@@ -131,7 +143,7 @@ export const protocols: Record<string, Samples> = {
     ),
     'session events': sample(
       { writer: self, bytes: encodeEvents([event]) },
-      (copy) => encodeCopy(rules, kind, address, { ...facts, ...copy }),
+      (copy) => encodeRecord(rules, kind, address, { ...facts, ...copy }),
       (value) => openTrace(rules, seriesId(series(address)), value),
     ),
   },
@@ -141,7 +153,7 @@ export const payloads: Record<string, Samples> = {
   content: {
     version: sample(
       { at, seq: 2, parents: [parent], timeMs, pin, size: 9, type: 'text/plain', request: life },
-      (body) => sealVersion(ada, clusterId, body).envelope,
+      (body) => signVersion(ada, clusterId, body).envelope,
       (envelope) => openVersion(clusterId, envelope),
     ),
     'block list': sample({ size: 9, chunks: [pin] }, encodeBlockList, decodeBlockList),

@@ -16,7 +16,7 @@ import { encodeEvents, eventsKind } from '../../../src/mpc/sessions/events-kind.
 import { proposalKind } from '../../../src/mpc/sessions/proposal-kind.ts';
 import { series, seriesId } from '../../../src/ucxl/address.ts';
 import { recordNamespaces } from '../../../src/ucxl/namespaces.ts';
-import { placeRecord } from '../../../src/ucxl/places.ts';
+import { prepareRecord } from '../../../src/ucxl/places.ts';
 import { eventsAddress, proposalAddress } from '../../../src/ucxl/protocol-addresses.ts';
 import { testSigner } from '../../support/world.ts';
 
@@ -147,7 +147,7 @@ describe('in the record store', () => {
   const rules = () => ({ kinds, isKnown: (peer: PeerId) => peer === ada.peerId });
   const traces = () => recordNamespaces(rules()).find(({ name }) => name === 't');
   const stored = (who: Signer, length: number): Uint8Array =>
-    placeRecord(rules(), at(who), encodeEvents(chain(who, FAILED.slice(0, length)))).value;
+    prepareRecord(rules(), at(who), encodeEvents(chain(who, FAILED.slice(0, length)))).value;
   const suffix = () => seriesId(series(at(ada)));
 
   it('the longer report takes the place of a shorter one, in whatever order they come', () => {

@@ -5,10 +5,10 @@
 import type { VersionId } from '../../../src/base/brands.ts';
 import { toHex } from '../../../src/base/bytes.ts';
 import { parseConcrete, parseSeries } from '../../../src/ucxl/parse.ts';
-import type { Head } from '../../../src/ucxl/versions/admission.ts';
+import type { LatestEntry } from '../../../src/ucxl/versions/admission.ts';
 import { findVersion } from '../../../src/ucxl/versions/reading.ts';
 import { byRank, type Version } from '../../../src/ucxl/versions/version.ts';
-import type { Written } from '../../../src/ucxl/versions/writing.ts';
+import type { WriteResult } from '../../../src/ucxl/versions/writing.ts';
 import { type Invariant, Violation } from '../violation.ts';
 import type { Host } from './host.ts';
 import { type Meaning, meaningOf } from './model.ts';
@@ -65,16 +65,17 @@ export class Checker {
 
   async started(process: Process): Promise<void> {
     const { service, host } = process;
-    const heads = new Map<string, Head>();
-    for await (const [, read] of service?.store.places('a/') ?? []) heads.set(read().at, read());
+    const heads = new Map<string, LatestEntry>();
+    for await (const [, read] of service?.store.scanAddresses('a/') ?? [])
+      heads.set(read().at, read());
     for (const at of host.newest.keys()) this.#compare(host, at, heads.get(at));
   }
 
   async watch({ service, host }: Process, at: string): Promise<void> {
-    this.#compare(host, at, await service?.store.head(parseSeries(at)));
+    this.#compare(host, at, await service?.store.latest(parseSeries(at)));
   }
 
-  #compare(host: Host, at: string, head: Head | undefined): void {
+  #compare(host: Host, at: string, head: LatestEntry | undefined): void {
     const before = host.newest.get(at);
     if (before !== undefined && (head === undefined || byRank(before, head) < 0)) {
       this.fail('A2', `${host.name} had version ${before.seq} of ${at}, and has ${head?.seq}`);
@@ -89,7 +90,7 @@ export class Checker {
     this.fail('A5', `${host?.name} is accused of ${one.seq} and ${other.seq} at ${one.at}`);
   }
 
-  answered(process: Process, wish: Wish, { version, holders }: Written, since: number): void {
+  answered(process: Process, wish: Wish, { version, holders }: WriteResult, since: number): void {
     const { host } = process;
     this.stats.writes++;
     if (version.at !== wish.at || version.request !== wish.request) {
@@ -171,10 +172,10 @@ export class Checker {
 
   async #means(name: string, { store }: Service, { newest, open, line }: Meaning): Promise<void> {
     const { at } = newest;
-    const head = await store.head(parseSeries(at));
+    const head = await store.latest(parseSeries(at));
     if (head?.id !== newest.id) this.fail('A2', `${name} has ${head?.seq} as newest of ${at}`);
     const openHere: VersionId[] = [];
-    for await (const { id } of store.open(at)) openHere.push(id);
+    for await (const { id } of store.heads(at)) openHere.push(id);
     if (openHere.join() !== open.join() || head.open !== open.length) {
       this.fail('A1', `${name} has ${openHere.length} of ${open.length} open versions of ${at}`);
     }
@@ -217,9 +218,9 @@ export class Checker {
     }
   }
 
-  async #repeat({ store, writing }: Service, wish: Wish): Promise<void> {
+  async #repeat({ store, writer }: Service, wish: Wish): Promise<void> {
     const { end } = store;
-    const answer = writeTo({ writing }, wish);
+    const answer = writeTo({ writer }, wish);
     answer.catch(() => {});
     await this.#world.run(10_000);
     const { id } = (await answer).version;

@@ -6,9 +6,9 @@ import { registerHooks } from 'node:module';
 
 const wire = new URL('../../../src/ucxl/versions/wire.ts', import.meta.url).href;
 const SMALLER = [
-  ['ANSWER_BYTES = 524_288', 'ANSWER_BYTES = 1_500'],
-  ['IDS = 8_192', 'IDS = 4'],
-  ['WANTS = 1_024', 'WANTS = 3'],
+  ['MAX_RESPONSE_BYTES = 524_288', 'MAX_RESPONSE_BYTES = 1_500'],
+  ['MAX_IDS = 8_192', 'MAX_IDS = 4'],
+  ['MAX_WANTS = 1_024', 'MAX_WANTS = 3'],
 ] as const;
 
 registerHooks({

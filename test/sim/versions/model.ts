@@ -1,6 +1,6 @@
 /** What the versions of one address amount to, worked out the slow way from the rules alone. */
 import type { VersionId } from '../../../src/base/brands.ts';
-import { areTwins, byRank, type Version } from '../../../src/ucxl/versions/version.ts';
+import { areDuplicates, byRank, type Version } from '../../../src/ucxl/versions/version.ts';
 
 export interface Meaning {
   readonly newest: Version;
@@ -18,7 +18,7 @@ export function meaningOf(versions: readonly Version[]): Meaning {
   const named = new Set(sorted.flatMap(({ parents }) => parents));
   const isOpen = (version: Version): boolean => {
     const [highest, ...others] = sorted.filter(
-      (other) => other === version || areTwins(other, version),
+      (other) => other === version || areDuplicates(other, version),
     );
     return highest === version && ![highest, ...others].some(({ id }) => named.has(id));
   };

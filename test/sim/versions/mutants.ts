@@ -34,11 +34,11 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
     edits: [
       {
         file: ADMISSION,
-        snippet: '  return new Adding(draft, version, address, rows).run(n, parents);',
-        replacement: `  const row = await draft.get(rowKeys.place(address));
-  const head = row === undefined ? undefined : readHead(row);
+        snippet: '  return new Insertion(batch, version, address, context).run(n, parents);',
+        replacement: `  const row = await batch.get(rowKeys.address(address));
+  const head = row === undefined ? undefined : readLatestRow(row);
   if (head?.seq === version.seq && byRank(head, version) < 0) return { state: 'known' };
-  return new Adding(draft, version, address, rows).run(n, parents);`,
+  return new Insertion(batch, version, address, context).run(n, parents);`,
       },
     ],
     expects: ['A5', 'A8'],
@@ -60,8 +60,8 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
     edits: [
       {
         file: STORE,
-        snippet: 'await kv.batch(draft.ops, { sync: true });',
-        replacement: 'await kv.batch(draft.ops);',
+        snippet: 'await kv.batch(batch.ops, { sync: true });',
+        replacement: 'await kv.batch(batch.ops);',
       },
     ],
     expects: ['A2', 'A8'],
@@ -79,7 +79,7 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
   },
   {
     name: 'a cursor survives a missing parent',
-    edits: [{ file: FOLLOWING, snippet: 'n: isWhole ? next : 0', replacement: 'n: next' }],
+    edits: [{ file: FOLLOWING, snippet: 'n: isComplete ? next : 0', replacement: 'n: next' }],
     expects: ['A5'],
     seed: 2,
   },
@@ -99,7 +99,7 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
       },
       {
         file: FOLLOWING,
-        snippet: 'if (this.#compared.get(feed) === both) return true;',
+        snippet: 'if (this.#compared.get(feed) === hashes) return true;',
         replacement: 'return true;',
       },
     ],

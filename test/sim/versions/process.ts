@@ -5,11 +5,11 @@
 import { millis } from '../../../src/base/brands.ts';
 import type { Clock, Logger } from '../../../src/base/ports.ts';
 import { selfAgent } from '../../../src/ucxl/agents.ts';
-import { Contents } from '../../../src/ucxl/versions/contents.ts';
+import { ContentStore } from '../../../src/ucxl/versions/contents.ts';
 import { Exchange } from '../../../src/ucxl/versions/exchange.ts';
-import { Owed } from '../../../src/ucxl/versions/owed.ts';
+import { WantList } from '../../../src/ucxl/versions/owed.ts';
 import { VersionStore } from '../../../src/ucxl/versions/store.ts';
-import { Writing } from '../../../src/ucxl/versions/writing.ts';
+import { VersionWriter } from '../../../src/ucxl/versions/writing.ts';
 import { allOfToday } from '../../support/world.ts';
 import type { DiskUser } from '../disk.ts';
 import type { Endpoint } from '../endpoint.ts';
@@ -25,9 +25,9 @@ const WALL = Date.UTC(2026, 0, 1);
 /** What a process has once it answers. */
 export interface Service {
   readonly store: VersionStore;
-  readonly contents: Contents;
+  readonly contents: ContentStore;
   readonly exchange: Exchange;
-  readonly writing: Writing;
+  readonly writer: VersionWriter;
 }
 
 export class Process implements DiskUser {
@@ -100,30 +100,30 @@ export class Process implements DiskUser {
         return agent === 'shared' || agent === selfAgent(author);
       },
     });
-    const contents = await Contents.open(kv);
-    const owed = await Owed.open({ kv, store, contents });
+    const contents = await ContentStore.open(kv);
+    const wantList = await WantList.open({ kv, store, contents });
     const log = this.#logger();
     const exchange = new Exchange({
       signer,
       clusterId,
       store,
       contents,
-      owed,
+      wantList,
       direct,
       tags: allOfToday,
       clock,
       log,
-      isOpen: () => true,
+      isEnabled: () => true,
       roundTrip: () => null,
-      isSilent: () => false,
-      wentBack: () => {},
+      mustAbstain: () => false,
+      onRollback: () => {},
       verifyAhead: nextTurn,
       voters: () => world.hosts.map(({ id }) => id),
       members: () => world.hosts.map(({ id }) => id).filter((id) => host.knows(id)),
       forked: (one, other) => checker.accused(one, other),
       refused: (peer, reason) => checker.fail('A5', `${host.name} refuses ${peer}: ${reason}`),
     });
-    const writing = new Writing({
+    const writer = new VersionWriter({
       store,
       contents,
       exchange,
@@ -133,7 +133,7 @@ export class Process implements DiskUser {
       members: () => world.hosts.map(({ id }) => id).filter((id) => host.knows(id)),
     });
     await this.lives();
-    this.service = { store, contents, exchange, writing };
+    this.service = { store, contents, exchange, writer };
     store.onAdded((version) => {
       checker.watch(this, version.at).catch(() => {
         // The world has caught the violation, and ends the run.

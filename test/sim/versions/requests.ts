@@ -4,7 +4,7 @@ import { contentCid } from '../../../src/base/codec.ts';
 import { toBzzzError } from '../../../src/base/errors.ts';
 import { parseConcrete, parseSeries } from '../../../src/ucxl/parse.ts';
 import { findVersion } from '../../../src/ucxl/versions/reading.ts';
-import type { Written } from '../../../src/ucxl/versions/writing.ts';
+import type { WriteResult } from '../../../src/ucxl/versions/writing.ts';
 import type { Process, Service } from './process.ts';
 import type { World } from './world.ts';
 
@@ -42,7 +42,7 @@ const isAllowed = (at: string, page: string): boolean => at === page || at.inclu
 
 async function newWish(world: World, { store }: Service, at: string): Promise<Wish> {
   const { rng } = world;
-  const newest = (await store.head(parseSeries(at)))?.seq ?? 0;
+  const newest = (await store.latest(parseSeries(at)))?.seq ?? 0;
   const request = toHex(Uint8Array.from({ length: 16 }, () => rng.below(256)));
   return {
     at,
@@ -75,7 +75,7 @@ export function write(process: Process, wish: Wish): void {
   });
 }
 
-export function writeTo({ writing }: Pick<Service, 'writing'>, wish: Wish): Promise<Written> {
+export function writeTo({ writer }: Pick<Service, 'writer'>, wish: Wish): Promise<WriteResult> {
   const { at, text, request, ifVersion } = wish;
   const content = utf8Bytes(text ?? '');
   const version = {
@@ -84,12 +84,12 @@ export function writeTo({ writing }: Pick<Service, 'writing'>, wish: Wish): Prom
       : { pin: contentCid(content).toString(), size: content.length, type: 'text/plain', content }),
     ...(request === undefined ? {} : { request }),
   };
-  return writing.write(parseSeries(at), version, ifVersion === undefined ? {} : { ifVersion });
+  return writer.write(parseSeries(at), version, ifVersion === undefined ? {} : { ifVersion });
 }
 
 /** Reads the version with that number, if there is one. */
 async function read({ store }: Service, at: string, n: number): Promise<void> {
-  const head = await store.head(parseSeries(at));
+  const head = await store.latest(parseSeries(at));
   if (head === undefined || head.seq < n) return;
   const found = await findVersion(store, parseConcrete(numbered(at, `*~${n}`)), async () => {});
   if (found?.seq !== n) throw new Error(`number ${n} is ${found?.seq} at ${at}`);

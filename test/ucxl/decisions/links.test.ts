@@ -9,7 +9,7 @@ import { type Link, LinkIndex } from '../../../src/ucxl/decisions/link-index.ts'
 import { DECISION_TYPE, type LinkType } from '../../../src/ucxl/decisions/names.ts';
 import { rowKeys } from '../../../src/ucxl/versions/rows.ts';
 import { VersionStore } from '../../../src/ucxl/versions/store.ts';
-import { sealVersion, type Version } from '../../../src/ucxl/versions/version.ts';
+import { signVersion, type Version } from '../../../src/ucxl/versions/version.ts';
 import { memoryKeyValue, testClock, testRandom, testSigner } from '../../support/world.ts';
 import { CLUSTER } from '../versions/support.ts';
 
@@ -56,9 +56,9 @@ class World {
   #open(): LinkIndex {
     const all = this.#store;
     const store = {
-      life: all.life,
-      placeOf: all.placeOf.bind(all),
-      head: all.head.bind(all),
+      incarnation: all.incarnation,
+      offsetOf: all.offsetOf.bind(all),
+      latest: all.latest.bind(all),
       get end() {
         return all.end;
       },
@@ -116,7 +116,7 @@ class World {
     const before = this.#newest.get(address);
     const pin = content === null ? null : contentPin(content);
     if (pin !== null && content !== null) this.contents.set(pin, content);
-    const version = sealVersion(this.#signer, CLUSTER, {
+    const version = signVersion(this.#signer, CLUSTER, {
       at: address,
       seq: 1 + (before?.seq ?? 0),
       timeMs: 0,
@@ -274,7 +274,7 @@ describe('10,000 decisions', () => {
   };
   /** Each links to the three that follow it, and the last ones to the first. */
   const ring: Links = {
-    words: async () => undefined,
+    summary: async () => undefined,
     async *linksFrom(from) {
       for (const k of [1, 2, 3]) {
         const to = name(numberOf(from) + k);

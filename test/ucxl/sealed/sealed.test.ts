@@ -9,9 +9,9 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import type { ClusterId } from '../../../src/base/brands.ts';
 import { ChunkReader } from '../../../src/base/chunk-reader.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
-import { type Opener, sealingFor } from '../../../src/ucxl/sealed/keys.ts';
+import { type KeyUnwrapper, newEncryptionKey } from '../../../src/ucxl/sealed/keys.ts';
 import { encodeCovered, readPreamble } from '../../../src/ucxl/sealed/preamble.ts';
-import { mostSealedBytes, seal, unseal } from '../../../src/ucxl/sealed/stream.ts';
+import { decrypt, encrypt, maxPlaintextBytes } from '../../../src/ucxl/sealed/stream.ts';
 import { CLUSTER, gathered, inParts, member, opened, PAGE, sealedFor } from './support.ts';
 import { VECTORS } from './vectors.ts';
 
@@ -20,9 +20,9 @@ const CHUNK = 65_536;
 const SEALED_CHUNK = CHUNK + 17;
 const STREAM_HEADER = 24;
 
-let ann: Opener;
-let ben: Opener;
-let eve: Opener;
+let ann: KeyUnwrapper;
+let ben: KeyUnwrapper;
+let eve: KeyUnwrapper;
 beforeAll(async () => {
   [ann, ben, eve] = await Promise.all([member(1), member(2), member(3)]);
 });
@@ -139,7 +139,7 @@ describe('A4: what was altered is refused', () => {
     const covered = encodeCovered(PAGE, [...boxOf(mine), ...boxOf(theirs)]);
     const preamble = readPreamble(new Uint8Array(Buffer.concat([covered, check])));
     for (const reader of [ann, ben]) {
-      expect(() => reader.open(CLUSTER, preamble)).toThrow(/cannot be opened/);
+      expect(() => reader.unwrap(CLUSTER, preamble)).toThrow(/cannot be opened/);
     }
   });
 });
@@ -163,7 +163,7 @@ it('derives key and check as the docs say', () => {
   const prk = hmac(new Uint8Array(32), secret);
   const first = hmac(prk, info, Uint8Array.of(1));
   const second = hmac(prk, first, info, Uint8Array.of(2));
-  expect(first.equals(ann.open(CLUSTER, preamble) ?? new Uint8Array())).toBe(true);
+  expect(first.equals(ann.unwrap(CLUSTER, preamble) ?? new Uint8Array())).toBe(true);
   expect(second.equals(preamble.check)).toBe(true);
 });
 
@@ -181,8 +181,8 @@ it('reads other bytes as something else, whatever they are', async () => {
 });
 
 it('takes the largest content that there is room for, in little memory', async () => {
-  const sealing = sealingFor(CLUSTER, PAGE, [ann.self]);
-  const size = mostSealedBytes(sealing);
+  const sealing = newEncryptionKey(CLUSTER, PAGE, [ann.self]);
+  const size = maxPlaintextBytes(sealing);
   expect(LIMITS.chunkedBytes - size).toBeLessThan(20_000);
   const PART = 100_000;
   const part = bytes(PART);
@@ -196,7 +196,7 @@ it('takes the largest content that there is room for, in little memory', async (
       yield one;
     }
   };
-  const portions = new ChunkReader(counted(seal(sealing, plain())));
+  const portions = new ChunkReader(counted(encrypt(sealing, plain())));
   await portions.take(sealing.preamble.length);
   setFlagsFromString('--expose-gc');
   const collect: () => void = runInNewContext('gc');
@@ -211,7 +211,7 @@ it('takes the largest content that there is room for, in little memory', async (
   const before = await live();
   let most = 0;
   let given = 0;
-  for await (const one of unseal(sealing.key, portions)) {
+  for await (const one of decrypt(sealing.key, portions)) {
     expect(one[0]).toBe(part[given % PART]);
     given += one.length;
     if (given % (8 * 1_048_576) < one.length) most = Math.max(most, (await live()) - before);

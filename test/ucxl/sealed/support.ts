@@ -2,15 +2,19 @@
 import { generateKeyPairFromSeed } from '@libp2p/crypto/keys';
 import type { ClusterId, PeerId } from '../../../src/base/brands.ts';
 import { ChunkReader } from '../../../src/base/chunk-reader.ts';
-import { type Opener, openerOf, sealingFor } from '../../../src/ucxl/sealed/keys.ts';
+import {
+  type KeyUnwrapper,
+  keyUnwrapper,
+  newEncryptionKey,
+} from '../../../src/ucxl/sealed/keys.ts';
 import { peekPreamble, readPreamble } from '../../../src/ucxl/sealed/preamble.ts';
-import { seal, unseal } from '../../../src/ucxl/sealed/stream.ts';
+import { decrypt, encrypt } from '../../../src/ucxl/sealed/stream.ts';
 
 export const CLUSTER = 'c1'.repeat(32) as ClusterId;
 export const PAGE = 'ucxl://shared:notes@lab:handbook/page.md';
 
-export const member = async (seed: number): Promise<Opener> =>
-  openerOf(await generateKeyPairFromSeed('Ed25519', new Uint8Array(32).fill(seed)));
+export const member = async (seed: number): Promise<KeyUnwrapper> =>
+  keyUnwrapper(await generateKeyPairFromSeed('Ed25519', new Uint8Array(32).fill(seed)));
 
 export async function* inParts(bytes: Uint8Array, size = bytes.length): AsyncGenerator<Uint8Array> {
   for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size);
@@ -26,11 +30,12 @@ export const sealedFor = (
   readers: readonly PeerId[],
   plain: Uint8Array,
   at = PAGE,
-): Promise<Uint8Array> => gathered(seal(sealingFor(CLUSTER, at, readers), inParts(plain, 50_000)));
+): Promise<Uint8Array> =>
+  gathered(encrypt(newEncryptionKey(CLUSTER, at, readers), inParts(plain, 50_000)));
 
 /** As a reader's host does it. @returns undefined for other content, or where it is no reader. */
 export async function opened(
-  reader: Opener,
+  reader: KeyUnwrapper,
   sealed: Uint8Array,
   clusterId = CLUSTER,
 ): Promise<Uint8Array | undefined> {
@@ -38,6 +43,6 @@ export async function opened(
   const preamble = await peekPreamble(content);
   if (preamble === undefined) return undefined;
   await content.take(preamble.length);
-  const key = reader.open(clusterId, readPreamble(preamble));
-  return key === undefined ? undefined : gathered(unseal(key, content));
+  const key = reader.unwrap(clusterId, readPreamble(preamble));
+  return key === undefined ? undefined : gathered(decrypt(key, content));
 }

@@ -3,39 +3,39 @@ import { describe, expect, it } from 'vitest';
 import type { PeerId, VersionId } from '../../../src/base/brands.ts';
 import { majority } from '../../../src/roster/entry.ts';
 import {
-  BINDS_MS,
-  type Claim,
-  type ClaimInput,
+  type LocalStatus,
+  localStatusOf,
+  RESERVATION_TTL_MS,
   type Reply,
-  type Standing,
-  standingOf,
-  stepClaim,
+  type Reservation,
+  type ReservationInput,
+  stepReservation,
 } from '../../../src/ucxl/versions/claims.ts';
 import { createRng, type Rng } from '../../sim/random.ts';
 
 const [ann, bob] = ['ann', 'bob'] as PeerId[] as [PeerId, PeerId];
 const [x, y] = ['x', 'y'] as VersionId[] as [VersionId, VersionId];
-const claimed: Claim = { by: ann, id: x, bindsUntil: 100 };
-const claim = (by: PeerId, id: VersionId, here: Standing, now = 0): ClaimInput => ({
+const claimed: Reservation = { by: ann, id: x, expiresAt: 100 };
+const claim = (by: PeerId, id: VersionId, here: LocalStatus, now = 0): ReservationInput => ({
   type: 'claim',
   by,
   id,
-  here,
+  status: here,
   now,
 });
-const next = (by: PeerId, id: VersionId, now = 0): Claim => ({
+const next = (by: PeerId, id: VersionId, now = 0): Reservation => ({
   by,
   id,
-  bindsUntil: now + BINDS_MS,
+  expiresAt: now + RESERVATION_TTL_MS,
 });
 
 describe('a voter', () => {
   const cases: readonly (readonly [
     string,
-    Claim | undefined,
-    ClaimInput,
+    Reservation | undefined,
+    ReservationInput,
     Reply,
-    Claim | undefined,
+    Reservation | undefined,
   ])[] = [
     ['agrees to the first claim', undefined, claim(ann, x, 'old'), 'yes', next(ann, x)],
     ['refuses while others stand here', undefined, claim(ann, x, 'other'), 'other', undefined],
@@ -76,14 +76,14 @@ describe('a voter', () => {
       claimed,
       { type: 'end', by: ann, id: x },
       'no',
-      { ...claimed, bindsUntil: 0 },
+      { ...claimed, expiresAt: 0 },
     ],
     [
       'lets others write when a host has gone',
       claimed,
       { type: 'end', by: ann },
       'no',
-      { ...claimed, bindsUntil: 0 },
+      { ...claimed, expiresAt: 0 },
     ],
     [
       'hears of the end of an earlier write',
@@ -95,17 +95,17 @@ describe('a voter', () => {
     ['takes no end from others', claimed, { type: 'end', by: bob, id: x }, 'no', claimed],
   ];
   it.each(cases)('%s', (_, state, input, reply, after) => {
-    expect(stepClaim(state, input)).toEqual({ reply, state: after });
+    expect(stepReservation(state, input)).toEqual({ reply, state: after });
   });
 
-  it.each<[string, VersionId | undefined, VersionId[], Standing]>([
+  it.each<[string, VersionId | undefined, VersionId[], LocalStatus]>([
     ['the old version alone', undefined, [y], 'old'],
     ['nothing', undefined, [], 'old'],
     ['a sibling of the old version', undefined, [y, 'z' as VersionId], 'other'],
     ['another new version', 'z' as VersionId, ['z' as VersionId], 'other'],
     ['the new version, and what was built on it', x, ['z' as VersionId], 'new'],
   ])('with %s', (_, first, open, standing) => {
-    expect(standingOf({ id: x, old: y }, first, open)).toBe(standing);
+    expect(localStatusOf({ id: x, old: y }, first, open)).toBe(standing);
   });
 });
 
@@ -122,7 +122,7 @@ type Fault = 'none' | 'holds two' | 'forgets the order';
 class Voter {
   /** In the order of arrival. */
   readonly disk: (Made | VersionId)[] = [];
-  claims = new Map<VersionId, Claim>();
+  claims = new Map<VersionId, Reservation>();
   readonly #fault: Fault;
 
   constructor(fault: Fault) {
@@ -146,8 +146,8 @@ class Voter {
   }
 
   claim(by: PeerId, made: Made, now: number): boolean {
-    const here = standingOf(made, this.#new[0]?.id, this.#open);
-    return this.#step(made, { type: 'claim', by, id: made.id, here, now }) === 'yes';
+    const here = localStatusOf(made, this.#new[0]?.id, this.#open);
+    return this.#step(made, { type: 'claim', by, id: made.id, status: here, now }) === 'yes';
   }
 
   send(made: Made): boolean {
@@ -161,8 +161,8 @@ class Voter {
     this.#step(made, { type: 'end', by, id: made.id });
   }
 
-  #step({ old }: Made, input: ClaimInput): Reply {
-    const { state, reply } = stepClaim(this.claims.get(old), input);
+  #step({ old }: Made, input: ReservationInput): Reply {
+    const { state, reply } = stepReservation(this.claims.get(old), input);
     if (state !== undefined) this.claims.set(old, state);
     return reply;
   }
@@ -223,7 +223,7 @@ function compete(seed: number, fault: Fault): number {
   };
   for (const writer of writers) ask(writer);
   for (let events = 0; lines.length > 0 && events < 500; events++) {
-    now += rng.chance(0.03) ? BINDS_MS : 1;
+    now += rng.chance(0.03) ? RESERVATION_TTL_MS : 1;
     if (rng.chance(0.03)) rng.pick(voters).claims = new Map();
     if (rng.chance(0.02))
       rng.pick(voters).take({ id: `plain ${events}` as VersionId, old: rng.pick(OLD) });

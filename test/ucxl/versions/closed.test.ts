@@ -4,21 +4,21 @@ import { PAGE, putText, TestLan } from './support.ts';
 
 it('sends and takes nothing while closed; then all have everything at once', async () => {
   const lan = new TestLan();
-  let isOpen = false;
-  const closed = await lan.add('closed', { isOpen: () => isOpen });
+  let isEnabled = false;
+  const closed = await lan.add('closed', { isEnabled: () => isEnabled });
   const others = [await lan.add('a'), await lan.add('b')];
   for (let n = 0; n < 3; n++) {
     const { ack, holders } = await putText(closed, `here ${n}`, { at: `${PAGE}/${n}` });
     expect([ack, holders]).toEqual(['local', [closed.signer.peerId]]);
   }
   expect((await putText(others[0]!, 'there')).ack).toBe('quorum');
-  await closed.exchange.follow(others[0]!.signer.peerId);
-  const followed = others[0]!.exchange.follow(closed.signer.peerId);
+  await closed.exchange.sync(others[0]!.signer.peerId);
+  const followed = others[0]!.exchange.sync(closed.signer.peerId);
   await expect(followed).rejects.toMatchObject({ code: 'BUSY' });
   const ends = () => [closed, ...others].map(({ store }) => store.end);
   expect(ends()).toEqual([3, 1, 1]);
 
-  isOpen = true;
+  isEnabled = true;
   closed.exchange.resume();
   // Far less than the minute after which hosts follow each other anyway.
   for (let ms = 0; ms < 2_000; ms += 10) {
@@ -30,7 +30,7 @@ it('sends and takes nothing while closed; then all have everything at once', asy
 
 it('tells nobody of addresses that stay here, and others get them later', async () => {
   const lan = new TestLan();
-  const half = await lan.add('half', { isOpen: (at) => at === undefined || at === PAGE });
+  const half = await lan.add('half', { isEnabled: (at) => at === undefined || at === PAGE });
   const other = await lan.add('other');
   expect((await putText(half, 'for all')).ack).toBe('quorum');
   expect((await putText(half, 'for later', { at: `${PAGE}/2` })).ack).toBe('local');

@@ -4,7 +4,7 @@ import type { PeerId } from '../../../src/base/brands.ts';
 import { pause } from '../../../src/base/pause.ts';
 import { selfAgent } from '../../../src/ucxl/agents.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
-import type { Written } from '../../../src/ucxl/versions/writing.ts';
+import type { WriteResult } from '../../../src/ucxl/versions/writing.ts';
 import { createRng } from '../../sim/random.ts';
 import { PAGE, putText, type TestHost, TestLan } from './support.ts';
 
@@ -18,9 +18,9 @@ async function start(count: number): Promise<readonly [TestLan, readonly TestHos
 }
 
 const openAt = async ({ store }: TestHost): Promise<number> =>
-  (await store.head(parseSeries(PAGE)))?.open ?? 0;
+  (await store.latest(parseSeries(PAGE)))?.open ?? 0;
 
-const successes = (results: readonly PromiseSettledResult<Written>[]): readonly Written[] =>
+const successes = (results: readonly PromiseSettledResult<WriteResult>[]): readonly WriteResult[] =>
   results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
 
 describe('writes on one version', () => {
@@ -75,7 +75,7 @@ describe('writes on one version', () => {
 
   it('need others even where this host exchanges nothing', async () => {
     const lan = new TestLan();
-    const closed = await lan.add('closed', { isOpen: () => false });
+    const closed = await lan.add('closed', { isEnabled: () => false });
     await lan.add('b');
     await expect(putText(closed, 'text', { ifVersion: 0 })).rejects.toMatchObject({
       code: 'NO_QUORUM',

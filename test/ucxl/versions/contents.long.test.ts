@@ -9,8 +9,8 @@ import type { VersionId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { contentPin } from '../../../src/base/codec.ts';
 import { openStore, type Store } from '../../../src/storage/store.ts';
-import { Contents } from '../../../src/ucxl/versions/contents.ts';
-import { Owed, type OwedDeps } from '../../../src/ucxl/versions/owed.ts';
+import { ContentStore } from '../../../src/ucxl/versions/contents.ts';
+import { WantList, type WantListDeps } from '../../../src/ucxl/versions/owed.ts';
 import { Retention, type RetentionDeps } from '../../../src/ucxl/versions/retention.ts';
 import type { Version } from '../../../src/ucxl/versions/version.ts';
 import { quietLogger, testClock, testSigner } from '../../support/world.ts';
@@ -50,14 +50,14 @@ const feed = {
   async *feed(from: number) {
     for (let n = from; n < feed.end; n++) yield versionOf(n);
   },
-  head: async () => undefined,
+  latest: async () => undefined,
   onAdded: () => () => {},
-} satisfies OwedDeps['store'];
+} satisfies WantListDeps['store'];
 
 const open = async (name = 'versions') => {
   const kv = disk.root.sub(name);
-  const contents = await Contents.open(kv);
-  return { kv, contents, owed: await Owed.open({ kv, store: feed, contents }) };
+  const contents = await ContentStore.open(kv);
+  return { kv, contents, wantList: await WantList.open({ kv, store: feed, contents }) };
 };
 setFlagsFromString('--expose-gc');
 const collect = runInNewContext('gc') as () => void;
@@ -74,21 +74,21 @@ const timed = async (work: () => Promise<unknown>): Promise<number> => {
 };
 
 it(`${COUNT} contents are noted as missing, and kept, in flat time and memory`, async () => {
-  const { contents, owed } = await open();
+  const { contents, wantList } = await open();
   const before = memory();
   const times: { look: number; fetch: number }[] = [];
   const fetchAll = async (): Promise<void> => {
     for (;;) {
-      const debts = await owed.first(PER_REQUEST);
-      if (debts.length === 0) return;
-      const places = debts.map(({ key }) => Number.MAX_SAFE_INTEGER - Number(key.slice(4)));
-      await contents.keep(places.map(textOf), new Map(debts.map(({ pin, by }) => [pin, by])));
-      await owed.settle(debts);
+      const wants = await wantList.mostUrgent(PER_REQUEST);
+      if (wants.length === 0) return;
+      const places = wants.map(({ key }) => Number.MAX_SAFE_INTEGER - Number(key.slice(4)));
+      await contents.put(places.map(textOf), new Map(wants.map(({ pin, by }) => [pin, by])));
+      await wantList.remove(wants);
     }
   };
   while (feed.end < COUNT) {
     feed.end += PART;
-    times.push({ look: await timed(() => owed.look()), fetch: await timed(fetchAll) });
+    times.push({ look: await timed(() => wantList.scan()), fetch: await timed(fetchAll) });
   }
   const grown = memory() - before;
   console.log(`${COUNT} contents: ${Math.round(grown / 1_048_576)} MiB more`, times);
@@ -98,9 +98,9 @@ it(`${COUNT} contents are noted as missing, and kept, in flat time and memory`, 
   expect(grown).toBeLessThan(64 * 1_048_576);
   const opening = await timed(async () => {
     const again = await open();
-    await again.owed.look();
-    expect(await again.owed.first(1)).toEqual([]);
-    expect(again.contents.room).toEqual(contents.room);
+    await again.wantList.scan();
+    expect(await again.wantList.mostUrgent(1)).toEqual([]);
+    expect(again.contents.usage).toEqual(contents.usage);
   });
   console.log(`opened again in ${opening} ms`);
   expect(opening).toBeLessThan(2_000);
@@ -125,16 +125,16 @@ it(`of ${COUNT} versions of one address all but 100 lose their contents, at an e
     async *feed(from: number) {
       for (let n = from; n < end; n++) yield versionAt(n);
     },
-    head: async () => ({ ...versionAt(end - 1), open: 1 }),
+    latest: async () => ({ ...versionAt(end - 1), open: 1 }),
     version: async (id: VersionId) => versionAt(Number(id)),
     async *withNumber(_at: string, seq: number) {
       yield versionAt(seq - 1);
     },
-    async *open() {
+    async *heads() {
       yield versionAt(end - 1);
     },
   } satisfies RetentionDeps['store'];
-  const large = { own: () => new Set<string>(), giveUp: async () => {}, isStoring: () => false };
+  const large = { own: () => new Set<string>(), unpin: async () => {}, isStoring: () => false };
   const clock = testClock();
   const retention = new Retention({
     kv,
@@ -143,7 +143,7 @@ it(`of ${COUNT} versions of one address all but 100 lose their contents, at an e
     clock,
     large,
     log: quietLogger,
-    owed: { look: async () => {} },
+    wantList: { scan: async () => {} },
     rule: () => ({ versions: 100, ageMs: 1 }),
   });
   const before = memory();
@@ -152,14 +152,14 @@ it(`of ${COUNT} versions of one address all but 100 lose their contents, at an e
     const texts = Array.from({ length: PART }, (_, i) => textOf(end + i));
     for (let at = 0; at < PART; at += PER_REQUEST) {
       const some = texts.slice(at, at + PER_REQUEST);
-      await contents.keep(some, new Map(some.map((text) => [contentPin(text), author])));
+      await contents.put(some, new Map(some.map((text) => [contentPin(text), author])));
     }
     end += PART;
     times.push(await timed(() => retention.run()));
   }
   const grown = memory() - before;
   console.log(`retention: ${Math.round(grown / 1_048_576)} MiB more`, times);
-  expect(contents.room.bytes).toBeLessThan(101 * 1_024);
+  expect(contents.usage.bytes).toBeLessThan(101 * 1_024);
   expect(times.at(-1)).toBeLessThan(5 * (times[0] ?? 0) + 1_000);
   expect(grown).toBeLessThan(64 * 1_048_576);
 }, 1_800_000);

@@ -7,9 +7,9 @@ import { encodeBlockList } from '../../../src/dht/blocks/list.ts';
 import type { PutOutcome } from '../../../src/dht/store.ts';
 import { type BlockStorage, readAll } from '../../../src/ucxl/content.ts';
 import { Resolver } from '../../../src/ucxl/resolver.ts';
-import { Contents } from '../../../src/ucxl/versions/contents.ts';
+import { ContentStore } from '../../../src/ucxl/versions/contents.ts';
 import type { VersionPutOptions } from '../../../src/ucxl/versions/versions.ts';
-import { decodeWants, encodeNews, TOPICS } from '../../../src/ucxl/versions/wire.ts';
+import { decodeGetRequest, encodePush, TOPICS } from '../../../src/ucxl/versions/wire.ts';
 import { memoryKeyValue, quietLogger, testSigner } from '../../support/world.ts';
 import { errorOf, MemoryStore, rules } from '../support.ts';
 import { PAGE, putText, type TestHost, TestLan, versionsOf } from './support.ts';
@@ -23,7 +23,7 @@ describe('a host that comes late', () => {
   const wishes = (lan: TestLan, host: TestHost): string[][] => {
     const asked: string[][] = [];
     lan.lie(host, TOPICS.get, (honest) => (from, body) => {
-      const { pins } = decodeWants(body);
+      const { pins } = decodeGetRequest(body);
       if (pins.length > 0) asked.push([...pins]);
       return honest(from, body);
     });
@@ -39,7 +39,7 @@ describe('a host that comes late', () => {
     }
     const asked = wishes(lan, first);
     const late = await lan.add('late');
-    await late.exchange.follow(first.signer.peerId);
+    await late.exchange.sync(first.signer.peerId);
     expect(asked).toEqual([['b3', 'a3', 'b2', 'a2', 'b1', 'a1'].map(pinOf)]);
     for (const text of ['a1', 'a2', 'a3', 'b1', 'b2', 'b3']) {
       expect(await late.contents.get(pinOf(text))).toEqual(utf8Bytes(text));
@@ -52,7 +52,7 @@ describe('a host that comes late', () => {
     for (const n of [1, 2, 3]) await putText(first, `text ${n}`);
     const late = await lan.add('late');
     lan.cut = (_from, _to, topic) => topic === TOPICS.get && late.store.end === 3;
-    await late.exchange.follow(first.signer.peerId);
+    await late.exchange.sync(first.signer.peerId);
     expect([late.store.end, await late.contents.has(pinOf('text 1'))]).toEqual([3, false]);
     const again = await lan.restart(late);
     lan.cut = () => false;
@@ -71,9 +71,9 @@ describe('a host that comes late', () => {
     lan.cut = (_from, to) => to === late.signer.peerId;
     await putText(first, 'text');
     lan.cut = () => false;
-    const [holder, bytes] = (await late.exchange.find(pinOf('text'))) ?? [];
+    const [holder, bytes] = (await late.exchange.fetchContent(pinOf('text'))) ?? [];
     expect([holder !== undefined, bytes]).toEqual([true, utf8Bytes('text')]);
-    expect(await late.exchange.find(pinOf('never written'))).toBeUndefined();
+    expect(await late.exchange.fetchContent(pinOf('never written'))).toBeUndefined();
   });
 });
 
@@ -91,7 +91,7 @@ function reading(lan: TestLan, host: TestHost, blocks?: BlockStorage) {
       rules,
       self,
       clock,
-      logger: quietLogger,
+      log: quietLogger,
       ...(blocks === undefined ? {} : { blocks }),
     },
   );
@@ -165,7 +165,7 @@ describe('a large content', () => {
     expect(await host.contents.isForVersions(known)).toBe(false);
     const { pin } = await put(large(2));
     expect(await host.contents.isForVersions(pin)).toBe(true);
-    await versions.keepForGood(pin);
+    await versions.keepForever(pin);
     expect(await host.contents.isForVersions(pin)).toBe(false);
   });
 
@@ -189,7 +189,7 @@ describe('a request that comes again', () => {
     await putText(a, 'text', { request });
     const b = await lan.add('b');
     lan.cut = (_from, _to, topic) => topic === TOPICS.get && b.store.end === 1;
-    await b.exchange.follow(a.signer.peerId);
+    await b.exchange.sync(a.signer.peerId);
     lan.cut = () => true;
     expect([b.store.end, await b.contents.has(pinOf('text'))]).toEqual([1, false]);
     await putText(b, 'text', { request });
@@ -230,13 +230,13 @@ describe('the room for small contents', () => {
     new Map(contents.map((bytes) => [contentPin(bytes), author] as const));
 
   it('is half of it for one member; nothing goes, and others still have theirs', async () => {
-    const contents = await Contents.open(memoryKeyValue(), { maxBytes: 20 * KIB });
+    const contents = await ContentStore.open(memoryKeyValue(), { maxBytes: 20 * KIB });
     const [many, few] = [[1, 2, 3, 4, 5, 6].map(fill), [7, 8].map(fill)];
-    const { added, left } = await contents.keep(many, by(AUTHOR, many));
+    const { added, overQuota: left } = await contents.put(many, by(AUTHOR, many));
     expect([added.length, left.length]).toEqual([4, 2]);
-    expect((await contents.keep(few, by(OTHER, few))).left).toEqual([]);
+    expect((await contents.put(few, by(OTHER, few))).overQuota).toEqual([]);
     for (const pin of added) expect(await contents.has(pin)).toBe(true);
-    expect(contents.room).toMatchObject({ part: 0.9, largest: { author: AUTHOR } });
+    expect(contents.usage).toMatchObject({ part: 0.9, largest: { author: AUTHOR } });
   });
 
   it('refuses new contents when it is full, and takes the versions of others', async () => {
@@ -250,7 +250,7 @@ describe('the room for small contents', () => {
     const { holders } = await putText(other, 'text');
     expect([full.store.end, await full.contents.has(pinOf('text'))]).toEqual([1, false]);
     expect(holders, 'who lacks the content is none').toEqual([other.signer.peerId]);
-    expect((await full.exchange.find(pinOf('text')))?.[1]).toEqual(utf8Bytes('text'));
+    expect((await full.exchange.fetchContent(pinOf('text')))?.[1]).toEqual(utf8Bytes('text'));
   });
 
   it('is free again after what came with a version that must not be', async () => {
@@ -258,44 +258,44 @@ describe('the room for small contents', () => {
     const [a, b] = [await lan.add('a'), await lan.add('b', { maxBytes: 0 })];
     const { version } = await putText(a, 'text');
     const news = { versions: [version.envelope], contents: [utf8Bytes('text')] };
-    await lan.ask(a.signer.peerId, b, TOPICS.news, encodeNews(news));
-    expect([b.contents.room.bytes, await b.contents.has(pinOf('text'))]).toEqual([0, false]);
+    await lan.ask(a.signer.peerId, b, TOPICS.push, encodePush(news));
+    expect([b.contents.usage.bytes, await b.contents.has(pinOf('text'))]).toEqual([0, false]);
   });
 
   it('is counted alike after a restart', async () => {
     const kv = memoryKeyValue();
-    const contents = await Contents.open(kv);
+    const contents = await ContentStore.open(kv);
     const some = [1, 2, 3].map(fill);
-    await contents.keep(some, by(AUTHOR, some));
+    await contents.put(some, by(AUTHOR, some));
     await contents.drop([contentPin(fill(2))]);
-    expect((await Contents.open(kv)).room).toEqual(contents.room);
-    expect(contents.room.bytes).toBeGreaterThan(4 * KIB);
+    expect((await ContentStore.open(kv)).usage).toEqual(contents.usage);
+    expect(contents.usage.bytes).toBeGreaterThan(4 * KIB);
   });
 });
 
 it('a content stays that another version names, though its own was refused', async () => {
-  const contents = await Contents.open(memoryKeyValue());
+  const contents = await ContentStore.open(memoryKeyValue());
   const text = utf8Bytes('text');
   const authors = new Map([[contentPin(text), AUTHOR]]);
   const refusal = Promise.withResolvers<void>();
-  const refused = contents.keepFor([text], authors, async () => {
+  const refused = contents.putWithVersions([text], authors, async () => {
     await refusal.promise;
     return [undefined, () => false];
   });
-  await contents.keepFor([text], authors, async () => [undefined, () => true]);
+  await contents.putWithVersions([text], authors, async () => [undefined, () => true]);
   refusal.resolve();
   await refused;
   expect(await contents.get(contentPin(text))).toEqual(text);
 });
 
 it('a content that is here for a version that may not come counts as missing', async () => {
-  const contents = await Contents.open(memoryKeyValue());
+  const contents = await ContentStore.open(memoryKeyValue());
   const text = utf8Bytes('text');
   const pin = contentPin(text);
   const authors = new Map([[pin, AUTHOR]]);
   const begun = Promise.withResolvers<void>();
   const refusal = Promise.withResolvers<void>();
-  const refused = contents.keepFor([text], authors, async () => {
+  const refused = contents.putWithVersions([text], authors, async () => {
     begun.resolve();
     await refusal.promise;
     return [undefined, () => false];
@@ -303,7 +303,7 @@ it('a content that is here for a version that may not come counts as missing', a
   await begun.promise;
   expect(await contents.has(pin)).toBe(false);
   // Another version names it, and another host sent it for that one.
-  await contents.keep([text], authors);
+  await contents.put([text], authors);
   expect(await contents.has(pin)).toBe(true);
   refusal.resolve();
   await refused;

@@ -9,7 +9,7 @@ import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { Resolver } from '../../../src/ucxl/resolver.ts';
 import { ReceiveBuffers } from '../../../src/ucxl/versions/receive-buffers.ts';
 import { Retention } from '../../../src/ucxl/versions/retention.ts';
-import { sealVersion, type Version, type VersionBody } from '../../../src/ucxl/versions/version.ts';
+import { signVersion, type Version, type VersionBody } from '../../../src/ucxl/versions/version.ts';
 import * as wire from '../../../src/ucxl/versions/wire.ts';
 import { quietLogger, testSigner } from '../../support/world.ts';
 import { MemoryStore, rules } from '../support.ts';
@@ -33,7 +33,7 @@ function signed(signer: Signer, body: Partial<VersionBody>): Version {
     size: 0,
     type: 'text/plain',
   };
-  return sealVersion(signer, CLUSTER, { ...first, ...body });
+  return signVersion(signer, CLUSTER, { ...first, ...body });
 }
 
 /** Two honest hosts with the given limits, and `mallory`, whose host has none. */
@@ -44,7 +44,7 @@ async function cluster(limits: Parameters<TestLan['add']>[1] = {}) {
   const mallory = await lan.add('mallory');
   const push = (to: TestHost, versions: readonly Version[], texts: readonly string[] = []) => {
     const news = { versions: versions.map((one) => one.envelope), contents: texts.map(utf8Bytes) };
-    return lan.ask(mallory.signer.peerId, to, TOPICS.news, wire.encodeNews(news));
+    return lan.ask(mallory.signer.peerId, to, TOPICS.push, wire.encodePush(news));
   };
   /** Has `mallory` answer one topic with a fixed response. */
   const respond = (topic: string, response: Uint8Array) =>
@@ -57,12 +57,12 @@ async function cluster(limits: Parameters<TestLan['add']>[1] = {}) {
   return { lan, ann, ben, mallory, push, respond, offline };
 }
 
-const sync = (host: TestHost, from: TestHost) => host.exchange.follow(from.signer.peerId);
+const sync = (host: TestHost, from: TestHost) => host.exchange.sync(from.signer.peerId);
 const feedOf = (ids: readonly VersionId[], life = UNKNOWN_RUN) =>
-  wire.encodeFeed({ life, from: 0, end: ids.length, hash: UNKNOWN_HASH, ids });
-const listOf = (ids: readonly VersionId[]) => wire.encodeListed({ sums: new Map(), ids });
+  wire.encodeFeedPage({ life, from: 0, end: ids.length, hash: UNKNOWN_HASH, ids });
+const listOf = (ids: readonly VersionId[]) => wire.encodeListResponse({ sums: new Map(), ids });
 const givenOf = (versions: readonly Version[], done = versions.length) =>
-  wire.encodeGiven({ done, versions: versions.map((one) => one.envelope), contents: [] });
+  wire.encodeGetResponse({ done, versions: versions.map((one) => one.envelope), contents: [] });
 
 describe('P3: responses during replication', () => {
   it.each([
@@ -70,14 +70,14 @@ describe('P3: responses during replication', () => {
     ['contents', { versions: [], contents: [new Uint8Array(9)] }],
   ])('end the run if they have more %s than were requested', async (_, items) => {
     const { ann, mallory, respond } = await cluster();
-    respond(TOPICS.follow, feedOf([inventedId(1), inventedId(2)]));
-    respond(TOPICS.get, wire.encodeGiven({ done: 1, ...items }));
+    respond(TOPICS.feed, feedOf([inventedId(1), inventedId(2)]));
+    respond(TOPICS.get, wire.encodeGetResponse({ done: 1, ...items }));
     await expect(sync(ann, mallory)).rejects.toThrow('sent more than requested');
   });
 
   it('do not deliver a version in place of the requested one', async () => {
     const { ann, mallory, respond } = await cluster();
-    respond(TOPICS.follow, feedOf([inventedId(1)]));
+    respond(TOPICS.feed, feedOf([inventedId(1)]));
     respond(TOPICS.get, givenOf([signed(mallory.signer, {})]));
     await sync(ann, mallory);
     expect(ann.store.end).toBe(0);
@@ -93,12 +93,12 @@ describe('P3: responses during replication', () => {
       );
       const byId = new Map(orphans.map((orphan) => [orphan.id, orphan]));
       const sums = new Map([['00', { count: 1, total: 1n }]]);
-      respond(TOPICS.follow, feedOf([]));
-      respond(TOPICS.ids, wire.encodeListed({ sums, ids: [...byId.keys()].sort() }));
+      respond(TOPICS.feed, feedOf([]));
+      respond(TOPICS.ids, wire.encodeListResponse({ sums, ids: [...byId.keys()].sort() }));
       let sentBytes = 0;
       lan.lie(mallory, TOPICS.get, () => async (_, body) => {
         // An invented parent is answered with yet another orphan.
-        const [id = inventedId(0)] = wire.decodeWants(body).ids;
+        const [id = inventedId(0)] = wire.decodeGetRequest(body).ids;
         const version =
           byId.get(id) ?? signed(mallory.signer, { seq: 2, parents: [inventedId(sentBytes)] });
         sentBytes += version.envelope.length;
@@ -117,7 +117,10 @@ describe('P3: responses during replication', () => {
       for (let n = 0; n < 20; n++) await putText(ben, `${n}`);
     });
     // As after a loss of rows: the cursor is at the end, and the versions are missing.
-    await ann.store.follow(ben.signer.peerId, { life: ben.store.life, n: ben.store.end });
+    await ann.store.saveCursor(ben.signer.peerId, {
+      life: ben.store.incarnation,
+      n: ben.store.end,
+    });
     await sync(ann, ben);
     expect(ann.store.end).toBeLessThan(20);
     await sync(ann, ben);
@@ -141,7 +144,7 @@ describe('P3: responses during replication', () => {
   it("do not keep a host from fetching another member's versions", async () => {
     const { ann, ben, mallory, respond, offline } = await cluster();
     await offline(() => putText(ben, 'to be suppressed'));
-    respond(TOPICS.follow, feedOf(await ben.store.ids(0, 1), ben.store.life));
+    respond(TOPICS.feed, feedOf(await ben.store.ids(0, 1), ben.store.incarnation));
     await sync(ann, mallory);
     await sync(ann, ben);
     expect(ann.store.hash).toEqual(ben.store.hash);
@@ -204,7 +207,7 @@ describe('a member that lists versions and does not deliver them', () => {
     onTestFinished(() => ann.exchange.stop());
     await sync(ann, ben);
     // A member that has just reconnected counts as not yet tried.
-    lan.lie(mallory, TOPICS.follow, hang);
+    lan.lie(mallory, TOPICS.feed, hang);
     lan.clock.advance(10_000);
     lan.meet(ann, mallory.signer.peerId);
     expect(ann.exchange.hasCaughtUp).toBe(false);
@@ -228,9 +231,9 @@ describe("a claim that a voter's disk was rolled back", () => {
         ['a genuine earlier', await mallory.store.checkpointOf(ben.signer.peerId)],
       ]).get(kind);
       expect(checkpoint === undefined).toBe(kind === 'no');
-      for (const life of [UNKNOWN_RUN, ben.store.life]) {
+      for (const life of [UNKNOWN_RUN, ben.store.incarnation]) {
         const claim = { life, from: 50, hash: UNKNOWN_HASH, ...(checkpoint && { checkpoint }) };
-        await lan.ask(mallory.signer.peerId, ben, TOPICS.follow, wire.encodeFollow(claim));
+        await lan.ask(mallory.signer.peerId, ben, TOPICS.feed, wire.encodeFeedRequest(claim));
       }
       lan.cut = (from, to) => [from, to].includes(mallory.signer.peerId);
       expect((await putText(ann, 'second', { ifVersion: 1 })).version.seq).toBe(2);
@@ -251,16 +254,16 @@ describe('the quota for versions', () => {
     lan.cut = (from, to) => [from, to].includes(mallory.signer.peerId);
     for (const host of honest) await push(host, batch(mallory.signer, host.name, 60));
     await lan.settle();
-    expect(ann.store.room.bytes).toBeGreaterThan(2 * maxBytes);
+    expect(ann.store.usage.bytes).toBeGreaterThan(2 * maxBytes);
     for (const host of honest) await putText(host, host.name);
     for (const host of honest) expect(host.store.hash).toEqual(ann.store.hash);
-    expect((await ann.store.head(parseSeries(PAGE)))?.seq).toBe(honest.length);
+    expect((await ann.store.latest(parseSeries(PAGE)))?.seq).toBe(honest.length);
   });
 
   it('is bounded for an author whose versions an accomplice relays', async () => {
     const { ann, push } = await cluster({ maxBytes });
     await push(ann, batch(await testSigner('author'), 'relayed', 300));
-    expect(ann.store.room.bytes).toBeLessThan(3 * (9 / 16) * maxBytes + 1_024);
+    expect(ann.store.usage.bytes).toBeLessThan(3 * (9 / 16) * maxBytes + 1_024);
     await putText(ann, 'still possible');
   });
 });
@@ -272,7 +275,7 @@ describe('the quota for contents', () => {
       clock: lan.clock,
       log: quietLogger,
       rule: () => ({ versions: 1, ageMs: DAY_MS }),
-      large: { own: () => new Set(), giveUp: async () => {}, isStoring: () => false },
+      large: { own: () => new Set(), unpin: async () => {}, isStoring: () => false },
     }).run();
   /** Writes contents that are charged with 1,000 bytes each. @returns their pins. */
   const fill = async (host: TestHost, count: number): Promise<string[]> => {
@@ -311,7 +314,7 @@ describe('the quota for contents', () => {
     lan.strangers.add(invented.peerId);
     const body = { pin: pinOf('text'), size: 4 };
     await push(ann, [signed(mallory.signer, body), signed(invented, body)], ['text']);
-    expect(ann.contents.room.largest?.author).toBe(mallory.signer.peerId);
+    expect(ann.contents.usage.largest?.author).toBe(mallory.signer.peerId);
   });
 
   it('does not charge an author again for a dropped content that somebody replays', async () => {
@@ -320,9 +323,9 @@ describe('the quota for contents', () => {
     await putText(ben, 'new');
     lan.clock.advance(DAY_MS + 1);
     await retain(lan, ann);
-    const { bytes } = ann.contents.room;
-    expect(wire.decodeTaken(await push(ann, [version], ['old']))).toEqual(['bare']);
-    expect(ann.contents.room.bytes).toBe(bytes);
+    const { bytes } = ann.contents.usage;
+    expect(wire.decodePushResponse(await push(ann, [version], ['old']))).toEqual(['bare']);
+    expect(ann.contents.usage.bytes).toBe(bytes);
   });
 });
 
@@ -338,7 +341,7 @@ describe('A9: a request id that another member reuses', () => {
       rules,
       self,
       clock: lan.clock,
-      logger: quietLogger,
+      log: quietLogger,
     };
     const resolver = new Resolver({}, deps);
     return (text: string, at = PAGE) =>

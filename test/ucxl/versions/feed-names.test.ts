@@ -1,15 +1,15 @@
 import { describe, expect, it } from 'vitest';
 import {
-  decodeRuns,
-  encodeRuns,
-  placeIn,
-  type Run,
-  withRun,
+  decodeIncarnations,
+  encodeIncarnations,
+  type Incarnation,
+  resumeOffset,
+  withIncarnation,
 } from '../../../src/ucxl/versions/feed-names.ts';
 
 const [a, b, c] = ['a', 'b', 'c'].map((digit) => digit.repeat(32)) as [string, string, string];
 /** Three runs on one disk, which now has 30 versions. */
-const runs: readonly Run[] = [
+const runs: readonly Incarnation[] = [
   { life: a, from: 0 },
   { life: b, from: 10 },
   { life: c, from: 20 },
@@ -24,13 +24,13 @@ describe('a place in a feed', () => {
     ['of a run after the copy was made', { life: 'd'.repeat(32), n: 5 }, undefined],
     ['that this run has not reached', { life: c, n: 31 }, undefined],
   ])('%s', (_, cursor, place) => {
-    expect(placeIn(runs, 30, cursor)).toBe(place);
+    expect(resumeOffset(runs, 30, cursor)).toBe(place);
   });
 });
 
 it('the last 1,024 runs stay known, on the disk too', () => {
   let known = runs;
-  for (let n = 0; n < 1_100; n++) known = withRun(known, { life: b, from: n });
+  for (let n = 0; n < 1_100; n++) known = withIncarnation(known, { life: b, from: n });
   expect(known).toHaveLength(1_024);
-  expect(decodeRuns(encodeRuns(known))).toEqual(known);
+  expect(decodeIncarnations(encodeIncarnations(known))).toEqual(known);
 });

@@ -9,12 +9,12 @@ import { openStore } from '../../../src/storage/store.ts';
 import { type Address, series } from '../../../src/ucxl/address.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { matchesPattern } from '../../../src/ucxl/pattern.ts';
-import type { Head } from '../../../src/ucxl/versions/admission.ts';
-import { findHeads, parseWanted } from '../../../src/ucxl/versions/finding.ts';
+import type { LatestEntry } from '../../../src/ucxl/versions/admission.ts';
+import { parseSearchPattern, searchLatest } from '../../../src/ucxl/versions/finding.ts';
 import { rowKeys } from '../../../src/ucxl/versions/rows.ts';
 import { putText, TestLan } from './support.ts';
 
-const headOf = (at: string, pin: string | null = 'bafkreia'): Head => ({
+const headOf = (at: string, pin: string | null = 'bafkreia'): LatestEntry => ({
   at,
   pin,
   id: 'ab' as VersionId,
@@ -28,26 +28,26 @@ const headOf = (at: string, pin: string | null = 'bafkreia'): Head => ({
 
 /** As `VersionStore`, and counts what is read. */
 class Index {
-  readonly #rows: readonly (readonly [string, Head])[];
+  readonly #rows: readonly (readonly [string, LatestEntry])[];
   rows = 0;
   decoded = 0;
   turns = 0;
   readonly nextTurn = async (): Promise<void> => void this.turns++;
 
-  constructor(heads: readonly Head[]) {
-    const rows = heads.map((head) => [rowKeys.place(parseSeries(head.at)), head] as const);
+  constructor(heads: readonly LatestEntry[]) {
+    const rows = heads.map((head) => [rowKeys.address(parseSeries(head.at)), head] as const);
     this.#rows = rows.sort(([a], [b]) => (a < b ? -1 : 1));
   }
 
-  async head(address: Address): Promise<Head | undefined> {
-    return this.#rows.find(([key]) => key === rowKeys.place(address))?.[1];
+  async latest(address: Address): Promise<LatestEntry | undefined> {
+    return this.#rows.find(([key]) => key === rowKeys.address(address))?.[1];
   }
 
-  async *places(prefix: string, from = prefix) {
+  async *scanAddresses(prefix: string, from = prefix) {
     for (const [key, head] of this.#rows) {
       if (!key.startsWith(prefix) || key < from) continue;
       this.rows++;
-      const read = (): Head => {
+      const read = (): LatestEntry => {
         this.decoded++;
         return head;
       };
@@ -61,8 +61,8 @@ async function all(index: Index, pattern: string, removed = false): Promise<stri
   let after: string | undefined;
   do {
     const options = { removed, ...(after === undefined ? {} : { after }) };
-    const page = await findHeads(index, parseWanted(pattern), index.nextTurn, options);
-    pages.push(page.heads.map(({ at }) => at));
+    const page = await searchLatest(index, parseSearchPattern(pattern), index.nextTurn, options);
+    pages.push(page.entries.map(({ at }) => at));
     after = page.next;
   } while (after !== undefined);
   return pages;
@@ -119,7 +119,7 @@ describe('discover', () => {
   });
 
   it('takes no version', () => {
-    expect(() => parseWanted('ucxl://any:b@c:d/*~3/x')).toThrow('names a version');
+    expect(() => parseSearchPattern('ucxl://any:b@c:d/*~3/x')).toThrow('names a version');
   });
 
   it('reads the rows of a store on the disk', async () => {
@@ -133,14 +133,14 @@ describe('discover', () => {
     const at = (n: number): string => `ucxl://shared:notes@lab:t/${n}`;
     for (const n of [1, 2, 3, 3]) await putText(host, `text ${n}`, { at: at(n) });
     const find = (after?: string) =>
-      findHeads(host.store, parseWanted('ucxl://any:notes@lab:t/*'), async () => {}, {
+      searchLatest(host.store, parseSearchPattern('ucxl://any:notes@lab:t/*'), async () => {}, {
         ...(after === undefined ? {} : { after }),
       });
-    expect((await find()).heads.map(({ at, seq }) => [at, seq])).toEqual([
+    expect((await find()).entries.map(({ at, seq }) => [at, seq])).toEqual([
       [at(1), 1],
       [at(2), 1],
       [at(3), 2],
     ]);
-    expect((await find(at(2))).heads).toHaveLength(1);
+    expect((await find(at(2))).entries).toHaveLength(1);
   });
 });

@@ -3,8 +3,13 @@ import { describe, expect, it } from 'vitest';
 import type { VersionId } from '../../../src/base/brands.ts';
 import type { KeyValue } from '../../../src/base/ports.ts';
 import { rowKeys } from '../../../src/ucxl/versions/rows.ts';
-import { sealVersion } from '../../../src/ucxl/versions/version.ts';
-import { decodeTaken, decodeWants, encodeNews, TOPICS } from '../../../src/ucxl/versions/wire.ts';
+import { signVersion } from '../../../src/ucxl/versions/version.ts';
+import {
+  decodeGetRequest,
+  decodePushResponse,
+  encodePush,
+  TOPICS,
+} from '../../../src/ucxl/versions/wire.ts';
 import { CLUSTER, PAGE, putText, type TestHost, TestLan, versionsOf } from './support.ts';
 
 /** Writes as if the others were away. */
@@ -16,7 +21,7 @@ async function putAlone(lan: TestLan, host: TestHost, text: string, at = PAGE) {
 }
 
 const follow = (host: TestHost, other: TestHost): Promise<void> =>
-  host.exchange.follow(other.signer.peerId);
+  host.exchange.sync(other.signer.peerId);
 
 describe('a version that cannot be read', () => {
   /** Changes a byte of the first version on a disk, counted from its end. */
@@ -37,7 +42,7 @@ describe('a version that cannot be read', () => {
     await damage(a.kv, fromEnd);
     const asked: VersionId[] = [];
     lan.lie(a, TOPICS.get, (honest) => async (from, body) => {
-      asked.push(...decodeWants(body).ids);
+      asked.push(...decodeGetRequest(body).ids);
       return honest(from, body);
     });
     await follow(b, a);
@@ -47,7 +52,7 @@ describe('a version that cannot be read', () => {
     expect(b.store.end).toBe(2);
     expect(asked).toHaveLength(4);
     expect(b.refused).toEqual([]);
-    expect(b.exchange.heard).toBe(1);
+    expect(b.exchange.syncedCount).toBe(1);
   });
 
   it('is asked for again after its host started with another disk', async () => {
@@ -75,7 +80,7 @@ describe('a version that cannot be read', () => {
     expect(again.store.end).toBeGreaterThan(1);
     await follow(again, a);
     expect(again.store.hash).toEqual(a.store.hash);
-    expect((await again.store.first(PAGE, 1))?.seq).toBe(1);
+    expect((await again.store.firstArrived(PAGE, 1))?.seq).toBe(1);
   });
 
   it('is refused alone, and its sender is named only for a wrong signature of its own', async () => {
@@ -83,12 +88,12 @@ describe('a version that cannot be read', () => {
     const [a, b, c] = [await lan.add('a'), await lan.add('b'), await lan.add('c')];
     const body = { seq: 1, parents: [], timeMs: 0, pin: null, size: 0, type: 'text/plain' };
     const [good, bad] = ['1', '2'].map(
-      (name) => sealVersion(a.signer, CLUSTER, { ...body, at: `${PAGE}/${name}` }).envelope,
+      (name) => signVersion(a.signer, CLUSTER, { ...body, at: `${PAGE}/${name}` }).envelope,
     ) as [Uint8Array, Uint8Array];
     bad[bad.length - 1]! ^= 0xff;
-    const news = encodeNews({ versions: [bad, new Uint8Array(80), good], contents: [] });
+    const news = encodePush({ versions: [bad, new Uint8Array(80), good], contents: [] });
     const tell = async (from: TestHost) =>
-      decodeTaken(await lan.ask(from.signer.peerId, b, TOPICS.news, news));
+      decodePushResponse(await lan.ask(from.signer.peerId, b, TOPICS.push, news));
     expect(await tell(c)).toEqual(['refused', 'refused', 'added']);
     expect(b.refused).toEqual([]);
     expect(await tell(a)).toEqual(['refused', 'refused', 'known']);
@@ -112,7 +117,7 @@ describe('small contents', () => {
     const { pin } = await putAlone(lan, a, 'text');
     let isBroken = true;
     lan.lie(a, TOPICS.get, (honest) => async (from, body) => {
-      if (isBroken && decodeWants(body).pins.length > 0) throw new Error('broken');
+      if (isBroken && decodeGetRequest(body).pins.length > 0) throw new Error('broken');
       return honest(from, body);
     });
     await follow(b, a);
@@ -209,7 +214,7 @@ describe('before its first write a host', () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b')];
     const answer = (lie: () => Promise<never>): void => {
-      for (const topic of [TOPICS.follow, TOPICS.ids]) lan.lie(a, topic, () => lie);
+      for (const topic of [TOPICS.feed, TOPICS.ids]) lan.lie(a, topic, () => lie);
     };
     answer(() => Promise.reject(new Error('broken')));
     await b.exchange.caughtUp(PAGE);

@@ -2,17 +2,17 @@
 import { describe, expect, it } from 'vitest';
 import type { VersionId } from '../../../src/base/brands.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
-import { NEWS_RATE } from '../../../src/ucxl/versions/rates.ts';
-import { sealVersion, type VersionBody } from '../../../src/ucxl/versions/version.ts';
+import { PUSH_RATE } from '../../../src/ucxl/versions/rates.ts';
+import { signVersion, type VersionBody } from '../../../src/ucxl/versions/version.ts';
 import { hashOfVoters } from '../../../src/ucxl/versions/voting.ts';
 import {
-  decodeGiven,
-  decodeTaken,
-  encodeClaim,
-  encodeNews,
-  encodeWants,
+  decodeGetResponse,
+  decodePushResponse,
+  encodeGetRequest,
+  encodePush,
+  encodeReserveRequest,
+  MAX_WANTS,
   TOPICS,
-  WANTS,
 } from '../../../src/ucxl/versions/wire.ts';
 import { testSigner } from '../../support/world.ts';
 import { CLUSTER, PAGE, putText, TestLan } from './support.ts';
@@ -83,10 +83,10 @@ describe('a member that writes without end', () => {
     const lan = new TestLan();
     const host = await lan.add('a');
     const { peerId } = await testSigner('greedy');
-    const many = Array.from({ length: WANTS }, () => new Uint8Array(1));
-    const news = encodeNews({ versions: many, contents: [] });
-    const tell = () => lan.ask(peerId, host, TOPICS.news, news);
-    for (let told = WANTS; told <= NEWS_RATE.burst; told += WANTS) await tell();
+    const many = Array.from({ length: MAX_WANTS }, () => new Uint8Array(1));
+    const news = encodePush({ versions: many, contents: [] });
+    const tell = () => lan.ask(peerId, host, TOPICS.push, news);
+    for (let told = MAX_WANTS; told <= PUSH_RATE.burst; told += MAX_WANTS) await tell();
     await expect(tell()).rejects.toMatchObject({ code: 'BUSY' });
   });
 });
@@ -103,10 +103,10 @@ describe('a host that is asked for everything', () => {
     const { peerId } = await testSigner('b');
     let given = 0;
     for (let at = 0; at < pins.length; ) {
-      const wants = encodeWants({ ids: [], pins: pins.slice(at) });
+      const wants = encodeGetRequest({ ids: [], pins: pins.slice(at) });
       const answer = await lan.ask(peerId, host, TOPICS.get, wants);
       expect(answer.length).toBeLessThan(524_288 + 33_000);
-      const { done, contents } = decodeGiven(answer);
+      const { done, contents } = decodeGetResponse(answer);
       at += done;
       given += contents.length;
     }
@@ -123,8 +123,8 @@ describe('a member that claims versions and writes none', () => {
     const id = 'ef'.repeat(32) as VersionId;
     const other = `${PAGE}/other`;
     for (const at of [PAGE, other]) {
-      const claim = encodeClaim({ at, seq: 1, id, old: null, voters, ends: false });
-      await lan.ask(idler, host, TOPICS.claim, claim);
+      const claim = encodeReserveRequest({ at, seq: 1, id, old: null, voters, ends: false });
+      await lan.ask(idler, host, TOPICS.reserve, claim);
       await expect(putText(host, 'mine', { at, ifVersion: 0 })).rejects.toMatchObject({
         code: 'CONFLICT',
         details: { writer: idler },
@@ -141,8 +141,8 @@ describe('a member that claims versions and writes none', () => {
     const idler = (await lan.add('idler')).signer.peerId;
     const voters = hashOfVoters(lan.voters());
     const id = 'ef'.repeat(32) as VersionId;
-    const claim = encodeClaim({ at: PAGE, seq: 1, id, old: null, voters, ends: false });
-    for (const voter of lan.hosts) await lan.ask(idler, voter, TOPICS.claim, claim);
+    const claim = encodeReserveRequest({ at: PAGE, seq: 1, id, old: null, voters, ends: false });
+    for (const voter of lan.hosts) await lan.ask(idler, voter, TOPICS.reserve, claim);
     lan.cut = (from, to) => [from, to].includes(idler);
     const put = putText(host, 'mine', { ifVersion: 0 });
     expect((await lan.pass(put)).version.seq).toBe(1);
@@ -158,12 +158,12 @@ describe('a version that must not be', () => {
     const lan = new TestLan();
     const host = await lan.add('a');
     const liar = await testSigner('liar');
-    const { envelope } = sealVersion(liar, CLUSTER, { ...body, ...change });
-    const news = encodeNews({ versions: [envelope], contents: [] });
-    const answer = lan.ask(liar.peerId, host, TOPICS.news, news);
-    expect(decodeTaken(await answer)).toEqual(['refused']);
+    const { envelope } = signVersion(liar, CLUSTER, { ...body, ...change });
+    const news = encodePush({ versions: [envelope], contents: [] });
+    const answer = lan.ask(liar.peerId, host, TOPICS.push, news);
+    expect(decodePushResponse(await answer)).toEqual(['refused']);
     expect(host.refused).toHaveLength(1);
-    expect(await host.store.head(parseSeries(PAGE))).toBeUndefined();
+    expect(await host.store.latest(parseSeries(PAGE))).toBeUndefined();
   });
 
   it.each([
@@ -171,17 +171,17 @@ describe('a version that must not be', () => {
     ['a size that no content has', { size: 2 ** 40 }],
   ] as const)('has %s', async (_, change) => {
     const author = await testSigner('liar');
-    expect(() => sealVersion(author, CLUSTER, { ...body, ...change })).toThrow('version: ');
+    expect(() => signVersion(author, CLUSTER, { ...body, ...change })).toThrow('version: ');
   });
 
   it('by one author beside another of its own: both are kept, and it is told', async () => {
     const lan = new TestLan();
     const host = await lan.add('a');
     const author = await testSigner('copied');
-    const versions = [1, 2].map((timeMs) => sealVersion(author, CLUSTER, { ...body, timeMs }));
-    const news = encodeNews({ versions: versions.map(({ envelope }) => envelope), contents: [] });
-    await lan.ask(author.peerId, host, TOPICS.news, news);
+    const versions = [1, 2].map((timeMs) => signVersion(author, CLUSTER, { ...body, timeMs }));
+    const news = encodePush({ versions: versions.map(({ envelope }) => envelope), contents: [] });
+    await lan.ask(author.peerId, host, TOPICS.push, news);
     expect(host.forks).toEqual([versions.map(({ id }) => id)]);
-    expect((await host.store.head(parseSeries(PAGE)))?.open).toBe(2);
+    expect((await host.store.latest(parseSeries(PAGE)))?.open).toBe(2);
   });
 });

@@ -3,11 +3,11 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import type { VersionId } from '../../../src/base/brands.ts';
 import type { DirectHandler } from '../../../src/base/ports.ts';
 import {
-  decodeFollow,
-  decodeListWish,
-  encodeFeed,
-  encodeListed,
-  IDS,
+  decodeFeedRequest,
+  decodeListRequest,
+  encodeFeedPage,
+  encodeListResponse,
+  MAX_IDS,
   TOPICS,
 } from '../../../src/ucxl/versions/wire.ts';
 import { PAGE, putText, type TestHost, TestLan } from './support.ts';
@@ -17,16 +17,16 @@ const turns = async (count = 50): Promise<void> => {
 };
 
 /** Three hosts that are out of touch until each has a version of its own. */
-async function apart(isOpen?: () => boolean) {
+async function apart(isEnabled?: () => boolean) {
   const lan = new TestLan();
   lans.push(lan);
   lan.way = () => new Promise(setImmediate);
-  const host = await lan.add('host', isOpen && { isOpen });
+  const host = await lan.add('host', isEnabled && { isEnabled });
   const [liar, honest] = [await lan.add('liar'), await lan.add('honest')];
   lan.cut = () => true;
   for (const one of lan.hosts) await putText(one, one.name, { at: `${PAGE}/${one.name}` });
   lan.cut = () => false;
-  const follow = (other: TestHost) => host.exchange.follow(other.signer.peerId);
+  const follow = (other: TestHost) => host.exchange.sync(other.signer.peerId);
   return { lan, host, liar, honest, follow };
 }
 
@@ -36,8 +36,8 @@ const LIFE = 'ab'.repeat(16);
 const endless = async ({ store }: TestHost): Promise<() => DirectHandler> => {
   const ids = await store.ids(0, 1);
   return () => async (_, body) => {
-    const { from } = decodeFollow(body);
-    return encodeFeed({ life: LIFE, from, end: 1e9, hash: new Uint8Array(32), ids });
+    const { from } = decodeFeedRequest(body);
+    return encodeFeedPage({ life: LIFE, from, end: 1e9, hash: new Uint8Array(32), ids });
   };
 };
 
@@ -50,7 +50,7 @@ afterEach(() => {
 describe('a member whose feed has no end', () => {
   it('is left after a minute, and the next one has its turn', async () => {
     const { lan, host, liar, honest, follow } = await apart();
-    lan.lie(liar, TOPICS.follow, await endless(host));
+    lan.lie(liar, TOPICS.feed, await endless(host));
     const lost = follow(liar);
     await turns(1);
     const asked = [follow(honest), follow(liar), follow(liar)];
@@ -68,19 +68,19 @@ describe('a member whose feed has no end', () => {
   });
 
   it('is left when the operator wants nothing exchanged', async () => {
-    const isOpen = vi.fn(() => true);
-    const { lan, host, liar, follow } = await apart(isOpen);
-    lan.lie(liar, TOPICS.follow, await endless(host));
+    const isEnabled = vi.fn(() => true);
+    const { lan, host, liar, follow } = await apart(isEnabled);
+    lan.lie(liar, TOPICS.feed, await endless(host));
     const lost = follow(liar);
     await turns();
-    isOpen.mockReturnValue(false);
+    isEnabled.mockReturnValue(false);
     await expect(lost).rejects.toMatchObject({ code: 'BUSY' });
   });
 });
 
 it('a member that never answers does not keep a host from stopping', async () => {
   const { lan, host, liar, follow } = await apart();
-  lan.lie(liar, TOPICS.follow, () => () => new Promise(() => {}));
+  lan.lie(liar, TOPICS.feed, () => () => new Promise(() => {}));
   const lost = expect(follow(liar)).rejects.toMatchObject({ code: 'DRAINING' });
   await turns();
   await host.exchange.stop();
@@ -92,9 +92,9 @@ describe('an answer that leads back ends the run', () => {
     const { lan, host, liar, follow } = await apart();
     const ids = await host.store.ids(0, 1);
     let lives = 0;
-    lan.lie(liar, TOPICS.follow, () => async () => {
+    lan.lie(liar, TOPICS.feed, () => async () => {
       const life = `${lives++}`.padStart(32, '0');
-      return encodeFeed({ life, from: 0, end: 1e9, hash: new Uint8Array(32), ids });
+      return encodeFeedPage({ life, from: 0, end: 1e9, hash: new Uint8Array(32), ids });
     });
     await expect(follow(liar)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
   });
@@ -102,10 +102,10 @@ describe('an answer that leads back ends the run', () => {
   it('to ids that were listed', async () => {
     const { lan, host, liar, follow } = await apart();
     const [id] = await host.store.ids(0, 1);
-    const ids = Array.from({ length: IDS }, () => id as VersionId);
+    const ids = Array.from({ length: MAX_IDS }, () => id as VersionId);
     lan.lie(liar, TOPICS.ids, (honest) => async (from, body) => {
-      const isForSums = decodeListWish(body).bytes.length === 0;
-      return isForSums ? honest(from, body) : encodeListed({ sums: new Map(), ids });
+      const isForSums = decodeListRequest(body).bytes.length === 0;
+      return isForSums ? honest(from, body) : encodeListResponse({ sums: new Map(), ids });
     });
     await follow(liar);
     lan.cut = () => true;

@@ -4,7 +4,7 @@ import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { contentPin } from '../../../src/base/codec.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { Resolver } from '../../../src/ucxl/resolver.ts';
-import { type KeepRule, Retention } from '../../../src/ucxl/versions/retention.ts';
+import { Retention, type RetentionRule } from '../../../src/ucxl/versions/retention.ts';
 import { quietLogger } from '../../support/world.ts';
 import { errorOf, MemoryStore, rules } from '../support.ts';
 import { PAGE, putText, type TestHost, TestLan, versionsOf } from './support.ts';
@@ -16,14 +16,14 @@ const pinOf = (text: string): string => contentPin(utf8Bytes(text));
 const retentionOf = (
   lan: TestLan,
   host: TestHost,
-  rule: KeepRule,
+  rule: RetentionRule,
   stored: string[] = [],
   isStoring: (givenUp: readonly string[]) => boolean = () => false,
 ) => {
   const givenUp: string[] = [];
   const large = {
     own: () => new Set(stored),
-    giveUp: async (pin: string) => void givenUp.push(pin),
+    unpin: async (pin: string) => void givenUp.push(pin),
     isStoring: () => isStoring(givenUp),
   };
   const retention = new Retention({
@@ -60,7 +60,7 @@ describe('retention', () => {
     await write(a, ['6']);
     await retention.run();
     expect(await texts(a, [...names, '6'])).toEqual(['5', '6']);
-    expect(a.contents.room.bytes).toBe(2 * 257);
+    expect(a.contents.usage.bytes).toBe(2 * 257);
   });
 
   it('keeps a content that a kept version names, at whatever address', async () => {
@@ -107,7 +107,7 @@ describe('retention', () => {
     const left = await texts(a, names);
     expect(left.at(-1)).toBe('9');
     expect(left.length).toBeLessThan(9);
-    expect(a.contents.room.part).toBeLessThan(0.8);
+    expect(a.contents.usage.part).toBeLessThan(0.8);
   });
 
   it('begins anew with another number, and after a crash at any time', async () => {
@@ -131,7 +131,7 @@ describe('retention', () => {
     const [mine, theirs] = [pinOf('large, mine'), pinOf('large, theirs')];
     const address = parseSeries(PAGE);
     for (const pin of [mine, theirs, pinOf('last')]) {
-      await a.writing.write(address, { pin, size: 100_000, type: 'text/plain' });
+      await a.writer.write(address, { pin, size: 100_000, type: 'text/plain' });
     }
     await a.contents.setForVersions(mine, true);
     lan.clock.advance(DAY);
@@ -145,7 +145,7 @@ describe('retention', () => {
     const a = await lan.add('a');
     const [before, announced] = [pinOf('of the first release'), pinOf('announced')];
     for (const pin of [before, announced, pinOf('last')]) {
-      await a.writing.write(parseSeries(PAGE), { pin, size: 100_000, type: 'text/plain' });
+      await a.writer.write(parseSeries(PAGE), { pin, size: 100_000, type: 'text/plain' });
     }
     await a.contents.setForVersions(announced, true);
     await a.contents.setForVersions(announced, false);
@@ -161,7 +161,7 @@ describe('retention', () => {
     const a = await lan.add('a');
     const own = ['one', 'two'].map(pinOf);
     for (const pin of [...own, pinOf('last')]) {
-      await a.writing.write(parseSeries(PAGE), { pin, size: 100_000, type: 'text/plain' });
+      await a.writer.write(parseSeries(PAGE), { pin, size: 100_000, type: 'text/plain' });
       await a.contents.setForVersions(pin, true);
     }
     lan.clock.advance(DAY);
@@ -185,7 +185,7 @@ it('reading what was dropped says so; another host may still have it', async () 
   const versions = versionsOf(lan, a);
   const store = new MemoryStore();
   const { clock } = lan;
-  const resolver = new Resolver({}, { store, versions, rules, self, clock, logger: quietLogger });
+  const resolver = new Resolver({}, { store, versions, rules, self, clock, log: quietLogger });
   const first = PAGE.replace('handbook/', 'handbook/*~1/');
   const found = await resolver.resolve(first);
   expect([found.bytes, found.holders]).toEqual([utf8Bytes('old'), [b.signer.peerId]]);
@@ -196,8 +196,8 @@ it('reading what was dropped says so; another host may still have it', async () 
     expect([error.code, error.why]).toEqual(['GONE', expect.stringContaining(self)]);
     expect(error.details).toMatchObject({ version: 1, writer: self });
   }
-  expect((await versions.dropped(pinOf('old')))?.seq).toBe(1);
-  expect(await versions.dropped(pinOf('new'))).toBeUndefined();
+  expect((await versions.prunedVersion(pinOf('old')))?.seq).toBe(1);
+  expect(await versions.prunedVersion(pinOf('new'))).toBeUndefined();
 });
 
 it('what was dropped and is written again is there again', async () => {
@@ -210,7 +210,7 @@ it('what was dropped and is written again is there again', async () => {
   lan.cut = () => true;
   await write(b, ['old']);
   lan.cut = () => false;
-  await a.exchange.follow(b.signer.peerId);
+  await a.exchange.sync(b.signer.peerId);
   await retention.run();
   expect(await texts(a, ['old', 'new'])).toEqual(['old']);
 });

@@ -26,5 +26,5 @@ it('counts again after a write that failed, though its versions are on the disk'
   const seen: number[] = [];
   for await (const { seq } of host.store.feed(0)) seen.push(seq);
   expect(seen).toEqual([1, 2, 3]);
-  expect((await host.store.head(parseSeries(PAGE)))?.seq).toBe(3);
+  expect((await host.store.latest(parseSeries(PAGE)))?.seq).toBe(3);
 });

@@ -6,13 +6,17 @@ import { LIMITS } from '../../../src/base/limits.ts';
 import type { DirectHandler, KeyValue, Signer } from '../../../src/base/ports.ts';
 import type { Rate } from '../../../src/base/token-buckets.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
-import { Contents } from '../../../src/ucxl/versions/contents.ts';
+import { ContentStore } from '../../../src/ucxl/versions/contents.ts';
 import { Exchange } from '../../../src/ucxl/versions/exchange.ts';
-import { Owed } from '../../../src/ucxl/versions/owed.ts';
+import { WantList } from '../../../src/ucxl/versions/owed.ts';
 import { VersionStore } from '../../../src/ucxl/versions/store.ts';
 import { verifyVersions } from '../../../src/ucxl/versions/version.ts';
 import { Versions, type VersionsDeps } from '../../../src/ucxl/versions/versions.ts';
-import { type WriteOptions, Writing, type Written } from '../../../src/ucxl/versions/writing.ts';
+import {
+  VersionWriter,
+  type WriteOptions,
+  type WriteResult,
+} from '../../../src/ucxl/versions/writing.ts';
 import {
   memoryKeyValue,
   quietLogger,
@@ -55,10 +59,10 @@ export interface TestHost {
   readonly kill: () => void;
   readonly signer: Signer;
   readonly store: VersionStore;
-  readonly contents: Contents;
-  readonly owed: Owed;
+  readonly contents: ContentStore;
+  readonly wantList: WantList;
   readonly exchange: Exchange;
-  readonly writing: Writing;
+  readonly writer: VersionWriter;
   readonly refused: string[];
   readonly forks: (readonly [string, string])[];
   /** Of whom it noticed that their disks went back. */
@@ -71,14 +75,14 @@ interface HostOptions {
   readonly maxBytes?: number;
   /** Room for contents. */
   readonly room?: number;
-  /** As `ExchangeDeps.isOpen`. */
-  readonly isOpen?: (at?: string) => boolean;
+  /** As `ExchangeDeps.isEnabled`. */
+  readonly isEnabled?: (at?: string) => boolean;
   /** As `ExchangeDeps.bufferBytes`. */
   readonly bufferBytes?: number;
   /** Of its own writes. */
   readonly rate?: Rate;
   /** Whether it was restored. */
-  readonly isSilent?: () => boolean;
+  readonly mustAbstain?: () => boolean;
 }
 
 /** Members in one network; `cut` says who does not reach whom, with what. */
@@ -107,8 +111,8 @@ export class TestLan {
       kv = memoryKeyValue(),
       maxBytes,
       room,
-      isOpen = () => true,
-      isSilent = () => false,
+      isEnabled = () => true,
+      mustAbstain = () => false,
       rate,
       bufferBytes,
     }: HostOptions = {},
@@ -128,8 +132,8 @@ export class TestLan {
       nextTurn,
       ...(maxBytes === undefined ? {} : { maxBytes }),
     });
-    const contents = await Contents.open(disk, room === undefined ? {} : { maxBytes: room });
-    const owed = await Owed.open({ kv: disk, store, contents });
+    const contents = await ContentStore.open(disk, room === undefined ? {} : { maxBytes: room });
+    const wantList = await WantList.open({ kv: disk, store, contents });
     const others = (): readonly PeerId[] =>
       this.hosts.map((host) => host.signer.peerId).filter((peer) => peer !== self);
     const refused: string[] = [];
@@ -139,20 +143,20 @@ export class TestLan {
       clusterId: CLUSTER,
       store,
       contents,
-      owed,
+      wantList,
       clock: this.clock,
       tags: { supports: (peer) => !this.old.has(peer) },
       signer,
       log: quietLogger,
-      isOpen,
+      isEnabled,
       roundTrip: () => null,
       bufferBytes,
       voters: () => this.voters(self),
       members: () => [...this.#members],
       forked: (one, other) => forks.push([one.id, other.id]),
       refused: (_peer, reason) => refused.push(reason),
-      wentBack: (peer) => older.push(peer),
-      isSilent,
+      onRollback: (peer) => older.push(peer),
+      mustAbstain,
       verifyAhead: verifyVersions,
       direct: {
         handle: (topic, handler) => void this.#handlers.set(`${self}/${topic}`, handler),
@@ -177,7 +181,7 @@ export class TestLan {
         },
       },
     });
-    const writing = new Writing({
+    const writer = new VersionWriter({
       store,
       contents,
       exchange,
@@ -190,7 +194,7 @@ export class TestLan {
     const kill = (): void => {
       life.isOver = true;
     };
-    const parts = { store, contents, owed, exchange, writing };
+    const parts = { store, contents, wantList, exchange, writer };
     const host = { name, kv, kill, signer, ...parts, refused, forks, older };
     this.hosts.push(host);
     return host;
@@ -241,7 +245,7 @@ export class TestLan {
       for (const host of this.hosts) {
         for (const { signer } of this.hosts) {
           if (signer === host.signer || this.cut(host.signer.peerId, signer.peerId)) continue;
-          await host.exchange.follow(signer.peerId);
+          await host.exchange.sync(signer.peerId);
         }
       }
     }
@@ -250,15 +254,15 @@ export class TestLan {
 
 /** Writes a text at {@link PAGE}, or at `at`. */
 export function putText(
-  { writing }: TestHost,
+  { writer }: TestHost,
   text: string,
   { request, at = PAGE, ...options }: WriteOptions & { request?: string; at?: string } = {},
-): Promise<Written> {
+): Promise<WriteResult> {
   const content = utf8Bytes(text);
   const pin = contentCid(content).toString();
   const version = { pin, size: content.length, type: 'text/plain', content };
   const asked = request === undefined ? version : { ...version, request };
-  return writing.write(parseSeries(at), asked, options);
+  return writer.write(parseSeries(at), asked, options);
 }
 
 /** As a node has them. */

@@ -51,12 +51,12 @@ describe('versions of one address', () => {
     await lan.settle();
     for (const host of hosts) {
       expect(await textAt(host, '')).toBe('right 2');
-      expect((await host.store.head(parseSeries(PAGE)))?.open).toBe(2);
+      expect((await host.store.latest(parseSeries(PAGE)))?.open).toBe(2);
     }
     const { version, merged } = await putText(a, 'both');
     expect(version.seq).toBe(4);
     expect(merged.map(({ seq }) => seq)).toEqual([2]);
-    expect((await c.store.head(parseSeries(PAGE)))?.open).toBe(1);
+    expect((await c.store.latest(parseSeries(PAGE)))?.open).toBe(1);
     expect(await textAt(c, '*~2')).toBe('right 1');
   });
 
@@ -73,7 +73,7 @@ describe('versions of one address', () => {
     await lan.settle();
     for (const { store } of [a, b]) {
       expect(store.end).toBe(2);
-      expect((await store.head(parseSeries(PAGE)))?.open).toBe(1);
+      expect((await store.latest(parseSeries(PAGE)))?.open).toBe(1);
     }
   });
 

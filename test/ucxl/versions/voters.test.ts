@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { pause } from '../../../src/base/pause.ts';
 import { openStore } from '../../../src/storage/store.ts';
-import { encodeFollow, TOPICS } from '../../../src/ucxl/versions/wire.ts';
+import { encodeFeedRequest, TOPICS } from '../../../src/ucxl/versions/wire.ts';
 import { PAGE, putText, type TestHost, TestLan } from './support.ts';
 
 const OTHER = `${PAGE}/other`;
@@ -20,8 +20,8 @@ describe('a voter that is being filled', () => {
       for (const at of [PAGE, OTHER]) await putText(writer, `${n}`, { at });
     }
     lan.cut = () => false;
-    lan.lie(writer, TOPICS.follow, () => () => new Promise(() => {}));
-    voter.exchange.follow(writer.signer.peerId).catch(() => {});
+    lan.lie(writer, TOPICS.feed, () => () => new Promise(() => {}));
+    voter.exchange.sync(writer.signer.peerId).catch(() => {});
     return { lan, writer, voter };
   }
 
@@ -85,7 +85,7 @@ describe('a host without versions', () => {
     for (let n = 2; n <= 20; n++) await putText(old, `${n}`);
     lan.cut = () => false;
     const again = await lan.restart(one);
-    await again.exchange.follow(other.signer.peerId);
+    await again.exchange.sync(other.signer.peerId);
     lan.way = (to) => pause(lan.clock, to === old.signer.peerId ? 400 : 1);
     await lan.pass(again.exchange.caughtUp(PAGE));
     expect((await lan.pass(putText(again, 'mine'))).version.seq).toBe(21);
@@ -93,7 +93,7 @@ describe('a host without versions', () => {
 
   it('writes nothing beside a history that two members list and do not deliver', async () => {
     const { lan, old, hosts } = await late(3);
-    await hosts[1].exchange.follow(old.signer.peerId);
+    await hosts[1].exchange.sync(old.signer.peerId);
     for (const slow of [old, hosts[1]])
       lan.lie(slow, TOPICS.get, () => () => new Promise(() => {}));
     await expect(lan.pass(hosts[0].exchange.caughtUp(PAGE))).rejects.toMatchObject({
@@ -129,7 +129,7 @@ it('voters agree beside others that know nothing of versions', async () => {
 
 it('a voter that was restored agrees to nothing, its own writes included', async () => {
   const lan = new TestLan();
-  const restored = await lan.add('restored', { isSilent: () => true });
+  const restored = await lan.add('restored', { mustAbstain: () => true });
   const [b, c] = [await lan.add('b'), await lan.add('c')];
   expect((await putText(b, 'two of three', { ifVersion: 0 })).version.seq).toBe(1);
   expect((await putText(restored, 'by others', { ifVersion: 1 })).version.seq).toBe(2);
@@ -187,12 +187,17 @@ describe('a host whose disk is put back', () => {
     await lan.settle();
     const older = await back(old);
     lan.cut = (from, to) => [from, to].includes(b.signer.peerId);
-    await older.exchange.follow(c.signer.peerId);
+    await older.exchange.sync(c.signer.peerId);
     // What b asks when it connects. It gets no further.
-    const cursor = await b.store.followed(older.signer.peerId);
+    const cursor = await b.store.cursorFor(older.signer.peerId);
     const question = { life: cursor?.life ?? null, from: cursor?.n ?? 0, hash: b.store.hash };
     const checkpoint = (await b.store.checkpointOf(older.signer.peerId)) ?? new Uint8Array();
-    await lan.ask(b.signer.peerId, older, TOPICS.follow, encodeFollow({ ...question, checkpoint }));
+    await lan.ask(
+      b.signer.peerId,
+      older,
+      TOPICS.feed,
+      encodeFeedRequest({ ...question, checkpoint }),
+    );
     await expect(lan.pass(putText(c, 'second', { ifVersion: 0 }))).rejects.toMatchObject({
       code: 'NO_QUORUM',
     });
@@ -207,13 +212,18 @@ describe('a host whose disk is put back', () => {
     await putText(old, 'lost');
     await lan.settle();
     const checkpoint = (await b.store.checkpointOf(old.signer.peerId)) ?? new Uint8Array();
-    const request = encodeFollow({ life: old.store.life, from: 1, hash: b.store.hash, checkpoint });
+    const request = encodeFeedRequest({
+      life: old.store.incarnation,
+      from: 1,
+      hash: b.store.hash,
+      checkpoint,
+    });
     const older = await back(old);
-    await lan.ask(b.signer.peerId, older, TOPICS.follow, request);
+    await lan.ask(b.signer.peerId, older, TOPICS.feed, request);
     expect(older.older).toEqual([older.signer.peerId]);
     await lan.settle();
     const restarted = await lan.restart(older);
-    await lan.ask(b.signer.peerId, restarted, TOPICS.follow, request);
+    await lan.ask(b.signer.peerId, restarted, TOPICS.feed, request);
     expect(restarted.older).toEqual([]);
   });
 
@@ -224,16 +234,16 @@ describe('a host whose disk is put back', () => {
     const old = await copy(a);
     for (let n = 0; n < 5; n++) await putText(old, `${n}`);
     await lan.settle();
-    const cursor = { life: old.store.life, n: old.store.end };
+    const cursor = { life: old.store.incarnation, n: old.store.end };
     lan.cut = () => true;
     const older = await back(old);
     expect(older.store.end).toBe(1);
-    expect(older.store.placeOf(cursor)).toBeUndefined();
+    expect(older.store.offsetOf(cursor)).toBeUndefined();
     // More than it had, so that the number alone shows nothing.
     for (let n = 0; n < 9; n++) await putText(older, `${n}`, { at: OTHER });
     lan.cut = () => false;
     expect(b.older).toEqual([]);
-    await b.exchange.follow(older.signer.peerId);
+    await b.exchange.sync(older.signer.peerId);
     expect(b.older).toEqual([older.signer.peerId]);
     expect(b.store.end).toBe(15);
     await lan.settle();

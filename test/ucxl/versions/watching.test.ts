@@ -1,7 +1,7 @@
 /** Following addresses: each new version once, over lost connections and slow clients. */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.ts';
-import { parseWanted } from '../../../src/ucxl/versions/finding.ts';
+import { parseSearchPattern } from '../../../src/ucxl/versions/finding.ts';
 import { rowKeys } from '../../../src/ucxl/versions/rows.ts';
 import type { VersionStore } from '../../../src/ucxl/versions/store.ts';
 import { Watch, type WatchedVersion } from '../../../src/ucxl/versions/watching.ts';
@@ -15,7 +15,11 @@ const nextTurn = (): Promise<void> => new Promise((done) => setImmediate(done));
 function watchOn(store: VersionStore, from?: string, pattern = ALL) {
   const abort = new AbortController();
   onTestFinished(() => abort.abort());
-  const watch = new Watch({ store, nextTurn, signal: abort.signal }, parseWanted(pattern), from);
+  const watch = new Watch(
+    { store, nextTurn, signal: abort.signal },
+    parseSearchPattern(pattern),
+    from,
+  );
   const items = watch[Symbol.asyncIterator]();
   const take = async (count: number): Promise<WatchedVersion[]> => {
     const taken: WatchedVersion[] = [];
@@ -40,17 +44,17 @@ describe('watch', () => {
     const a = await host();
     await putText(a, 'old', { at: at(1) });
     const { watch, take } = watchOn(a.store);
-    expect(watch.cursor).toBe(`${a.store.life}.1`);
+    expect(watch.cursor).toBe(`${a.store.incarnation}.1`);
     // Between its creation and the first read.
     await putText(a, 'new', { at: at(1) });
     const first = await take(1);
     expect(shown(first)).toEqual(['1 2 put']);
-    expect(first[0]).toMatchObject({ address: at(1), cursor: `${a.store.life}.2` });
+    expect(first[0]).toMatchObject({ address: at(1), cursor: `${a.store.incarnation}.2` });
     // It may be on its way, so who is cut off here gets it again.
-    expect(watch.cursor).toBe(`${a.store.life}.1`);
+    expect(watch.cursor).toBe(`${a.store.incarnation}.1`);
     const next = take(2);
     await putText(a, 'elsewhere', other);
-    await a.writing.write(parseWanted(at(1)), { pin: null, size: 0, type: 'text/plain' }, {});
+    await a.writer.write(parseSearchPattern(at(1)), { pin: null, size: 0, type: 'text/plain' }, {});
     await putText(a, 'x', { at: at(2) });
     expect(shown(await next)).toEqual(['1 3 rm', '2 1 put']);
   });
@@ -60,9 +64,9 @@ describe('watch', () => {
     const a = await new TestLan().add('a', { kv });
     for (let n = 1; n <= 3; n++) await putText(a, 'x', { at: at(n) });
     await kv.put(rowKeys.feed(1), new Uint8Array([0]));
-    const { take, watch } = watchOn(a.store, `${a.store.life}.0`);
+    const { take, watch } = watchOn(a.store, `${a.store.incarnation}.0`);
     expect(shown(await take(2))).toEqual(['1 1 put', '3 1 put']);
-    expect(watch.cursor).toBe(`${a.store.life}.2`);
+    expect(watch.cursor).toBe(`${a.store.incarnation}.2`);
   });
 
   it('goes on after a cursor, also in the next run: none missing, none twice', async () => {
@@ -70,7 +74,7 @@ describe('watch', () => {
     const restart = (): Promise<TestHost> => new TestLan().add('a', { kv });
     let a = await restart();
     const seen: string[] = [];
-    let from = `${a.store.life}.0`;
+    let from = `${a.store.incarnation}.0`;
     for (let n = 1; n <= 30; n++) {
       await putText(a, `text ${n}`, n % 3 === 0 ? other : { at: at(n) });
       if (n % 7 !== 0) continue;
@@ -90,12 +94,12 @@ describe('watch', () => {
     const a = await host();
     for (const n of [1, 1, 2, 3]) await putText(a, `text ${n}`, { at: at(n) });
     await putText(a, 'other', other);
-    for (const from of ['0.0', 'ab.2', `${a.store.life}.9`]) {
+    for (const from of ['0.0', 'ab.2', `${a.store.incarnation}.9`]) {
       const { watch, take } = watchOn(a.store, from);
       expect(watch.cursor).toBe(from);
       const newest = await take(3);
       expect(shown(newest)).toEqual(['1 2 put', '2 1 put', '3 1 put']);
-      expect(newest.map(({ cursor }) => cursor)).toEqual([from, from, `${a.store.life}.5`]);
+      expect(newest.map(({ cursor }) => cursor)).toEqual([from, from, `${a.store.incarnation}.5`]);
     }
     const { take } = watchOn(a.store, '0.0');
     await take(1);
@@ -138,7 +142,13 @@ describe('watch', () => {
     await nextTurn();
     abort.abort();
     expect(await waiting).toEqual([]);
-    for (const bad of ['', '1', 'x.1', `${a.store.life}.-1`, `${a.store.life}.1\nid: 3`]) {
+    for (const bad of [
+      '',
+      '1',
+      'x.1',
+      `${a.store.incarnation}.-1`,
+      `${a.store.incarnation}.1\nid: 3`,
+    ]) {
       expect(() => watchOn(a.store, bad)).toThrow('is no cursor');
     }
   });

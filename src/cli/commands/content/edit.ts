@@ -15,7 +15,7 @@ import type {
   PutDocument,
   ResolveDocument,
 } from '../../../node/schemas/schemas.ts';
-import { SEALED_TYPE } from '../../../ucxl/sealed/type.ts';
+import { ENCRYPTED_TYPE } from '../../../ucxl/sealed/type.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
@@ -93,7 +93,7 @@ class EditSession {
     const send = (condition: Readonly<Record<string, string>>): Promise<PutDocument> => {
       const query = {
         address: this.#address,
-        type: type === SEALED_TYPE ? undefined : type,
+        type: type === ENCRYPTED_TYPE ? undefined : type,
         ...writeQuery({}),
         ...condition,
       };
@@ -214,7 +214,7 @@ class EditSession {
    */
   async #textOf({ pin, type }: VersionRef): Promise<Buffer> {
     if (pin === null) return EMPTY.text;
-    const isEncrypted = type === SEALED_TYPE;
+    const isEncrypted = type === ENCRYPTED_TYPE;
     const query = { address: withPin(this.#address, pin) };
     const parts = await collectChunks(streamContent(this.#client, query, !isEncrypted));
     if (isEncrypted) this.#encryptedPins.add(pin);

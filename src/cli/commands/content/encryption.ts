@@ -13,9 +13,9 @@ import { series } from '../../../ucxl/address.ts';
 import { expandSelf, selfAgent } from '../../../ucxl/agents.ts';
 import { streamOf } from '../../../ucxl/content.ts';
 import { parseConcrete } from '../../../ucxl/parse.ts';
-import { sealingFor } from '../../../ucxl/sealed/keys.ts';
+import { newEncryptionKey } from '../../../ucxl/sealed/keys.ts';
 import { peekPreamble, readPreamble } from '../../../ucxl/sealed/preamble.ts';
-import { mostSealedBytes, seal, unseal } from '../../../ucxl/sealed/stream.ts';
+import { decrypt, encrypt, maxPlaintextBytes } from '../../../ucxl/sealed/stream.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { StreamTransform } from '../../terminal/input.ts';
 
@@ -38,8 +38,8 @@ export function encryptionFor(
   readers: readonly PeerId[],
 ): Encryption {
   const at = series(expandSelf(parseConcrete(address), selfAgent(self as PeerId)));
-  const sealing = sealingFor(clusterId as ClusterId, at, readers);
-  return { transform: (plain) => seal(sealing, plain), maxBytes: mostSealedBytes(sealing) };
+  const sealing = newEncryptionKey(clusterId as ClusterId, at, readers);
+  return { transform: (plain) => encrypt(sealing, plain), maxBytes: maxPlaintextBytes(sealing) };
 }
 
 /**
@@ -57,7 +57,7 @@ export async function* decryptStream(
     const json = { address, preamble: toHex(preamble) };
     const { key } = await client.call<UnsealedDocument>('POST', '/v1/records/unseal', { json });
     await content.take(preamble.length);
-    yield* unseal(fromHex(key) ?? new Uint8Array(), content);
+    yield* decrypt(fromHex(key) ?? new Uint8Array(), content);
   } finally {
     await content.close();
   }

@@ -7,7 +7,7 @@ import type { PeerId } from '../../../base/brands.ts';
 import { ChunkReader } from '../../../base/chunk-reader.ts';
 import { TYPE_HEADER } from '../../../frontends/http/body.ts';
 import type { RecordDocument } from '../../../node/schemas/schemas.ts';
-import { SEALED_TYPE } from '../../../ucxl/sealed/type.ts';
+import { ENCRYPTED_TYPE } from '../../../ucxl/sealed/type.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 
 export interface ContentQuery {
@@ -32,7 +32,7 @@ export async function* streamContent(
   asStored = false,
 ): AsyncGenerator<Uint8Array> {
   const { content, type } = await openContent(client, query);
-  if (asStored || type !== SEALED_TYPE) yield* content.rest();
+  if (asStored || type !== ENCRYPTED_TYPE) yield* content.rest();
   else yield* (await loadEncryption()).decryptStream(client, query.address, content);
 }
 
@@ -50,7 +50,7 @@ export async function readPlainContent(
   address: string,
 ): Promise<TypedContent | undefined> {
   const { content, type } = await openContent(client, { address });
-  if (type !== SEALED_TYPE) {
+  if (type !== ENCRYPTED_TYPE) {
     const octets = await collectChunks(content.rest());
     return typeof type === 'string' ? { octets, type } : { octets };
   }
@@ -103,7 +103,7 @@ export async function readRecord(
   const record = await client.call<RecordDocument>('GET', '/v1/records/get', {
     query: { ...query },
   });
-  if (asStored || record.type !== SEALED_TYPE) return record;
+  if (asStored || record.type !== ENCRYPTED_TYPE) return record;
   return (await loadEncryption()).decryptRecord(client, query.address, record);
 }
 

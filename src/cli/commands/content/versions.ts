@@ -12,7 +12,7 @@ import type {
   VersionDocument,
   VersionRemovedDocument,
 } from '../../../node/schemas/schemas.ts';
-import { SEALED_TYPE } from '../../../ucxl/sealed/type.ts';
+import { ENCRYPTED_TYPE } from '../../../ucxl/sealed/type.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
 import { type NameLookup, namesOrIds } from '../../terminal/host-names.ts';
@@ -143,7 +143,7 @@ const rowOf = (nameOf: NameLookup, one: VersionDocument, number: string): string
 ];
 
 const typeText = (type: string): string =>
-  type === SEALED_TYPE ? 'encrypted' : type === ANY_BYTES ? '' : type;
+  type === ENCRYPTED_TYPE ? 'encrypted' : type === ANY_BYTES ? '' : type;
 
 function sizeOf({ deleted, dropped, size }: VersionDocument): string {
   if (deleted) return '';
